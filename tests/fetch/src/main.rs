@@ -18,7 +18,7 @@ use rattler_digest::{HashingWriter, Sha256};
 use rattler_package_streaming::read::{extract_conda_via_streaming, extract_tar_bz2};
 use reqwest::{Url, blocking::Client};
 
-/// How long the server may be silent. It does not limit a slow download.
+/// How long the server may be silent. This does not limit a slow download.
 const SILENCE: Duration = Duration::from_mins(1);
 
 fn main() -> ExitCode {
@@ -55,7 +55,8 @@ fn run() -> Result<()> {
     Ok(())
 }
 
-/// Returns the checked package in a file without a name, which not even a kill leaves behind.
+/// Downloads the package and checks its digest. The returned file has no name, so it is not left
+/// behind even if this process is killed.
 fn download(url: &Url, sha256: &str, folder: &Path) -> Result<File> {
     let file = tempfile::tempfile_in(folder)
         .with_context(|| format!("create a file in {}", folder.display()))?;

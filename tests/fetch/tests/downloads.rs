@@ -1,4 +1,4 @@
-//! The program against a channel on loopback.
+//! Tests the program against a mock channel on the loopback interface.
 
 use std::{
     fs,
@@ -37,7 +37,8 @@ fn response(status: &str, body: &[u8]) -> Vec<u8> {
     [head.as_bytes(), body].concat()
 }
 
-/// Asks for the package `pinned`, from a server that sends `response` and hangs up.
+/// Runs the program with the digest of `pinned`, against a server that sends `response` and then
+/// closes the connection.
 fn fetch(name: &str, pinned: &[u8], response: Vec<u8>) -> Result<(Output, TempDir)> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let channel = format!("http://{}/channel", listener.local_addr()?);

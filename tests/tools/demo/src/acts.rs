@@ -32,13 +32,16 @@ pub(super) struct Act {
 
 pub(super) const ACTS: [Act; 11] = [
     Act { title: "Helm installs a web service", play: |stage| Box::pin(install(stage)) },
-    Act { title: "A release is published", play: |stage| Box::pin(roll(stage)) },
-    Act { title: "Helm 3 without belay", play: |stage| Box::pin(three_alone(stage)) },
-    Act { title: "Helm 4 without belay", play: |stage| Box::pin(four_alone(stage)) },
+    Act { title: "A release is published", play: |stage| Box::pin(first_update(stage)) },
+    Act { title: "Helm 3 without belay", play: |stage| Box::pin(helm3_without_belay(stage)) },
+    Act { title: "Helm 4 without belay", play: |stage| Box::pin(helm4_without_belay(stage)) },
     Act { title: "A broken release", play: |stage| Box::pin(broken(stage)) },
-    Act { title: "Helm 3 with belay", play: |stage| Box::pin(three_kept(stage)) },
-    Act { title: "Helm 4 with belay", play: |stage| Box::pin(kept(stage.api(), "four")) },
-    Act { title: "A person goes back", play: |stage| Box::pin(person(stage)) },
+    Act { title: "Helm 3 with belay", play: |stage| Box::pin(helm3_with_belay(stage)) },
+    Act {
+        title: "Helm 4 with belay",
+        play: |stage| Box::pin(upgrade_with_belay(stage.api(), "four")),
+    },
+    Act { title: "A person goes back", play: |stage| Box::pin(manual_rollback(stage)) },
     Act { title: "An autoscaler takes over", play: |stage| Box::pin(autoscaled(stage)) },
     Act { title: "The guard stops a forgotten flag", play: |stage| Box::pin(guarded(stage)) },
     Act { title: "A chart that says :main", play: |stage| Box::pin(fixed_tag(stage)) },
@@ -68,35 +71,43 @@ pub(super) async fn install_service(service: Service<'_>) -> Result<()> {
     Ok(())
 }
 
-async fn roll(stage: &Stage) -> Result<String> {
+async fn first_update(stage: &Stage) -> Result<String> {
     let web = stage.web();
     let log = if stage.with_keda { Some(Log::open(&stage.client, SHOP).await?) } else { None };
     let before = web.deployment().await?;
     let since = version(before["metadata"]["resourceVersion"].as_str())?;
+
     web.publish("1.1.0").await?;
     web.healthy("1.1.0").await?;
     if let Some(log) = &log {
         paused_throughout(web, log, since).await?;
     }
+
     only_the_image(before, &web.deployment().await?)?;
     tell::fact("only the image moved, by server-side apply; v1.1.0 is healthy");
     web.wait_for_reason("Ready").await?;
     stage.kubectl("release history web").await?;
-    Ok(if stage.with_keda { "paused, rolled, resumed" } else { "rolled out, and healthy" }
-        .to_owned())
+
+    let outcome =
+        if stage.with_keda { "paused, rolled, resumed" } else { "rolled out, and healthy" };
+    Ok(outcome.to_owned())
 }
 
+/// Checks that KEDA's scale-in was paused from before the image changed until the rollout ended.
 async fn paused_throughout(web: Service<'_>, log: &Log, since: u64) -> Result<()> {
     let wanted = Value::from(web.image("1.1.0"));
-    let is_moved = |one: &Change| one.object.pointer(IMAGE) == Some(&wanted);
+    let is_moved = |change: &Change| change.object.pointer(IMAGE) == Some(&wanted);
     let deployment = (Kind::Deployment, web.name);
     let moved = log.first(since, deployment, "the new image", is_moved).await?;
-    let is_paused = |one: &Change| one.object["metadata"]["annotations"][SCALE_IN].is_string();
-    let is_done = |one: &Change| is_moved(one) && one.is_complete();
+
+    let is_paused =
+        |change: &Change| change.object["metadata"]["annotations"][SCALE_IN].is_string();
+    let is_done = |change: &Change| is_moved(change) && change.is_complete();
     let done = log.first(since, deployment, "a complete rollout", is_done).await?.version;
     let scaled = (Kind::ScaledObject, web.name);
     let paused = log.first(since, scaled, "a pause", is_paused).await?.version;
-    let resumed = log.first(paused, scaled, "no pause", |one| !is_paused(one)).await?.version;
+    let resumed = log.first(paused, scaled, "no pause", |change| !is_paused(change)).await?.version;
+
     ensure!(
         paused < moved.version && done < resumed,
         "paused at {paused}, moved at {}, complete at {done}, resumed at {resumed}",
@@ -106,27 +117,33 @@ async fn paused_throughout(web: Service<'_>, log: &Log, since: u64) -> Result<()
     Ok(())
 }
 
-/// Compares the pod templates of two versions of a Deployment, and checks who owns the image in the second.
+/// Checks that two pod templates of a Deployment differ only in the image, and that the operator
+/// owns the new image.
 fn only_the_image(mut before: Value, after: &Value) -> Result<()> {
     let image = before.pointer_mut(IMAGE).context("no image")?;
     *image = after.pointer(IMAGE).cloned().unwrap_or_default();
-    let (old, new) = (&before["spec"]["template"], &after["spec"]["template"]);
+    let old = &before["spec"]["template"];
+    let new = &after["spec"]["template"];
     ensure!(old == new, "more than the image has changed: {old} is now {new}");
+
     let owners = Ownership::from_value(&after["metadata"]["managedFields"])?;
     let lookup = owners.lookup(&IMAGE_FIELD.parse()?, None);
-    let owners = lookup.answers.iter().flat_map(|one| &one.owners);
-    let owners: Vec<_> = owners.map(|one| (one.entry.manager(), one.entry.operation())).collect();
+    let owners = lookup.answers.iter().flat_map(|answer| &answer.owners);
+    let owners: Vec<_> =
+        owners.map(|owner| (owner.entry.manager(), owner.entry.operation())).collect();
     ensure!(owners == [(OPERATOR, Operation::Apply)], "the image is owned by {owners:?}");
     Ok(())
 }
 
-async fn three_alone(stage: &Stage) -> Result<String> {
+async fn helm3_without_belay(stage: &Stage) -> Result<String> {
     let web = stage.web();
     tell::say("The chart still says 1.0.0. Somebody changes a variable and upgrades with Helm 3.");
     let _ = web.helm("upgrade", "--set image.tag=1.0.0 --set motd=three").await?.ok()?;
+
     let live = web.live().await?;
     ensure!(live == web.image("1.0.0"), "{live} is live");
     tell::fact("Helm 3 has put 1.0.0 back, and says nothing");
+
     web.wait_for_reason("ImageReverted").await?;
     web.wait_for_reason("ReassertBackoff").await?;
     stage.kubectl("release why web").await?;
@@ -138,7 +155,7 @@ async fn three_alone(stage: &Stage) -> Result<String> {
     Ok("silently reset; Belay says who did it".to_owned())
 }
 
-async fn three_kept(stage: &Stage) -> Result<String> {
+async fn helm3_with_belay(stage: &Stage) -> Result<String> {
     let web = stage.web();
     tell::say("Back to the service where Helm 3 has put 1.0.0 back.");
     web.healthy("1.1.0").await?;
@@ -146,23 +163,28 @@ async fn three_kept(stage: &Stage) -> Result<String> {
     tell::fact("Belay has applied v1.1.0 again");
     tell::say("Without belay the next upgrade would do the same once more:");
     stage.kubectl("release doctor").await?;
-    let _ = kept(web, "three").await?;
+    let _ = upgrade_with_belay(web, "three").await?;
     Ok("repaired after a delay; then kept, the rest upgraded".to_owned())
 }
 
-async fn kept(service: Service<'_>, motd: &str) -> Result<String> {
+async fn upgrade_with_belay(service: Service<'_>, motd: &str) -> Result<String> {
     tell::say("The upgrade from before, with belay as post-renderer.");
     let motd = format!("kept-by-{motd}");
-    let more = format!("--set image.tag=1.0.0 --set motd={motd} --post-renderer belay");
-    let _ = service.helm("upgrade", &more).await?.ok()?;
-    let (live, said) = (service.live().await?, service.motd().await?);
-    ensure!(live == service.image("1.1.0") && said == motd, "{live} is live, MOTD is {said}");
+    let flags = format!("--set image.tag=1.0.0 --set motd={motd} --post-renderer belay");
+    let _ = service.helm("upgrade", &flags).await?.ok()?;
+
+    let live = service.live().await?;
+    let live_motd = service.motd().await?;
+    ensure!(
+        live == service.image("1.1.0") && live_motd == motd,
+        "{live} is live, MOTD is {live_motd}"
+    );
     tell::fact("1.1.0 still runs, and the rest of the chart was upgraded");
     service.healthy("1.1.0").await?;
     Ok("image kept, the rest upgraded".to_owned())
 }
 
-async fn four_alone(stage: &Stage) -> Result<String> {
+async fn helm4_without_belay(stage: &Stage) -> Result<String> {
     let api = stage.api();
     tell::say(
         "Helm 4 applies what it installs on the server's side, where the owner of a field counts. So another \
@@ -172,6 +194,7 @@ async fn four_alone(stage: &Stage) -> Result<String> {
     api.publish("1.1.0").await?;
     api.healthy("1.1.0").await?;
     tell::fact("v1.1.0 is healthy");
+
     tell::say("Its chart still says 1.0.0, too, when somebody upgrades it.");
     let refused = api.helm("upgrade", "--set image.tag=1.0.0 --set motd=four").await?;
     tell::output(&refused.stderr);
@@ -189,6 +212,7 @@ async fn broken(stage: &Stage) -> Result<String> {
     tell::say("The image of the next release crashes when it starts.");
     api.publish("1.2.0+crash-loop").await?;
     let bad = api.image("1.2.0_crash-loop");
+
     stage
         .wait("the broken image to be tried", || async {
             let live = api.live().await?;
@@ -198,6 +222,7 @@ async fn broken(stage: &Stage) -> Result<String> {
         .await?;
     tell::say("It is rolled out … and judged by its own pods.");
     api.healthy("1.1.0").await?;
+
     if stage.with_keda {
         let scaled = api.objects("keda.sh", "v1alpha1", "ScaledObject");
         stage
@@ -210,6 +235,7 @@ async fn broken(stage: &Stage) -> Result<String> {
             .await?;
         tell::fact("nothing is left paused");
     }
+
     api.wait_for_reason("RolledBack").await?;
     tell::fact("Belay went back to v1.1.0 by itself");
     api.refused("1.2.0+crash-loop").await?;
@@ -218,20 +244,23 @@ async fn broken(stage: &Stage) -> Result<String> {
     Ok("rolled back by itself, and remembered".to_owned())
 }
 
-async fn person(stage: &Stage) -> Result<String> {
+async fn manual_rollback(stage: &Stage) -> Result<String> {
     let web = stage.web();
     tell::say("The next release is sound, but somebody does not like it.");
     web.publish("1.2.0").await?;
     web.healthy("1.2.0").await?;
+
     stage.kubectl("release rollback web --yes --wait --reason too-green").await?;
     web.healthy("1.1.0").await?;
     web.wait_for_reason("Ready").await?;
     stage.kubectl("release status web").await?;
+
     web.refused("1.2.0").await?;
     web.polls(2).await?;
     let live = web.live().await?;
     ensure!(live == web.image("1.1.0"), "{live} is live");
     tell::fact("v1.2.0 is refused until somebody allows it, although GitHub still offers it");
+
     web.publish("1.3.0").await?;
     web.healthy("1.3.0").await?;
     tell::fact(&format!("a later release is free: v1.3.0 runs in {SHOP}"));
@@ -271,6 +300,7 @@ async fn guarded(stage: &Stage) -> Result<String> {
         "helm upgrade belay charts/belay --namespace {HOME} --reuse-values --set helmGuard=deny"
     ));
     guard::switch_to(stage.cluster, HOME, "deny").await?;
+
     let refused = web.helm("upgrade", UPGRADE).await?;
     tell::output(&refused.stderr);
     ensure!(
@@ -280,9 +310,11 @@ async fn guarded(stage: &Stage) -> Result<String> {
     let live = web.live().await?;
     ensure!(live == web.image("1.3.0"), "{live} is live");
     tell::fact("the cluster refused Helm 3; 1.3.0 still runs");
+
     let _ = web.helm("upgrade", &format!("{UPGRADE} --post-renderer belay")).await?.ok()?;
-    let (live, said) = (web.live().await?, web.motd().await?);
-    ensure!(live == web.image("1.3.0") && said == "guarded", "{live} is live, MOTD is {said}");
+    let live = web.live().await?;
+    let motd = web.motd().await?;
+    ensure!(live == web.image("1.3.0") && motd == "guarded", "{live} is live, MOTD is {motd}");
     tell::fact("with the flag, the same upgrade succeeds and keeps 1.3.0");
     web.ready(5, "1.3.0").await?;
     Ok("refused; repaired with the flag".to_owned())
@@ -296,20 +328,24 @@ async fn fixed_tag(stage: &Stage) -> Result<String> {
     let _ = docs.helm("install", MAIN).await?.ok()?;
     docs.healthy(&first).await?;
     tell::fact("Belay has pinned the digest that the pods ran");
+
     let good = docs.push_main("build-42").await?;
     docs.healthy(&good).await?;
     let bad = docs.push_main("build-43-crash-loop").await?;
     docs.wait_for_reason("RolledBack").await?;
     docs.healthy(&good).await?;
     docs.ready(3, &good).await?;
+
     tell::say("The pipeline asks what became of exactly its push.");
     let digits = &bad["main@sha256:".len()..][..12];
     stage.kubectl(&format!("release status docs --until ready --for {digits}")).await?;
     stage.kubectl("release history docs").await?;
+
     let upgrade = format!("{MAIN} --set motd=main");
     let refused = docs.helm("upgrade", &upgrade).await?;
     ensure!(refused.stderr.contains(guard::MESSAGE), "the guard did not refuse it");
     tell::fact("the guard refuses the bare tag, which still names the image that crashes");
+
     let _ = docs.helm("upgrade", &format!("{upgrade} --post-renderer belay")).await?.ok()?;
     let live = docs.live().await?;
     ensure!(live == docs.image(&good), "{live} is live");

@@ -22,6 +22,7 @@ async fn play(stage: &Stage) -> Result<String> {
         "An AnalysisTemplate with the labels belay.dev/target=api and rollback=true allows 5 % of requests \
          to fail. The Argo Rollouts controller is real. The metric is scripted: 30 % at first, then 0.",
     );
+
     for (times, rate) in [(Times::Next(1), 0.3), (Times::Always, 0.0)] {
         let body = json!({ "rate": rate }).to_string();
         stage.github.script(
@@ -30,6 +31,7 @@ async fn play(stage: &Stage) -> Result<String> {
             Reply::Answer { status: 200, headers: Vec::new(), body },
         )?;
     }
+
     let web =
         json!({ "url": format!("{}/errors", stage.github.base_url()), "jsonPath": "{$.rate}" });
     let metric = json!({ "name": "error-rate", "successCondition": "result < 0.05", "provider": { "web": web } });
@@ -41,6 +43,7 @@ async fn play(stage: &Stage) -> Result<String> {
         &[argo::object("AnalysisTemplate", &metadata, &json!({ "metrics": [metric] }))],
     )
     .await?;
+
     api.publish("1.3.0").await?;
     stage.wait("v1.3.0 to be blocked", || api.refused("1.3.0")).await?;
     api.healthy("1.1.0").await?;

@@ -1,7 +1,8 @@
 //! Runs the demo on an existing cluster: preflight checks, confirmation and cleanup.
 //!
-//! The demo only starts if it can tell its own objects from others, so its namespaces must not exist. No
-//! workload may follow releases either, because the demo's operator would manage it from the scripted GitHub.
+//! The demo only starts if it can tell its own objects from others, so its namespaces must not
+//! exist. No workload may follow releases either, because the demo's operator would update it from
+//! the scripted GitHub.
 
 use std::{
     collections::BTreeSet,
@@ -80,24 +81,26 @@ impl Existing {
         let made = Mutex::default();
         let existing =
             Self { cluster, namespaces, crds, title, wants_keda: options.keda, known, made };
+
         let namespaces = names(&existing.namespaces, "namespaces").await?;
-        let taken = existing.own().into_iter().find(|name| namespaces.contains(*name));
+        let taken = existing.own_namespaces().into_iter().find(|name| namespaces.contains(*name));
         if let Some(name) = taken {
             anyhow::bail!(
                 "namespace {name} exists already, and the demo overwrites nothing: delete it if it is left \
                  of a demo that was killed, or take another cluster"
             );
         }
+
         let deployments: Api<Deployment> = Api::all(client);
         let all = deployments.list(&ListParams::default()).await.context("list Deployments")?;
-        for one in &all {
-            let follows = one.annotations().contains_key(FOLLOWS);
-            let is_belay = one.labels().get(LABEL.0).is_some_and(|it| it == LABEL.1);
+        for deployment in &all {
+            let follows = deployment.annotations().contains_key(FOLLOWS);
+            let is_belay = deployment.labels().get(LABEL.0).is_some_and(|value| value == LABEL.1);
             ensure!(
                 !follows && !is_belay,
                 "Deployment {}/{} {}: take a cluster without Belay",
-                one.namespace().unwrap_or_default(),
-                one.name_any(),
+                deployment.namespace().unwrap_or_default(),
+                deployment.name_any(),
                 if is_belay {
                     "is Belay itself, and would follow what the demo publishes"
                 } else {
@@ -110,23 +113,25 @@ impl Existing {
 
     /// Whether the demo starts KEDA. If KEDA's CRDs exist, it assumes that KEDA is already running.
     pub(super) fn brings_keda(&self) -> bool {
-        self.wants_keda && !self.has(KEDA)
+        self.wants_keda && !self.has_crds_of(KEDA)
     }
 
-    fn has(&self, group: &str) -> bool {
+    fn has_crds_of(&self, group: &str) -> bool {
         self.known.iter().any(|name| name.ends_with(group))
     }
 
     /// The namespaces that the demo creates.
-    fn own(&self) -> Vec<&'static str> {
-        let mut all = vec![SHOP, HOME];
-        all.extend(self.brings_keda().then_some(keda::NAMESPACE));
-        all
+    fn own_namespaces(&self) -> Vec<&'static str> {
+        let mut namespaces = vec![SHOP, HOME];
+        if self.brings_keda() {
+            namespaces.push(keda::NAMESPACE);
+        }
+        namespaces
     }
 
     /// Adjusts the chart's values for an existing cluster.
     pub(super) fn adjust(&self, values: &mut Value) {
-        values["crds"] = json!({ "install": !self.has(BELAY) });
+        values["crds"] = json!({ "install": !self.has_crds_of(BELAY) });
         // The operator runs on this machine, so no node should pull its image.
         values["nodeSelector"] = json!({ "belay.dev/demo": "runs-beside-the-cluster" });
     }
@@ -135,9 +140,14 @@ impl Existing {
     pub(super) fn ask(&self, yes: bool) -> Result<Answer> {
         tell::title("An existing cluster");
         tell::say(&format!("The demo plays on {}.", self.title));
+
         let mut crds = Vec::new();
-        crds.extend((!self.has(BELAY)).then_some("Belay"));
-        crds.extend(self.brings_keda().then_some("KEDA"));
+        if !self.has_crds_of(BELAY) {
+            crds.push("Belay");
+        }
+        if self.brings_keda() {
+            crds.push("KEDA");
+        }
         let crds = if crds.is_empty() {
             "no CRDs".to_owned()
         } else {
@@ -146,15 +156,17 @@ impl Existing {
         tell::say(&format!(
             "It makes the namespaces {}, the cluster roles and admission policies of charts/belay, and {crds}; at \
              the end it removes all of these. {} registry, the operator and the scripted GitHub run on this machine.",
-            self.own().join(", "),
+            self.own_namespaces().join(", "),
             if self.brings_keda() { "KEDA, a" } else { "A" },
         ));
+
         if yes {
             return Ok(Answer::Yes);
         }
         if !std::io::stdin().is_terminal() {
             return Ok(Answer::Nobody);
         }
+
         print!("go on? [y/N] ");
         std::io::stdout().flush().context("ask on standard output")?;
         let mut answer = String::new();
@@ -165,9 +177,9 @@ impl Existing {
 
     /// Creates the demo's namespaces. If someone else, such as another demo, has created one since
     /// [`Existing::inspect`], this fails and leaves that namespace alone.
-    pub(super) async fn take(&self) -> Result<()> {
+    pub(super) async fn create_namespaces(&self) -> Result<()> {
         let client = self.cluster.admin()?;
-        for name in self.own() {
+        for name in self.own_namespaces() {
             let uid = make_namespace(&client, name).await?;
             self.made().push((name, uid));
         }
@@ -178,16 +190,17 @@ impl Existing {
         self.made.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Deletes what the demo created. The operators must still be running, because KEDA has to remove its
-    /// finalizers from the ScaledObjects.
+    /// Deletes what the demo created. The operators must still be running, because KEDA has to
+    /// remove its finalizers from the ScaledObjects.
     pub(super) async fn clean(&self) -> Result<()> {
         tell::title("Taking it down");
         let made = self.made().clone();
         let (shop, others): (Vec<_>, Vec<_>) =
             made.iter().cloned().partition(|(name, _)| *name == SHOP);
         remove(&self.namespaces, &shop).await?;
+
         // The demo creates nothing else until it has all of its namespaces.
-        if made.len() == self.own().len() {
+        if made.len() == self.own_namespaces().len() {
             // The hooks would run the operator in a pod, and no claims are left for them to drop.
             let uninstall = ["uninstall", "belay", "--no-hooks", "--ignore-not-found"];
             let helm = self.cluster.tool(Binary::Helm4)?.args(uninstall);
@@ -195,16 +208,18 @@ impl Existing {
                 helm.args(["--namespace", HOME]).ok().await.context("uninstall charts/belay")?;
         }
         remove(&self.namespaces, &others).await?;
-        if made.len() == self.own().len() {
+
+        if made.len() == self.own_namespaces().len() {
             let crds =
                 self.crds.list_metadata(&ListParams::default()).await.context("list CRDs")?;
             let is_new = |name: &str| {
                 !self.known.contains(name) && (name.ends_with(BELAY) || name.ends_with(KEDA))
             };
-            let crds = crds.items.into_iter().filter(|one| is_new(&one.name_any()));
+            let crds = crds.items.into_iter().filter(|crd| is_new(&crd.name_any()));
             let crds: Vec<_> =
-                crds.map(|one| (one.name_any(), one.uid().unwrap_or_default())).collect();
+                crds.map(|crd| (crd.name_any(), crd.uid().unwrap_or_default())).collect();
             remove(&self.crds, &crds).await?;
+
             let left = ["get", CLUSTER_WIDE, "--selector=app.kubernetes.io/part-of=belay"];
             let left = self.cluster.tool(Binary::Kubectl)?.args(left).arg("--output=name");
             let left = left.ok().await.context("look for what is left")?;
@@ -216,25 +231,26 @@ impl Existing {
 }
 
 /// Deletes objects, each given by name and UID, and waits until they are gone.
-async fn remove<K, N>(api: &Api<K>, all: &[(N, String)]) -> Result<()>
+async fn remove<K, N>(api: &Api<K>, objects: &[(N, String)]) -> Result<()>
 where
     K: Clone + Debug + DeserializeOwned,
     N: AsRef<str>,
 {
-    for (name, uid) in all {
+    for (name, uid) in objects {
         let name = name.as_ref();
-        let it = Preconditions { uid: Some(uid.clone()), ..Preconditions::default() };
-        match api.delete(name, &DeleteParams::default().preconditions(it)).await {
+        let same_uid = Preconditions { uid: Some(uid.clone()), ..Preconditions::default() };
+        match api.delete(name, &DeleteParams::default().preconditions(same_uid)).await {
             // The object is gone, or another object has its name.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
-            done => drop(done.with_context(|| format!("delete {name}"))?),
+            result => drop(result.with_context(|| format!("delete {name}"))?),
         }
     }
-    for (name, uid) in all {
+
+    for (name, uid) in objects {
         let name = name.as_ref();
         wait::until(&format!("{name} to be gone"), 2 * wait::SOON, || async {
             match api.get_metadata_opt(name).await {
-                Ok(Some(found)) if found.metadata.uid.as_ref() == Some(uid) => {
+                Ok(Some(object)) if object.metadata.uid.as_ref() == Some(uid) => {
                     Err("it is still there".to_owned())
                 }
                 Ok(_) => Ok(()),
@@ -252,5 +268,5 @@ where
 {
     let all = api.list_metadata(&ListParams::default()).await;
     let all = all.with_context(|| format!("list {kind}"))?;
-    Ok(all.items.into_iter().filter_map(|one| one.metadata.name).collect())
+    Ok(all.items.into_iter().filter_map(|object| object.metadata.name).collect())
 }

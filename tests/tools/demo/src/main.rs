@@ -1,7 +1,7 @@
 //! Demonstrates Belay's main job on real components, starting from an empty cluster.
 //!
-//! The demo explains each step and verifies every claim against the API server. A false claim ends it with an
-//! error.
+//! The demo explains each step and verifies every claim against the API server. A false claim ends
+//! it with an error.
 
 mod acts;
 mod analysis;
@@ -29,10 +29,12 @@ use self::{
 /// Shows what Belay is for, on real components.
 #[derive(Debug, Clone, Default, Parser)]
 struct Options {
-    /// Adds KEDA, whose autoscaling Belay pauses around each rollout. Go builds KEDA the first time.
+    /// Adds KEDA, whose autoscaling Belay pauses around each rollout. Go builds KEDA the first
+    /// time.
     #[arg(long)]
     keda: bool,
-    /// Adds Argo Rollouts, whose analysis of a metric rolls a release back. Go builds it the first time.
+    /// Adds Argo Rollouts, whose analysis of a metric rolls a release back. Go builds it the first
+    /// time.
     #[arg(long, conflicts_with_all = ["kubeconfig", "record"])]
     rollouts: bool,
     /// The version of Kubernetes to start.
@@ -47,8 +49,8 @@ struct Options {
     /// Polls GitHub every second instead of every two.
     #[arg(long)]
     fast: bool,
-    /// Runs on the cluster of this file's current context, and deletes what it created at the end. The nodes
-    /// must be scripted, as in `cargo xtask cluster up`.
+    /// Runs on the cluster of this file's current context, and deletes what it created at the end.
+    /// The nodes must be scripted, as in `cargo xtask cluster up`.
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
     /// Skips the confirmation before creating objects in that cluster.
@@ -65,6 +67,11 @@ struct Options {
 impl Options {
     fn components(&self) -> Result<Components, ComponentError> {
         Components::for_kubernetes(self.kubernetes.as_deref())
+    }
+
+    /// Whether an option asks for something that the demo on example files cannot show.
+    fn needs_cluster(&self) -> bool {
+        self.keda || self.rollouts || self.keep || self.dashboard || self.kubeconfig.is_some()
     }
 }
 
@@ -85,28 +92,25 @@ async fn run(options: Options) -> Result<ExitCode> {
         cast::record(options.check)?;
         return Ok(ExitCode::SUCCESS);
     }
+
     let mut needed = Component::CLUSTER.to_vec();
     needed.extend(options.keda.then_some(Component::Keda));
     needed.extend(options.rollouts.then_some(Component::ArgoRollouts));
     match options.components()?.ensure(&needed) {
-        Err(ComponentError::NoInstaller)
-            if !(options.keda
-                || options.rollouts
-                || options.keep
-                || options.dashboard
-                || options.kubeconfig.is_some()) =>
-        {
+        Err(ComponentError::NoInstaller) if !options.needs_cluster() => {
             files::play()?;
             return Ok(ExitCode::SUCCESS);
         }
         provided => provided?,
     }
+
     let Some(file) = &options.kubeconfig else {
         play(&options, None).await?;
         tell::say("Everything is stopped and removed.");
         last_line(&options);
         return Ok(ExitCode::SUCCESS);
     };
+
     let existing = Existing::inspect(file, &options).await?;
     match existing.ask(options.yes)? {
         Answer::Yes => {}
@@ -121,6 +125,7 @@ async fn run(options: Options) -> Result<ExitCode> {
             return Ok(ExitCode::from(2));
         }
     }
+
     play(&options, Some(&existing)).await?;
     last_line(&options);
     Ok(ExitCode::SUCCESS)
@@ -134,11 +139,13 @@ fn last_line(options: &Options) {
     });
 }
 
-/// Runs in a new cluster or an existing one. An existing cluster is cleaned up even after a failure.
+/// Runs in a new cluster or an existing one. An existing cluster is cleaned up even after a
+/// failure.
 async fn play(options: &Options, existing: Option<&Existing>) -> Result<()> {
     let mut stage = None;
     let shown = show(options, existing, &mut stage).await;
     let Some(existing) = existing else { return shown };
+
     let cleaned = existing.clean().await.context("remove what the demo made in the cluster");
     // The cleanup needed the operators.
     drop(stage);
@@ -155,6 +162,7 @@ async fn show(
 ) -> Result<()> {
     let begun = Instant::now();
     let stage = stage.insert(unless_interrupted(Box::pin(Stage::set(options, existing))).await?);
+
     let mut summary = Summary::default();
     for act in ACTS.iter().chain(options.rollouts.then_some(&analysis::ACT)) {
         tell::title(act.title);

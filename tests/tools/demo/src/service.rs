@@ -63,16 +63,17 @@ impl<'s> Service<'s> {
     }
 
     /// Runs the service's Helm on the demo chart, and prints the command.
-    pub(super) async fn helm(self, verb: &str, more: &str) -> Result<Finished> {
+    pub(super) async fn helm(self, verb: &str, flags: &str) -> Result<Finished> {
         let number = if self.helm == Major::Three { 3 } else { 4 };
-        tell::command(&format!("helm{number} {verb} {} ./chart {more}", self.name));
+        tell::command(&format!("helm{number} {verb} {} ./chart {flags}", self.name));
+
         let cluster = self.stage.cluster;
         let state = cluster.run().folder().join("state");
         let tool = helms::helm(cluster, self.helm, &state).await?;
         let tool = tool.args([verb, self.name]).arg(suite("charts/demo"));
         let values =
             format!("image.registry={},keda={}", self.stage.registry.host(), self.stage.with_keda);
-        let tool = tool.args(more.split_whitespace()).args(["--set", &values]);
+        let tool = tool.args(flags.split_whitespace()).args(["--set", &values]);
         Ok(tool.args(["--namespace", SHOP]).run().await?)
     }
 
@@ -82,19 +83,20 @@ impl<'s> Service<'s> {
     }
 
     pub(super) async fn deployment(self) -> Result<Value> {
-        let found = self.objects("apps", "v1", "Deployment").get(self.name).await;
-        let found = found.with_context(|| format!("read Deployment {}", self.name))?;
-        Ok(serde_json::to_value(found)?)
+        let deployment = self.objects("apps", "v1", "Deployment").get(self.name).await;
+        let deployment = deployment.with_context(|| format!("read Deployment {}", self.name))?;
+        Ok(serde_json::to_value(deployment)?)
     }
 
     async fn container(self) -> Result<Container> {
         let api: Api<Deployment> = Api::namespaced(self.stage.client.clone(), SHOP);
-        let found = api.get(self.name).await;
-        let found = found.with_context(|| format!("read Deployment {}", self.name))?;
-        let pod = found.spec.and_then(|spec| spec.template.spec).context("no pod template")?;
+        let deployment = api.get(self.name).await;
+        let deployment = deployment.with_context(|| format!("read Deployment {}", self.name))?;
+        let pod = deployment.spec.and_then(|spec| spec.template.spec).context("no pod template")?;
         pod.containers.into_iter().next().context("no container")
     }
 
+    /// The image in the live Deployment.
     pub(super) async fn live(self) -> Result<String> {
         self.container().await?.image.context("no image")
     }
@@ -102,8 +104,8 @@ impl<'s> Service<'s> {
     /// An environment variable that shows whether the rest of an upgrade was applied.
     pub(super) async fn motd(self) -> Result<String> {
         let variables = self.container().await?.env;
-        let motd = variables.into_iter().flatten().find(|one| one.name == "MOTD");
-        motd.and_then(|one| one.value).context("no variable MOTD")
+        let motd = variables.into_iter().flatten().find(|variable| variable.name == "MOTD");
+        motd.and_then(|variable| variable.value).context("no variable MOTD")
     }
 
     pub(super) async fn pods(self) -> Result<Vec<Pod>> {
@@ -139,7 +141,9 @@ impl<'s> Service<'s> {
                 let runs = |pod: &Pod| {
                     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
                     is_ready(pod)
-                        && containers.map(|one| one.image.as_deref()).eq([Some(image.as_str())])
+                        && containers
+                            .map(|container| container.image.as_deref())
+                            .eq([Some(image.as_str())])
                 };
                 let ready = pods.iter().filter(|pod| runs(pod)).count();
                 ensure!(pods.len() == count && ready == count, "{ready} of {}", pods.len());
@@ -153,7 +157,8 @@ impl<'s> Service<'s> {
         self.stage
             .wait(&format!("Belay to say {reason}"), || async {
                 let status = self.status().await?.status.unwrap_or_default();
-                let conditions = status.conditions.iter().map(|one| one.reason.as_str());
+                let conditions =
+                    status.conditions.iter().map(|condition| condition.reason.as_str());
                 let timer = status.waiting.as_ref().map(|waiting| waiting.reason.as_str());
                 let reasons: Vec<_> = conditions.chain(timer).collect();
                 ensure!(reasons.contains(&reason), "it says {reasons:?}");
@@ -165,18 +170,20 @@ impl<'s> Service<'s> {
     /// Checks that Belay refuses a version.
     pub(super) async fn refused(self, version: &str) -> Result<()> {
         let status = self.status().await?.status.unwrap_or_default();
-        let from: Vec<_> = status.blocked.into_iter().map(|one| one.from).collect();
-        ensure!(from.contains(&format!("v{version}")), "blocked are {from:?}");
+        let versions: Vec<_> = status.blocked.into_iter().map(|block| block.from).collect();
+        ensure!(versions.contains(&format!("v{version}")), "blocked are {versions:?}");
         Ok(())
     }
 
     /// Waits until Belay has polled GitHub for releases `count` more times.
     pub(super) async fn polls(self, count: usize) -> Result<()> {
         let github = &self.stage.github;
-        let (mark, path) = (github.mark(), format!("/repos/{}/releases", self.repository()));
+        let mark = github.mark();
+        let path = format!("/repos/{}/releases", self.repository());
         self.stage
             .wait("Belay to look for releases again", || async {
-                let asked = github.log().since(mark).count(|one| one.path.starts_with(&path));
+                let asked =
+                    github.log().since(mark).count(|request| request.path.starts_with(&path));
                 ensure!(asked >= count, "{asked} times");
                 Ok(())
             })
@@ -193,16 +200,18 @@ impl<'s> Service<'s> {
         let pinned =
             version.split_once('@').and_then(|(tag, digest)| VersionId::pinned(tag, digest));
         let id = pinned.map_or_else(|| format!("v{version}"), |id| id.to_string());
+
         let all = api.list(&ListParams::default()).await.context("list Releases")?;
-        let is_it = |one: &Release| {
-            let config = one.config();
-            config.target_name == self.name && config.revisions.iter().any(|it| it.id == id)
+        let is_wanted = |release: &Release| {
+            let config = release.config();
+            config.target_name == self.name
+                && config.revisions.iter().any(|revision| revision.id == id)
         };
-        Ok(all.items.into_iter().find(is_it))
+        Ok(all.items.into_iter().find(is_wanted))
     }
 }
 
 pub(super) fn is_ready(pod: &Pod) -> bool {
     let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions.into_iter().any(|one| one.type_ == "Ready" && one.status == "True")
+    conditions.into_iter().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }

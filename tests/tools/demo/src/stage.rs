@@ -56,25 +56,28 @@ impl Stage {
         tell::title("The stage");
         let cluster = match existing {
             Some(existing) => existing.cluster,
-            None => own(options.components()?).await?,
+            None => start_cluster(options.components()?).await?,
         };
         let client = cluster.admin()?;
         let version =
             client.apiserver_version().await.context("ask the API server for its version")?;
         tell::fact(&format!("the API server says it is Kubernetes {}", version.git_version));
+
         match existing {
-            Some(existing) => existing.take().await?,
+            Some(existing) => existing.create_namespaces().await?,
             None => {
                 for name in [HOME, SHOP] {
                     let _ = make_namespace(&client, name).await?;
                 }
             }
         }
+
         let brings_keda = existing.map_or(options.keda, Existing::brings_keda);
         let keda = if brings_keda { Some(Keda::start(cluster).await?) } else { None };
         let registry = Registry::start(cluster).await?;
         let github = GitHub::start().await?;
         github.set_limits(LimitSettings::off())?;
+
         let repositories = [WEB, API, CART, SEARCH].map(|name| format!("acme/{name}"));
         for repository in &repositories {
             github.create_repository(repository)?;
@@ -87,6 +90,7 @@ impl Stage {
         };
         let secrets: Api<Secret> = Api::namespaced(client.clone(), HOME);
         secrets.create(&PostParams::default(), &secret).await?;
+
         tell::say(
             "Helm installs charts/belay. The program of that Deployment runs as a process of this \
              machine, with the command, the environment and the ServiceAccount of the chart. Only the \
@@ -96,10 +100,11 @@ impl Stage {
             "Two waits are shortened for the demo. A crashing pod fails its release after 5 seconds \
              instead of 30, and a reverted image is repaired after 10 seconds instead of 60.",
         );
+
         let poll = if options.fast { "1s" } else { "2s" };
         let mut values = json!({
             "github": { "url": github.base_url(), "tokenSecret": { "name": "github" } },
-            // By default, Helm's revert within an hour of a success would count as a manual rollback.
+            // By default, a revert by Helm within an hour of a success counts as a manual rollback.
             "revertWindow": "0s",
             "pollInterval": poll,
             // Two other acts fill the time until the repair, and `why` must run before it.
@@ -115,11 +120,13 @@ impl Stage {
         if let Some(existing) = existing {
             existing.adjust(&mut values);
         }
+
         let mut words = vec![format!("helm install belay charts/belay --namespace {HOME} --wait")];
-        words.extend(settings("", &values));
+        words.extend(set_arguments("", &values));
         tell::command(&words.join(" \\\n      --set "));
         let operator = HostedOperator::install(cluster, HOME, Installation::new(values)).await?;
         tell::fact("belay-operator is ready");
+
         let is_existing = existing.is_some();
         Ok(Self {
             operator,
@@ -168,8 +175,8 @@ impl Stage {
         tokio::signal::ctrl_c().await.context("wait for Ctrl-C")
     }
 
-    /// Runs `kubectl WORDS` in the namespace, and prints the command and its output. Exit code 3 is accepted,
-    /// because the plugin uses it to report a problem that it found.
+    /// Runs `kubectl WORDS` in the namespace, and prints the command and its output. Exit code 3 is
+    /// accepted, because the plugin uses it to report a problem that it found.
     pub(super) async fn kubectl(&self, words: &str) -> Result<()> {
         tell::command(&format!("kubectl {words}"));
         let mut path = vec![programs()?];
@@ -188,21 +195,22 @@ impl Stage {
     where
         F: Future<Output = Result<T>>,
     {
-        let found = wait::until(what, 2 * wait::SOON, || {
+        let result = wait::until(what, 2 * wait::SOON, || {
             let check = check();
             async move { check.await.map_err(|error| format!("{error:#}")) }
         })
         .await;
-        let Err(error) = found else { return Ok(found?) };
+        let Err(error) = result else { return Ok(result?) };
+
         let log = self.operator.logs().unwrap_or_default();
         let last: Vec<&str> = log.lines().rev().take(20).collect();
         let last: Vec<&str> = last.into_iter().rev().collect();
-        let nodes = self.nodes().await;
-        bail!("{error}{nodes}\nthe operator's last words:\n{}", last.join("\n"))
+        let hint = self.hint_about_nodes().await;
+        bail!("{error}{hint}\nthe operator's last words:\n{}", last.join("\n"))
     }
 
     /// A hint about an existing cluster's nodes, if they are why nothing progresses.
-    async fn nodes(&self) -> &'static str {
+    async fn hint_about_nodes(&self) -> &'static str {
         match self.web().pods().await {
             Ok(pods) if self.is_existing && !pods.iter().any(is_ready) => {
                 "\nno pod of the web service is ready: the demo needs a cluster whose nodes are scripted, as \
@@ -214,17 +222,17 @@ impl Stage {
 }
 
 /// Flattens a chart value into one `--set` argument per leaf.
-fn settings(path: &str, value: &Value) -> Vec<String> {
+fn set_arguments(path: &str, value: &Value) -> Vec<String> {
     match value {
         Value::Object(map) => map
             .iter()
             .flat_map(|(key, value)| {
-                settings(&format!("{path}.{}", key.replace('.', r"\\.")), value)
+                set_arguments(&format!("{path}.{}", key.replace('.', r"\\.")), value)
             })
             .collect(),
         Value::Array(items) => (0..)
             .zip(items)
-            .flat_map(|(at, item)| settings(&format!("{path}[{at}]"), item))
+            .flat_map(|(index, item)| set_arguments(&format!("{path}[{index}]"), item))
             .collect(),
         leaf => {
             vec![format!("{}={}", path.trim_start_matches('.'), leaf.to_string().trim_matches('"'))]
@@ -242,7 +250,7 @@ pub(super) async fn make_namespace(client: &Client, name: &str) -> Result<String
 }
 
 /// Starts a cluster that runs until the program exits.
-async fn own(components: Components) -> Result<&'static Cluster> {
+async fn start_cluster(components: Components) -> Result<&'static Cluster> {
     tell::say(
         "Starting etcd, kube-apiserver, its controllers, one node and a registry. Nothing here runs containers: \
          the node and GitHub are scripted. All else is real.",

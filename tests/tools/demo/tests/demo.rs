@@ -65,20 +65,20 @@ async fn becomes(cluster: &Cluster, before: &str) -> Result<()> {
 }
 
 /// A cluster from `cargo xtask cluster up`, which is stopped on drop.
-struct Standing {
+struct DevCluster {
     name: String,
     kubeconfig: PathBuf,
 }
 
-impl Standing {
+impl DevCluster {
     fn up() -> Result<Self> {
         let name = format!("demo-{}", std::process::id());
-        let mut standing = Self { name, kubeconfig: PathBuf::new() };
-        let output = standing.testbed("up")?.output().context("start testbed")?;
+        let mut dev_cluster = Self { name, kubeconfig: PathBuf::new() };
+        let output = dev_cluster.testbed("up")?.output().context("start testbed")?;
         let exports = String::from_utf8_lossy(&output.stdout).into_owned();
         let export = exports.lines().find_map(|line| line.strip_prefix("export KUBECONFIG="));
-        standing.kubeconfig = export.with_context(|| text(&output))?.trim_matches('"').into();
-        Ok(standing)
+        dev_cluster.kubeconfig = export.with_context(|| text(&output))?.trim_matches('"').into();
+        Ok(dev_cluster)
     }
 
     fn testbed(&self, verb: &str) -> Result<Command> {
@@ -88,7 +88,7 @@ impl Standing {
     }
 }
 
-impl Drop for Standing {
+impl Drop for DevCluster {
     fn drop(&mut self) {
         let _ = self.testbed("down").map(|mut command| command.output());
     }
@@ -167,25 +167,25 @@ fn the_demo_on_its_own_cluster_matches_the_recording() -> Result<()> {
 
 #[tokio::test]
 async fn the_demo_on_an_existing_cluster_shows_everything_and_leaves_nothing() -> Result<()> {
-    let standing = Standing::up()?;
-    let place = Place::read(&standing.kubeconfig)?;
+    let dev_cluster = DevCluster::up()?;
+    let place = Place::read(&dev_cluster.kubeconfig)?;
     let cluster = Cluster::attach(&place, Components::from_env()?)?;
     let before = object_names(&cluster).await?;
-    let demo = Shown::start(demo(&standing.kubeconfig, &["--yes", "--keep", "--keda"]))?;
+    let demo = Shown::start(demo(&dev_cluster.kubeconfig, &["--yes", "--keep", "--keda"]))?;
     let text = demo.until_it_stays().await?;
-    let said: String = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let file = standing.kubeconfig.display();
+    let unwrapped: String = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let file = dev_cluster.kubeconfig.display();
     let named = format!("context testbed of {file}, {}.", place.access.server);
-    ensure!(said.contains(&named), "{text}");
-    ensure!(said.contains("namespaces shop, belay-system, keda,"), "{text}");
-    ensure!(said.contains("✔ A person goes back"), "{text}");
+    ensure!(unwrapped.contains(&named), "{text}");
+    ensure!(unwrapped.contains("namespaces shop, belay-system, keda,"), "{text}");
+    ensure!(unwrapped.contains("✔ A person goes back"), "{text}");
 
     // The commands that the demo suggests.
     let (_, typed) = text.split_once(KEEP_TITLE).with_context(|| text.clone())?;
     let (_, typed) = typed.split_once('\n').context("nothing after the title")?;
     let output = Command::new("bash").args(["-e", "-c", typed]).output()?;
-    let did = self::text(&output);
-    ensure!(output.status.success() && did.contains("has been upgraded"), "{typed}\n{did}");
+    let printed = self::text(&output);
+    ensure!(output.status.success() && printed.contains("has been upgraded"), "{typed}\n{printed}");
 
     demo.running.interrupt()?;
     assert_eq!(demo.running.ends().await?, Some(0), "{}", demo.text()?);

@@ -1,5 +1,5 @@
-//! Runs cargo, always for the whole workspace and with the same features, so that no call rebuilds what
-//! another has built.
+//! Runs cargo, always for the whole workspace and with the same features, so that no call rebuilds
+//! what another has built.
 
 use std::{
     ffi::OsStr,
@@ -30,7 +30,7 @@ pub(crate) fn path() -> PathBuf {
 #[derive(Debug)]
 pub(crate) struct Cargo {
     root: PathBuf,
-    /// This program. Linux no longer tells its path once a build has replaced the file.
+    /// This program's path. Linux no longer reports it once a build has replaced the file.
     xtask: PathBuf,
     components: Components,
     /// The value of `--kubernetes`, which is passed to every child.
@@ -128,7 +128,8 @@ impl Cargo {
         serde_json::from_slice(&output.stdout).context("read the output of `cargo metadata`")
     }
 
-    /// Builds a program of the workspace with those that it needs, and returns a command that runs it.
+    /// Builds a program of the workspace with those that it needs, and returns a command that runs
+    /// it.
     ///
     /// `cargo run` would build one package with different features, and so rebuild its
     /// dependencies.
@@ -164,6 +165,7 @@ impl Cargo {
             "serde_json",
             "sha2",
         ];
+
         let status = self
             .command()
             .args(["test", "--workspace", "--locked", "--test=model"])
@@ -199,6 +201,7 @@ impl Cargo {
                 command.env_remove("CARGO_ENCODED_RUSTFLAGS");
             }
         }
+
         let output = command
             .args(&arguments)
             .args(["--workspace", "--locked", "--message-format=json-render-diagnostics"])
@@ -207,6 +210,7 @@ impl Cargo {
             .context("start cargo")?;
         let words = arguments.join(" ");
         ensure!(output.status.success(), "`cargo {words}` failed ({})", output.status);
+
         let lines = output.stdout.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
         let mut artifacts = Vec::new();
         for line in lines {

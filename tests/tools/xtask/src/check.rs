@@ -1,4 +1,5 @@
-//! The static checks: format, our own checks, dependencies, links, lints, generated files.
+//! `cargo xtask check` runs the static checks: formatting, the project's own rules, dependencies,
+//! links, lints and generated files.
 
 use std::process::ExitCode;
 
@@ -14,18 +15,22 @@ use crate::{
 pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
     cargo.ok(&["fmt", "--all", "--check"])?;
     cargo.ok(&["fmt", "--manifest-path=tests/fetch/Cargo.toml", "--check"])?;
+
     let findings = checks::run_all(cargo.root()).context("run the static checks")?;
     for finding in &findings {
         eprintln!("{finding}");
     }
     ensure!(findings.is_empty(), "{} findings", findings.len());
-    // Its fourth check, of advisories, needs the network.
+
+    // cargo-deny's fourth check, of advisories, is left out because it needs the network.
     let deny =
         "--workspace --locked check -D unmatched-skip -D unnecessary-skip bans licenses sources";
     lint(cargo, Binary::CargoDeny, deny, &[])?;
+
     // Links to other hosts are left out, because a check that needs the network would be flaky.
     let lychee = "--offline --include-fragments --no-progress";
     lint(cargo, Binary::Lychee, lychee, &checks::pages(cargo.root())?)?;
+
     // `--all-targets` leaves out the test executables that have `test = false`.
     for targets in ["--all-targets", "--test=*"] {
         cargo.ok(&["clippy", "--workspace", targets, "--locked", "--", "-D", "warnings"])?;
@@ -34,13 +39,15 @@ pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
     let status =
         clippy.args(["--all-targets", "--", "-D", "warnings"]).status().context("start cargo")?;
     ensure!(status.success(), "`cargo clippy` failed for tests/fetch ({status})");
+
     generate::run(cargo, true)?;
     println!("static checks passed");
     Ok(ExitCode::SUCCESS)
 }
 
 fn lint(cargo: &Cargo, tool: Binary, options: &str, files: &[String]) -> Result<()> {
-    let (name, mut command) = (tool.file_name(), cargo.child(cargo.components().binary(tool)?));
+    let name = tool.file_name();
+    let mut command = cargo.child(cargo.components().binary(tool)?);
     let status = command.args(options.split(' ')).args(files).status();
     let status = status.with_context(|| format!("start {name}"))?;
     ensure!(status.success(), "`{name} {options}` failed ({status})");

@@ -32,6 +32,7 @@ pub(crate) fn checks(cargo: &Cargo) -> Result<[(&'static str, Command); 2]> {
     check.env("RUSTC", components.binary(Binary::Rustc)?);
     check.env("CARGO_TARGET_DIR", components.cache().root().join("cross-target"));
     check.env("RUSTFLAGS", "--deny=warnings").env_remove("CARGO_ENCODED_RUSTFLAGS");
+
     let library = aws_lc_library(cargo)?;
     let xtask = cargo.xtask().display();
     for target in TARGETS {
@@ -43,6 +44,7 @@ pub(crate) fn checks(cargo: &Cargo) -> Result<[(&'static str, Command); 2]> {
         check.arg(format!("{script}.rustc-cfg=['{}']", target.replace('-', "_")));
         check.arg(format!("{script}.include='unused'")).arg(format!("--target={target}"));
     }
+
     let mut actionlint = cargo.child(components.binary(Binary::Actionlint)?);
     for workflow in fs::read_dir(cargo.root().join(".github/workflows"))? {
         actionlint.arg(workflow?.path());

@@ -44,7 +44,8 @@ pub(crate) struct Options {
     /// Runs the packed `belay` and `kubectl release` on example files before anything is published.
     #[arg(long)]
     smoke_test: bool,
-    /// Packs the programs in this folder instead of building them. The image needs a static operator.
+    /// Packs the programs in this folder instead of building them. The image needs a static
+    /// operator.
     #[arg(long, value_name = "DIR", env = PROGRAMS_VARIABLE)]
     programs: Option<PathBuf>,
 }
@@ -61,13 +62,15 @@ pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
         ensure!(options.push.is_none(), "cannot push: {}", without_image(repository));
         eprintln!("note: {}", without_image(repository));
     }
+
     let target = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
     let out = options.out.unwrap_or_else(|| cargo.root().join(target).join("dist"));
-    let install = options.install.then(install_folder).transpose()?;
+    let install = if options.install { Some(install_folder()?) } else { None };
     let profile = if options.install { Profile::Quick } else { Profile::Release };
-    // In the programs' profile, so that their dependencies are built only once.
+    // The packer is built in the programs' profile, so that their dependencies are built only once.
     let packer_profile = if options.programs.is_some() { Profile::Debug } else { profile };
     let programs = programs(cargo, options.programs, profile)?;
+
     let mut packer = cargo.program("dist", packer_profile)?;
     if let Some(folder) = install {
         packer.arg("--install").arg(folder);
@@ -86,6 +89,7 @@ fn install_folder() -> Result<PathBuf> {
     let home = env::var_os("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| Some(env::home_dir()?.join(".cargo")));
     let folder = home.context("cannot find cargo's folder: set CARGO_HOME")?.join("bin");
+
     let probe = folder.join(".belay.new");
     fs::create_dir_all(&folder)
         .and_then(|()| fs::write(&probe, ""))
@@ -96,7 +100,7 @@ fn install_folder() -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// Said before the long build, on a machine that cannot build the operator.
+/// The advice for a machine that cannot build the operator. It is printed before the long build.
 fn without_image(repository: &str) -> String {
     format!(
         "only Linux can build the operator's image without a container engine. To build it under the \
@@ -114,6 +118,7 @@ pub(crate) fn programs(cargo: &Cargo, given: Option<PathBuf>, profile: Profile) 
     if cfg!(all(target_os = "linux", target_env = "gnu")) {
         check_c_library(cargo)?;
     }
+
     // The operator is released only for Linux.
     let mut others = vec!["kubectl-release"];
     others.extend(cfg!(target_os = "linux").then_some("belay-operator"));
@@ -122,16 +127,19 @@ pub(crate) fn programs(cargo: &Cargo, given: Option<PathBuf>, profile: Profile) 
     Ok(folder)
 }
 
-/// Checked here, so that the long build does not end in a linker error, or in programs without DNS.
+/// Checks the C library first, so that the long build does not end in a linker error, or in
+/// programs that cannot resolve host names.
 fn check_c_library(cargo: &Cargo) -> Result<()> {
     if let Ok(getconf) = Command::new("getconf").arg("GNU_LIBC_VERSION").output() {
         check_glibc(String::from_utf8_lossy(&getconf.stdout).trim())?;
     }
+
     let folder = cargo.xtask().with_file_name("static-probe");
     let source = folder.join("empty.rs");
     fs::create_dir_all(&folder)
         .and_then(|()| fs::write(&source, "fn main() {}"))
         .with_context(|| format!("write {}", source.display()))?;
+
     let mut rustc = cargo.child(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
     rustc.args(["-C", "target-feature=+crt-static", "--out-dir"]).arg(&folder).arg(&source);
     let linked = rustc.output().context("start rustc")?;
@@ -144,7 +152,7 @@ fn check_c_library(cargo: &Cargo) -> Result<()> {
     Ok(())
 }
 
-/// `name` is as in `glibc 2.36`. One that cannot be read passes.
+/// Refuses a glibc that is too old. `name` has the form `glibc 2.36`, and any other form passes.
 fn check_glibc(name: &str) -> Result<()> {
     let numbers = name.split([' ', '.']).filter_map(|part| part.parse().ok()).collect::<Vec<u32>>();
     ensure!(

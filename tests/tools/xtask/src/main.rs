@@ -34,7 +34,8 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Runs what `cargo test` runs and the smoke tests, or other groups, and prints the time of each executable.
+    /// Runs what `cargo test` runs and the smoke tests, or other groups, and prints the time of
+    /// each executable.
     Test(test::Selection),
     /// Runs .ci/run: the static checks, the default tests, and most other groups.
     Ci,
@@ -56,7 +57,8 @@ enum Task {
     },
     /// Long runs that do not fit into CI: fresh seeds, many repetitions.
     Soak {
-        /// How long, in minutes; in any case until the operator's model has run 2 million sequences.
+        /// How long, in minutes; in any case until the operator's model has run 2 million
+        /// sequences.
         #[arg(long, default_value_t = 60)]
         minutes: u64,
         /// Instead, rolls out 1,000 releases over 20 targets with KEDA, while killing the operator
@@ -80,9 +82,9 @@ enum Task {
     },
     /// Demonstrates Belay on real components, explains each step, and cleans up.
     Demo {
-        /// `--keda` adds the pause of autoscaling, `--rollouts` a rollback by a metric (both need Go),
-        /// `--fast` waits less, `--keep` leaves all up until Ctrl-C, `--dashboard` does
-        /// that and starts the dashboard, `--kubeconfig FILE` plays on an existing cluster (and asks
+        /// `--keda` adds the pause of autoscaling, `--rollouts` a rollback by a metric (both need
+        /// Go), `--fast` waits less, `--keep` leaves all up until Ctrl-C, `--dashboard` does that
+        /// and starts the dashboard, `--kubeconfig FILE` plays on an existing cluster (and asks
         /// first, but with `--yes`), `--record` writes docs/demo.cast and its excerpt in
         /// docs/demo.md.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -103,7 +105,8 @@ enum Task {
         #[arg(long)]
         json: bool,
     },
-    /// Makes the packages: the operator's image, archives of the programs, charts, plugins, checksums.
+    /// Makes the packages: the operator's image, archives of the programs, charts, plugins,
+    /// checksums.
     Dist(dist::Options),
     /// Feeds mutated inputs to a target, after its corpus and its old crashes.
     Fuzz {

@@ -22,14 +22,17 @@ const SEQUENCES_PER_ROUND: u64 = 200_000;
 pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
     let start = Instant::now();
     let limit = Duration::from_mins(minutes);
-    let seconds = (minutes * 60 / 8).clamp(10, 900);
+    let fuzz_seconds = (minutes * 60 / 8).clamp(10, 900);
     let first = fresh_seed()?;
-    let (mut rounds, mut sequences) = (0, 0);
+
+    let mut rounds = 0;
+    let mut sequences = 0;
     while start.elapsed() < limit || sequences < SEQUENCES {
-        let status = cargo.fuzz("all", seconds, None)?.status().context("start the fuzzer")?;
+        let status = cargo.fuzz("all", fuzz_seconds, None)?.status().context("start the fuzzer")?;
         if !status.success() {
             return Ok(ExitCode::FAILURE);
         }
+
         cargo.model(first + sequences, SEQUENCES_PER_ROUND)?;
         sequences += SEQUENCES_PER_ROUND;
         if start.elapsed() < limit {
@@ -40,6 +43,7 @@ pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
         }
         rounds += 1;
     }
+
     println!(
         "soak: {rounds} rounds, {sequences} sequences of the model from seed {first}, in {} min \
          without a failure",

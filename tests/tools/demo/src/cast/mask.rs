@@ -19,11 +19,12 @@ pub(super) fn mask_ports(line: &str) -> String {
     let mut result = String::new();
     let mut rest = line;
     while let Some((before, after)) = rest.split_once(LOOPBACK) {
-        let number = after.find(|next: char| !next.is_ascii_digit()).unwrap_or(after.len());
+        let digits =
+            after.find(|character: char| !character.is_ascii_digit()).unwrap_or(after.len());
         result.push_str(before);
         result.push_str(LOOPBACK);
         result.push_str(PORT);
-        rest = &after[number..];
+        rest = &after[digits..];
     }
     result.push_str(rest);
     result
@@ -37,66 +38,75 @@ pub(super) fn masked(lines: &[String]) -> Vec<String> {
 /// Masks each word and collapses whitespace. Returns `None` for a line that a watch may miss.
 fn mask(line: &str) -> Option<String> {
     let line = mask_ports(line);
-    let mut words: Vec<String> = line.split_whitespace().map(word).collect();
+    let mut words: Vec<String> = line.split_whitespace().map(mask_word).collect();
     if words.first().is_some_and(|first| first == "TIME")
         && words.get(2).is_some_and(|phase| TRANSIENT_PHASES.contains(&phase.as_str()))
     {
         return None;
     }
+
     if let [.., name, version] = &mut words[..]
         && name == "Kubernetes"
     {
         "VERSION".clone_into(version);
     }
-    // "2.4 s"
+
+    // A duration can be two words, as in "2.4 s".
     for at in 1..words.len() {
         if words[at] == "s" && is_number(&words[at - 1]) {
             "TIME".clone_into(&mut words[at - 1]);
         }
     }
+
     let is_row = words.first().is_some_and(|name| name.ends_with("-HASH"));
     // A digest is followed by its label.
-    let when = if words.get(2).is_some_and(|word| word.starts_with('(')) { 4 } else { 3 };
-    if is_row && words.len() > when + 2 {
+    let when_column = if words.get(2).is_some_and(|word| word.starts_with('(')) { 4 } else { 3 };
+    if is_row && words.len() > when_column + 2 {
         // The columns WHEN and TOOK. A duration under one second is not shown.
-        for column in &mut words[when..when + 2] {
+        for column in &mut words[when_column..when_column + 2] {
             "TIME".clone_into(column);
         }
     }
     if let Some(took) = words.iter().position(|word| word == "took") {
         words.drain(took..words.len().min(took + 2));
     }
+
     // The broken release fails by a crash or by the deadline, whichever happens first.
     if words.iter().any(|word| word.trim_end_matches(')').ends_with(BROKEN)) {
         let cause = words.iter().position(|word| word == "pod" || word == "no");
         words.truncate(cause.unwrap_or(words.len()));
     }
+
     // A rollout's progress depends on when the line is printed.
     if words.get(1).is_some_and(|word| word == "health") {
         words.pop();
         words.push("PHASE".to_owned());
     }
+
     // The set of pods depends on when the line is printed.
     if words.iter().any(|word| word == "updated,") || words.iter().any(|word| word == "status") {
-        for one in words.iter_mut().filter(|one| is_number(one)) {
-            "N".clone_into(one);
+        for number in words.iter_mut().filter(|number| is_number(number)) {
+            "N".clone_into(number);
         }
     }
     Some(words.join(" "))
 }
 
 /// Masks the variable part of a word, and keeps the punctuation around it.
-fn word(word: &str) -> String {
-    let is_sign = |next: char| !next.is_alphanumeric();
-    let start = word.find(|next| !is_sign(next)).unwrap_or(word.len());
-    let end = word.trim_end_matches(is_sign).len().max(start);
-    let (before, core, after) = (&word[..start], &word[start..end], &word[end..]);
+fn mask_word(word: &str) -> String {
+    let is_punctuation = |character: char| !character.is_alphanumeric();
+    let start = word.find(|character| !is_punctuation(character)).unwrap_or(word.len());
+    let end = word.trim_end_matches(is_punctuation).len().max(start);
+    let before = &word[..start];
+    let core = &word[start..end];
+    let after = &word[end..];
+
     let core = if is_duration(core) || is_time(core) {
         "TIME".to_owned()
     } else if core.starts_with("sha256:") {
         "sha256:DIGEST".to_owned()
     } else if let Some(at) = SERVICES.iter().filter_map(|name| core.rfind(name)).max() {
-        format!("{}{}", &core[..at], named(&core[at..]))
+        format!("{}{}", &core[..at], mask_hashes(&core[at..]))
     } else {
         core.to_owned()
     };
@@ -104,7 +114,7 @@ fn word(word: &str) -> String {
 }
 
 /// Masks the hashes in the name of a Release, Rollback or pod.
-fn named(name: &str) -> String {
+fn mask_hashes(name: &str) -> String {
     let is_hash = |part: &str| {
         let plain = part.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
         plain && matches!(part.len(), 5 | 7..=10)
@@ -185,7 +195,7 @@ mod tests {
         "▸ acme/web publishes v1.2.0+crash-loop."
     )]
     #[case::words("  3 pods; 1.1.0 still runs", "3 pods; 1.1.0 still runs")]
-    fn what_changes_is_masked_and_nothing_else(#[case] line: &str, #[case] expected: &str) {
+    fn only_what_differs_between_runs_is_masked(#[case] line: &str, #[case] expected: &str) {
         assert_eq!(mask(line).as_deref(), Some(expected));
     }
 

@@ -1,7 +1,7 @@
 //! The demo's recording, `docs/demo.cast` (asciicast version 2), and its excerpt in `docs/demo.md`.
 //!
-//! The recording is the output of a real run, with long waits shortened. Two recordings are equal if their
-//! lines match after [`mask`] has hidden what differs between runs.
+//! The recording is the output of a real run, with long waits shortened. Two recordings are equal
+//! if their lines match after [`mask`] has hidden what differs between runs.
 
 mod mask;
 
@@ -48,10 +48,12 @@ struct Line {
     text: String,
 }
 
-/// Runs the demo, and writes the recording and the excerpt. With `check`, only compares them with its output.
+/// Runs the demo, and writes the recording and the excerpt. With `check`, it only compares them
+/// with the demo's output.
 pub(super) fn record(check: bool) -> Result<()> {
     let lines = play()?;
     let shown: Vec<String> = lines.iter().map(|line| line.text.clone()).collect();
+
     if check {
         let written = fs::read_to_string(file(CAST)).with_context(|| format!("read {CAST}"))?;
         let written = texts(&written).with_context(|| format!("understand {CAST}"))?;
@@ -64,6 +66,7 @@ pub(super) fn record(check: bool) -> Result<()> {
         tell::say(&format!("{CAST} and {PAGE} show what was shown."));
         return Ok(());
     }
+
     let page = with_excerpt(&page()?, &shown)?;
     fs::write(file(CAST), cast(&lines)).with_context(|| format!("write {CAST}"))?;
     fs::write(file(PAGE), page).with_context(|| format!("write {PAGE}"))?;
@@ -81,6 +84,7 @@ fn play() -> Result<Vec<Line>> {
         .stdout(Stdio::piped())
         .spawn()
         .context("start the demo")?;
+
     let begun = Instant::now();
     let mut lines = vec![Line { at: Duration::ZERO, text: format!("$ cargo xtask demo {OPTION}") }];
     for line in BufReader::new(child.stdout.take().context("no output")?).lines() {
@@ -88,6 +92,7 @@ fn play() -> Result<Vec<Line>> {
         println!("{line}");
         lines.push(Line { at: begun.elapsed(), text: mask_ports(&line) });
     }
+
     let status = child.wait().context("wait for the demo")?;
     ensure!(status.success(), "the demo ended with {status}");
     Ok(lines)
@@ -98,7 +103,9 @@ fn cast(lines: &[Line]) -> String {
     let mut cast =
         format!(r#"{{"version":2,"width":{width},"height":{height},"title":"cargo xtask demo"}}"#);
     cast.push('\n');
-    let (mut before, mut now) = (Duration::ZERO, Duration::ZERO);
+
+    let mut before = Duration::ZERO;
+    let mut now = Duration::ZERO;
     for line in lines {
         now += line.at.saturating_sub(before).min(MAX_PAUSE);
         before = line.at;
@@ -110,10 +117,12 @@ fn cast(lines: &[Line]) -> String {
     cast
 }
 
+/// The lines of output that a recording holds.
 fn texts(cast: &str) -> Result<Vec<String>> {
     let mut lines = cast.lines();
     let header: Value = serde_json::from_str(lines.next().context("it is empty")?)?;
     ensure!(header["version"] == 2, "it is not asciicast, version 2");
+
     let mut shown = String::new();
     for line in lines {
         let (_, _, text): (f64, String, String) =
@@ -123,22 +132,25 @@ fn texts(cast: &str) -> Result<Vec<String>> {
     Ok(shown.lines().map(str::to_owned).collect())
 }
 
-/// The error shows where the lines differ.
+/// Fails if the masked lines differ, and shows the difference.
 fn compare(written: &[String], shown: &[String]) -> Result<()> {
-    let (written, shown) = (masked(written), masked(shown));
+    let written = masked(written);
+    let shown = masked(shown);
     let same = written.iter().zip(&shown).take_while(|(old, new)| old == new).count();
-    let (old, new) = (&written[same..], &shown[same..]);
+    let old = &written[same..];
+    let new = &shown[same..];
     if old.is_empty() && new.is_empty() {
         return Ok(());
     }
+
     let tail = old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new).count();
-    let gone = old[..old.len() - tail].iter().map(|line| format!("- {line}"));
-    let come = new[..new.len() - tail].iter().map(|line| format!("+ {line}"));
-    let differ: Vec<String> = gone.chain(come).collect();
+    let removed = old[..old.len() - tail].iter().map(|line| format!("- {line}"));
+    let added = new[..new.len() - tail].iter().map(|line| format!("+ {line}"));
+    let difference: Vec<String> = removed.chain(added).collect();
     bail!(
         "the demo no longer shows what {CAST} does; with times, names and ports masked:\n{}\nif that is meant, run \
          `cargo xtask demo --record`, and commit {CAST} and {PAGE}",
-        differ.join("\n")
+        difference.join("\n")
     )
 }
 
@@ -148,6 +160,7 @@ fn with_excerpt(page: &str, lines: &[String]) -> Result<String> {
         .split_once(BEGIN)
         .and_then(|(before, rest)| rest.split_once(END).map(|(_, after)| (before, after)));
     let (before, after) = place.with_context(|| format!("{PAGE} lacks {BEGIN} and {END}"))?;
+
     let act = chapter(lines, ACTS[SHOWN].title)?;
     let summary = chapter(lines, tell::SUMMARY)?;
     let excerpt = [act, summary].map(|lines| lines.join("\n")).join("\n\n");
@@ -209,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_is_shown_with_the_way_out() {
+    fn a_difference_is_shown_with_the_command_that_records_again() {
         let old = ["a 3s", "b", "c", "d"].map(str::to_owned);
         let new = ["a 4s", "B", "c"].map(str::to_owned);
         compare(&old, &old).unwrap();

@@ -41,33 +41,35 @@ const CONCURRENCY: usize = 16;
 
 const TAG: &str = "1.9.2";
 
-/// Time to the first byte of `kubectl-release status NAME`, relative to a complete `kubectl get` of the same
-/// ReleaseTarget.
+/// Time to the first byte of `kubectl-release status NAME`, relative to a complete `kubectl get` of
+/// the same ReleaseTarget.
 pub fn status_first_byte_ratio() -> Result<Ratio> {
     let bed = Bed::start(Options::default(), 1)?;
     wait::block_on(async {
         let namespace = &bed.namespaces[0];
         let client = bed.cluster.admin()?;
-        target(&client, namespace, "web", 3).await?;
+        create_target(&client, namespace, "web", 3).await?;
         let api: Api<Deployment> = Api::namespaced(client, namespace);
         wait::until("the Deployment to be complete", wait::SOON, || async {
-            let one = api.get("web").await.map_err(|error| error.to_string())?;
-            let available = one.status.and_then(|status| status.available_replicas);
+            let deployment = api.get("web").await.map_err(|error| error.to_string())?;
+            let available = deployment.status.and_then(|status| status.available_replicas);
             if available == Some(3) { Ok(()) } else { Err(format!("{available:?} available")) }
         })
         .await?;
         anyhow::Ok(())
     })??;
+
     let names = ["web", "-n", &bed.namespaces[0]];
     let plugin = Programs::find()?.path("kubectl-release")?;
     let plugin = bed.run(&plugin, &["status"], &names, "Target:");
     let kubectl = bed.cluster.components().binary(Binary::Kubectl)?;
     let kubectl = bed.run(&kubectl, &["get", "releasetargets.belay.dev"], &names, "NAME ");
+
     for _ in 0..WARM_UP {
         plugin.time()?;
         kubectl.time()?;
     }
-    interleaved(|| Ok(plugin.time()?.first), || Ok(kubectl.time()?.whole), PAIRS)
+    interleaved(|| Ok(plugin.time()?.first_byte), || Ok(kubectl.time()?.whole), PAIRS)
 }
 
 /// Total time of `kubectl-release status -A` with 1,000 targets. Fails if a row is missing.
@@ -75,6 +77,7 @@ pub fn list_of_1000() -> Result<Vec<Duration>> {
     let bed = bed_of_1000()?;
     let plugin = Programs::find()?.path("kubectl-release")?;
     let list = bed.run(&plugin, &["status", "-A"], &[], "NAMESPACE ");
+
     let mut samples = Vec::new();
     for number in 0..WARM_UP + LISTS {
         let took = list.time()?;
@@ -86,8 +89,8 @@ pub fn list_of_1000() -> Result<Vec<Duration>> {
     Ok(samples)
 }
 
-/// Time from the start of `kubectl-release dashboard -A` until the whole page with 1,000 targets has
-/// arrived. Fails if a row is missing.
+/// Time from the start of `kubectl-release dashboard -A` until the whole page with 1,000 targets
+/// has arrived. Fails if a row is missing.
 pub fn dashboard_of_1000() -> Result<Vec<Duration>> {
     let bed = bed_of_1000()?;
     let plugin = Programs::find()?.path("kubectl-release")?;
@@ -136,9 +139,9 @@ fn bed_of_1000() -> Result<Bed> {
         let client = &bed.cluster.admin()?;
         stream::iter(0..TARGETS)
             .map(|number| {
-                let (namespace, name) =
-                    (&bed.namespaces[number % NAMESPACES], format!("web-{number}"));
-                async move { target(client, namespace, &name, 0).await }
+                let namespace = &bed.namespaces[number % NAMESPACES];
+                let name = format!("web-{number}");
+                async move { create_target(client, namespace, &name, 0).await }
             })
             .buffer_unordered(CONCURRENCY)
             .try_collect::<()>()
@@ -182,9 +185,9 @@ impl Bed {
     }
 }
 
-/// Creates a Deployment as if Helm had installed it and the operator had updated it, with its ReleaseTarget
-/// and Release.
-async fn target(client: &Client, namespace: &str, name: &str, replicas: u32) -> Result<()> {
+/// Creates a Deployment as if Helm had installed it and the operator had updated it, with its
+/// ReleaseTarget and Release.
+async fn create_target(client: &Client, namespace: &str, name: &str, replicas: u32) -> Result<()> {
     let image = |tag: &str| format!("ghcr.io/acme/web:{tag}");
     let workload = Workload::deployment(name)
         .replicas(replicas)
@@ -195,6 +198,7 @@ async fn target(client: &Client, namespace: &str, name: &str, replicas: u32) -> 
     let api: Api<Deployment> = Api::namespaced(client.clone(), namespace);
     let helm = PostParams { field_manager: Some("helm".to_owned()), ..PostParams::default() };
     api.create(&helm, &deployment).await?;
+
     let config = ReleaseConfig {
         target_name: name.to_owned(),
         revisions: vec![Revision {
@@ -208,6 +212,7 @@ async fn target(client: &Client, namespace: &str, name: &str, replicas: u32) -> 
     };
     let signature = config.signature();
     let release = format!("{name}-{}", signature.as_str().get(..7).unwrap_or_default());
+
     let applied = json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
         "metadata": {"name": name, "annotations": {"belay.dev/release": release}},
@@ -215,6 +220,7 @@ async fn target(client: &Client, namespace: &str, name: &str, replicas: u32) -> 
     });
     let operator = PatchParams::apply("belay-operator").force();
     let live = api.patch(name, &operator, &Patch::Apply(&applied)).await?;
+
     let now = Timestamp::now().to_string();
     let condition = |kind: &str, status: &str, reason: &str| {
         json!({"type": kind, "status": status, "reason": reason, "message": "",
@@ -226,6 +232,7 @@ async fn target(client: &Client, namespace: &str, name: &str, replicas: u32) -> 
         "conditions": [condition("Active", "True", "Applied")],
     });
     put::<Release>(client, namespace, &release, json!({"config": config}), status).await?;
+
     let status = json!({
         "workload": {"apiVersion": "apps/v1", "kind": "Deployment", "name": name,
             "uid": live.metadata.uid},
@@ -252,6 +259,7 @@ async fn put<K: Resource<DynamicType = ()>>(
     body["apiVersion"] = json!(kind.api_version);
     body["kind"] = json!(kind.kind);
     body["metadata"] = json!({"name": name});
+
     let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &kind);
     let object: DynamicObject = serde_json::from_value(body)?;
     api.create(&PostParams::default(), &object).await?;
@@ -266,11 +274,12 @@ struct Run {
     arguments: Vec<String>,
     kubeconfig: PathBuf,
     home: PathBuf,
+    /// The output must start with this.
     begins: &'static str,
 }
 
 struct Timing {
-    first: Duration,
+    first_byte: Duration,
     whole: Duration,
     lines: usize,
 }
@@ -289,17 +298,19 @@ impl Run {
             .stdout(Stdio::piped())
             .spawn()
             .with_context(|| format!("start {}", self.program.display()))?;
+
         let mut stdout = child.stdout.take().context("a program without standard output")?;
         let mut text = vec![0; 1];
         let count = stdout.read(&mut text).with_context(|| format!("read from {name}"))?;
-        let first = begun.elapsed();
+        let first_byte = begun.elapsed();
         text.truncate(count);
         stdout.read_to_end(&mut text).with_context(|| format!("read from {name}"))?;
         let status = child.wait().with_context(|| format!("wait for {name}"))?;
         let whole = begun.elapsed();
+
         ensure!(status.success(), "{name} ended with {status}");
         let text = String::from_utf8(text).with_context(|| format!("read from {name}"))?;
         ensure!(text.starts_with(self.begins), "{name} said {text}");
-        Ok(Timing { first, whole, lines: text.lines().count() })
+        Ok(Timing { first_byte, whole, lines: text.lines().count() })
     }
 }

@@ -1,4 +1,4 @@
-//! The table of figures, and running it.
+//! Lists the figures that the benchmarks measure, each with its goal, and measures them.
 
 use std::{
     env, fs,
@@ -26,21 +26,21 @@ pub const FIGURES: [Figure; 55] = [
         at_most: 50.0,
         measure: Measure::Milliseconds(|| Ok(lookup_samples())),
     },
-    // From nothing to a control plane that takes pods, everything built before.
+    // The time until a new control plane accepts pods. Its servers are installed already.
     Figure {
         name: "operator/control-plane-ready",
         at_most: 10.0,
         measure: Measure::Seconds(control_plane_ready_samples),
     },
-    // 1,000 targets with 30 Releases each, following one repository, for 70 seconds after a restart.
+    // 1,000 targets with 30 Releases each follow one repository, for 70 seconds after a restart.
     // The renewal of the operator's Lease is not counted.
     Figure {
         name: "operator/rest-memory",
         at_most: 60.0,
         measure: Measure::Mebibytes(operator::rest_memory),
     },
-    // The most that was ever resident while it adopted those targets at once. The chart's limit stands
-    // above it.
+    // The peak of resident memory while the operator adopts those targets at once. The chart's
+    // memory limit is higher.
     Figure {
         name: "operator/adoption-memory",
         at_most: 128.0,
@@ -79,7 +79,7 @@ pub const FIGURES: [Figure; 55] = [
         at_most: 10.0,
         measure: Measure::Seconds(operator::can_roll_back),
     },
-    // One release to so many targets without pods: the operator's CPU time for each.
+    // The operator's CPU time per target, when one release reaches this many targets without pods.
     Figure {
         name: "operator/release-cpu-50",
         at_most: 20.0,
@@ -110,7 +110,8 @@ pub const FIGURES: [Figure; 55] = [
         at_most: 2.0,
         measure: Measure::Seconds(operator::webhook_to_patched),
     },
-    // From a publication to the patched Deployment, the slowest of ten: the interval of 60 s and 2 s.
+    // From a publication to the patched Deployment, the slowest of ten. The goal is the poll
+    // interval of 60 s plus 2 s.
     Figure {
         name: "operator/publish-to-patched",
         at_most: 62.0,
@@ -127,7 +128,7 @@ pub const FIGURES: [Figure; 55] = [
         at_most: 1.5,
         measure: Measure::Times(operator::fifty_at_once),
     },
-    // From a Release to healthy: the median with a pause of a quiet KEDA beyond the median without.
+    // How much the pause of an idle KEDA adds to the median time from a Release to healthy.
     Figure {
         name: "operator/pause-adds",
         at_most: 1.0,
@@ -220,7 +221,7 @@ pub const FIGURES: [Figure; 55] = [
         at_most: 6.0,
         measure: Measure::Milliseconds(post_renderer::one_target_cpu),
     },
-    // And no connection at all, which is an error of this figure.
+    // The measurement fails if `belay` opens any connection.
     Figure {
         name: "post-renderer/no-target-cpu",
         at_most: 3.0,
@@ -244,7 +245,7 @@ pub const FIGURES: [Figure; 55] = [
         at_most: 0.25,
         measure: Measure::Seconds(post_renderer::large_time),
     },
-    // Peak memory above that of an empty run, in lengths of the input.
+    // Peak memory above that of an empty run, as a multiple of the input's size.
     Figure {
         name: "post-renderer/large-memory",
         at_most: 3.0,
@@ -282,7 +283,8 @@ pub const FIGURES: [Figure; 55] = [
         at_most: 1.15,
         measure: Measure::Ratio(post_renderer::helm4_many_workloads_ratio),
     },
-    // The same with `--fields all`, on a chart of 60 objects. A controller owns a field in ten of them.
+    // The same with `--fields all`, on a chart of 60 objects. A controller owns a field in ten of
+    // them.
     Figure {
         name: "post-renderer/helm3-all-fields-ratio",
         at_most: 1.15,
@@ -329,7 +331,7 @@ pub const FIGURES: [Figure; 55] = [
     },
 ];
 
-/// Which figures to run, and how to tell them.
+/// Which figures to measure, and how to print them.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
     /// Only figures whose name starts with this, or with one of its comma-separated parts.
@@ -353,10 +355,10 @@ struct Raw<'a> {
     machine: &'a Machine,
 }
 
-/// Refuses a build with debug assertions: what it measures says nothing about a release.
+/// Refuses a build with debug assertions, whose figures say nothing about a release build.
 ///
 /// # Errors
-/// With the command that builds right.
+/// The error names the command that makes the right build.
 pub fn refuse_debug_build(debug_assertions: bool) -> Result<()> {
     ensure!(!debug_assertions, "figures of a debug build mean nothing: run `cargo xtask bench`");
     Ok(())
@@ -372,20 +374,23 @@ pub fn raw_folder() -> PathBuf {
 
 /// Measures figures, keeps their raw samples in a folder, and writes the report to `out` alone.
 ///
-/// Why one could not be measured goes to standard error; the others are measured all the same.
+/// If a figure cannot be measured, the cause goes to standard error and the others still run.
 ///
 /// # Errors
 /// When no figure is selected, or the samples or the report cannot be written.
 pub fn run(figures: &[Figure], options: &Options, raw: &Path, out: &mut dyn Write) -> Result<()> {
     let prefix = options.only.as_deref().unwrap_or_default();
-    let selected: Vec<_> =
-        figures.iter().filter(|f| prefix.split(',').any(|one| f.name.starts_with(one))).collect();
+    let selected: Vec<_> = figures
+        .iter()
+        .filter(|figure| prefix.split(',').any(|part| figure.name.starts_with(part)))
+        .collect();
     let names: Vec<_> = figures.iter().map(|figure| figure.name).collect();
     ensure!(
         !selected.is_empty(),
         "no figure starts with {prefix:?}; there are {}",
         names.join(", ")
     );
+
     fs::create_dir_all(raw).with_context(|| format!("create {}", raw.display()))?;
     let machine = Machine::look();
     let mut outcomes = Vec::new();
@@ -400,14 +405,18 @@ pub fn run(figures: &[Figure], options: &Options, raw: &Path, out: &mut dyn Writ
                 None
             }
         };
+
         let outcome = figure.outcome(measured.as_ref());
         match &measured {
-            Some(measured) => keep(&path, &Raw { outcome: &outcome, measured, machine: &machine })?,
-            None => forget(&path)?,
+            Some(measured) => {
+                save_samples(&path, &Raw { outcome: &outcome, measured, machine: &machine })?;
+            }
+            None => remove_samples(&path)?,
         }
         rows.push(row(&outcome, measured.as_ref()));
         outcomes.push(outcome);
     }
+
     if options.json {
         serde_json::to_writer(&mut *out, &Report { figures: &outcomes })?;
         writeln!(out).context("write the report")
@@ -416,13 +425,13 @@ pub fn run(figures: &[Figure], options: &Options, raw: &Path, out: &mut dyn Writ
     }
 }
 
-fn keep(path: &Path, raw: &Raw<'_>) -> Result<()> {
+fn save_samples(path: &Path, raw: &Raw<'_>) -> Result<()> {
     let text = serde_json::to_string_pretty(raw).context("print the raw samples")? + "\n";
     fs::write(path, text).with_context(|| format!("write {}", path.display()))
 }
 
 /// Samples of an earlier run do not belong to a figure that could not be measured now.
-fn forget(path: &Path) -> Result<()> {
+fn remove_samples(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(error).with_context(|| format!("remove {}", path.display()))
@@ -434,12 +443,18 @@ fn forget(path: &Path) -> Result<()> {
 const HEADINGS: [&str; 6] = ["FIGURE", "MEDIAN", "95 % INTERVAL", "SAMPLES", "GOAL", "MET"];
 
 fn row(outcome: &Outcome, measured: Option<&Measured>) -> [String; 6] {
-    let told = |value: f64| format!("{value:.3}");
-    let estimate = measured.map(|measured| measured.estimate);
+    let (median, interval) = match measured.map(|measured| measured.estimate) {
+        Some(estimate) => (
+            format!("{:.3} {}", estimate.median, outcome.unit),
+            format!("{:.3} to {:.3}", estimate.low, estimate.high),
+        ),
+        None => ("–".to_owned(), "–".to_owned()),
+    };
+
     [
         outcome.name.to_owned(),
-        estimate.map_or("–".to_owned(), |e| format!("{} {}", told(e.median), outcome.unit)),
-        estimate.map_or("–".to_owned(), |e| format!("{} to {}", told(e.low), told(e.high))),
+        median,
+        interval,
         measured.map_or(0, |measured| measured.samples.len()).to_string(),
         outcome.goal.clone(),
         if outcome.met { "yes" } else { "NO" }.to_owned(),
@@ -452,6 +467,7 @@ fn table(rows: &[[String; 6]], out: &mut dyn Write) -> std::io::Result<()> {
     let widths: [usize; 6] = std::array::from_fn(|column| {
         lines.iter().map(|line| line[column].chars().count()).max().unwrap_or_default()
     });
+
     for line in &lines {
         let cells: Vec<String> =
             line.iter().zip(widths).map(|(cell, width)| format!("{cell:<width$}")).collect();
@@ -487,7 +503,7 @@ mod tests {
         },
     ];
 
-    fn told(only: Option<&str>, json: bool, raw: &Path) -> Result<String> {
+    fn report_of(only: Option<&str>, json: bool, raw: &Path) -> Result<String> {
         let mut out = Vec::new();
         run(&FAKES, &Options { only: only.map(str::to_owned), json }, raw, &mut out)?;
         Ok(String::from_utf8(out)?)
@@ -496,7 +512,7 @@ mod tests {
     #[test]
     fn json_is_one_document_with_exactly_the_promised_keys() {
         let raw = tempfile::tempdir().unwrap();
-        let text = told(None, true, raw.path()).unwrap();
+        let text = report_of(None, true, raw.path()).unwrap();
         let report: Value = serde_json::from_str(&text).unwrap();
         let expected = json!({"figures": [
             {"name": "ownership/a", "value": 20.0, "unit": "ms", "goal": "at most 50 ms", "met": true},
@@ -509,14 +525,14 @@ mod tests {
     #[test]
     fn only_figures_with_the_prefix_are_measured() {
         let raw = tempfile::tempdir().unwrap();
-        let text = told(Some("ownership/"), true, raw.path()).unwrap();
+        let text = report_of(Some("ownership/"), true, raw.path()).unwrap();
         assert!(text.contains("ownership/a") && !text.contains("operator/"), "{text}");
     }
 
     #[test]
     fn a_prefix_of_no_figure_is_an_error_that_names_them() {
         let raw = tempfile::tempdir().unwrap();
-        let error = told(Some("none"), true, raw.path()).unwrap_err().to_string();
+        let error = report_of(Some("none"), true, raw.path()).unwrap_err().to_string();
         assert!(error.contains("ownership/a, operator/b, operator/c"), "{error}");
     }
 
@@ -524,7 +540,7 @@ mod tests {
     fn raw_samples_are_kept_with_the_facts_of_the_machine() {
         let raw = tempfile::tempdir().unwrap();
         fs::write(raw.path().join("operator-c.json"), "of an earlier run").unwrap();
-        told(None, true, raw.path()).unwrap();
+        report_of(None, true, raw.path()).unwrap();
         let text = fs::read_to_string(raw.path().join("ownership-a.json")).unwrap();
         let kept: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(kept["samples"], json!([20.0, 20.0, 20.0, 20.0, 20.0]));
@@ -538,10 +554,10 @@ mod tests {
     #[test]
     fn the_table_tells_what_was_measured_and_what_was_not() {
         let raw = tempfile::tempdir().unwrap();
-        let text = told(None, false, raw.path()).unwrap();
+        let text = report_of(None, false, raw.path()).unwrap();
         let words: Vec<Vec<&str>> = text
             .lines()
-            .map(|line| line.split("  ").filter(|w| !w.is_empty()).map(str::trim).collect())
+            .map(|line| line.split("  ").filter(|cell| !cell.is_empty()).map(str::trim).collect())
             .collect();
         assert_eq!(words[0], HEADINGS);
         let measured =
@@ -554,7 +570,7 @@ mod tests {
     fn a_folder_that_cannot_be_made_is_an_error() {
         let raw = tempfile::tempdir().unwrap();
         fs::write(raw.path().join("file"), "").unwrap();
-        let error = told(None, true, &raw.path().join("file/bench")).unwrap_err().to_string();
+        let error = report_of(None, true, &raw.path().join("file/bench")).unwrap_err().to_string();
         assert!(error.starts_with("create "), "{error}");
     }
 

@@ -1,4 +1,5 @@
-//! A written reason for every direct dependency. `.cargo/deny.toml` has the other rules.
+//! Checks that every direct dependency has a written reason. `.cargo/deny.toml` has the other
+//! rules.
 
 use super::Finding;
 
@@ -8,24 +9,25 @@ const CHECK: &str = "dependencies";
 /// above it or above its block of lines. This workspace's own crates are exempt.
 pub(super) fn check(manifest: &str, decisions: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut inside = false;
-    let mut explained = false;
-    let mut open = 0_usize;
+    let mut is_in_table = false;
+    let mut is_explained = false;
+    let mut open_brackets = 0_usize;
+
     for line in manifest.lines().map(str::trim) {
-        if open == 0 && line.starts_with('[') {
-            inside = line.starts_with("[workspace.dependencies]");
-            explained = false;
-        } else if inside && open == 0 && line.is_empty() {
-            explained = false;
-        } else if inside && open == 0 && line.starts_with('#') {
-            explained = line.len() > 1;
-        } else if inside
-            && open == 0
+        if open_brackets == 0 && line.starts_with('[') {
+            is_in_table = line.starts_with("[workspace.dependencies]");
+            is_explained = false;
+        } else if is_in_table && open_brackets == 0 && line.is_empty() {
+            is_explained = false;
+        } else if is_in_table && open_brackets == 0 && line.starts_with('#') {
+            is_explained = line.len() > 1;
+        } else if is_in_table
+            && open_brackets == 0
             && let Some((name, value)) = line.split_once('=')
         {
             let name = name.split('.').next().unwrap_or(name).trim().trim_matches('"');
-            let ours = value.contains("path =") || value.contains("path=");
-            if !explained && !ours && !decisions.contains(&format!("`{name}`")) {
+            let is_ours = value.contains("path =") || value.contains("path=");
+            if !is_explained && !is_ours && !decisions.contains(&format!("`{name}`")) {
                 findings.push(Finding::new(
                     CHECK,
                     format!("no reason is given for the dependency {name}"),
@@ -33,9 +35,10 @@ pub(super) fn check(manifest: &str, decisions: &str) -> Vec<Finding> {
                 ));
             }
         }
-        if inside && !line.starts_with('#') {
-            open += line.matches(['[', '{']).count();
-            open = open.saturating_sub(line.matches([']', '}']).count());
+
+        if is_in_table && !line.starts_with('#') {
+            open_brackets += line.matches(['[', '{']).count();
+            open_brackets = open_brackets.saturating_sub(line.matches([']', '}']).count());
         }
     }
     findings

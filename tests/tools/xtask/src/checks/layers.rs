@@ -93,12 +93,14 @@ pub(super) fn check(metadata: &Metadata, files: &BTreeSet<String>) -> Vec<Findin
     for package in &metadata.packages {
         let folder = metadata.folder(package);
         if !folder.starts_with("tests/") {
-            layer(package, &folder, &tests_crates(metadata), &mut findings);
+            check_layer(package, &folder, &tests_crates(metadata), &mut findings);
         }
-        io(package, &mut findings);
+        check_io(package, &mut findings);
     }
+
     let entries: BTreeSet<&str> = files.iter().filter_map(|path| path.split('/').next()).collect();
-    for entry in entries.into_iter().filter(|e| !e.starts_with('.') && !TOP.contains(e)) {
+    for entry in entries.into_iter().filter(|entry| !entry.starts_with('.') && !TOP.contains(entry))
+    {
         findings.push(Finding::new(
             CHECK,
             format!("{entry} stands at the top of the repository"),
@@ -117,7 +119,7 @@ fn tests_crates(metadata: &Metadata) -> BTreeSet<&str> {
         .collect()
 }
 
-fn layer(
+fn check_layer(
     package: &Package,
     folder: &str,
     tests_crates: &BTreeSet<&str>,
@@ -132,6 +134,7 @@ fn layer(
         ));
         return;
     };
+
     for used in package.dependencies.iter().filter(|used| used.path.is_some()) {
         let other = used.name.as_str();
         let for_tests = used.kind == Some(Kind::Dev) && tests_crates.contains(other);
@@ -139,6 +142,7 @@ fn layer(
         if for_tests || other == name || may_use.contains(&other) {
             continue;
         }
+
         let fix = if tests_crates.contains(other) {
             "make it a dev-dependency"
         } else {
@@ -148,7 +152,7 @@ fn layer(
     }
 }
 
-fn io(package: &Package, findings: &mut Vec<Finding>) {
+fn check_io(package: &Package, findings: &mut Vec<Finding>) {
     if !WITHOUT_IO.contains(&package.name.as_str()) {
         return;
     }

@@ -31,20 +31,21 @@ pub(super) fn check(path: &str, bytes: &[u8]) -> Vec<Finding> {
     let Ok(text) = std::str::from_utf8(bytes) else { return Vec::new() };
     let mut findings = Vec::new();
     for folder in FOLDERS {
-        let found = text.match_indices(folder).filter(|(at, _)| is_absolute(text, *at, folder));
-        for (at, _) in found {
+        let matches = text.match_indices(folder).filter(|(at, _)| is_absolute(text, *at, folder));
+        for (at, _) in matches {
             findings.push(Finding::new(
                 CHECK,
-                format!("{path}:{}: {folder} is a path of one machine", line(text, at)),
+                format!("{path}:{}: {folder} is a path of one machine", line_number(text, at)),
                 "name it relative to the repository, or by the variable that leads there",
             ));
         }
     }
+
     for host in HOSTS {
         for (at, _) in text.match_indices(host) {
             findings.push(Finding::new(
                 CHECK,
-                format!("{path}:{}: {host} is a package registry", line(text, at)),
+                format!("{path}:{}: {host} is a package registry", line_number(text, at)),
                 "leave it to the configuration of the package manager \
                  (npm: `npm install --omit-lockfile-registry-resolved`)",
             ));
@@ -62,7 +63,7 @@ fn is_absolute(text: &str, at: usize, folder: &str) -> bool {
     !continued && (folder.ends_with('/') || !after.is_some_and(part_of_a_name))
 }
 
-fn line(text: &str, offset: usize) -> usize {
+fn line_number(text: &str, offset: usize) -> usize {
     text[..offset].matches('\n').count() + 1
 }
 

@@ -39,6 +39,7 @@ pub(super) fn dockerfile(dockerfile: &str, toolchain: &str) -> Vec<Finding> {
         let what = format!("operator/Dockerfile has Rust {rust:?}, and it should be {channel:?}");
         findings.push(Finding::new(CHECK, what, "write what rust-toolchain.toml says"));
     }
+
     let user = value_of(dockerfile, "USER ").and_then(|rest| rest.split(':').next());
     if user.is_none_or(|user| user.parse::<std::num::NonZeroU32>().is_err()) {
         let what = format!("operator/Dockerfile has user {user:?}");
@@ -75,7 +76,10 @@ mod tests {
     #[case("FROM docker.io/library/rust:1.94.0-bookworm\nUSER 65532:65532", 1)]
     #[case("FROM docker.io/library/rust:1.95.0-bookworm\nUSER 0:0", 1)]
     #[case("FROM scratch", 2)]
-    fn a_dockerfile_says_what_the_others_say(#[case] text: &str, #[case] expected: usize) {
+    fn a_dockerfile_needs_the_pinned_toolchain_and_a_user_other_than_root(
+        #[case] text: &str,
+        #[case] expected: usize,
+    ) {
         let found = dockerfile(text, "[toolchain]\nchannel = \"1.95.0\"\n");
         assert_eq!(found.len(), expected, "{found:?}");
     }

@@ -1,4 +1,4 @@
-//! Checks that the paths that docs/architecture.md names as code exist.
+//! Checks that every path in a code span of docs/architecture.md exists.
 
 use std::collections::BTreeSet;
 
@@ -18,10 +18,11 @@ pub(super) fn check(files: &BTreeSet<String>, page: &str) -> Vec<Finding> {
             && !files.contains(path)
             && !is_folder(path)
     };
-    let codes = page.lines().flat_map(|line| line.split('`').skip(1).step_by(2));
+
+    let code_spans = page.lines().flat_map(|line| line.split('`').skip(1).step_by(2));
     let fix = "correct it, or write a pattern with <name> if it is one";
     let finding = |code| Finding::new("paths", format!("{MAP}: {code} does not exist"), fix);
-    codes.filter(is_missing).map(finding).collect()
+    code_spans.filter(is_missing).map(finding).collect()
 }
 
 #[test]

@@ -29,6 +29,7 @@ impl Repository {
             root.display(),
             String::from_utf8_lossy(&output.stderr).trim()
         );
+
         let listed = String::from_utf8(output.stdout).context("a file name is not UTF-8")?;
         // A file that was removed but not yet committed is still in the index.
         let files = listed

@@ -19,7 +19,7 @@ pub(super) struct TestBinary {
     pub(super) executable: PathBuf,
     /// The package's folder. Like cargo, xtask runs tests there.
     pub(super) folder: PathBuf,
-    /// Its own group, and then those that single tests ask for. Never empty.
+    /// The executable's own group, followed by those that single tests ask for. It is never empty.
     pub(super) groups: Vec<Group>,
 }
 
@@ -47,6 +47,7 @@ impl Package {
         if target.kind != ["test"] {
             return Ok(if target.test { &[Group::Units] } else { &[] });
         }
+
         let listed = self.metadata.as_ref().and_then(|metadata| metadata.groups.get(&target.name));
         let groups = match listed {
             Some(groups) if !groups.is_empty() => groups.as_slice(),
@@ -75,11 +76,13 @@ pub(super) fn build(cargo: &Cargo, wanted: &[Group]) -> Result<Vec<TestBinary>> 
             }
         }
     }
+
     let mut artifacts = Vec::new();
-    // A call of its own, because cargo ignores `--test NAME` beside `--tests`.
+    // This needs a call of its own, because cargo ignores `--test NAME` beside `--tests`.
     if wanted.contains(&Group::Units) {
         artifacts.extend(cargo.build(Profile::Debug, &["build", "--tests"])?);
     }
+
     let programs: BTreeSet<_> = wanted.iter().flat_map(|group| group.programs()).collect();
     let mut arguments = vec!["build"];
     arguments.extend(programs.into_iter().flat_map(|program| ["--bin", program]));

@@ -12,13 +12,14 @@ use serde::Deserialize;
 pub(crate) enum Group {
     /// What `cargo test` runs: crates by themselves, and documentation examples. Needs only Rust.
     Units,
-    /// The image as a pod runs it, the archives, `cargo install --git`. Makes a release build. Needs git,
-    /// `unshare` and user namespaces.
-    // This runs beside the unit tests, which have no deadlines that its build could make them miss.
+    /// The image as a pod runs it, the archives, `cargo install --git`. Makes a release build.
+    /// Needs git, `unshare` and user namespaces.
+    // This runs beside the unit tests, because they have no deadlines to miss during its build.
     Packages,
     /// `cargo xtask cross`. Needs a package manager for conda-forge.
     Cross,
-    /// The download of servers without a package manager, against a mock channel. Compiles rattler.
+    /// The download of servers without a package manager, against a mock channel. Compiles
+    /// rattler.
     Fetch,
     /// Each main feature once, on one control plane and under both Helms.
     Smoke,
@@ -39,17 +40,20 @@ pub(crate) enum Group {
     Alerts,
     /// The real Argo Rollouts and Argo CD. Needs Go, git and a package manager for conda-forge.
     Argo,
-    /// The chart's operator and real pods on a real kubelet. Needs root, cgroups v1 and Debian's apt.
+    /// The chart's operator and real pods on a real kubelet. Needs root, cgroups v1 and Debian's
+    /// apt.
     Node,
     /// The demo, with and without KEDA and Argo Rollouts. Needs Go.
     Demo,
-    /// The guide's recipes for helmfile, kustomize and OpenTofu. Needs a package manager for conda-forge.
+    /// The guide's recipes for helmfile, kustomize and OpenTofu. Needs a package manager for
+    /// conda-forge.
     Tools,
     /// The plugin installed by krew. Needs Go.
     Krew,
     /// The scripted GitHub against GitHub's OpenAPI description. Needs npm.
     Openapi,
-    /// All cases of the long tables, such as crashes and the stories of Helm; kills and fuzzing. Needs Go.
+    /// All cases of the long tables, such as crashes and the stories of Helm; kills and fuzzing.
+    /// Needs Go.
     Exhaustive,
 }
 
@@ -61,12 +65,13 @@ impl Group {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// The group of one test. It is that of its executable, unless its path has the word `exhaustive`, or
-    /// a module or function that starts with `needs_GROUP`.
+    /// The group of one test. It is that of its executable, unless its path has the word
+    /// `exhaustive`, or a module or function that starts with `needs_GROUP`.
     pub(super) fn of_test(self, test: &str) -> Self {
         if test.split("::").any(is_exhaustive) {
             return Self::Exhaustive;
         }
+
         let needs =
             test.split("::").filter_map(|name| name.strip_prefix("needs_")?.split('_').next());
         let mut groups = needs.filter_map(|name| Self::from_str(name, false).ok());

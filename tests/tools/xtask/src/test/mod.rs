@@ -22,9 +22,9 @@ use crate::{
     cross,
 };
 
-/// Executables whose exhaustive tests run before all others, one at a time. The post-renderer's keep the
-/// machine so busy that neighbours miss their deadlines. The others give the operator only seconds, to
-/// renew its Lease or to live.
+/// Executables whose exhaustive tests run before all others, one at a time. The post-renderer's
+/// tests keep the machine so busy that other tests would miss their deadlines. The other two give
+/// the operator only seconds to renew its Lease, or to work before it is killed.
 const ALONE: [&str; 3] =
     ["tests/suite:post_renderer", "tests/suite:crashes", "tests/tools/programs:kills"];
 
@@ -102,6 +102,7 @@ fn jobs(cargo: &Cargo, binaries: &[TestBinary], selection: &Selection) -> Result
             jobs.push(Job::tests(cargo, *group, binary, tests)?);
         }
     }
+
     if selection.filter.is_none() {
         let mut doc = cargo.command();
         doc.args(["test", "--workspace", "--locked", "--doc"]);
@@ -120,13 +121,14 @@ fn jobs(cargo: &Cargo, binaries: &[TestBinary], selection: &Selection) -> Result
             jobs.push(Job::program(Group::Exhaustive, "fuzzing", fuzz));
         }
     }
+
     jobs.retain(|job| selection.groups().contains(&job.group));
     jobs.sort_by_key(|job| job.group);
     Ok(jobs)
 }
 
-/// How many executables run at once. With three, two cores stay busy while one executable only waits.
-/// The exhaustive tests load the machine more, and would miss their deadlines.
+/// How many executables run at once. With three, two cores stay busy while one executable only
+/// waits. The exhaustive tests load the machine more, and would miss their deadlines.
 fn lanes(groups: &[Group]) -> usize {
     if groups.contains(&Group::Exhaustive) { 2 } else { 3 }
 }
@@ -138,6 +140,7 @@ fn run_all(jobs: Vec<Job>, lanes: usize, logs: &Path) -> Result<Vec<Finished>> {
         let jobs = std::iter::from_fn(|| queue.lock().ok()?.pop());
         jobs.map(|job| job.run(logs).inspect(report::row)).collect()
     };
+
     thread::scope(|scope| {
         let mut finished = Vec::new();
         for lane in (0..lanes).map(|_| scope.spawn(lane)).collect::<Vec<_>>() {

@@ -77,7 +77,7 @@ failures:
 
 test result: FAILED. 1 passed; 2 failed; 0 ignored";
         assert_eq!(counts(output), (1, 2));
-        let shown = |one: &Failure| format!("{}: {}", one.test, one.excerpt().concat());
+        let shown = |failure: &Failure| format!("{}: {}", failure.test, failure.excerpt().concat());
         let shown: Vec<_> = failures(output).iter().map(shown).collect();
         assert_eq!(shown, ["two: Error: it is Tuesday", "three: not three"]);
     }

@@ -34,9 +34,11 @@ pub(super) fn summary(jobs: &[Finished], groups: &[Group]) {
             println!("  whole output: {}", job.log.display());
         }
     }
+
     let passed: usize = jobs.iter().map(|job| job.passed).sum();
     let failed: usize = jobs.iter().map(|job| job.failures.len()).sum();
     println!("\n{passed} passed, {failed} failed");
+
     let others = Group::value_variants().iter().filter(|group| !groups.contains(group));
     let others: Vec<_> = others.map(|group| group.name()).collect();
     if !others.is_empty() {
