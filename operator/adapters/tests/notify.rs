@@ -109,8 +109,11 @@ impl Scene {
     async fn counted(&self, webhook: usize, outcome: Outcome, expected: usize) {
         let sum = || {
             let counts = self.counts.lock().unwrap();
-            let own = counts.iter().filter(|one| one.0 == self.name(webhook) && one.1 == outcome);
-            own.map(|one| one.2).sum::<usize>()
+            counts
+                .iter()
+                .filter(|(name, counted, _)| name == self.name(webhook) && *counted == outcome)
+                .map(|(_, _, events)| events)
+                .sum::<usize>()
         };
         let probe = || async { if sum() == expected { Ok(()) } else { Err(sum()) } };
         wait::until(outcome.as_str(), wait::SOON, probe).await.unwrap();

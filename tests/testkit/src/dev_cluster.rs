@@ -30,7 +30,7 @@ use crate::{
 /// Timeout for `up` (after everything is built) and for `down`.
 const TIMEOUT: Duration = Duration::from_mins(5);
 
-/// What to do with the standing cluster.
+/// What to do with the development cluster.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Starts it and prints the exports to use it.
@@ -44,10 +44,10 @@ pub enum ClusterCommand {
     Serve(Up),
 }
 
-/// Which standing cluster.
+/// Which development cluster.
 #[derive(Debug, Clone, Args)]
 pub struct Which {
-    /// Name of the cluster; several may stand side by side.
+    /// Name of the cluster; several may run side by side.
     #[arg(long, default_value = "default")]
     pub name: String,
 }
@@ -259,7 +259,7 @@ async fn serve(components: Components, files: &Files, wanted: &Up) -> Result<()>
     Ok(())
 }
 
-/// The parts of a standing cluster, in the order they are stopped.
+/// The parts of a development cluster, in the order they are stopped.
 struct Bed {
     _keda: Option<Keda>,
     _registry: Option<Registry>,

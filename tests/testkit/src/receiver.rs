@@ -35,8 +35,8 @@ pub struct Receiver {
 }
 
 impl Receiver {
-    /// Answers the first requests with `statuses` and all others with 200. A request that is not signed
-    /// correctly gets 401. With 429 it asks for a wait of one second.
+    /// Answers the first requests with `statuses` and all others with 200. A request that is not
+    /// signed correctly gets 401. With 429 it asks for a wait of one second.
     pub fn start(tls: Option<&Identified>, statuses: &[u16]) -> Result<Self, TestbedError> {
         let requests = Arc::<Mutex<Vec<Request>>>::default();
         let (log, statuses) = (requests.clone(), statuses.to_vec());

@@ -182,7 +182,7 @@ fn a_cache_folder_that_cannot_be_used_is_told_by_path() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_standing_cluster_comes_up_says_so_and_goes_down_without_a_trace() -> Result<()> {
+async fn a_dev_cluster_starts_reports_its_status_and_stops_without_a_trace() -> Result<()> {
     let name = format!("test-{}", std::process::id());
     let testbed = |verb: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_testbed"));

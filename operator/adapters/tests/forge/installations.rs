@@ -23,7 +23,7 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let clock = github::Clock::Standing(Timestamp::now() - SignedDuration::from_mins(5));
+        let clock = github::Clock::Fixed(Timestamp::now() - SignedDuration::from_mins(5));
         let github = Arc::new(GitHub::builder().clock(clock).start().unwrap());
         for repo in ["acme/web", "beta/web", "other/private", "other/public"] {
             github.create_private_repository(repo).unwrap();

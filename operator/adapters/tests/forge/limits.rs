@@ -23,7 +23,7 @@ struct Timed {
 impl Timed {
     fn new() -> Self {
         let start: Timestamp = "2026-03-01T12:00:00Z".parse().unwrap();
-        let github = GitHub::builder().clock(github::Clock::Standing(start)).start().unwrap();
+        let github = GitHub::builder().clock(github::Clock::Fixed(start)).start().unwrap();
         github.create_repository(REPO).unwrap();
         github.publish(REPO, NewRelease::new("v1.0.0")).unwrap();
         let github = Arc::new(github);

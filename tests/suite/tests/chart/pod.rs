@@ -89,7 +89,8 @@ async fn one_replica_runs_and_leaves_a_lost_node_after_30_seconds() -> Result<()
     Ok(())
 }
 
-/// The API server judges Pod Security's `restricted`. OpenShift's `restricted-v2` also refuses fixed ids.
+/// The API server checks the pods against Pod Security's `restricted`. OpenShift's `restricted-v2`
+/// also refuses fixed IDs.
 #[tokio::test]
 async fn the_pods_are_restricted() -> Result<()> {
     let objects = render(Binary::Helm4, &json!({})).await?;

@@ -46,7 +46,8 @@ async fn the_first_chart_is_upgraded_with_its_values(
     let after = deployments.get(OPERATOR).await?;
     ensure!(after.uid() == before.uid(), "the Deployment was made anew");
     let pod = after.spec.and_then(|spec| spec.template.spec).unwrap_or_default();
-    let args: Vec<_> = pod.containers.into_iter().filter_map(|one| one.args).flatten().collect();
+    let args: Vec<_> =
+        pod.containers.into_iter().filter_map(|container| container.args).flatten().collect();
     ensure!(args.contains(&"--poll-interval=7m".to_owned()), "{args:?}");
     // The current chart takes over the first chart's objects, without duplicates.
     let all = deployments.list(&ListParams::default()).await?;

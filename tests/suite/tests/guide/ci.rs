@@ -123,7 +123,8 @@ case "$1 $2" in
 esac
 "#;
 
-/// Commits `$TAG` to the main branch if it is new there, and then does what `actions/checkout` does.
+/// Commits `$TAG` to the main branch if it is new there, and then does what `actions/checkout`
+/// does.
 const CHECKOUT: &str = r#"
 git init --quiet --bare origin
 git init --quiet author

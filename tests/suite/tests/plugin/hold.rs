@@ -22,8 +22,9 @@ async fn a_hold_keeps_the_next_release_until_resume() -> Result<()> {
     bed.release("v1.1.0").await?;
     bed.wait("the candidate to wait for the hold", || async {
         let status = bed.targets().get("web").await?.status.unwrap_or_default();
-        let gate = status.candidates.iter().find(|one| one.tag == "v1.1.0");
-        let gate = gate.and_then(|one| one.gate.as_ref().map(|gate| gate.as_str().to_owned()));
+        let candidate = status.candidates.iter().find(|candidate| candidate.tag == "v1.1.0");
+        let gate = candidate.and_then(|candidate| candidate.gate.as_ref());
+        let gate = gate.map(|gate| gate.as_str().to_owned());
         ensure!(gate.as_deref() == Some("Hold"), "{gate:?}");
         Ok(())
     })

@@ -13,7 +13,7 @@ pub enum Clock {
     #[default]
     Machine,
     /// A fixed time that only changes when it is advanced, for tests that compare times exactly.
-    Standing(Timestamp),
+    Fixed(Timestamp),
 }
 
 /// A [`Clock`] and how far it has been moved.
@@ -32,7 +32,7 @@ impl ScriptedClock {
     pub(crate) fn now(&self) -> Timestamp {
         let start = match self.start {
             Clock::Machine => Timestamp::now(),
-            Clock::Standing(at) => at,
+            Clock::Fixed(at) => at,
         };
         let now = start.saturating_add(self.ahead).unwrap_or(Timestamp::MAX);
         Timestamp::from_second(now.as_second()).unwrap_or(now)

@@ -19,7 +19,7 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let clock = Clock::Standing("2026-03-01T12:00:00Z".parse().unwrap());
+        let clock = Clock::Fixed("2026-03-01T12:00:00Z".parse().unwrap());
         let github = GitHub::builder().clock(clock).start().unwrap();
         github.create_private_repository("acme/web").unwrap();
         github.create_private_repository("acme/api").unwrap();
