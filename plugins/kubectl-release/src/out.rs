@@ -91,6 +91,7 @@ impl Out {
         let environment = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .collect();
+
         Self {
             stdin: Box::new(BufReader::new(io::stdin())),
             stdout: Box::new(io::BufWriter::new(io::stdout())),
@@ -173,6 +174,7 @@ impl Out {
         let text = question.into().render(self.error_style);
         write!(self.stderr, "{text}")?;
         self.stderr.flush()?;
+
         let mut answer = String::new();
         let count = self.stdin.read_line(&mut answer)?;
         Ok((count > 0).then(|| answer.trim_end_matches(['\r', '\n']).to_owned()))

@@ -22,6 +22,7 @@ const SHIM: &str = "kubectl_complete-release";
 pub fn main() -> ExitCode {
     // With `COMPLETE=zsh` set, this prints a completion script and exits.
     clap_complete::CompleteEnv::with_factory(Cli::command).complete();
+
     let arguments = expand_shim(std::env::args_os().collect());
     let mut out = Out::real();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -63,6 +64,7 @@ pub async fn run(arguments: Vec<OsString>, out: &mut Out) -> Exit {
         Ok(cli) => cli,
         Err(error) => return usage(&error, out),
     };
+
     let verbose = cli.global.verbosity > 0;
     let result = {
         let mut session = Session::new(cli.global, out);
@@ -72,6 +74,7 @@ pub async fn run(arguments: Vec<OsString>, out: &mut Out) -> Exit {
             result = dispatch(&mut cli.verb, &mut session) => result,
         }
     };
+
     let result = result.and_then(|exit| Ok(out.flush().map(|()| exit)?));
     match result {
         Ok(exit) => exit,
@@ -93,6 +96,7 @@ async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Er
         Verb::Owners(args) if args.no_headers => args.output.omit_headers(),
         _ => {}
     }
+
     match &*verb {
         Verb::Status(args) => verbs::status::run(args, session).await,
         Verb::History(args) => verbs::history::run(args, session).await,
@@ -119,10 +123,11 @@ async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Er
 fn usage(error: &clap::Error, out: &mut Out) -> Exit {
     let is_answer = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
     let mut text = error.render().to_string();
-    // `kubectl rollout` has this verb, but Belay uses the word for KEDA.
+    // `kubectl rollout` has a verb `pause`, but in Belay that word means pausing KEDA.
     if error.get(ContextKind::InvalidSubcommand).is_some_and(|verb| verb.to_string() == "pause") {
         text.push_str("hint: the verb that stops updates is `hold`\n");
     }
+
     let written = if is_answer {
         out.raw(&text)
     } else {

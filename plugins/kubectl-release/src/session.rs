@@ -26,7 +26,8 @@ pub struct Session<'a> {
 pub struct Review {
     /// `None` in the first run.
     pub agreed: Option<Vec<String>>,
-    /// The plan of this run. It stays `None` if the verb has nothing to do, or fails before.
+    /// The plan of this run. It stays `None` if the verb has nothing to do, or fails before it has
+    /// a plan.
     pub plan: Option<Vec<String>>,
 }
 
@@ -43,9 +44,11 @@ impl<'a> Session<'a> {
         let choice = if style.no_color { ColorChoice::Never } else { style.color };
         let ascii = style.ascii || !is_utf8(|name| out.variable(name));
         let colour = |terminal| choice.decide(terminal, |name| out.variable(name));
-        let (stdout, stderr) = (colour(out.terminal.stdout), colour(out.terminal.stderr));
-        out.style = Style { colour: stdout, ascii };
-        out.error_style = Style { colour: stderr, ascii };
+        let stdout_colour = colour(out.terminal.stdout);
+        let stderr_colour = colour(out.terminal.stderr);
+
+        out.style = Style { colour: stdout_colour, ascii };
+        out.error_style = Style { colour: stderr_colour, ascii };
         Self { global, out, review: None, cluster: None }
     }
 

@@ -71,8 +71,8 @@ fn after_help() -> String {
     format!("{EXAMPLES}\nExit codes:\n{}", codes.join("\n"))
 }
 
-/// Shows which image a workload runs, who owns that field and why an update is stuck, and rolls back
-/// without conflicts with Helm.
+/// Shows which image a workload runs, who owns that field and why an update is stuck, and rolls
+/// back without conflicts with Helm.
 #[derive(Debug, Parser)]
 #[command(
     name = "kubectl-release",
@@ -204,8 +204,10 @@ pub fn command_with_help(name: &'static str) -> clap::Command {
         .override_usage(format!("{name} VERB [OPTIONS]"))
         .help_template(HELP)
         .mut_subcommands(|verb| verb.help_template(HELP).hide(true));
+
     // Verbs inherit the global options only when the command is built.
     command.build();
+
     let footer = format!("{HELP}\n\nFor kubectl's options, such as --context: {name} --help");
     command.mut_subcommands(|verb| {
         let is_short = verb.get_after_long_help().is_none() && verb.get_long_about().is_none();
@@ -221,12 +223,16 @@ pub fn command_with_help(name: &'static str) -> clap::Command {
 /// Parses a Go duration such as `10s`, `1m30s` or `500ms`. A bare number means seconds.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let wrong = || format!("{text:?} is not a duration such as 30s, 5m or 1h30m");
-    let (mut total, mut rest) =
-        text.parse().map_or((Duration::ZERO, text), |seconds| (Duration::from_secs(seconds), ""));
+    let (mut total, mut rest) = match text.parse() {
+        Ok(seconds) => (Duration::from_secs(seconds), ""),
+        Err(_) => (Duration::ZERO, text),
+    };
+
     while !rest.is_empty() {
         let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').ok_or_else(wrong)?;
         let (number, tail) = rest.split_at(digits);
         let number: f64 = number.parse().map_err(|_| wrong())?;
+
         let letters = tail.find(|c: char| !c.is_alphabetic()).unwrap_or(tail.len());
         let (unit, tail) = tail.split_at(letters);
         let factor = match unit {
@@ -236,10 +242,12 @@ pub fn duration(text: &str) -> Result<Duration, String> {
             "h" => 3600.0,
             _ => return Err(wrong()),
         };
+
         let part = Duration::try_from_secs_f64(number * factor).map_err(|_| wrong())?;
         total = total.checked_add(part).ok_or_else(wrong)?;
         rest = tail;
     }
+
     // Go has the same limit, about 292 years. Much more would overflow a deadline.
     if text.is_empty() || i64::try_from(total.as_nanos()).is_err() {
         Err(wrong())
@@ -277,8 +285,9 @@ mod tests {
     #[test]
     fn every_verb_that_writes_takes_yes_and_has_examples_that_parse() {
         let command = Cli::command();
-        let has =
-            |verb: &clap::Command, flag| verb.get_arguments().any(|it| it.get_long() == Some(flag));
+        let has = |verb: &clap::Command, flag| {
+            verb.get_arguments().any(|argument| argument.get_long() == Some(flag))
+        };
         let writers: Vec<_> =
             command.get_subcommands().filter(|verb| has(verb, "dry-run")).collect();
         assert_eq!(writers.len(), 8);
@@ -320,7 +329,7 @@ mod tests {
     }
 
     #[rstest]
-    fn what_is_none_is_refused(
+    fn text_that_is_not_a_duration_is_refused(
         #[values("", "x", "1y", "-1s", "s", "1e400s", "1..s", "18446744073709551615", "2562048h")]
         text: &str,
     ) {

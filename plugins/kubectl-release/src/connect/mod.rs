@@ -170,7 +170,7 @@ impl From<ConfigError> for Error {
 
 /// A kind of named entry in a kubeconfig.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Entry {
+pub enum KubeconfigEntry {
     Context,
     Cluster,
     User,
@@ -180,13 +180,13 @@ pub enum Entry {
 pub fn names(
     args: &ClusterArgs,
     environment: &Environment,
-    entry: Entry,
+    entry: KubeconfigEntry,
 ) -> Result<Vec<String>, Error> {
     let config = kubeconfig::load(args.kubeconfig.as_deref(), environment)?;
     Ok(match entry {
-        Entry::Context => config.contexts.into_iter().map(|named| named.name).collect(),
-        Entry::Cluster => config.clusters.into_iter().map(|named| named.name).collect(),
-        Entry::User => config.auth_infos.into_iter().map(|named| named.name).collect(),
+        KubeconfigEntry::Context => config.contexts.into_iter().map(|named| named.name).collect(),
+        KubeconfigEntry::Cluster => config.clusters.into_iter().map(|named| named.name).collect(),
+        KubeconfigEntry::User => config.auth_infos.into_iter().map(|named| named.name).collect(),
     })
 }
 

@@ -62,7 +62,7 @@ impl Chain {
 }
 
 /// Whether two tags are equal, ignoring a leading `v`.
-pub fn is_same(left: &str, right: &str) -> bool {
+pub fn is_same_tag(left: &str, right: &str) -> bool {
     left.trim_start_matches('v') == right.trim_start_matches('v')
 }
 
@@ -103,12 +103,13 @@ impl ChainInputs<'_> {
         }
 
         let state = &self.diagnosis.state;
-        let is_running = |wanted: &str| is_same(wanted, running) || active.map(tag) == Some(wanted);
+        let is_running =
+            |wanted: &str| is_same_tag(wanted, running) || active.map(tag) == Some(wanted);
         match self.wanted() {
             Some(wanted) if cause.severity == Severity::Busy => {
                 format!("{place} is moving to {wanted}.")
             }
-            Some(wanted) if !is_same(wanted, running) && self.was_rolled_back(wanted) => {
+            Some(wanted) if !is_same_tag(wanted, running) && self.was_rolled_back(wanted) => {
                 format!("{place} {verb} {running}; it went back from {wanted}.")
             }
             Some(wanted) if !is_running(wanted) => {
@@ -132,7 +133,7 @@ impl ChainInputs<'_> {
         let step = progress.and_then(|progress| progress.reason).and_then(ProgressingReason::step);
         match (selected, intended) {
             (Some(selected), Some(intended))
-                if step > Some(Step::Release) && !is_same(selected, intended) =>
+                if step > Some(Step::Release) && !is_same_tag(selected, intended) =>
             {
                 Some(intended)
             }
@@ -146,7 +147,7 @@ impl ChainInputs<'_> {
             candidate.tag == version && candidate.known_gate().is_some_and(is_block)
         };
         let has_ended = |release: &Release| {
-            is_same(tag(release), version)
+            is_same_tag(tag(release), version)
                 && last_activation(release).is_some_and(|run| run.end_time.is_some())
         };
         self.status.candidates.iter().any(is_blocked)
@@ -167,7 +168,7 @@ impl ChainInputs<'_> {
         let releases = releases.map(|release| (tag(release), &release.metadata.creation_timestamp));
 
         let sightings = candidates.chain(wanted).chain(releases);
-        let of_version = sightings.filter(|(seen, _)| is_same(seen, version));
+        let of_version = sightings.filter(|(seen, _)| is_same_tag(seen, version));
         of_version.filter_map(|(_, since)| Some(since.as_ref()?.0)).min()
     }
 

@@ -17,8 +17,9 @@ use crate::read::Snapshot;
 const NO_DRIVER: &str =
     "roll back in your pipeline, or with `kubectl release rollback` and its --driver";
 
-/// Asks the code behind `rollback`, so that advice and verb cannot differ. What this user cannot
-/// read may still be there.
+/// Whether `rollback` would accept this destination. It asks the code behind that verb, so that the
+/// advice and the verb cannot disagree. If something cannot be read, the answer is yes, because it
+/// may exist all the same.
 pub fn can_roll_back(
     snapshot: &Snapshot,
     prefix: &AnnotationPrefix,
@@ -38,7 +39,7 @@ pub fn can_roll_back(
     matches!(planned, Ok(()) | Err(PlanError::Unknown(_)))
 }
 
-/// `namespace` is set if commands need `-n`.
+/// Collects the names for a target's suggested commands. `namespace` is set if they need `-n`.
 pub fn names_in<'a>(
     snapshot: &'a Snapshot,
     prefix: &AnnotationPrefix,

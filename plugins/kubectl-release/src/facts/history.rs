@@ -53,23 +53,24 @@ impl Entry {
         let recorded = release.status.clone().unwrap_or_default();
         let last = recorded.activations.last();
         let image = recorded.images.first();
-        let spelled = image.map(|image| image.stored.as_deref().unwrap_or(&image.asked));
-        let id = history::tag(release);
+        let image_name = image.map(|image| image.stored.as_deref().unwrap_or(&image.asked));
+        let version = history::tag(release);
         let is_active = status(&recorded.conditions, ReleaseCondition::Active.as_str())
             == ConditionStatus::True;
         let created = release.metadata.creation_timestamp.as_ref().map(|time| time.0);
         let by = last.and_then(|last| last.initiator.clone()).or_else(|| author(release));
+
         Self {
             name: release.metadata.name.clone().unwrap_or_default(),
-            image: spelled.map_or_else(|| id.to_owned(), |image| short_as(image, id)),
+            image: image_name.map_or_else(|| version.to_owned(), |image| short_as(image, version)),
             tag: image_tag(release),
             label: history::label(release),
             digest: image.and_then(|image| image.digest.clone()),
-            word: word(release, is_active),
+            word: status_word(release, is_active),
             is_active,
             when: last.map(|last| last.start_time.0).or(created),
             took: last.and_then(|last| took(release, last)),
-            by: by.map(|by| actor(&by, id)),
+            by: by.map(|by| actor(&by, version)),
             note: note(release, last, rollbacks),
         }
     }
@@ -98,34 +99,36 @@ pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<Entry> {
     all
 }
 
-/// The Release of the digest that a person's `text` names.
+/// Finds the Release whose digest the user means by `text`.
 ///
 /// # Errors
-/// It fits several, as a label may.
+/// The text fits several Releases, which can happen with a label.
 pub fn find_digest<'r>(
     releases: impl Iterator<Item = &'r Release>,
     text: &str,
 ) -> Result<Option<&'r Release>, String> {
-    let all: Vec<_> = releases.filter(|release| history::is_digest_called(release, text)).collect();
-    if all.len() > 1 {
-        let versions: Vec<_> = all.into_iter().map(history::tag).collect();
+    let matching: Vec<_> =
+        releases.filter(|release| history::is_digest_called(release, text)).collect();
+    if matching.len() > 1 {
+        let versions: Vec<_> = matching.into_iter().map(history::tag).collect();
         return Err(format!("{text} fits {}; name one of those", versions.join(" and ")));
     }
-    Ok(all.first().copied())
+    Ok(matching.first().copied())
 }
 
-/// Says that the running version is on the schema of a higher one.
+/// Returns the note that the running version uses a database schema that a higher version has
+/// migrated.
 pub fn newer_schema(status: &TargetStatus) -> Option<&str> {
     Some(&find(&status.conditions, Note::NewerSchema.as_str())?.message)
 }
 
-/// Adds what the target's status says about migrations. Only the member of a group that runs one
-/// has it in its Release.
+/// Adds what the target's status says about migrations. The Releases alone are not enough, because
+/// in a group only the member that runs the migration records it.
 pub fn add_migrations(entries: &mut [Entry], releases: &[&Release], status: &TargetStatus) {
     let summary = Summary::of(Some(status));
     for entry in entries.iter_mut().filter(|entry| entry.note.is_none() && !entry.is_active) {
-        let mut all = releases.iter();
-        let Some(release) = all.find(|release| history::name(release) == entry.name) else {
+        let Some(release) = releases.iter().find(|release| history::name(release) == entry.name)
+        else {
             continue;
         };
         let candidate =
@@ -135,8 +138,9 @@ pub fn add_migrations(entries: &mut [Entry], releases: &[&Release], status: &Tar
             .wanted
             .as_ref()
             .is_some_and(|wanted| wanted.release.as_ref() == Some(&entry.name));
-        if let Some(cause) = summary.migrating().filter(|_| is_wanted) {
-            (entry.word, entry.note) = ("migrating".to_owned(), Some(cause.message.clone()));
+        if is_wanted && let Some(cause) = summary.migrating() {
+            "migrating".clone_into(&mut entry.word);
+            entry.note = Some(cause.message.clone());
         } else {
             entry.note = message.filter(|text| job_in(text).is_some()).cloned();
         }
@@ -164,6 +168,7 @@ pub fn add_reviews(
         let approved = Approved::of(release, prefix)
             .filter(|approved| is_used(approved) || Approved::valid(release, prefix).is_some());
         let mut review = approved.map(|approved| format!("approved by {}", approved.by));
+
         let gate = status
             .candidates
             .iter()
@@ -177,6 +182,7 @@ pub fn add_reviews(
         } else if matches!(gate, Some(Gate::Approval | Gate::Window)) {
             "waiting".clone_into(&mut entry.word);
         }
+
         let notes: Vec<_> = entry.note.take().into_iter().chain(review).collect();
         entry.note = (!notes.is_empty()).then(|| notes.join("; "));
     }
@@ -196,17 +202,19 @@ pub fn before<'r>(releases: &[&'r Release], release: &Release) -> Option<&'r Rel
     others.filter(|other| ended(other).is_some()).max_by_key(ended).copied()
 }
 
-/// Why a target is `RolledBack`. Its status names only the version that runs.
+/// Explains why a target is `RolledBack`. Its status cannot, because it names only the version that
+/// runs.
 pub fn rollback_cause(snapshot: &Snapshot) -> Option<String> {
     let releases: Vec<_> = snapshot.releases.values().collect();
     let active = snapshot.active_release()?;
     if let Some(failure) = previous_failure(&releases, active) {
         return Some(failure);
     }
-    let left = Entry::of(before(&releases, active)?, [].into_iter());
+
+    let abandoned = Entry::of(before(&releases, active)?, [].into_iter());
     let rollback =
         rollback_to(active, last_activation(active)?, snapshot.rollbacks.values().rev())?;
-    Some(format!("{} was rolled back {}", left.labelled(&left.tag), signature(rollback)))
+    Some(format!("{} was rolled back {}", abandoned.labelled(&abandoned.tag), signature(rollback)))
 }
 
 /// Describes the failure that led back to `active`: `2.0.0 failed: no such image`.
@@ -248,12 +256,13 @@ pub fn took(release: &Release, last: &Activation) -> Option<SignedDuration> {
             required.status == "False" && reason == RollbackRequiredReason::RolloutHealthy;
         is_success.then_some(required.last_transition_time.0)
     };
+
     let succeeded = progress.map(|time| time.0).or_else(succeeded)?;
     Some(succeeded.duration_since(last.start_time.0)).filter(|took| took.as_secs() > 0)
 }
 
-/// Who began a run of `version`, in words for people. For its own runs, Belay stores the source or
-/// the occasion as the initiator.
+/// Names who activated `version`, in words for people. If Belay did, the stored initiator is the
+/// source or the occasion, such as `GitHub v1.9.2`.
 pub fn actor(initiator: &str, version: &str) -> String {
     if initiator == github_initiator(version) || initiator == registry_initiator(version) {
         return "Belay".to_owned();
@@ -276,7 +285,7 @@ fn author(release: &Release) -> Option<String> {
     }
 }
 
-fn word(release: &Release, is_active: bool) -> String {
+fn status_word(release: &Release, is_active: bool) -> String {
     let conditions =
         release.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
     let is_blocked =
@@ -284,6 +293,7 @@ fn word(release: &Release, is_active: bool) -> String {
     if is_blocked && !is_active {
         return "blocked".to_owned();
     }
+
     let Some(ready) = find(conditions, ReleaseCondition::Ready.as_str()) else {
         return if is_active { "active" } else { "new" }.to_owned();
     };
@@ -353,20 +363,30 @@ fn note<'r>(
     if let Some(manager) = last.changed_by() {
         return Some(format!("changed by {manager}"));
     }
-    let from = rollback_to(release, last, rollbacks).and_then(|rollback| {
-        let from = history::from_release(rollback)?;
+    if let Some(rollback) = rollback_to(release, last, rollbacks)
+        && let Some(from) = history::from_release(rollback)
+    {
         let reason = given_reason(rollback).map(|reason| format!(": {reason}"));
-        Some(format!("rolled back from {from}{}", reason.unwrap_or_default()))
-    });
-    // While the activation is open, a block refers to an earlier one.
-    let blocked = blocked.filter(|blocked| {
-        blocked.status == "True" && !blocked.message.trim().is_empty() && last.end_time.is_some()
-    });
-    let first = recorded.activations.first().and_then(|first| first.initiator.as_ref());
-    let first = first.filter(|first| last.initiator.as_ref() != Some(first));
-    from.or_else(|| Some(blocked?.message.clone()))
-        .or_else(|| last.message.clone())
-        .or_else(|| Some(format!("set again; first by {}", actor(first?, history::tag(release)))))
+        return Some(format!("rolled back from {from}{}", reason.unwrap_or_default()));
+    }
+
+    // While the activation is open, a block refers to an earlier activation.
+    if let Some(blocked) = blocked
+        && blocked.status == "True"
+        && !blocked.message.trim().is_empty()
+        && last.end_time.is_some()
+    {
+        return Some(blocked.message.clone());
+    }
+    if let Some(message) = &last.message {
+        return Some(message.clone());
+    }
+
+    let first_initiator = recorded.activations.first()?.initiator.as_ref()?;
+    if last.initiator.as_ref() == Some(first_initiator) {
+        return None;
+    }
+    Some(format!("set again; first by {}", actor(first_initiator, history::tag(release))))
 }
 
 #[cfg(test)]

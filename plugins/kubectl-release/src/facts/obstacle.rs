@@ -56,7 +56,7 @@ impl Stuck {
         Some(Self { line, gated: Some((gate, tag.to_owned())) })
     }
 
-    /// Whether Belay rejects the release on purpose.
+    /// Whether the release is blocked, which is intended and no fault of the setup.
     pub fn is_blocked(&self) -> bool {
         self.gated.as_ref().is_some_and(|(gate, _)| is_block(*gate))
     }
@@ -81,8 +81,8 @@ fn newer(candidate: &CandidateStatus) -> Option<Newer<'_>> {
     Some((gate, tag, format!("{tag} {gate}: {}", candidate.message.as_deref().unwrap_or_default())))
 }
 
-/// The candidates whose wait is no problem but worth a line: the best one at each gate, and each
-/// that waits for a person.
+/// Returns the candidates that wait for a harmless reason but still deserve a line. Those are the
+/// best candidate at each gate, and every candidate that waits for a person.
 pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = Newer<'_>> {
     let mut shown = Vec::new();
     status.candidates.iter().filter_map(newer).filter(move |(gate, ..)| match gate.attention() {
@@ -95,8 +95,8 @@ pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = Newer<'_>> {
     })
 }
 
-/// The highest version that only `range` keeps out. Versions below the running one meet that gate
-/// too.
+/// Returns the highest version that only `range` keeps out. Versions below the running one can be
+/// outside the range too, and are skipped.
 pub fn outside_range<'s>(
     status: &'s TargetStatus,
     live: Option<&Live>,
@@ -104,6 +104,7 @@ pub fn outside_range<'s>(
 ) -> Option<Newer<'s>> {
     let pattern = live.and_then(|live| live.annotation(prefix, AnnotationKey::TagPattern));
     let pattern = pattern.and_then(|text| text.parse().ok()).unwrap_or_default();
+
     // An image's tag need not fit the pattern of the releases' tags.
     let ranks = [&pattern, &TagPattern::default()]
         .map(|pattern| Some(Rank::of(status.current.as_ref()?.tag.as_ref()?, pattern, None)));

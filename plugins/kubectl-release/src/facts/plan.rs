@@ -59,7 +59,7 @@ impl Destination {
 
 /// The image change of one container.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct ImageChange {
     pub container: String,
     pub from: String,
     pub to: String,
@@ -76,7 +76,7 @@ pub struct Plan {
     pub to_tag: String,
     /// A summary of that Release: `last healthy, ran 3d`.
     pub about: String,
-    pub changes: Vec<Change>,
+    pub changes: Vec<ImageChange>,
     /// The old and new digests, if both are known.
     pub digest: Option<(String, String)>,
     /// Which updates follow the rollback.
@@ -457,12 +457,16 @@ fn changes(
     live: &Live,
     prefix: &AnnotationPrefix,
     to: &Release,
-) -> Vec<Change> {
+) -> Vec<ImageChange> {
     let images = to.status.as_ref().map(|status| status.images.clone()).unwrap_or_default();
     let change = |container: &&LiveContainer| {
         let name = container.name.to_string();
         let image = images.iter().find(|image| image.container == name).or(images.first())?;
-        Some(Change { container: name, from: container.image.clone(), to: image.asked.clone() })
+        Some(ImageChange {
+            container: name,
+            from: container.image.clone(),
+            to: image.asked.clone(),
+        })
     };
     followed(snapshot, live, prefix).iter().filter_map(change).collect()
 }

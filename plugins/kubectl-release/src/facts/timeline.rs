@@ -45,7 +45,8 @@ const ROLLING_BACK: &str = "rolling-back";
 const NOT_ROLLED_BACK: &str = "not-rolled-back";
 
 impl Change {
-    /// A target's hold, or without a target a freeze. `since` counts if there is no record.
+    /// The row for a target's hold, or for a freeze if `target` is `None`. The time comes from the
+    /// record, or from `since` if there is no record.
     pub fn of_hold(
         namespace: String,
         target: Option<String>,
@@ -57,12 +58,25 @@ impl Change {
             None => ("frozen", format!("namespace/{namespace}")),
         };
         let time = record.as_ref().map_or(since, |record| record.time);
-        let (by, note) = record.map_or((None, None), |record| (Some(record.by), record.reason));
-        let (until, version, url) = (None, None, None);
-        Self { time, until, namespace, target, event, version, by, note, url, object }
+        let (by, note) = match record {
+            Some(record) => (Some(record.by), record.reason),
+            None => (None, None),
+        };
+        Self {
+            time,
+            until: None,
+            namespace,
+            target,
+            event,
+            version: None,
+            by,
+            note,
+            url: None,
+            object,
+        }
     }
 
-    /// `None` if the hold still lasts.
+    /// The row for a hold that a Release has logged. It is `None` if the hold still lasts.
     fn of_ended_hold(release: &Release, hold: LoggedHold) -> Option<Self> {
         let target = (!hold.freeze).then(|| release.spec.config.target_name.clone());
         let version = target.as_ref().map(|_| history::tag(release).to_owned());
@@ -70,7 +84,8 @@ impl Change {
         Some(Self { until: Some(hold.end?), version, by: hold.by, note: hold.reason, ..row })
     }
 
-    /// Every target of a namespace records a freeze, each at a slightly different time.
+    /// Whether two rows describe the same freeze. Every target of a namespace records it, each at a
+    /// slightly different time.
     fn is_same_freeze(&self, other: &Self) -> bool {
         let starts_in = |row: &Self, period: &Self| {
             row.time >= period.time && period.until.is_none_or(|until| row.time <= until)
@@ -89,24 +104,32 @@ impl Change {
     }
 }
 
-/// The changes that these objects record, with the `holds` in force, newest first.
+/// The objects that record what has happened to one target.
+#[derive(Default)]
+struct TargetRecords<'a> {
+    releases: Vec<&'a Release>,
+    rollbacks: Vec<&'a Rollback>,
+}
+
+/// Lists the changes that these objects record together with the `holds` in force, newest first.
 pub fn timeline(
     releases: &[Release],
     rollbacks: &[Rollback],
     mut holds: Vec<Change>,
     prefix_of: impl Fn(&str, &str) -> AnnotationPrefix,
 ) -> Vec<Change> {
-    let mut targets = BTreeMap::<_, (Vec<&Release>, Vec<&Rollback>)>::new();
+    let mut targets = BTreeMap::<_, TargetRecords<'_>>::new();
     for release in releases {
         let key = (release.namespace().unwrap_or_default(), &release.spec.config.target_name);
-        targets.entry(key).or_default().0.push(release);
+        targets.entry(key).or_default().releases.push(release);
     }
     for rollback in rollbacks {
         let key = (rollback.namespace().unwrap_or_default(), &rollback.spec.to_release_ref.target);
-        targets.entry(key).or_default().1.push(rollback);
+        targets.entry(key).or_default().rollbacks.push(rollback);
     }
+
     let mut changes = Vec::new();
-    for ((namespace, target), (releases, rollbacks)) in &targets {
+    for ((namespace, target), TargetRecords { releases, rollbacks }) in &targets {
         let prefix = prefix_of(namespace, target);
         for release in releases {
             for activation in activations(release) {
@@ -123,13 +146,15 @@ pub fn timeline(
         changes.extend(rollbacks.iter().filter_map(|rollback| of_rollback(rollback, releases)));
     }
     changes.extend(holds);
+
     // Times have whole seconds. The stable sort keeps failure, rollback and hold in that order.
     changes.sort_by_key(|change| change.time);
     changes.reverse();
     changes
 }
 
-/// Its start, unless a Rollback's row tells that, and its failure.
+/// Returns a row for the start of an activation, and another if it failed. The first is left out
+/// if a Rollback began the activation, because the Rollback has its own row.
 fn of_activation(
     release: &Release,
     activation: &Activation,
@@ -150,6 +175,7 @@ fn of_activation(
         url: revision(release).and_then(|revision| revision.metadata.as_ref()?.url.clone()),
         object: format!("release.belay.dev/{}", release.name_any()),
     };
+
     let mut changes = Vec::new();
     if rollback_to(release, activation, rollbacks.iter().copied()).is_none() {
         changes.push(start.clone());
@@ -175,6 +201,7 @@ fn of_rollback(rollback: &Rollback, releases: &[&Release]) -> Option<Change> {
         let release = releases.iter().find(|release| history::name(release) == name);
         release.map_or(name, |release| history::tag(release)).to_owned()
     };
+
     let status = rollback.status.clone().unwrap_or_default();
     let result = find(&status.conditions, "Succeeded").filter(|_| status.is_terminal());
     let failure = result.filter(|result| result.status == "False");
@@ -183,12 +210,14 @@ fn of_rollback(rollback: &Rollback, releases: &[&Release]) -> Option<Change> {
         (None, Some(_)) => ROLLED_BACK,
         (None, None) => ROLLING_BACK,
     };
+
     let notes = [
         history::from_release(rollback).map(|from| format!("from {}", version(from))),
         given_reason(rollback).map(str::to_owned),
         failure.map(|failure| failure.reason.clone()),
     ];
     let notes: Vec<_> = notes.into_iter().flatten().collect();
+
     Some(Change {
         time: status.start_time.as_ref().or(rollback.metadata.creation_timestamp.as_ref())?.0,
         until: None,

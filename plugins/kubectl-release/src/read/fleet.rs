@@ -69,7 +69,7 @@ pub struct Fleet {
 }
 
 impl Fleet {
-    /// A member's summary, which is `Unknown` while nobody keeps its status.
+    /// Summarizes a member. Its state is `Unknown` while no operator updates its status.
     pub fn summary(&self, member: &Member) -> Summary {
         let summary = Summary::of(member.status());
         match self.operators.outage(member.status()) {
@@ -102,15 +102,16 @@ impl Cluster {
     ) -> Result<Fleet, Error> {
         let listed = self.targets(namespace, selector).await?;
         let mut fleet = Fleet::default();
-        for one in listed {
-            let name = format!("{}/{}", one.namespace().unwrap_or_default(), one.name_any());
-            match Object::<ReleaseTarget>::read(one) {
+        for object in listed {
+            let name = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
+            match Object::<ReleaseTarget>::read(object) {
                 Ok(target) => {
                     fleet.members.push(Member { target, live: Fact::default(), chart: None });
                 }
                 Err(error) => fleet.unread.push(format!("releasetarget {name}: {}", error.message)),
             }
         }
+
         if depth != Depth::Target {
             self.workloads(namespace, &mut fleet.members, prefix).await;
         }
@@ -126,16 +127,17 @@ impl Cluster {
         fleet.operators.update(read)
     }
 
-    /// Lists ReleaseTargets. `selector` matches the labels of a target's workload, or those that somebody has
-    /// given the ReleaseTarget itself.
+    /// Lists ReleaseTargets. `selector` matches the labels of a target's workload, or those that
+    /// somebody has given the ReleaseTarget itself.
     pub async fn targets(
         &self,
         namespace: Option<&str>,
         selector: Option<&str>,
     ) -> Result<Vec<DynamicObject>, Error> {
         let resource = kind_of::<ReleaseTarget>();
-        let mut all = self.pages(&resource, namespace, None).await?;
-        let Some(labels) = selector else { return Ok(all) };
+        let mut targets = self.pages(&resource, namespace, None).await?;
+        let Some(labels) = selector else { return Ok(targets) };
+
         let labelled =
             self.pages(&resource, namespace, selector).await.map_err(|error| {
                 match error.reason.as_deref() {
@@ -143,25 +145,31 @@ impl Cluster {
                     _ => error,
                 }
             })?;
-        let labelled = labelled.iter().filter(|one| !one.labels().is_empty());
+
+        let labelled = labelled.iter().filter(|target| !target.labels().is_empty());
         let labelled: BTreeSet<_> = labelled.map(ResourceExt::uid).collect();
+
         let mut workloads = BTreeSet::new();
         for kind in WorkloadKind::FOLLOWABLE {
-            if all.iter().filter_map(workload_of).any(|(own, _)| own == kind.as_str()) {
-                let found = self.pages(&workload_resource(kind), namespace, selector).await?;
-                workloads.extend(
-                    found
-                        .iter()
-                        .map(|one| (kind.as_str().to_owned(), one.namespace(), one.name_any())),
-                );
+            if targets.iter().filter_map(workload_of).any(|(own_kind, _)| own_kind == kind.as_str())
+            {
+                let matching = self.pages(&workload_resource(kind), namespace, selector).await?;
+                for workload in matching {
+                    workloads.insert((
+                        kind.as_str().to_owned(),
+                        workload.namespace(),
+                        workload.name_any(),
+                    ));
+                }
             }
         }
-        all.retain(|one| {
-            let key = workload_of(one)
-                .map(|(kind, name)| (kind.to_owned(), one.namespace(), name.to_owned()));
-            labelled.contains(&one.uid()) || key.is_some_and(|key| workloads.contains(&key))
+
+        targets.retain(|target| {
+            let key = workload_of(target)
+                .map(|(kind, name)| (kind.to_owned(), target.namespace(), name.to_owned()));
+            labelled.contains(&target.uid()) || key.is_some_and(|key| workloads.contains(&key))
         });
-        Ok(all)
+        Ok(targets)
     }
 
     /// Lists a kind page by page.
@@ -173,13 +181,13 @@ impl Cluster {
     ) -> Result<Vec<DynamicObject>, Error> {
         let mut params = ListParams::default().limit(PAGE_SIZE);
         params.label_selector = selector.map(str::to_owned);
-        let mut all = Vec::new();
+        let mut objects = Vec::new();
         loop {
             let (mut items, next) = self.page(kind, namespace, &params).await?;
-            all.append(&mut items);
+            objects.append(&mut items);
             match next.filter(|next| !next.is_empty()) {
                 Some(next) => params = params.continue_token(&next),
-                None => return Ok(all),
+                None => return Ok(objects),
             }
         }
     }
@@ -214,16 +222,18 @@ impl Cluster {
                 member.live = Fact::Unknown(Why::Depends(why));
             }
         }
+
         let read = |(api_version, kind): (String, String), members: &[&mut Member]| {
-            let wanted = members.iter().filter_map(|member| key(member)).collect();
-            async move { self.found(&api_version, &kind, namespace, &wanted).await }
+            let wanted = members.iter().filter_map(|member| workload_key(member)).collect();
+            async move { self.read_workloads(&api_version, &kind, namespace, &wanted).await }
         };
-        let found = join_all(kinds.iter().map(|(kind, members)| read(kind.clone(), members))).await;
-        for (members, found) in kinds.into_values().zip(found) {
+        let results =
+            join_all(kinds.iter().map(|(kind, members)| read(kind.clone(), members))).await;
+        for (members, result) in kinds.into_values().zip(results) {
             for member in members {
-                member.live = match &found {
+                member.live = match &result {
                     Ok(objects) => {
-                        let object = key(member).and_then(|key| objects.get(&key));
+                        let object = workload_key(member).and_then(|key| objects.get(&key));
                         let prefix = prefix_of(&member.target.value, prefix);
                         Fact::Known(object.map(|object| Live::of(object, &prefix)))
                     }
@@ -243,6 +253,7 @@ impl Cluster {
             let namespace = namespace.or_else(|| member.target.value.namespace());
             releases.entry((namespace.unwrap_or_default(), name)).or_default().push(member);
         }
+
         let mut reads = Vec::new();
         for ((namespace, name), members) in releases {
             reads.push(async move {
@@ -259,7 +270,9 @@ impl Cluster {
         stream::iter(reads).buffer_unordered(CONCURRENT_RELEASES).collect::<()>().await;
     }
 
-    async fn found(
+    /// Reads the `wanted` workloads of one kind. Both they and the result are keyed by namespace
+    /// and name.
+    async fn read_workloads(
         &self,
         api_version: &str,
         kind: &str,
@@ -275,6 +288,7 @@ impl Cluster {
         } else {
             self.pages(&resource, namespace, None).await?
         };
+
         let keyed = objects
             .into_iter()
             .map(|object| ((object.namespace().unwrap_or_default(), object.name_any()), object));
@@ -294,7 +308,8 @@ pub fn workload_of(target: &DynamicObject) -> Option<(&str, &str)> {
     workload["kind"].as_str().zip(workload["name"].as_str())
 }
 
-fn key(member: &Member) -> Option<(String, String)> {
+/// The namespace and name of a member's workload.
+fn workload_key(member: &Member) -> Option<(String, String)> {
     let target = &member.target.value;
     let workload = target.status.as_ref()?.workload.as_ref()?;
     Some((target.namespace().unwrap_or_default(), workload.name.clone()))

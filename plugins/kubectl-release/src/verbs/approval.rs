@@ -12,7 +12,7 @@ use super::change::Target;
 use crate::{
     Error, FIELD_MANAGER,
     cli::change::DryRun,
-    facts::chain::is_same,
+    facts::chain::is_same_tag,
     read::{Parts, Snapshot},
 };
 
@@ -29,7 +29,7 @@ impl Target {
         let version = self.version_called(text)?;
         let exact = candidates(&self.snapshot).find(|candidate| candidate.tag == version);
         let similar =
-            || candidates(&self.snapshot).find(|candidate| is_same(&candidate.tag, &version));
+            || candidates(&self.snapshot).find(|candidate| is_same_tag(&candidate.tag, &version));
         if let Some(candidate) = exact.or_else(similar) {
             return Ok(candidate);
         }
@@ -46,12 +46,14 @@ impl Target {
     pub(super) fn rejected_by<'s>(&self, member: &'s Snapshot, version: &str) -> Option<&'s str> {
         let mut rejections =
             member.releases.values().flat_map(|release| Rejected::all(release, &self.prefix));
-        rejections.find(|rejection| is_same(rejection.tag, version)).map(|rejection| rejection.by)
+        rejections
+            .find(|rejection| is_same_tag(rejection.tag, version))
+            .map(|rejection| rejection.by)
     }
 
     /// Removes the rejection of `version` from every member of the group.
     pub(super) async fn undo_rejection(&self, version: &str, dry_run: DryRun) -> Result<(), Error> {
-        let is_of_version = |rejection: &Rejected<'_>| is_same(rejection.tag, version);
+        let is_of_version = |rejection: &Rejected<'_>| is_same_tag(rejection.tag, version);
         let remaining = |stored: &Release| {
             let rejections = Rejected::all(stored, &self.prefix);
             Rejected::to_annotation(rejections.filter(|rejection| !is_of_version(rejection)))

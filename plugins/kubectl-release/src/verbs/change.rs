@@ -34,24 +34,29 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// The version that a person's `text` stands for. Only a digest has several names.
+    /// Returns the version that the user means by `text`. A tag stands for itself, but the digest
+    /// of a fixed tag can also be named by its start or by its label.
     pub(super) fn version_called(&self, text: &str) -> Result<String, Error> {
         let source = self.live.source(&self.prefix);
         let Some(fixed) = source.as_ref().and_then(Source::fixed_tag) else {
             return Ok(text.to_owned());
         };
+
         let release = find_digest(self.snapshot.releases.values(), text).map_err(Error::usage)?;
+        if let Some(release) = release {
+            return Ok(belay_engine::history::tag(release).to_owned());
+        }
+
         let candidates = self.snapshot.status().into_iter().flat_map(|status| &status.candidates);
-        let mut candidates = candidates.map(|one| one.tag.as_str());
-        let candidate = candidates.find(|one| VersionId::from(*one).is_called(text));
-        let version = release.map(belay_engine::history::tag).or(candidate).ok_or_else(|| {
-            let (name, args) = (&self.snapshot.name, self.subject().command_args());
-            Error::usage(format!(
-                "{name} follows the tag {fixed}, and {text} is none of its digests"
-            ))
-            .hint(format!("kubectl release history {args}"))
-        });
-        version.map(str::to_owned)
+        let mut tags = candidates.map(|candidate| candidate.tag.as_str());
+        if let Some(tag) = tags.find(|tag| VersionId::from(*tag).is_called(text)) {
+            return Ok(tag.to_owned());
+        }
+
+        let name = &self.snapshot.name;
+        let message = format!("{name} follows the tag {fixed}, and {text} is none of its digests");
+        let hint = format!("kubectl release history {}", self.subject().command_args());
+        Err(Error::usage(message).hint(hint))
     }
 
     /// Reads a target, by default in the session's namespace. It fails if the target is missing or
@@ -88,9 +93,10 @@ impl Target {
                 )));
             }
         };
+
         let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
-        let word = workload.types.as_ref().map(|types| types.kind.to_ascii_lowercase());
-        let kind = discover(&cluster, &word.unwrap_or_default()).await?;
+        let kind_name = workload.types.as_ref().map(|types| types.kind.to_ascii_lowercase());
+        let kind = discover(&cluster, &kind_name.unwrap_or_default()).await?;
         let live = Live::of(&workload, &prefix);
         Ok(Self { cluster, snapshot, prefix, workload, live, kind })
     }
@@ -154,6 +160,7 @@ impl Target {
             },
             ..PatchParams::default()
         };
+
         let api = self.cluster.api(&self.kind.resource, Some(&self.snapshot.namespace));
         let name = &self.live.name;
         let attempt = format!("patch {}", self.live.resource);
@@ -208,6 +215,7 @@ pub(super) async fn selected(
     if let Some(name) = name {
         return Ok(vec![name.to_owned()]);
     }
+
     let cluster = session.cluster()?;
     let targets = cluster.targets(Some(&cluster.namespace), selector).await.map_err(installed)?;
     if targets.is_empty() {
@@ -265,14 +273,15 @@ pub(super) fn confirm_plan(
     }
 
     let asks = asks && change.dry_run == DryRun::None;
-    let is_prose = change.output.machine_format().is_none();
+    let is_for_people = change.output.machine_format().is_none();
     for line in plan {
-        if is_prose {
+        if is_for_people {
             session.out.line(line)?;
         } else if asks {
             session.out.note(line)?;
         }
     }
+
     let is_agreed = !asks || session.confirm("Proceed?", refusal)?;
     if !is_agreed {
         session.out.note("nothing was changed")?;

@@ -28,7 +28,7 @@ use crate::{
 const FROZEN: &str = "true";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Action<'a> {
+pub(super) enum FreezeAction<'a> {
     Freeze { reason: Option<&'a str> },
     Thaw,
 }
@@ -36,14 +36,14 @@ pub(super) enum Action<'a> {
 /// Freezes or thaws the session's namespace, or all namespaces that have a target. A failure in one
 /// namespace does not stop the rest.
 pub(super) async fn run(
-    action: Action<'_>,
+    action: FreezeAction<'_>,
     all_namespaces: bool,
     change: &ChangeArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let asked = session.global.annotation_prefix.clone();
-    let freezes = action != Action::Thaw;
+    let freezes = action != FreezeAction::Thaw;
     let depth = if freezes { Depth::Target } else { Depth::Workload };
     let scope = cluster.scope(all_namespaces);
     let fleet = cluster.fleet(scope, None, depth, asked.as_ref()).await.map_err(installed)?;
@@ -59,10 +59,10 @@ pub(super) async fn run(
     }
 
     let record = match action {
-        Action::Freeze { reason } => {
+        FreezeAction::Freeze { reason } => {
             Some(who::hold_record(FROZEN, reason, &cluster, session).await)
         }
-        Action::Thaw => {
+        FreezeAction::Thaw => {
             let operators =
                 cluster.operators_of(fleet.members.iter().filter_map(Member::status)).await;
             warn_of_outages(operators.outages(), session)?;
@@ -153,7 +153,7 @@ async fn annotate(
     cluster: &Cluster,
     name: &str,
     prefixes: &[AnnotationPrefix],
-    action: Action<'_>,
+    action: FreezeAction<'_>,
     record: Option<&str>,
     dry_run: DryRun,
 ) -> Result<(DynamicObject, bool), Error> {
@@ -161,9 +161,9 @@ async fn annotate(
     let attempt = format!("annotate namespace {name}");
     let before = cluster.within(&attempt, api.get(name)).await?;
 
-    let value = if action == Action::Thaw { None } else { Some(FROZEN) };
+    let value = if action == FreezeAction::Thaw { None } else { Some(FROZEN) };
     let mut keys = prefixes.iter().map(|prefix| prefix.key(AnnotationKey::Hold));
-    let differs = matches!(action, Action::Freeze { reason: Some(_) })
+    let differs = matches!(action, FreezeAction::Freeze { reason: Some(_) })
         || keys.any(|key| before.annotations().get(&key).map(String::as_str) != value);
     if !differs || dry_run == DryRun::Client {
         return Ok((before, differs));

@@ -6,12 +6,12 @@ use clap::Args;
 use super::{
     adopt::row,
     change::{Target, go_on, preview_plan, print_result, selected},
-    freeze::{self, Action},
+    freeze::{self, FreezeAction},
 };
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, reason},
-    facts::{chain::is_same, explanation::can_roll_back, plan::Destination},
+    facts::{chain::is_same_tag, explanation::can_roll_back, plan::Destination},
     print::Line,
     read::Parts,
 };
@@ -47,9 +47,10 @@ pub struct HoldArgs {
 
 pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     if args.all {
-        let action = Action::Freeze { reason: args.reason.as_deref() };
+        let action = FreezeAction::Freeze { reason: args.reason.as_deref() };
         return freeze::run(action, args.all_namespaces, &args.change, session).await;
     }
+
     let mut exit = Exit::Done;
     for name in selected(args.name.as_deref(), args.selector.as_deref(), session).await? {
         let result = hold(&name, args, session).await;
@@ -63,22 +64,24 @@ async fn hold(name: &str, args: &HoldArgs, session: &mut Session<'_>) -> Result<
     if value.trim().is_empty() || value.chars().any(char::is_control) {
         return Err(Error::usage("the tag to hold is empty, or has control characters"));
     }
+
     let has_tag = args.tag.is_some();
     let parts = Parts { group: true, releases: has_tag, members: has_tag, ..Parts::default() };
     let target = Target::read(name, None, parts, session).await?;
     let version = args.tag.as_deref().filter(|tag| *tag != NO_TAG);
     let version = version.map(|text| target.version_called(text)).transpose()?;
     let value = version.as_deref().unwrap_or(NO_TAG);
-    let said = target.subject().command_args();
+
+    let target_args = target.subject().command_args();
     if target.annotation(AnnotationKey::Hold) == Some(value) && args.reason.is_none() {
         let words = if value == NO_TAG { "held".to_owned() } else { format!("held at {value}") };
         session.out.note(format!("unchanged: {name} is {words}"))?;
         return print_result(&target.workload, "unchanged", &args.change, session);
     }
 
-    let runs = target.snapshot.status().and_then(|status| status.current.clone());
-    let runs = runs.and_then(|current| current.tag.or(current.image)).unwrap_or_default();
-    if !preview_plan(plan(&target, &runs), &args.change, session)? {
+    let running = target.snapshot.status().and_then(|status| status.current.clone());
+    let running = running.and_then(|current| current.tag.or(current.image)).unwrap_or_default();
+    if !preview_plan(plan(&target, &running), &args.change, session)? {
         return Ok(Exit::Done);
     }
 
@@ -87,12 +90,13 @@ async fn hold(name: &str, args: &HoldArgs, session: &mut Session<'_>) -> Result<
     if let Some(others) = target.others() {
         session.out.note(format!("note: this also stops updates of {others}"))?;
     }
-    let mut hint = format!("kubectl release resume {said}");
-    if value != NO_TAG && !is_same(&runs, value) {
-        session.out.note(format!("note: {name} runs {runs}; a hold moves nothing by itself"))?;
+
+    let mut hint = format!("kubectl release resume {target_args}");
+    if value != NO_TAG && !is_same_tag(&running, value) {
+        session.out.note(format!("note: {name} runs {running}; a hold moves nothing by itself"))?;
         let to = Destination::Named(value.to_owned());
         if can_roll_back(&target.snapshot, &target.prefix, &to, session.out.now()) {
-            hint = format!("kubectl release rollback {said} --to {}", quote(value));
+            hint = format!("kubectl release rollback {target_args} --to {}", quote(value));
         } else {
             session.out.note(format!(
                 "note: no rollback can go to {value}; to run it, set the image yourself"
@@ -103,11 +107,11 @@ async fn hold(name: &str, args: &HoldArgs, session: &mut Session<'_>) -> Result<
     Ok(exit)
 }
 
-fn plan(target: &Target, runs: &str) -> Vec<Line> {
+fn plan(target: &Target, running: &str) -> Vec<Line> {
     let mut lines = vec![
         target.subject().heading("Hold"),
         Line::new(),
-        row("runs", runs),
+        row("runs", running),
         row("stops", "every update, until somebody resumes the target"),
     ];
     if let Some(others) = target.others() {

@@ -1,4 +1,5 @@
-//! Turns kubectl's spellings of an object, such as `deployment/web`, into the names that the verbs take.
+//! Turns kubectl's spellings of an object, such as `deployment/web`, into the names that the verbs
+//! take.
 
 use belay_api::{ReleaseTarget, TargetName};
 use belay_engine::workload::WorkloadKind;
@@ -16,26 +17,27 @@ use crate::{
 
 /// What a name with a slash stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum NamedKind {
     Target,
     Release,
     Workload(WorkloadKind),
 }
 
-/// `None` if the text begins with no kind that Belay knows. A tag may have slashes too.
-fn split(text: &str) -> Option<(Kind, &str)> {
+/// Splits `deployment/web` into kind and name. Returns `None` if the text does not begin with a
+/// kind that Belay knows, because a tag may have slashes too.
+fn split(text: &str) -> Option<(NamedKind, &str)> {
     let (resource, name) = text.split_once('/')?;
     let word = resource.split('.').next()?.to_ascii_lowercase();
     let kind = match word.as_str() {
-        "releasetarget" | "releasetargets" | "rt" => Kind::Target,
+        "releasetarget" | "releasetargets" | "rt" => NamedKind::Target,
         // `release/1.2` is a common tag.
-        "release" | "releases" if resource.contains('.') => Kind::Release,
-        "deploy" => Kind::Workload(WorkloadKind::Deployment),
-        "sts" => Kind::Workload(WorkloadKind::StatefulSet),
-        "cj" => Kind::Workload(WorkloadKind::CronJob),
+        "release" | "releases" if resource.contains('.') => NamedKind::Release,
+        "deploy" => NamedKind::Workload(WorkloadKind::Deployment),
+        "sts" => NamedKind::Workload(WorkloadKind::StatefulSet),
+        "cj" => NamedKind::Workload(WorkloadKind::CronJob),
         word => {
-            let is_it = |kind: &WorkloadKind| [kind.singular(), kind.plural()].contains(&word);
-            Kind::Workload(WorkloadKind::ALL.into_iter().find(is_it)?)
+            let is_named = |kind: &WorkloadKind| [kind.singular(), kind.plural()].contains(&word);
+            NamedKind::Workload(WorkloadKind::ALL.into_iter().find(is_named)?)
         }
     };
     Some((kind, name))
@@ -44,7 +46,7 @@ fn split(text: &str) -> Option<(Kind, &str)> {
 /// Replaces each name in the arguments with that of its target or Release.
 pub async fn resolve(verb: &mut Verb, session: &mut Session<'_>) -> Result<(), Error> {
     let release = |text: &str| match split(text) {
-        Some((Kind::Release, name)) => name.to_owned(),
+        Some((NamedKind::Release, name)) => name.to_owned(),
         _ => text.to_owned(),
     };
     let (names, tag): (Vec<&mut String>, Option<&String>) = match verb {
@@ -77,9 +79,11 @@ pub async fn resolve(verb: &mut Verb, session: &mut Session<'_>) -> Result<(), E
             return Ok(());
         }
     };
+
     for name in names.into_iter().filter(|name| name.contains('/')) {
         *name = target_called(name, session).await?;
     }
+
     match tag {
         Some(tag) if is_workload(tag, session).await? => {
             Err(Error::usage(format!("{tag} names a workload, but a tag is expected there"))
@@ -92,33 +96,40 @@ pub async fn resolve(verb: &mut Verb, session: &mut Session<'_>) -> Result<(), E
 async fn target_called(text: &str, session: &mut Session<'_>) -> Result<String, Error> {
     let (kind, name) = match split(text).filter(|(_, name)| !name.is_empty() && !name.contains('/'))
     {
-        Some((Kind::Target, name)) => return Ok(name.to_owned()),
-        Some((Kind::Workload(kind), name)) => (kind.as_str(), name),
+        Some((NamedKind::Target, name)) => return Ok(name.to_owned()),
+        Some((NamedKind::Workload(kind), name)) => (kind.as_str(), name),
         _ => {
             return Err(Error::usage(format!("{text:?} names no target or workload"))
                 .hint("write NAME or deployment/NAME, and give the namespace with -n"));
         }
     };
+
     let cluster = session.cluster()?;
-    let usual = TargetName::default_for(kind, name).map_or(name.to_owned(), |it| it.to_string());
-    // Without the right to list, only the usual name can be tried.
+    let default_name = TargetName::default_for(kind, name)
+        .map_or(name.to_owned(), |target_name| target_name.to_string());
+    // Without the permission to list targets, only the default name can be tried.
     let targets = cluster.targets(Some(&cluster.namespace), None).await.unwrap_or_default();
-    if let Some(target) = targets.iter().find(|one| workload_of(one) == Some((kind, name))) {
+    if let Some(target) = targets.iter().find(|target| workload_of(target) == Some((kind, name))) {
         return Ok(target.name_any());
     }
-    if targets.iter().any(|one| one.name_any() == usual && workload_of(one).is_some()) {
-        let message =
-            format!("Belay does not follow {text}; the target {usual} is another workload's");
+    if targets
+        .iter()
+        .any(|target| target.name_any() == default_name && workload_of(target).is_some())
+    {
+        let message = format!(
+            "Belay does not follow {text}; the target {default_name} is another workload's"
+        );
         return Err(Error::new(Class::NotFound, message).reason("NotFound"));
     }
-    Ok(usual)
+    Ok(default_name)
 }
 
-/// Whether a word in the place of a tag is rather the name of a second target or workload.
+/// Whether an argument that should be a tag names a target or workload, as in `hold web api`.
 async fn is_workload(text: &str, session: &mut Session<'_>) -> Result<bool, Error> {
     if text.parse::<TargetName>().is_err() {
         return Ok(split(text).is_some());
     }
+
     let cluster = session.cluster()?;
     let kinds = WorkloadKind::FOLLOWABLE.map(workload_resource);
     let kinds = kinds.into_iter().chain([kind_of::<ReleaseTarget>()]);
@@ -133,15 +144,15 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case("deploy/web", Some(Kind::Workload(WorkloadKind::Deployment)))]
-    #[case("Deployment.v1.apps/web", Some(Kind::Workload(WorkloadKind::Deployment)))]
-    #[case("cronjobs.batch/web", Some(Kind::Workload(WorkloadKind::CronJob)))]
-    #[case("releasetarget.belay.dev/web", Some(Kind::Target))]
-    #[case("release.belay.dev/web", Some(Kind::Release))]
+    #[case("deploy/web", Some(NamedKind::Workload(WorkloadKind::Deployment)))]
+    #[case("Deployment.v1.apps/web", Some(NamedKind::Workload(WorkloadKind::Deployment)))]
+    #[case("cronjobs.batch/web", Some(NamedKind::Workload(WorkloadKind::CronJob)))]
+    #[case("releasetarget.belay.dev/web", Some(NamedKind::Target))]
+    #[case("release.belay.dev/web", Some(NamedKind::Release))]
     #[case("release/1.2", None)]
     #[case("shop/web", None)]
     #[case("web", None)]
-    fn a_kind_is_read_as_kubectl_does(#[case] text: &str, #[case] kind: Option<Kind>) {
+    fn a_kind_is_read_as_kubectl_does(#[case] text: &str, #[case] kind: Option<NamedKind>) {
         assert_eq!(split(text), kind.map(|kind| (kind, "web")));
     }
 }

@@ -1,4 +1,7 @@
 //! `reject`: blocks one version that has not been deployed.
+//!
+//! That version may have no Release, so the rejection is an annotation on another Release of the
+//! target, usually the active one. In a group, every member records it.
 
 use belay_api::{Release, annotations::AnnotationKey, shell::quote};
 use belay_engine::approval::Rejected;
@@ -14,7 +17,7 @@ use crate::{
     Error, Exit, Session,
     cli::change::ChangeArgs,
     facts::{
-        chain::is_same,
+        chain::is_same_tag,
         explanation::{NO_WAY_BACK, can_roll_back},
         plan::{Destination, active, running},
     },
@@ -37,28 +40,33 @@ pub struct RejectArgs {
 
 pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let target = Target::read(&args.name, None, approval::parts(), session).await?;
-    let (version, said) =
-        (&target.candidate_called(&args.tag)?.tag, target.subject().command_args());
+    let version = &target.candidate_called(&args.tag)?.tag;
+    let target_args = target.subject().command_args();
     let members = target.snapshot.members()?;
+
+    // The Releases that have yet to record the rejection, one for each member.
     let mut holders = Vec::new();
     for member in members {
         let name = &member.name;
         let refuse = |why| Error::other(format!("reject {version}: {name} {why}"));
-        if is_same(running(member), version) {
+        if is_same_tag(running(member), version) {
             let member = &Snapshot { members: members.to_vec(), ..member.clone() };
-            let (to, now) = (Destination::Latest, session.out.now());
-            let hint = if can_roll_back(member, &target.prefix, &to, now) {
-                format!("kubectl release rollback {name} -n {}", member.namespace)
-            } else {
-                NO_WAY_BACK.to_owned()
-            };
+            let hint =
+                if can_roll_back(member, &target.prefix, &Destination::Latest, session.out.now()) {
+                    format!("kubectl release rollback {name} -n {}", member.namespace)
+                } else {
+                    NO_WAY_BACK.to_owned()
+                };
             return Err(refuse("runs it already").hint(hint));
         }
-        let holder = active(member).or_else(|| member.releases.values().next());
-        let hold = || {
-            refuse("has no Release to record that in").hint(format!("kubectl release hold {said}"))
+
+        let Some(holder) = active(member).or_else(|| member.releases.values().next()) else {
+            let hint = format!("kubectl release hold {target_args}");
+            return Err(refuse("has no Release to record that in").hint(hint));
         };
-        holders.push((holder.ok_or_else(hold)?, target.rejected_by(member, version).is_some()));
+        if target.rejected_by(member, version).is_none() {
+            holders.push(holder);
+        }
     }
 
     if !preview_plan(plan(&target, version), &args.change, session)? {
@@ -66,24 +74,26 @@ pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, E
     }
 
     let by = who::principal(&target.cluster, session).await;
-    let add = |now: &Release| {
-        let others = Rejected::all(now, &target.prefix).filter(|one| one.tag != version);
+    let add = |current: &Release| {
+        let others =
+            Rejected::all(current, &target.prefix).filter(|rejection| rejection.tag != version);
         Rejected::to_annotation(others.chain([Rejected { tag: version, by: &by }]))
     };
-    for (holder, _) in holders.iter().filter(|(_, is_done)| !is_done) {
+    for holder in holders {
         let written =
             target.annotate_release(holder, AnnotationKey::Rejected, args.change.dry_run, &add);
         written.await.map_err(|error| {
-            error.hint(format!("kubectl release reject {said} {}", quote(version)))
+            error.hint(format!("kubectl release reject {target_args} {}", quote(version)))
         })?;
     }
+
     let exit =
         print_result(&target.workload, &format!("will not take {version}"), &args.change, session)?;
     if let Some(others) = target.others() {
         session.out.note(format!("note: this also holds for {others}"))?;
     }
     session.out.note(format!(
-        "hint: to undo it: kubectl release resume {said} --allow {}",
+        "hint: to undo it: kubectl release resume {target_args} --allow {}",
         quote(version)
     ))?;
     Ok(exit)

@@ -20,13 +20,13 @@ use kube::{
 use super::{
     adopt::{Adoption, adoption, row},
     change::{OPERATOR_TIMEOUT, Target, confirm_plan, go_on, print_result, selected},
-    freeze::{self, Action},
+    freeze::{self, FreezeAction},
 };
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
     error::Class,
-    facts::{chain::is_same, summary::Summary},
+    facts::{chain::is_same_tag, summary::Summary},
     print::Line,
     read::{Parts, api::kind_of},
 };
@@ -57,7 +57,7 @@ pub struct ResumeArgs {
 
 pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     if args.all {
-        return freeze::run(Action::Thaw, args.all_namespaces, &args.change, session).await;
+        return freeze::run(FreezeAction::Thaw, args.all_namespaces, &args.change, session).await;
     }
 
     let mut exit = Exit::Done;
@@ -220,7 +220,7 @@ fn next_update(target: &Target, allow: Option<&str>) -> String {
 /// Whether a candidate has no gate, or one that this `resume` lifts.
 fn is_released_by_resume(candidate: &CandidateStatus, allow: Option<&str>) -> bool {
     let Some(gate) = candidate.gate() else { return true };
-    let is_allowed = allow.is_some_and(|allow| is_same(allow, &candidate.tag));
+    let is_allowed = allow.is_some_and(|allow| is_same_tag(allow, &candidate.tag));
     match gate.known() {
         Some(Gate::Hold) => true,
         Some(Gate::Blocked | Gate::FailedElsewhere) => is_allowed,

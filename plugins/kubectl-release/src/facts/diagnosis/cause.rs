@@ -1,4 +1,7 @@
-//! Chooses the one cause that applies. This is the only ranking of a target's conditions.
+//! Chooses the cause that explains a target's state.
+//!
+//! Several things can be true at once. For example, a target can be on hold while its last update
+//! was rolled back. `find` ranks them, and no other code in the plugin does.
 
 use belay_api::{
     NamedValue,
@@ -20,7 +23,7 @@ use crate::facts::{
 /// How much a cause needs a person.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Severity {
-    /// Belay is at work, and all goes well.
+    /// Belay is working on the target, and nothing is wrong.
     Busy,
     /// The target waits, as its settings or a person asked.
     Waiting,
@@ -81,7 +84,7 @@ impl Cause {
         }
     }
 
-    fn saying(self, message: &str) -> Self {
+    fn with_message(self, message: &str) -> Self {
         Self { message: message.to_owned(), ..self }
     }
 
@@ -90,8 +93,8 @@ impl Cause {
         Self { explanation: explain::<T>(&self.reason), ..self }
     }
 
-    /// The message, or what the reason means if there is none. The meaning lists everything that
-    /// can lead to the reason, so it is never shown beside a message.
+    /// Returns the message, or the general meaning of the reason if there is no message. The
+    /// meaning lists everything that can lead to the reason, so it is never shown beside a message.
     pub fn text(&self) -> String {
         match self.explanation {
             _ if !self.message.is_empty() => self.message.clone(),
@@ -100,10 +103,10 @@ impl Cause {
         }
     }
 
-    /// The text after its reason.
+    /// Returns the reason and the text as one line: `OnHold: updates are on hold`.
     pub fn sentence(&self) -> String {
         let text = self.text();
-        // The text about a pod has the reason in it.
+        // The text about a pod already contains the reason.
         if self.origin == Origin::Pod || text == self.reason {
             return text;
         }
@@ -128,7 +131,7 @@ fn stall(evidence: &Evidence<'_>) -> Option<Cause> {
     let stalled = evidence.state.stalled.as_ref()?;
     let step = stalled.reason.map_or(UpdateStep::Apply, StalledReason::step);
     let cause = Cause::new(Origin::Stall, Severity::Broken, step, &stalled.word);
-    Some(cause.saying(&stalled.message).explained_by::<StalledReason>())
+    Some(cause.with_message(&stalled.message).explained_by::<StalledReason>())
 }
 
 fn state(evidence: &Evidence<'_>) -> Option<Cause> {
@@ -143,7 +146,7 @@ fn state(evidence: &Evidence<'_>) -> Option<Cause> {
         _ => return None,
     };
     let cause = Cause::new(Origin::State, severity, step, &state.word);
-    Some(cause.saying(&state.message).explained_by::<TargetReadyReason>())
+    Some(cause.with_message(&state.message).explained_by::<TargetReadyReason>())
 }
 
 fn progress(evidence: &Evidence<'_>) -> Option<Cause> {
@@ -153,7 +156,7 @@ fn progress(evidence: &Evidence<'_>) -> Option<Cause> {
     let reason = progressing.reason?;
     let step = reason.step()?;
 
-    // A pod knows more than these reasons, and says the same throughout a crash loop.
+    // A pod's problem is more specific than these reasons, and does not change during a crash loop.
     if let Some(pod) = evidence.pod
         && matches!(reason, FirstSight | Rolling | Baking | RollingBack | Restoring)
     {
@@ -162,13 +165,13 @@ fn progress(evidence: &Evidence<'_>) -> Option<Cause> {
 
     let severity = if is_held_up(evidence.state) { Severity::Broken } else { Severity::Busy };
     let cause = Cause::new(Origin::Progress, severity, step, &progressing.word);
-    Some(cause.saying(&progressing.message).explained_by::<ProgressingReason>())
+    Some(cause.with_message(&progressing.message).explained_by::<ProgressingReason>())
 }
 
 fn of_pod(pod: &TroubledPod) -> Cause {
     let step = if pod.cannot_pull() { UpdateStep::Image } else { UpdateStep::Rollout };
     let cause = Cause::new(Origin::Pod, Severity::Broken, step, &pod.line.word);
-    Cause { explanation: pod.explanation(), ..cause.saying(&pod.line.brief()) }
+    Cause { explanation: pod.explanation(), ..cause.with_message(&pod.line.brief()) }
 }
 
 fn hold(evidence: &Evidence<'_>) -> Option<Cause> {
@@ -177,7 +180,7 @@ fn hold(evidence: &Evidence<'_>) -> Option<Cause> {
         return None;
     }
     let cause = Cause::new(Origin::Hold, Severity::Waiting, UpdateStep::Release, &held.reason);
-    Some(cause.saying(&held.message).explained_by::<HeldReason>())
+    Some(cause.with_message(&held.message).explained_by::<HeldReason>())
 }
 
 fn rollback(evidence: &Evidence<'_>) -> Option<Cause> {
@@ -187,7 +190,7 @@ fn rollback(evidence: &Evidence<'_>) -> Option<Cause> {
     }
     let reason = &evidence.state.word;
     let cause = Cause::new(Origin::Rollback, Severity::Broken, UpdateStep::Rollout, reason);
-    Some(cause.saying(why).explained_by::<TargetReadyReason>())
+    Some(cause.with_message(why).explained_by::<TargetReadyReason>())
 }
 
 /// Whether the selected release waits at a gate that the last rollback does not explain.
@@ -224,7 +227,7 @@ fn candidate(evidence: &Evidence<'_>) -> Option<Cause> {
     let message = candidate.message.as_deref().unwrap_or_default();
     Some(Cause {
         explanation,
-        ..Cause::new(origin, severity, step, reason.as_str()).saying(message)
+        ..Cause::new(origin, severity, step, reason.as_str()).with_message(message)
     })
 }
 
@@ -235,7 +238,7 @@ fn selection(evidence: &Evidence<'_>) -> Option<Cause> {
     let note = Note::NextReleaseUnclear;
     let message = selection_note(evidence.status, note)?;
     let cause = Cause::new(Origin::Selection, Severity::Unclear, UpdateStep::Policy, note.as_str());
-    Some(cause.saying(message).explained_by::<Note>())
+    Some(cause.with_message(message).explained_by::<Note>())
 }
 
 /// In `observe` mode the operator stops after it has selected a release.
@@ -245,7 +248,7 @@ fn observing(evidence: &Evidence<'_>) -> Option<Cause> {
     }
     let reason = Mode::Observe.as_str();
     let cause = Cause::new(Origin::Observing, Severity::Waiting, UpdateStep::Release, reason);
-    Some(cause.saying("Belay does not change the workload"))
+    Some(cause.with_message("Belay does not change the workload"))
 }
 
 fn wait(evidence: &Evidence<'_>) -> Option<String> {

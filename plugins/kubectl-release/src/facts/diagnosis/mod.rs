@@ -4,8 +4,8 @@
 //! verb chose among them, the verbs would contradict each other. So `status`, `why`, `doctor` and
 //! `--until` only present what this module works out. It neither reads nor prints.
 //!
-//! What notifications need too, such as the rules for a safe next step, is in the engine's module
-//! `advice`.
+//! The parts that notifications need too, such as the rules for a safe next step, are in the
+//! engine's module `advice`.
 
 mod cause;
 mod remark;
@@ -33,7 +33,7 @@ use crate::read::Snapshot;
 #[derive(Debug, Clone)]
 pub struct Diagnosis {
     pub state: Summary,
-    /// Why the target does not rest on its newest version. `None` if it does.
+    /// Why the target is not simply running its newest version. It is `None` if all is well.
     pub cause: Option<Cause>,
     /// Why the target is `RolledBack`. That is also the cause, unless a newer version waits.
     pub rolled_back: Option<String>,
@@ -65,8 +65,8 @@ struct Evidence<'a> {
 }
 
 impl Diagnosis {
-    /// `namespace` is set if commands need `-n`. The more parts the snapshot has, the more exact is
-    /// the result.
+    /// Diagnoses a target. `namespace` is set if suggested commands need `-n`. The more parts the
+    /// snapshot has, the more exact the result is.
     pub fn of(
         snapshot: &Snapshot,
         prefix: &AnnotationPrefix,

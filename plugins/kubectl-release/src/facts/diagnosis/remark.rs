@@ -42,7 +42,8 @@ pub(super) fn all(evidence: &Evidence<'_>) -> Vec<Remark> {
 }
 
 fn remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
-    // A note has its type as its reason. Of the other conditions, only `Ready` can.
+    // A note is a condition whose reason equals its type. Among the other conditions, that is true
+    // only of `Ready`.
     let note = condition.type_.parse::<Note>().ok();
     let is_note =
         note.is_some() || (condition.type_ == condition.reason && condition.type_ != "Ready");

@@ -79,7 +79,8 @@ fn end_observing(evidence: &Evidence<'_>) -> Option<String> {
     ))
 }
 
-/// A release can be stuck behind the cause. During a stall, that is the lesser problem.
+/// Returns a step for a newer release that is stuck, even if that is not the cause. During a stall
+/// there is none, because the stall is the greater problem.
 fn for_stuck_release(evidence: &Evidence<'_>, earlier: &[String]) -> Option<String> {
     if evidence.state.stalled.is_some() {
         return None;

@@ -1,4 +1,5 @@
-//! The checks of one target.
+//! The checks that `doctor` runs for one target: its state, who owns its image, and what the next
+//! `helm upgrade` would do to that image.
 
 use belay_api::{
     AnnotationPrefix,
@@ -45,7 +46,7 @@ impl TargetInputs<'_> {
 
     /// Formats a suggested command for this target.
     fn command(&self, verb: &str, rest: &str) -> String {
-        let place = self.namespace.map(|space| format!(" -n {space}")).unwrap_or_default();
+        let place = self.namespace.map(|namespace| format!(" -n {namespace}")).unwrap_or_default();
         format!("kubectl release {verb} {}{place}{rest}", self.snapshot.name)
     }
 
@@ -70,6 +71,7 @@ pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
         findings.push(Finding::of_setup(Check::Setup, target.object(), problem.clone()));
     }
     findings.extend(pause(target, &status, now));
+
     let workload = match &target.snapshot.workload {
         Fact::Known(Some(workload)) => workload,
         Fact::Known(None) => {
@@ -83,6 +85,7 @@ pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
             return findings;
         }
     };
+
     let live = Live::of(workload, target.prefix);
     let containers = followed(target.snapshot, &live, target.prefix);
     if !live.has_owners {
@@ -90,6 +93,7 @@ pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
                        next server-side apply";
         findings.push(target.finding(Check::Tracking, Level::Warning, message));
     }
+
     let source = Source::of(&live, &target.snapshot.helm);
     if let Some(hook) = review::skipped_hook(&source, &live, target.prefix) {
         let finding = target.finding(Check::SkippedHook, Level::Warning, hook.problem);
@@ -98,6 +102,7 @@ pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
     findings.extend(
         containers.iter().find_map(|container| version_labels(target, workload, container)),
     );
+
     for container in containers {
         findings.extend(owners(target, &live, container));
         if !has_accepted(target, &diagnosis, &status) {
@@ -117,13 +122,14 @@ fn version_labels(
     if outdated.is_empty() {
         return None;
     }
+
     let message = format!(
         "its pods run {}, but have the label {}, so monitoring may blame the wrong version",
         container.tag(),
         outdated.join(" and "),
     );
-    let fix = "take the version from the image's tag in your monitoring, or remove the label from the \
-               chart's pod template";
+    let fix = "take the version from the image's tag in your monitoring, or remove the label from \
+               the chart's pod template";
     let shared = "the pods have a label with the chart's version, so monitoring may blame the \
                   wrong one";
     Some(target.finding(Check::VersionLabel, Level::Note, message).shared(shared).fix(fix))
@@ -160,7 +166,8 @@ fn state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
         return finding;
     }
 
-    // The check of the setup has its own fixes, and a step that ends in a colon needs the next one.
+    // Skip the fixes that the check of the setup prints. A step that ends in a colon only
+    // introduces the step after it, so it cannot stand alone.
     let is_own =
         |step: &&String| diagnosis.setup.iter().all(|problem| !problem.fixes.contains(step));
     match diagnosis.next.iter().find(is_own) {
@@ -184,15 +191,14 @@ fn pause(target: &TargetInputs<'_>, status: &TargetStatus, now: Timestamp) -> Op
     let pause = status.pause.as_ref()?;
     let name = &pause.scaled_object;
     let until = pause.expires.0;
-    Some(if until < now {
+
+    if until < now {
         let message = format!("its pause of the ScaledObject {name} expired at {until}");
-        target
-            .finding(Check::Pause, Level::Error, message)
-            .fix("see whether the operator runs; it drops the pause")
-    } else {
-        let message = format!("its pause of the ScaledObject {name} ends by itself at {until}");
-        target.finding(Check::Pause, Level::Ok, message)
-    })
+        let finding = target.finding(Check::Pause, Level::Error, message);
+        return Some(finding.fix("see whether the operator runs; it drops the pause"));
+    }
+    let message = format!("its pause of the ScaledObject {name} ends by itself at {until}");
+    Some(target.finding(Check::Pause, Level::Ok, message))
 }
 
 /// Checks whether the image's owners will conflict with the operator's next update.
@@ -253,8 +259,8 @@ fn gives_way(
         || setting(AnnotationKey::Adopt) == format!("{manager}={}", container.image)
 }
 
-/// Whether the operator goes on from the running image, as it does after `--accept-image`. Who
-/// wrote that image is then of no concern.
+/// Whether the operator has accepted the running image as the active Release, as it does after
+/// `--accept-image`. It then does not matter who wrote that image.
 fn has_accepted(target: &TargetInputs<'_>, diagnosis: &Diagnosis, status: &TargetStatus) -> bool {
     let running = status.current.as_ref().and_then(|current| current.release.as_ref());
     running.is_some()
@@ -273,24 +279,26 @@ fn overwritten(
 ) -> Option<Finding> {
     let ownership = Ownership::decode(workload.managed_fields());
     let path = live.layout().container_path(&container.name);
-    let holds = |path: &FieldPath| {
-        ownership.at(path).owners.iter().any(|one| {
-            one.entry.manager() == live.operator && one.entry.operation() == Operation::Apply
+    let operator_owns = |path: &FieldPath| {
+        ownership.at(path).owners.iter().any(|owner| {
+            owner.entry.manager() == live.operator && owner.entry.operation() == Operation::Apply
         })
     };
-    let is_lost = holds(&path) && !holds(&live.layout().image_path(&container.name));
-    is_lost.then(|| {
-        let owners = container.managers();
-        let by = if owners.is_empty() { "somebody".to_owned() } else { owners.join(", ") };
-        let message =
-            format!("{by} has overwritten {}.image, now {}", container.name, container.image);
-        let fix = if owners.iter().any(|manager| is_helm(manager)) {
-            USE_BELAY.to_owned()
-        } else {
-            target.command("why", "")
-        };
-        target.finding(Check::Overwritten, Level::Warning, message).fix(fix)
-    })
+    let is_lost =
+        operator_owns(&path) && !operator_owns(&live.layout().image_path(&container.name));
+    if !is_lost {
+        return None;
+    }
+
+    let owners = container.managers();
+    let by = if owners.is_empty() { "somebody".to_owned() } else { owners.join(", ") };
+    let message = format!("{by} has overwritten {}.image, now {}", container.name, container.image);
+    let fix = if owners.iter().any(|manager| is_helm(manager)) {
+        USE_BELAY.to_owned()
+    } else {
+        target.command("why", "")
+    };
+    Some(target.finding(Check::Overwritten, Level::Warning, message).fix(fix))
 }
 
 /// Checks what the next `helm upgrade` does to the image.
@@ -302,6 +310,10 @@ fn helm(
 ) -> Option<Finding> {
     let mut forecast = Forecast::of(source, live, container, target.prefix)?;
     let guard = target.guard(live, container);
+
+    // The line about the guard goes between those about plain Helm and those about the
+    // post-renderer. A guard that protects the image makes the lines about plain Helm untrue, so
+    // they are dropped.
     let mut lines = forecast.lines();
     let first_rendered = lines.iter().position(|line| line.contains("--post-renderer belay`"));
     let rendered_lines = lines.split_off(first_rendered.unwrap_or(lines.len()));
@@ -379,6 +391,7 @@ mod tests {
                 { "name": "app", "image": "acme/web:1.1.0" }] } } },
         });
         let mut target = ReleaseTarget::new("web", belay_api::target::TargetFields {});
+
         target.status = Some(status);
         Snapshot {
             namespace: "shop".to_owned(),
@@ -389,12 +402,12 @@ mod tests {
         }
     }
 
-    fn of(snapshot: &Snapshot, check: Check) -> Option<Level> {
+    fn level_of(snapshot: &Snapshot, check: Check) -> Option<Level> {
         let prefix = AnnotationPrefix::default();
         let target =
             TargetInputs { snapshot, prefix: &prefix, namespace: None, guards: &Guards::default() };
-        let found = check_target(&target, at(100));
-        found.iter().find(|one| one.check == check).map(|one| one.level)
+        let findings = check_target(&target, at(100));
+        findings.iter().find(|finding| finding.check == check).map(|finding| finding.level)
     }
 
     #[rstest]
@@ -406,7 +419,7 @@ mod tests {
     #[case::server_side(&[("kubectl", "Apply")], Check::Owner, Level::Ok)]
     #[case::gitops(&[("argocd-controller", "Apply")], Check::GitOps, Level::Error)]
     #[case::nobodys(&[("x", "")], Check::Owner, Level::Ok)]
-    fn owners_say_what_the_next_roll_meets(
+    fn the_images_owners_decide_whether_the_next_update_conflicts(
         #[case] owners: &[(&str, &str)],
         #[case] check: Check,
         #[case] level: Level,
@@ -418,17 +431,17 @@ mod tests {
                 operation => entry(manager, operation, &image()),
             })
             .collect();
-        assert_eq!(of(&snapshot(&entries, TargetStatus::default()), check), Some(level));
+        assert_eq!(level_of(&snapshot(&entries, TargetStatus::default()), check), Some(level));
     }
 
     #[test]
-    fn a_lost_fight_leaves_a_trace() {
+    fn an_image_taken_from_the_operator_is_reported_as_overwritten() {
         let trace = entry("belay-operator", "Apply", &json!({ ".": {}, "f:name": {} }));
         let entries = [trace, entry("helm", "Update", &image())];
         let lost = snapshot(&entries, TargetStatus::default());
-        assert_eq!(of(&lost, Check::Overwritten), Some(Level::Warning));
+        assert_eq!(level_of(&lost, Check::Overwritten), Some(Level::Warning));
         let kept = snapshot(&[entry("belay-operator", "Apply", &image())], TargetStatus::default());
-        assert_eq!(of(&kept, Check::Overwritten), None);
+        assert_eq!(level_of(&kept, Check::Overwritten), None);
     }
 
     #[rstest]
@@ -450,7 +463,7 @@ mod tests {
             });
             snapshot.operator = Fact::Known(vec![serde_json::from_value(operator).unwrap()]);
         }
-        assert_eq!(of(&snapshot, Check::Owner), Some(level));
+        assert_eq!(level_of(&snapshot, Check::Owner), Some(level));
     }
 
     #[test]
@@ -459,14 +472,14 @@ mod tests {
         let status = json!({ "active": "web-1", "current": { "release": "web-1" } });
         let entries = [trace, entry("helm", "Update", &image())];
         let accepted = snapshot(&entries, serde_json::from_value(status).unwrap());
-        assert_eq!(of(&accepted, Check::Overwritten), None);
+        assert_eq!(level_of(&accepted, Check::Overwritten), None);
     }
 
     #[test]
-    fn without_managed_fields_nothing_is_claimed() {
+    fn cleared_managed_fields_give_a_warning_and_no_owner() {
         let cleared = snapshot(&[], TargetStatus::default());
-        assert_eq!(of(&cleared, Check::Tracking), Some(Level::Warning));
-        assert_eq!(of(&cleared, Check::Owner), None);
+        assert_eq!(level_of(&cleared, Check::Tracking), Some(Level::Warning));
+        assert_eq!(level_of(&cleared, Check::Owner), None);
     }
 
     #[rstest]
@@ -474,7 +487,10 @@ mod tests {
     #[case(TargetReadyReason::Held, Level::Ok)]
     #[case(TargetReadyReason::Stalled, Level::Error)]
     #[case(TargetReadyReason::RolledBack, Level::Warning)]
-    fn the_standing_is_a_level(#[case] reason: TargetReadyReason, #[case] level: Level) {
+    fn the_targets_state_sets_the_level_of_its_summary(
+        #[case] reason: TargetReadyReason,
+        #[case] level: Level,
+    ) {
         let status = ConditionStatus::True;
         let ready = TargetState::from(reason).condition(status, "", None, Time(at(0)));
         let stalled =
@@ -484,13 +500,13 @@ mod tests {
             conditions.push(stalled);
         }
         let status = TargetStatus { conditions, ..TargetStatus::default() };
-        assert_eq!(of(&snapshot(&[], status), Check::Summary), Some(level));
+        assert_eq!(level_of(&snapshot(&[], status), Check::Summary), Some(level));
     }
 
     #[rstest]
     #[case(99, Level::Error)]
     #[case(101, Level::Ok)]
-    fn a_pause_has_an_end(#[case] until: i64, #[case] level: Level) {
+    fn a_pause_is_an_error_once_it_has_expired(#[case] until: i64, #[case] level: Level) {
         let pause = PauseStatus {
             scaled_object: "web".to_owned(),
             mode: belay_api::annotations::PauseMode::ScaleIn.into(),
@@ -498,7 +514,7 @@ mod tests {
             expires: Time(at(until)),
         };
         let status = TargetStatus { pause: Some(pause), ..TargetStatus::default() };
-        assert_eq!(of(&snapshot(&[], status), Check::Pause), Some(level));
+        assert_eq!(level_of(&snapshot(&[], status), Check::Pause), Some(level));
     }
 
     #[test]
@@ -514,10 +530,10 @@ mod tests {
 
     #[test]
     fn what_cannot_be_read_is_a_warning_and_no_error() {
-        let mut blind = snapshot(&[], TargetStatus::default());
-        blind.workload = Fact::Unknown(Why::Forbidden("no".to_owned()));
-        assert_eq!(of(&blind, Check::Workload), Some(Level::Warning));
-        blind.workload = Fact::Known(None);
-        assert_eq!(of(&blind, Check::Workload), Some(Level::Error));
+        let mut unreadable = snapshot(&[], TargetStatus::default());
+        unreadable.workload = Fact::Unknown(Why::Forbidden("no".to_owned()));
+        assert_eq!(level_of(&unreadable, Check::Workload), Some(Level::Warning));
+        unreadable.workload = Fact::Known(None);
+        assert_eq!(level_of(&unreadable, Check::Workload), Some(Level::Error));
     }
 }

@@ -1,5 +1,8 @@
 //! Forecasts which fields the next `helm upgrade` of a release conflicts on or resets, and suggests
 //! one command that fixes them all.
+//!
+//! For example, an autoscaler has set `replicas` to 7 while the chart says 2. A plain upgrade would
+//! reset that field or fail on it, and the user should learn this before the upgrade.
 
 use std::collections::BTreeSet;
 
@@ -41,6 +44,7 @@ pub struct Upgrade<'a> {
     used_belay: bool,
     record: &'a Record,
     prefix: &'a AnnotationPrefix,
+    /// The UIDs of the workloads whose followed images another check reports.
     reported: &'a BTreeSet<String>,
 }
 
@@ -53,7 +57,8 @@ enum Remedy {
     KeptWithAll,
     /// The chart renders a new value each time, so it needs this `--keep-field`.
     KeptByName(String),
-    /// `--fields all` keeps it. The last upgrade also had this `--keep-field`, for no known reason.
+    /// `--fields all` keeps it. The last upgrade also had this `--keep-field`, but the record does
+    /// not show whether that is still needed.
     OnceKeptByName(String),
     /// `--owner` keeps this image.
     KeptByOwner,
@@ -61,6 +66,41 @@ enum Remedy {
     Delivered,
     /// No controller owns the live value, so the chart's value wins.
     Overwritten,
+}
+
+impl Remedy {
+    /// The end of a finding's message, which says what the suggested command does to the field.
+    /// `is_refused` is set if the API server refuses the chart's value.
+    fn advice(&self, is_refused: bool) -> String {
+        let advice = match self {
+            Self::Delivered | Self::Overwritten if is_refused => {
+                "; put the live value into the chart first"
+            }
+            Self::Delivered => "; the chart has changed it, and the fix delivers that",
+            Self::Overwritten => "; the fix overwrites it, unless you put it into the chart",
+            Self::KeptByName(_) => {
+                "; the chart renders a random value, so the fix has --keep-field, which keeps the \
+                 live value and ignores every later change of the chart to this field"
+            }
+            Self::OnceKeptByName(field) => &format!(
+                "; the last upgrade had --keep-field={}, which ignores every change of the chart \
+                 to this field: add it again only if the chart renders a random value",
+                quote(field)
+            ),
+            Self::KeptByOwner => {
+                "; the fix has --owner, which keeps the live image and ignores every later change \
+                 of the chart to it"
+            }
+            Self::Kept | Self::KeptWithAll => "",
+        };
+        advice.to_owned()
+    }
+}
+
+/// A field that differs from the chart, as far as the suggested command needs to know it.
+struct DriftedField {
+    remedy: Remedy,
+    conflicts: bool,
 }
 
 impl<'a> Upgrade<'a> {
@@ -89,61 +129,61 @@ impl<'a> Upgrade<'a> {
         installed: &[Result<Option<Installed>, String>],
         unreadable: &[String],
     ) -> Vec<Finding> {
-        let unknown = |what: &str, why: &str| {
-            self.finding(Check::Fields, Level::Warning, format!("{what}: unknown: {why}"))
-        };
         let mut findings: Vec<_> =
-            unreadable.iter().map(|why| unknown("a document of its manifest", why)).collect();
-        let (mut remedies, mut image_owners) = (Vec::new(), BTreeSet::new());
+            unreadable.iter().map(|why| self.unknown("a document of its manifest", why)).collect();
+        let mut fields = Vec::new();
+        let mut image_owners = BTreeSet::new();
+
         for (object, installed) in objects.iter().zip(installed) {
             let installed = match installed {
                 Ok(Some(installed)) => installed,
                 Ok(None) => continue,
                 Err(why) => {
-                    findings.push(unknown(&named(object), why));
+                    findings.push(self.unknown(&named(object), why));
                     continue;
                 }
             };
+            if let Err(why) = &installed.drift {
+                findings.push(self.unknown(&named(object), why));
+            }
+
             let live = Live::of(&installed.live, self.prefix);
             let kept = self.kept(&live);
             let is_reported =
                 installed.live.metadata.uid.iter().any(|uid| self.reported.contains(uid));
-            findings.extend(installed.drift.as_ref().err().map(|why| unknown(&named(object), why)));
-            // Whoever merely wrote the chart's image again, as a restore does, must not freeze it.
-            let is_moved = |one: &&LiveContainer| {
-                ChartImage::of(self.record, chart::Container::of(&live, one))
-                    != ChartImage::Sets(one.image.clone())
-            };
-            let moved = live.containers.iter().filter(is_moved);
-            let owners = moved.flat_map(|one| &one.owners).map(Identity::manager);
-            image_owners.extend(owners.filter(|one| is_controller(one)).map(str::to_owned));
+            image_owners.extend(self.controllers_of_changed_images(&live));
+
             for drift in installed.drift.iter().flatten() {
-                let is_it =
-                    |one: &&LiveContainer| drift.path == live.layout().image_path(&one.name);
-                let remedy = if kept.iter().any(is_it) {
+                let is_its_image = |container: &&LiveContainer| {
+                    drift.path == live.layout().image_path(&container.name)
+                };
+                let remedy = if kept.iter().any(is_its_image) {
                     Remedy::Kept
-                } else if live.containers.iter().any(|one| is_it(&one))
+                } else if live.containers.iter().any(|container| is_its_image(&container))
                     && drift.owners.iter().any(|owner| is_controller(owner.manager()))
                 {
                     Remedy::KeptByOwner
                 } else {
                     self.remedy(object, &live, drift, installed)
                 };
-                if !(is_reported && live.followed(&[], self.prefix).iter().any(is_it)) {
+
+                if !(is_reported && live.followed(&[], self.prefix).iter().any(is_its_image)) {
                     findings.push(self.field(&live, drift, &remedy));
                 }
-                remedies.push((remedy, drift.conflicts));
+                fields.push(DriftedField { remedy, conflicts: drift.conflicts });
             }
             findings.extend(kept.iter().flat_map(|container| self.hooks(&live, container)));
         }
-        let is_whole = unreadable.is_empty() && installed.iter().all(Result::is_ok);
-        let command = self.command(&remedies, image_owners, is_whole);
+
+        let is_all_read = unreadable.is_empty() && installed.iter().all(Result::is_ok);
+        let command = self.command(&fields, image_owners, is_all_read);
         // Sort the field findings last, so that their shared command is printed once.
         findings.sort_by_key(|finding| finding.field.is_some());
         for finding in findings.iter_mut().filter(|finding| finding.field.is_some()) {
             finding.fix = Some(command.clone());
         }
-        if remedies.is_empty() && findings.is_empty() {
+
+        if fields.is_empty() && findings.is_empty() {
             let revision = self.record.revision;
             let message = format!(
                 "the manifests of revision {revision} conflict on no field, and reset none; \
@@ -155,14 +195,31 @@ impl<'a> Upgrade<'a> {
         findings
     }
 
-    /// What `belay` says at an install. Other checks know better whether a kind is followed, and
-    /// report a skipped hook with its target.
+    /// The controllers that own an image which differs from the chart's. A controller that has only
+    /// written the chart's image again, as a restore does, is left out, because `--owner` would
+    /// then keep the chart from ever changing that image.
+    fn controllers_of_changed_images(&self, live: &Live) -> Vec<String> {
+        let changed = live.containers.iter().filter(|container| {
+            ChartImage::of(self.record, chart::ContainerId::of(live, container))
+                != ChartImage::Sets(container.image.clone())
+        });
+        let managers = changed.flat_map(|container| &container.owners).map(Identity::manager);
+        managers.filter(|manager| is_controller(manager)).map(str::to_owned).collect()
+    }
+
+    fn unknown(&self, what: &str, why: &str) -> Finding {
+        self.finding(Check::Fields, Level::Warning, format!("{what}: unknown: {why}"))
+    }
+
+    /// Returns the hints that `belay` prints at an install. Those about unsupported kinds and
+    /// skipped hooks are left out, because other checks report them in more detail.
     fn review(&self, installed: &[Result<Option<Installed>, String>]) -> Vec<Finding> {
         let live = installed.iter().flatten().flatten();
         let live: Vec<_> = live.map(|object| Live::of(&object.live, self.prefix)).collect();
         let workloads = review::workloads(self.record, &Vec::from_iter(&live), self.prefix);
         let chart =
             Chart { workloads: &workloads, prefix: self.prefix, release: Some(&self.record.name) };
+
         let hints = chart.hints().into_iter();
         hints
             .filter(|hint| !matches!(hint.topic, Topic::Kind | Topic::SkippedHook))
@@ -185,12 +242,17 @@ impl<'a> Upgrade<'a> {
         match (has_release, live.annotation(self.prefix, AnnotationKey::Repo)) {
             (true, Some(_)) => live.followed(&[], self.prefix),
             (true, None) => Vec::new(),
-            _ => live.containers.iter().filter(|one| one.is_owned_by(&live.operator)).collect(),
+            _ => live
+                .containers
+                .iter()
+                .filter(|container| container.is_owned_by(&live.operator))
+                .collect(),
         }
     }
 
     fn field(&self, object: &Live, drift: &Drift, remedy: &Remedy) -> Finding {
-        let (Live { kind, name, .. }, Drift { path, chart, live, .. }) = (object, drift);
+        let Live { kind, name, .. } = object;
+        let Drift { path, chart, live, .. } = drift;
         let owners: Vec<_> = drift.owners.iter().map(Identity::manager).collect();
         let (outcome, verb) = match (drift.conflicts, drift.is_refused) {
             (true, true) => ("Conflicts", "fails on"),
@@ -203,37 +265,22 @@ impl<'a> Upgrade<'a> {
             true => "; the API server refuses the chart's value",
             false => "",
         };
-        let advice = match remedy {
-            Remedy::Delivered | Remedy::Overwritten if drift.is_refused => {
-                "; put the live value into the chart first"
-            }
-            Remedy::Delivered => "; the chart has changed it, and the fix delivers that",
-            Remedy::Overwritten => "; the fix overwrites it, unless you put it into the chart",
-            Remedy::KeptByName(_) => {
-                "; the chart renders a random value, so the fix has --keep-field, which keeps the live \
-                 value and ignores every later change of the chart to this field"
-            }
-            Remedy::OnceKeptByName(field) => &format!(
-                "; the last upgrade had --keep-field={}, which ignores every change of the chart to \
-                 this field: add it again only if the chart renders a random value",
-                quote(field)
-            ),
-            Remedy::KeptByOwner => {
-                "; the fix has --owner, which keeps the live image and ignores every later change of \
-                 the chart to it"
-            }
-            Remedy::Kept | Remedy::KeptWithAll => "",
-        };
+        let advice = remedy.advice(drift.is_refused);
+
         let [shown_chart, shown_live] = shown(kind, [chart, live]);
+        let shown_owners =
+            if owners.is_empty() { "no owner".to_owned() } else { owners.join(", ") };
         let message = format!(
-            "next `helm upgrade` {verb} {kind} {name} {path}: chart {shown_chart}, live {shown_live} ({}){refusal}{advice}",
-            if owners.is_empty() { "no owner".to_owned() } else { owners.join(", ") },
+            "next `helm upgrade` {verb} {kind} {name} {path}: chart {shown_chart}, \
+             live {shown_live} ({shown_owners}){refusal}{advice}"
         );
-        let visible = |value| Some(value).filter(|_| !is_secret(kind));
+
+        let visible = |value| if is_secret(kind) { None } else { Some(value) };
         let field = json!({
             "kind": kind, "name": name, "path": path.to_string(), "outcome": outcome,
             "chartValue": visible(chart), "liveValue": visible(live), "owners": owners,
         });
+
         let is_safe = *remedy == Remedy::Kept && self.used_belay;
         let finding = if is_safe {
             self.finding(
@@ -253,9 +300,10 @@ impl<'a> Upgrade<'a> {
         let is_changed = self.deployed.of(object).ok().zip(newest.clone().ok()).is_some_and(
             |(deployed, newest)| drift.is_changed_since(deployed, newest, &self.settings),
         );
+
         match autoscaler {
             Some(Ok(Some(_))) if is_changed && drift.chart == 0 => return Remedy::Delivered,
-            Some(Ok(Some(found))) if drift.chart == 0 && !found.is_keda => {
+            Some(Ok(Some(scaler))) if drift.chart == 0 && !scaler.is_keda => {
                 return Remedy::Overwritten;
             }
             Some(Ok(Some(_))) => return Remedy::Kept,
@@ -267,6 +315,7 @@ impl<'a> Upgrade<'a> {
         if !drift.owners.iter().any(|owner| self.settings.keeps(owner)) {
             return Remedy::Overwritten;
         }
+
         let field = KeepField::new(&live.kind, &live.name, &drift.path).to_string();
         let chart_value =
             newest.as_ref().ok().and_then(|newest| newest.chart_values().get(&drift.path));
@@ -292,31 +341,36 @@ impl<'a> Upgrade<'a> {
     /// everything that controllers wrote, so it is suggested only if every object could be read.
     fn command(
         &self,
-        remedies: &[(Remedy, bool)],
+        fields: &[DriftedField],
         mut image_owners: BTreeSet<String>,
-        is_whole: bool,
+        is_all_read: bool,
     ) -> String {
         let mut options = Vec::new();
-        if remedies.iter().any(|(remedy, _)| *remedy != Remedy::Kept) {
+        if fields.iter().any(|field| field.remedy != Remedy::Kept) {
             options.push("--fields=all".to_owned());
         }
         image_owners.extend(self.settings.owners.clone());
         if image_owners.len() > self.settings.owners.len() {
             options.push(format!("--owner={}", Vec::from_iter(image_owners).join(",")));
         }
+
         let mut force = "";
-        for (remedy, conflicts) in remedies {
+        for DriftedField { remedy, conflicts } in fields {
             match remedy {
                 Remedy::KeptByName(field) => options.push(format!("--keep-field={field}")),
-                Remedy::Delivered | Remedy::Overwritten if *conflicts && is_whole => {
+                Remedy::Delivered | Remedy::Overwritten if *conflicts && is_all_read => {
                     force = " --force-conflicts";
                 }
                 _ => {}
             }
         }
-        let options = options.iter().map(|one| [" --post-renderer-args=", &quote(one)].concat());
-        let (name, namespace) = (quote(&self.record.name), quote(&self.record.namespace));
-        let options: String = options.collect();
+
+        let options: String = options
+            .iter()
+            .map(|option| [" --post-renderer-args=", &quote(option)].concat())
+            .collect();
+        let name = quote(&self.record.name);
+        let namespace = quote(&self.record.namespace);
         format!("helm upgrade {name} CHART -n {namespace} --post-renderer belay{options}{force}")
     }
 
@@ -326,36 +380,38 @@ impl<'a> Upgrade<'a> {
         if self.record.method != ApplyMethod::Unspecified {
             return Vec::new();
         }
-        let rendered = match ChartImage::of(self.record, chart::Container::of(live, container)) {
+
+        let rendered = match ChartImage::of(self.record, chart::ContainerId::of(live, container)) {
             ChartImage::Sets(image) => Some(image),
             _ => None,
         };
-        let skewed = |hook: Value| {
-            let image = jobs::images(&hook).into_iter().map(|one| one.image).find(|image| {
+
+        let mut findings = Vec::new();
+        for hook in self.record.hooks.iter().flat_map(|hook| chart::objects(hook).0) {
+            let mut images = jobs::images(&hook).into_iter().map(|container| container.image);
+            let skewed = images.find(|image| {
                 jobs::is_skewed(image, rendered.as_deref(), &container.image)
                     && chart::is_from_chart(self.record, image)
-            })?;
+            });
+            let Some(image) = skewed else { continue };
+
             let message = format!(
-                "the hook {} runs {image} while {} {} runs {}: Helm 3 hides hooks from post-renderers",
+                "the hook {} runs {image} while {} {} runs {}: Helm 3 hides hooks from \
+                 post-renderers",
                 named(&hook),
                 live.kind,
                 live.name,
                 container.tag(),
             );
-            let fix = "include \"belay-image.image\" in the hook's template, or upgrade with Helm 4 \
-                       and --post-renderer belay";
-            Some(self.finding(Check::Hooks, Level::Warning, message).fix(fix))
-        };
-        self.record
-            .hooks
-            .iter()
-            .flat_map(|hook| chart::objects(hook).0)
-            .filter_map(skewed)
-            .collect()
+            let fix = "include \"belay-image.image\" in the hook's template, or upgrade with \
+                       Helm 4 and --post-renderer belay";
+            findings.push(self.finding(Check::Hooks, Level::Warning, message).fix(fix));
+        }
+        findings
     }
 }
 
 fn named(object: &Value) -> String {
-    let text = |at| object.pointer(at).and_then(Value::as_str).unwrap_or("(no name)");
+    let text = |pointer| object.pointer(pointer).and_then(Value::as_str).unwrap_or("(no name)");
     format!("{} {}", text("/kind"), text("/metadata/name"))
 }

@@ -1,8 +1,8 @@
 //! Infers from a Helm release record which image the chart sets on a container.
 //!
-//! A record's manifest is what Helm applied, which a post-renderer may have changed. Unless
-//! `belay` has recorded the chart's image, the stored one therefore counts as the chart's only if
-//! the chart's templates, values or version mention its tag.
+//! A record's manifest is what Helm applied, and a post-renderer may have changed the image in it.
+//! If `belay` has recorded the chart's own image, that settles it. Otherwise the stored image
+//! counts as the chart's only if the chart's templates, values or version mention its tag.
 
 use belay_api::AnnotationPrefix;
 use belay_connect::file::{self, FileError};
@@ -18,9 +18,9 @@ use crate::facts::live::{Live, LiveContainer};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChartImage {
     Sets(String),
-    /// Unknown, but not the record's: the post-renderer replaced it with the live image.
+    /// The chart's image is unknown, because the post-renderer replaced it with the live image.
     Hidden,
-    /// Unknown: the post-renderer removed it from the manifest.
+    /// The chart's image is unknown, because the post-renderer removed it from the manifest.
     Stripped,
     /// The template looks up the live image.
     FollowsLive,
@@ -30,7 +30,7 @@ pub enum ChartImage {
 
 /// Identifies a container in a manifest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Container<'a> {
+pub struct ContainerId<'a> {
     pub kind: &'a str,
     pub object: &'a str,
     /// `containers` or `initContainers`.
@@ -38,15 +38,16 @@ pub struct Container<'a> {
     pub name: &'a str,
 }
 
-impl<'a> Container<'a> {
-    pub fn of(live: &'a Live, LiveContainer { name, .. }: &'a LiveContainer) -> Self {
+impl<'a> ContainerId<'a> {
+    pub fn of(live: &'a Live, container: &'a LiveContainer) -> Self {
+        let name = &container.name;
         Self { kind: &live.kind, object: &live.name, list: name.list(), name: &name.name }
     }
 }
 
 impl ChartImage {
     /// Infers the chart's image for one container.
-    pub fn of(record: &Record, wanted: Container<'_>) -> Self {
+    pub fn of(record: &Record, wanted: ContainerId<'_>) -> Self {
         let Some(container) =
             find(&record.manifest, wanted).and_then(|object| container(&object, wanted))
         else {
@@ -72,18 +73,19 @@ impl ChartImage {
 
 /// The container's image as the chart rendered it. `belay` records that in a comment whenever it
 /// replaces or removes an image.
-fn before_post_renderer(record: &Record, wanted: Container<'_>) -> Option<String> {
+fn before_post_renderer(record: &Record, wanted: ContainerId<'_>) -> Option<String> {
     if !record.manifest.contains(MARK) {
         return None;
     }
+
     let history = history(&record.namespace, Some(record));
     let stored = history.current().find(|stored| container(stored.object(), wanted).is_some())?;
     let workload = Workload::of_revision(stored, None, &AnnotationPrefix::default())?;
     let mut containers = workload.containers.into_iter();
-    let found = containers.find(|container| {
+    let rendered = containers.find(|container| {
         container.name.name == wanted.name && container.name.list() == wanted.list
     });
-    Some(found?.image)
+    Some(rendered?.image)
 }
 
 /// Whether a revision is known to have passed through `belay`, which leaves a comment in it.
@@ -108,24 +110,27 @@ pub fn is_from_chart(record: &Record, image: &str) -> bool {
 }
 
 /// Returns an annotation that the chart sets on the container's workload.
-pub fn annotation(record: &Record, wanted: Container<'_>, key: &str) -> Option<String> {
+pub fn annotation(record: &Record, wanted: ContainerId<'_>, key: &str) -> Option<String> {
     find(&record.manifest, wanted)?["metadata"]["annotations"][key].as_str().map(str::to_owned)
 }
 
 /// Finds the container's workload in a manifest. Malformed documents are skipped.
-fn find(manifest: &str, wanted: Container<'_>) -> Option<Value> {
+fn find(manifest: &str, wanted: ContainerId<'_>) -> Option<Value> {
     objects(manifest).0.into_iter().find(|object| container(object, wanted).is_some())
 }
 
-fn container(object: &Value, wanted: Container<'_>) -> Option<Value> {
-    let text = |at: &str| object.pointer(at).and_then(Value::as_str);
+fn container(object: &Value, wanted: ContainerId<'_>) -> Option<Value> {
+    let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
     if text("/kind") != Some(wanted.kind) || text("/metadata/name") != Some(wanted.object) {
         return None;
     }
+
     let path = wanted.kind.parse::<WorkloadKind>().unwrap_or_default().pod_spec_path();
-    let containers = path.iter().fold(object, |at, key| &at[key])[wanted.list].as_array()?;
-    let is_it = |one: &&Value| one.get("name").and_then(Value::as_str) == Some(wanted.name);
-    containers.iter().find(is_it).cloned()
+    let containers =
+        path.iter().fold(object, |parent, key| &parent[key])[wanted.list].as_array()?;
+    let is_wanted =
+        |container: &&Value| container.get("name").and_then(Value::as_str) == Some(wanted.name);
+    containers.iter().find(is_wanted).cloned()
 }
 
 /// One revision as the post-renderer's rules read it, or an empty history without one.
@@ -136,22 +141,24 @@ pub fn history(namespace: &str, record: Option<&Record>) -> History {
 /// Parses a manifest into its objects and the errors of its malformed documents. One malformed
 /// document does not hide the others.
 pub fn objects(text: &str) -> (Vec<Value>, Vec<String>) {
-    let mut parts: Vec<String> = vec![String::new()];
+    let mut documents = vec![String::new()];
     for line in text.lines() {
         let is_separator = line
             .strip_prefix("---")
             .is_some_and(|rest| rest.trim_start().is_empty() || rest.trim_start().starts_with('#'));
         if is_separator {
-            parts.push(String::new());
-        } else if let Some(part) = parts.last_mut() {
-            part.push_str(line);
-            part.push('\n');
+            documents.push(String::new());
+        } else if let Some(document) = documents.last_mut() {
+            document.push_str(line);
+            document.push('\n');
         }
     }
-    let (mut objects, mut unreadable) = (Vec::new(), Vec::new());
-    for part in parts {
-        match file::objects(part.as_bytes()) {
-            Ok(found) => objects.extend(found),
+
+    let mut objects = Vec::new();
+    let mut unreadable = Vec::new();
+    for document in documents {
+        match file::objects(document.as_bytes()) {
+            Ok(parsed) => objects.extend(parsed),
             Err(FileError::Empty) => {}
             Err(why) => unreadable.push(why.to_string()),
         }
@@ -184,8 +191,8 @@ mod tests {
         serde_json::from_value(raw).unwrap()
     }
 
-    const APP: Container<'_> =
-        Container { kind: "Deployment", object: "web", list: "containers", name: "app" };
+    const APP: ContainerId<'_> =
+        ContainerId { kind: "Deployment", object: "web", list: "containers", name: "app" };
 
     fn line(image: &str) -> String {
         format!("        image: \"{image}\"\n")
@@ -223,11 +230,11 @@ mod tests {
     }
 
     #[rstest]
-    #[case(Container { object: "other", ..APP })]
-    #[case(Container { kind: "StatefulSet", ..APP })]
-    #[case(Container { name: "none", ..APP })]
-    #[case(Container { list: "initContainers", ..APP })]
-    fn what_is_not_in_the_chart_is_absent(#[case] wanted: Container<'_>) {
+    #[case(ContainerId { object: "other", ..APP })]
+    #[case(ContainerId { kind: "StatefulSet", ..APP })]
+    #[case(ContainerId { name: "none", ..APP })]
+    #[case(ContainerId { list: "initContainers", ..APP })]
+    fn a_container_that_the_manifest_lacks_is_absent(#[case] wanted: ContainerId<'_>) {
         let record = record(&line("acme/web:1.0.0"), "1.0.0", "");
         assert_eq!(ChartImage::of(&record, wanted), ChartImage::Absent);
     }

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Secret;
 
 use super::{
     RELEASE_NAME,
-    chart::{ChartImage, Container, annotation, objects},
+    chart::{ChartImage, ContainerId, annotation, objects},
     predict::{Major, Outcome, Renderer, UpgradeInputs, predict},
     record::{self, Record},
 };
@@ -90,7 +90,7 @@ impl Forecast {
             Source::NotHelm => return None,
             Source::Unread { why, .. } => (Err(why.clone()), None, None),
             Source::Release(record) => {
-                let wanted = Container::of(live, container);
+                let wanted = ContainerId::of(live, container);
                 (
                     Ok(ChartImage::of(record, wanted)),
                     Some(record.method),

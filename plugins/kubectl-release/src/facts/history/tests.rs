@@ -42,7 +42,7 @@ const DAY_3: &str = "2026-01-03T00:00:00Z";
 #[case::failed(json!([condition("Ready", "False", "Failed", "")]), "failed")]
 #[case::newer(json!([condition("Ready", "False", "Levitating", "")]), "levitating")]
 #[case::new(json!([]), "new")]
-fn what_became_of_it_is_one_word(#[case] conditions: Value, #[case] word: &str) {
+fn a_releases_conditions_give_its_status_word(#[case] conditions: Value, #[case] word: &str) {
     let entry = Entry::of(&release("web-1", &json!({"conditions": conditions})), [].into_iter());
     assert_eq!(entry.word, word);
 }
@@ -56,7 +56,7 @@ fn the_tag_is_that_of_the_application_wherever_it_is_listed() {
 }
 
 #[test]
-fn a_release_tells_image_time_and_who() {
+fn an_entry_has_the_image_the_times_and_the_initiator() {
     let release = release(
         "web-1",
         &json!({
@@ -73,7 +73,7 @@ fn a_release_tells_image_time_and_who() {
 }
 
 #[test]
-fn a_release_without_a_status_tells_what_its_config_says() {
+fn an_entry_without_a_status_uses_the_releases_config() {
     let entry = Entry::of(&release("web-1", &Value::Null), [].into_iter());
     assert_eq!((entry.image.as_str(), entry.tag.as_str()), ("v1.9.2", "v1.9.2"));
     assert_eq!(entry.when.unwrap().to_string(), "2026-01-01T00:00:00Z");
@@ -81,7 +81,7 @@ fn a_release_without_a_status_tells_what_its_config_says() {
 }
 
 #[test]
-fn a_failure_says_why() {
+fn the_note_of_a_failed_release_is_its_cause() {
     let failed = release(
         "web-1",
         &json!({
@@ -94,7 +94,7 @@ fn a_failure_says_why() {
 }
 
 #[test]
-fn a_rollback_says_from_where() {
+fn the_note_after_a_rollback_names_the_release_that_was_left() {
     let rollback: Rollback = serde_json::from_value(json!({
         "apiVersion": "belay.dev/v1alpha1",
         "kind": "Rollback",
@@ -118,7 +118,7 @@ fn a_rollback_says_from_where() {
 }
 
 #[test]
-fn the_one_before_is_the_one_that_ended_last_before_it_began() {
+fn the_previous_release_is_the_last_that_ended_before_this_one_began() {
     let old = release(
         "web-0",
         &json!({"activations": [
@@ -140,7 +140,7 @@ fn the_one_before_is_the_one_that_ended_last_before_it_began() {
 }
 
 #[test]
-fn a_release_that_is_gone_is_missed() {
+fn a_pruned_previous_release_is_reported() {
     let new = release(
         "web-1",
         &json!({"previousRelease": {
@@ -156,7 +156,7 @@ fn a_release_that_is_gone_is_missed() {
 #[case::of_an_activation_before("2026-01-01T00:00:48Z", "RolloutHealthy", None)]
 #[case::found_running(DAY_2, "RolloutHealthy", None)]
 #[case::not_reached("2026-01-02T00:00:48Z", "Undetermined", None)]
-fn what_is_judged_still_tells_how_long_it_took(
+fn a_release_keeps_its_rollout_time_after_the_verdict(
     #[case] time: &str,
     #[case] reason: &str,
     #[case] expected: Option<i64>,
@@ -170,7 +170,7 @@ fn what_is_judged_still_tells_how_long_it_took(
 }
 
 #[test]
-fn what_failed_before_the_active_one_is_told_with_its_cause() {
+fn the_failure_before_the_active_release_names_its_cause() {
     let status = |start: &str, end: Option<&str>, verdict: &str| {
         json!({
             "images": [{"container": "app", "asked": "ghcr.io/acme/web:2.0.0"}],

@@ -54,7 +54,7 @@ impl Chart {
 
 /// A container in the release's manifest.
 #[derive(Debug, Clone)]
-pub struct Container {
+pub struct ChartContainer {
     pub kind: String,
     pub namespace: String,
     pub workload: String,
@@ -69,14 +69,14 @@ pub struct Container {
     pub version_label: Option<String>,
 }
 
-impl Container {
+impl ChartContainer {
     pub fn is_in_subchart(&self) -> bool {
         self.subchart != Key::default()
     }
 }
 
 /// All containers of a revision, with the images from before the post-renderer.
-pub fn containers(record: &Record) -> Vec<Container> {
+pub fn containers(record: &Record) -> Vec<ChartContainer> {
     let sources = sources(&record.manifest);
     let history = history(&record.namespace, Some(record));
 
@@ -90,7 +90,7 @@ pub fn containers(record: &Record) -> Vec<Container> {
         let (charts, template) = source.split_at(source.find("/templates/").unwrap_or(0));
         let label = &stored.object()["metadata"]["labels"]["app.kubernetes.io/version"];
 
-        containers.extend(workload.containers.into_iter().map(|container| Container {
+        containers.extend(workload.containers.into_iter().map(|container| ChartContainer {
             kind: workload.kind.clone(),
             namespace: workload.namespace.clone(),
             workload: workload.name.clone(),
@@ -105,7 +105,7 @@ pub fn containers(record: &Record) -> Vec<Container> {
 }
 
 /// The keys of the subcharts that have containers.
-pub fn subcharts<'c>(containers: impl Iterator<Item = &'c Container>) -> BTreeSet<Key> {
+pub fn subcharts<'c>(containers: impl Iterator<Item = &'c ChartContainer>) -> BTreeSet<Key> {
     containers.map(|container| container.subchart.clone()).collect()
 }
 

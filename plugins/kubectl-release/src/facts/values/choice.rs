@@ -43,6 +43,7 @@ pub(super) struct Choice<'a> {
     pub is_sure: bool,
 }
 
+/// A container with the keys that the search has found for it.
 struct Searched<'a> {
     image: &'a Image,
     search: Search<'a>,
@@ -119,13 +120,15 @@ impl Searched<'_> {
         self.candidates.slots.iter().any(|slot| slot.key == *key)
     }
 
-    /// A target can have several images, and a named key is only for the one that it belongs to.
+    /// Whether a named key belongs to another image of the same target. It then does not apply to
+    /// this image.
     fn leaves_to_a_neighbour(&self, key: &Key, all: &[Self]) -> bool {
         let mut neighbours = all.iter().filter(|other| other.image.target() == self.image.target());
         !self.search.is_own(key) && neighbours.any(|other| other.search.is_own(key))
     }
 
-    /// With several candidates, it does not matter which one is right if all are in use, and all
+    /// Whether the candidates can be written without asking the user. With several candidates, it
+    /// does not matter which one is right, provided that all of them are in use and that all
     /// containers that may use them get the same version.
     fn is_sure(&self, all: &[Self]) -> bool {
         let Candidates { slots, certainty } = &self.candidates;

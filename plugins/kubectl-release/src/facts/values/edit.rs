@@ -7,7 +7,7 @@ use super::{
     choice::option,
     file::ValuesFile,
     key::{Key, merge},
-    wanted::Wanted,
+    wanted::WantedValue,
 };
 use crate::Error;
 
@@ -32,8 +32,8 @@ pub(super) fn effective(chart: &Chart, files: &[ValuesFile]) -> Value {
 pub(super) fn apply(
     chart: &Chart,
     files: &mut [ValuesFile],
-    wanted: &Wanted,
-    all: &[Wanted],
+    wanted: &WantedValue,
+    all: &[WantedValue],
 ) -> Result<(), Error> {
     let key = &wanted.setting.key;
     let last = files.len().saturating_sub(1);
@@ -66,12 +66,12 @@ pub(super) fn apply(
 }
 
 /// Whether the key is under a top-level key such as `x-defaults`, which the chart never reads.
-fn only_holds_anchors(chart: &Chart, key: &Key, all: &[Wanted]) -> bool {
+fn only_holds_anchors(chart: &Chart, key: &Key, all: &[WantedValue]) -> bool {
     let top = key.first(1);
     !chart.knows(&top) && !all.iter().any(|wanted| wanted.setting.key.is_within(&top))
 }
 
-fn shared(attempt: &str, wanted: &Wanted, others: &[&Key]) -> Error {
+fn shared(attempt: &str, wanted: &WantedValue, others: &[&Key]) -> Error {
     let names: Vec<_> = others.iter().map(ToString::to_string).collect();
     let keys = [&wanted.setting.key].into_iter().chain(others.iter().copied());
     let options: Vec<_> = keys.map(|key| option(&wanted.target, key)).collect();

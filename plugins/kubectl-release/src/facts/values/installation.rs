@@ -7,7 +7,7 @@ use belay_engine::{
 };
 
 use super::{
-    chart::{Chart, Container},
+    chart::{Chart, ChartContainer},
     healthy::{self, Unhealthy, Version},
 };
 use crate::{
@@ -32,7 +32,7 @@ pub struct Installation {
 /// A container of the release.
 #[derive(Debug)]
 pub(super) struct Image {
-    pub(super) container: Container,
+    pub(super) container: ChartContainer,
     /// `None` if Belay does not update it.
     pub(super) followed: Option<Followed>,
 }
@@ -68,7 +68,7 @@ impl Installation {
     pub fn of(
         record: Record,
         chart: Chart,
-        containers: Vec<Container>,
+        containers: Vec<ChartContainer>,
         targets: &[Snapshot],
         prefix: Option<&AnnotationPrefix>,
     ) -> Result<Self, Error> {

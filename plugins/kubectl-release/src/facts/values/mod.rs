@@ -20,11 +20,11 @@ mod templates;
 mod wanted;
 
 pub use self::{choice::NamedKey, file::ValuesFile, installation::Installation};
-use self::{slot::Setting, wanted::Wanted};
+use self::{slot::Setting, wanted::WantedValue};
 use crate::Error;
 
 #[derive(Debug)]
-pub struct Plan {
+pub struct ValuesPlan {
     /// The files after the edit, in their order.
     pub files: Vec<ValuesFile>,
     /// One sentence for each value that changes.
@@ -37,7 +37,7 @@ pub struct Plan {
 
 impl Installation {
     /// Edits the files that Helm gets, given in Helm's order.
-    pub fn update(&self, files: &[ValuesFile], named: &[NamedKey]) -> Result<Plan, Error> {
+    pub fn update(&self, files: &[ValuesFile], named: &[NamedKey]) -> Result<ValuesPlan, Error> {
         let mut plan = self.empty_plan(files.to_vec());
         let all = self.wanted(named, &mut plan)?;
 
@@ -65,7 +65,7 @@ impl Installation {
     }
 
     /// Makes a file that has nothing but the versions.
-    pub fn new_file(&self, named: &[NamedKey]) -> Result<Plan, Error> {
+    pub fn new_file(&self, named: &[NamedKey]) -> Result<ValuesPlan, Error> {
         let heading = format!(
             "# The versions of the Helm release {}. Give Helm this file last.\n",
             self.name
@@ -89,17 +89,17 @@ impl Installation {
         Ok(plan)
     }
 
-    /// Whether the release's own value goes on rendering the version. An empty tag does so until the
-    /// key that it falls back to changes.
-    fn stays(&self, wanted: &Wanted, all: &[Wanted]) -> bool {
+    /// Whether the release's own value goes on rendering the version. An empty tag does so until
+    /// the key that it falls back to changes.
+    fn stays(&self, wanted: &WantedValue, all: &[WantedValue]) -> bool {
         let mut changing = all.iter().filter(|other| !other.is_rendered);
         wanted.is_rendered
             && !changing.any(|other| self.chart.falls_back(&wanted.setting.key, &other.setting.key))
     }
 
-    fn empty_plan(&self, files: Vec<ValuesFile>) -> Plan {
+    fn empty_plan(&self, files: Vec<ValuesFile>) -> ValuesPlan {
         let notes = self.notes.iter().map(|note| format!("note: {note}")).collect();
-        Plan { files, changes: Vec::new(), notes, is_complete: true }
+        ValuesPlan { files, changes: Vec::new(), notes, is_complete: true }
     }
 }
 

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use belay_engine::image::{ImageRef, Repository};
 
 use super::{
-    chart::{Chart, Container},
+    chart::{Chart, ChartContainer},
     key::Key,
     slot::{Affixes, DigestKey, DigestPlace, Form, Slot, names_repository},
     templates::ImageLines,
@@ -27,17 +27,17 @@ pub(super) struct Candidates {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Certainty {
-    /// The template reads them all, and one of them set the image.
+    /// The template is known to read all of these keys, and one of them set the image.
     Read,
-    /// One of them set the image.
+    /// The values show that one of these keys set the image.
     Found,
-    /// They only look as if they could have.
+    /// These keys only look as if they could have set the image.
     Guessed,
 }
 
 /// Whose image a key belongs to, according to the repository in it or beside it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Owner {
+enum KeyOwner {
     /// The key that names the repository.
     This(Key),
     Another,
@@ -46,7 +46,7 @@ enum Owner {
 
 pub(super) struct Search<'a> {
     chart: &'a Chart,
-    container: &'a Container,
+    container: &'a ChartContainer,
     repository: &'a Repository,
     lines: ImageLines<'a>,
     /// The keys that the container's template reads for images, if that is plain to see.
@@ -56,7 +56,7 @@ pub(super) struct Search<'a> {
 impl<'a> Search<'a> {
     pub(super) fn new(
         chart: &'a Chart,
-        container: &'a Container,
+        container: &'a ChartContainer,
         repository: &'a Repository,
     ) -> Self {
         let template = if container.is_in_subchart() { "" } else { &container.template };
@@ -75,7 +75,8 @@ impl<'a> Search<'a> {
         let (own_empty, other_empty): (Vec<_>, Vec<_>) =
             empty.into_iter().partition(|key| self.is_own(key));
 
-        // Another key with the same text can be a coincidence.
+        // A key that holds the rendered tag but is not beside the repository may do so by
+        // coincidence.
         let has_doubtful = self.read.is_none() && holding.iter().any(|key| !self.is_own(key));
         if has_doubtful {
             let is_alone = holding.len() == 1 && (own_empty.is_empty() || holding[0].is_global());
@@ -150,10 +151,10 @@ impl<'a> Search<'a> {
         }
 
         match self.owner(key) {
-            Owner::Another => false,
-            Owner::This(_) if is_digest(key) => self.sibling(key, "tag").is_none(),
-            Owner::This(_) => name.ends_with("tag") || name.ends_with("version"),
-            Owner::Unnamed => {
+            KeyOwner::Another => false,
+            KeyOwner::This(_) if is_digest(key) => self.sibling(key, "tag").is_none(),
+            KeyOwner::This(_) => name.ends_with("tag") || name.ends_with("version"),
+            KeyOwner::Unnamed => {
                 name.ends_with("tag") || (name.ends_with("version") && is_named_by_template)
             }
         }
@@ -229,8 +230,8 @@ impl<'a> Search<'a> {
         };
 
         let repository = match self.owner(key) {
-            Owner::This(repository) => Some(repository),
-            Owner::Another | Owner::Unnamed => None,
+            KeyOwner::This(repository) => Some(repository),
+            KeyOwner::Another | KeyOwner::Unnamed => None,
         };
         Slot { key: key.clone(), repository, form }
     }
@@ -243,7 +244,7 @@ impl<'a> Search<'a> {
             return DigestPlace::Key(self.digest_form(key));
         }
 
-        let Owner::This(repository) = self.owner(tag) else { return DigestPlace::Nowhere };
+        let KeyOwner::This(repository) = self.owner(tag) else { return DigestPlace::Nowhere };
         let is_safe = !self.container.is_in_subchart()
             && self.chart.templates.mention(tag)
             && self.chart.templates.use_only_with(tag, &repository);
@@ -273,7 +274,7 @@ impl<'a> Search<'a> {
         DigestKey { key, is_bare }
     }
 
-    fn owner(&self, key: &Key) -> Owner {
+    fn owner(&self, key: &Key) -> KeyOwner {
         let mut names = Vec::new();
         if self.reference(key).is_some() {
             names.push(key.clone());
@@ -287,15 +288,15 @@ impl<'a> Search<'a> {
         }
 
         match names.iter().find(|name| names_repository(&self.text(name), self.repository)) {
-            Some(name) => Owner::This(name.clone()),
-            None if names.is_empty() => Owner::Unnamed,
-            None => Owner::Another,
+            Some(name) => KeyOwner::This(name.clone()),
+            None if names.is_empty() => KeyOwner::Unnamed,
+            None => KeyOwner::Another,
         }
     }
 
     /// Whether the repository in the key, or beside it, is that of the container.
     pub(super) fn is_own(&self, key: &Key) -> bool {
-        matches!(self.owner(key), Owner::This(_))
+        matches!(self.owner(key), KeyOwner::This(_))
     }
 
     /// The key beside `key` that has its stem and this ending, as `imageDigest` beside `imageTag`.

@@ -129,7 +129,7 @@ impl Slot {
     }
 
     /// Whether the image has a digest that is not written. A fixed tag such as `main` says nothing
-    /// without its digest, so it always gets one.
+    /// without its digest, so it gets one unless the template appends a suffix to the value.
     pub(super) fn drops_digest(&self, version: &Version) -> bool {
         let Form::Tag { affixes, digest } = &self.form else { return false };
         let has_no_place = match digest {

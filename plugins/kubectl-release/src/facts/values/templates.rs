@@ -27,7 +27,7 @@ pub struct ImageLines<'t> {
 }
 
 /// What stands between `{{` and `}}`, with the text before it on its line.
-struct Action<'t> {
+struct TemplateAction<'t> {
     before: &'t str,
     code: &'t str,
 }
@@ -140,7 +140,7 @@ impl ImageLines<'_> {
     }
 }
 
-impl Action<'_> {
+impl TemplateAction<'_> {
     fn has(&self, key: &Key) -> bool {
         words(self.code).filter_map(key_of).any(|named| named == *key)
     }
@@ -165,9 +165,9 @@ impl Action<'_> {
     }
 }
 
-fn actions(line: &str) -> impl Iterator<Item = Action<'_>> {
+fn actions(line: &str) -> impl Iterator<Item = TemplateAction<'_>> {
     let parts = line.split("}}").filter_map(|part| part.split_once("{{"));
-    let actions = parts.map(|(before, code)| Action { before, code });
+    let actions = parts.map(|(before, code)| TemplateAction { before, code });
     actions.filter(|action| !action.code.trim_start_matches(['-', ' ']).starts_with("/*"))
 }
 

@@ -7,7 +7,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::{
-    chart::Container,
+    chart::ChartContainer,
     healthy::{Unhealthy, Version},
     installation::{Followed, Image},
     key::Key,
@@ -47,7 +47,7 @@ fn installation(values: &str, workloads: &[&str]) -> Installation {
                 .map(|image| Version { is_fixed_tag: image.tag() == Some("main"), image })
                 .ok_or(Unhealthy::Unproven),
         };
-        let container = Container {
+        let container = ChartContainer {
             kind: "Deployment".to_owned(),
             namespace: "shop".to_owned(),
             workload: name.to_owned(),
@@ -68,7 +68,7 @@ fn installation(values: &str, workloads: &[&str]) -> Installation {
     Installation { name: "shop".to_owned(), chart, images, notes: Vec::new() }
 }
 
-fn update(installation: &Installation, files: &[&str], keys: &str) -> Result<Plan, Error> {
+fn update(installation: &Installation, files: &[&str], keys: &str) -> Result<ValuesPlan, Error> {
     let parse = |text: &&str| ValuesFile::parse("values.yaml", text.as_bytes()).unwrap();
     let keys: Vec<_> = keys.split_whitespace().map(|key| key.parse().unwrap()).collect();
     installation.update(&files.iter().map(parse).collect::<Vec<_>>(), &keys)

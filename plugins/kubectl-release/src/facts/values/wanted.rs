@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use belay_api::shell::quote;
 
 use super::{
-    Installation, NamedKey, Plan,
-    chart::Container,
+    Installation, NamedKey, ValuesPlan,
+    chart::ChartContainer,
     choice::{self, Choice, option},
     edit,
     installation::Followed,
@@ -17,7 +17,7 @@ use crate::Error;
 
 /// A value that a target needs.
 #[derive(Debug)]
-pub(super) struct Wanted {
+pub(super) struct WantedValue {
     pub(super) setting: Setting,
     pub(super) target: String,
     /// Whether the chart already renders the version from the value that the release has.
@@ -26,7 +26,11 @@ pub(super) struct Wanted {
 
 impl Installation {
     /// The values that the healthy targets need, each key once.
-    pub(super) fn wanted(&self, named: &[NamedKey], plan: &mut Plan) -> Result<Vec<Wanted>, Error> {
+    pub(super) fn wanted(
+        &self,
+        named: &[NamedKey],
+        plan: &mut ValuesPlan,
+    ) -> Result<Vec<WantedValue>, Error> {
         let choices = choice::choose(self, named)?;
         self.require_keys(&choices)?;
         let untouched = keys_of_unhealthy(&choices, plan);
@@ -61,7 +65,7 @@ impl Installation {
                         .hint("check that these are the release's values, or change them by hand")
                 })?;
                 for setting in settings {
-                    add(&mut all, Wanted { setting, target: target.to_owned(), is_rendered })?;
+                    add(&mut all, WantedValue { setting, target: target.to_owned(), is_rendered })?;
                 }
                 if !self.chart.has(&slot.key) && slot.key.value_in(&in_files).is_none() {
                     let key = &slot.key;
@@ -113,7 +117,7 @@ impl Installation {
 }
 
 /// The keys that must stay as they are, because a target without a healthy version may use them.
-fn keys_of_unhealthy(choices: &[Choice<'_>], plan: &mut Plan) -> BTreeSet<Key> {
+fn keys_of_unhealthy(choices: &[Choice<'_>], plan: &mut ValuesPlan) -> BTreeSet<Key> {
     let mut keys = BTreeSet::new();
     for choice in choices {
         let Some(Followed { target, version: Err(why), .. }) = &choice.image.followed else {
@@ -129,7 +133,7 @@ fn keys_of_unhealthy(choices: &[Choice<'_>], plan: &mut Plan) -> BTreeSet<Key> {
     keys
 }
 
-fn add(all: &mut Vec<Wanted>, wanted: Wanted) -> Result<(), Error> {
+fn add(all: &mut Vec<WantedValue>, wanted: WantedValue) -> Result<(), Error> {
     let Some(first) = all.iter_mut().find(|other| other.setting.key == wanted.setting.key) else {
         all.push(wanted);
         return Ok(());
@@ -139,17 +143,18 @@ fn add(all: &mut Vec<Wanted>, wanted: Wanted) -> Result<(), Error> {
         return Ok(());
     }
 
-    let need = |wanted: &Wanted| format!("{} needs \"{}\"", wanted.target, wanted.setting.value);
+    let need =
+        |wanted: &WantedValue| format!("{} needs \"{}\"", wanted.target, wanted.setting.value);
     Err(Error::other(format!("set {}: {}, but {}", first.setting.key, need(first), need(&wanted)))
         .hint("try again when both are healthy at one version, or give each a key with --key"))
 }
 
 /// Names the workloads that Belay does not update, but that Helm will move along with a key.
-fn side_effects(choices: &[Choice<'_>], all: &[Wanted]) -> Vec<String> {
+fn side_effects(choices: &[Choice<'_>], all: &[WantedValue]) -> Vec<String> {
     let mut notes = Vec::new();
     for choice in choices.iter().filter(|choice| choice.is_sure && choice.image.followed.is_none())
     {
-        let Container { kind, workload, name, .. } = &choice.image.container;
+        let ChartContainer { kind, workload, name, .. } = &choice.image.container;
         for slot in &choice.slots {
             if all.iter().any(|wanted| wanted.setting.key == slot.key && !wanted.is_rendered) {
                 notes.push(format!(

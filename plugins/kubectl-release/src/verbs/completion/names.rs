@@ -10,7 +10,7 @@ use super::Candidate;
 use crate::{
     Cluster,
     cli::{Cli, cluster},
-    connect::Entry,
+    connect::KubeconfigEntry,
     facts::history,
     read::{Parts, api::kind_of, fleet::Depth},
 };
@@ -19,7 +19,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum NameKind {
     /// An entry of the kubeconfig.
-    Config(Entry),
+    Config(KubeconfigEntry),
     Namespace,
     Target,
     /// A Release of this target.
@@ -107,9 +107,9 @@ pub(super) fn wanted(before: &[String], current: &str) -> Option<Wanted> {
 
 fn kind_after_flag(flag: &str, target: Option<String>) -> Option<NameKind> {
     match flag {
-        "--context" => Some(NameKind::Config(Entry::Context)),
-        "--cluster" => Some(NameKind::Config(Entry::Cluster)),
-        "--user" => Some(NameKind::Config(Entry::User)),
+        "--context" => Some(NameKind::Config(KubeconfigEntry::Context)),
+        "--cluster" => Some(NameKind::Config(KubeconfigEntry::Cluster)),
+        "--user" => Some(NameKind::Config(KubeconfigEntry::User)),
         "-n" | "--namespace" => Some(NameKind::Namespace),
         "--to" | "--diff" => target.map(NameKind::Release),
         "--allow" => target.map(NameKind::Tag),
@@ -231,9 +231,9 @@ mod tests {
     #[case("rollback web", "--to=w", Some((NameKind::Release("web".to_owned()), "w", "--to=")))]
     #[case("hold web", "1", Some((NameKind::Tag("web".to_owned()), "1", "")))]
     #[case("status -n", "sh", Some((NameKind::Namespace, "sh", "")))]
-    #[case("status", "--context=p", Some((NameKind::Config(Entry::Context), "p", "--context=")))]
-    #[case("status --cluster", "b", Some((NameKind::Config(Entry::Cluster), "b", "")))]
-    #[case("status --user", "", Some((NameKind::Config(Entry::User), "", "")))]
+    #[case("status", "--context=p", Some((NameKind::Config(KubeconfigEntry::Context), "p", "--context=")))]
+    #[case("status --cluster", "b", Some((NameKind::Config(KubeconfigEntry::Cluster), "b", "")))]
+    #[case("status --user", "", Some((NameKind::Config(KubeconfigEntry::User), "", "")))]
     #[case("--proxy-url http://p status", "w", Some((NameKind::Target, "w", "")))]
     #[case("-v=3 --dry-run=server rollback", "w", Some((NameKind::Target, "w", "")))]
     #[case("status -o", "", None)]

@@ -25,7 +25,7 @@ use crate::{
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Verb {
+pub(super) enum ActionVerb {
     Approve,
     /// Approves a version, and does not wait for its window.
     ApproveNow,
@@ -36,7 +36,7 @@ pub(super) enum Verb {
     Rollback,
 }
 
-impl Verb {
+impl ActionVerb {
     fn name_in_query(self) -> &'static str {
         match self {
             Self::ApproveNow => "approve-now",
@@ -72,7 +72,7 @@ impl Verb {
 
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Action {
-    pub(super) verb: Verb,
+    pub(super) verb: ActionVerb,
     pub(super) target: TargetId,
     pub(super) version: Option<String>,
 }
@@ -108,7 +108,7 @@ pub(super) struct ActionPage {
     command: String,
     reason: String,
     /// Set while the verb waits for a confirmation.
-    plan: Option<Plan>,
+    plan: Option<ShownPlan>,
     /// Whether the person had confirmed another plan.
     has_changed: bool,
     is_done: bool,
@@ -117,7 +117,7 @@ pub(super) struct ActionPage {
     error: Option<Error>,
 }
 
-struct Plan {
+struct ShownPlan {
     heading: String,
     rows: Vec<PlanRow>,
     json: String,
@@ -128,7 +128,7 @@ struct PlanRow {
     text: String,
 }
 
-impl Plan {
+impl ShownPlan {
     /// Splits the lines at the gap that the terminal shows between label and text.
     fn new(lines: &[String]) -> Self {
         let mut filled = lines.iter().map(|line| line.trim()).filter(|line| !line.is_empty());
@@ -144,11 +144,11 @@ impl Plan {
 impl Action {
     pub(super) fn button(&self) -> Button {
         let label = match (self.verb, &self.version) {
-            (Verb::Resume, Some(_)) => "Allow again",
-            (Verb::Rollback, Some(_)) => "Roll back to this",
+            (ActionVerb::Resume, Some(_)) => "Allow again",
+            (ActionVerb::Rollback, Some(_)) => "Roll back to this",
             (verb, _) => verb.label(),
         };
-        Button { label, href: self.href(), is_primary: self.verb == Verb::Approve }
+        Button { label, href: self.href(), is_primary: self.verb == ActionVerb::Approve }
     }
 
     fn href(&self) -> String {
@@ -163,7 +163,7 @@ impl Action {
     fn arguments(&self, reason: &str) -> Vec<String> {
         let TargetId { namespace, name } = &self.target;
         let mut words = [self.verb.command(), name, "-n", namespace].map(str::to_owned).to_vec();
-        if self.verb == Verb::ApproveNow {
+        if self.verb == ActionVerb::ApproveNow {
             words.push("--now".to_owned());
         }
         if self.verb.takes_reason() && !reason.trim().is_empty() {
@@ -173,8 +173,8 @@ impl Action {
         // A version must never be read as an option.
         match (self.verb, &self.version) {
             (_, None) => {}
-            (Verb::Rollback, Some(version)) => words.push(format!("--to={version}")),
-            (Verb::Resume, Some(version)) => words.push(format!("--allow={version}")),
+            (ActionVerb::Rollback, Some(version)) => words.push(format!("--to={version}")),
+            (ActionVerb::Resume, Some(version)) => words.push(format!("--allow={version}")),
             (_, Some(version)) if version.starts_with('-') => {
                 words.extend(["--".to_owned(), version.clone()]);
             }
@@ -208,7 +208,7 @@ impl Action {
         let review = session.review.unwrap_or_default();
 
         let is_agreed = review.is_agreed();
-        let plan = review.plan.filter(|_| !is_agreed).map(|lines| Plan::new(&lines));
+        let plan = review.plan.filter(|_| !is_agreed).map(|lines| ShownPlan::new(&lines));
         let output = captured.stdout.text() + &captured.stderr.text();
         // Without its context, a pasted command could reach another cluster.
         let context =
@@ -268,15 +268,15 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case(Verb::Approve, Some("v2"), "ignored", "approve cart -n shop v2")]
-    #[case(Verb::ApproveNow, Some("v2"), "", "approve cart -n shop --now v2")]
-    #[case(Verb::Reject, Some("--yes"), "", "reject cart -n shop -- --yes")]
-    #[case(Verb::Hold, None, "--all", "hold cart -n shop --reason=--all")]
-    #[case(Verb::Hold, None, " ", "hold cart -n shop")]
-    #[case(Verb::Resume, Some("v2"), "", "resume cart -n shop --allow=v2")]
-    #[case(Verb::Rollback, Some("--force"), "", "rollback cart -n shop --to=--force")]
+    #[case(ActionVerb::Approve, Some("v2"), "ignored", "approve cart -n shop v2")]
+    #[case(ActionVerb::ApproveNow, Some("v2"), "", "approve cart -n shop --now v2")]
+    #[case(ActionVerb::Reject, Some("--yes"), "", "reject cart -n shop -- --yes")]
+    #[case(ActionVerb::Hold, None, "--all", "hold cart -n shop --reason=--all")]
+    #[case(ActionVerb::Hold, None, " ", "hold cart -n shop")]
+    #[case(ActionVerb::Resume, Some("v2"), "", "resume cart -n shop --allow=v2")]
+    #[case(ActionVerb::Rollback, Some("--force"), "", "rollback cart -n shop --to=--force")]
     fn a_button_stands_for_a_command_line_in_which_text_stays_text(
-        #[case] verb: Verb,
+        #[case] verb: ActionVerb,
         #[case] version: Option<&str>,
         #[case] reason: &str,
         #[case] expected: &str,

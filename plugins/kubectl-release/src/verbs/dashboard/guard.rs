@@ -18,7 +18,7 @@ const HOST_NAMES: [&str; 2] = ["127.0.0.1", "localhost"];
 /// Browsers leave this port out of `Host`.
 const HTTP_PORT: u16 = 80;
 
-pub(super) struct Guard {
+pub(super) struct RequestGuard {
     port: u16,
     token: String,
 }
@@ -35,7 +35,7 @@ pub(super) enum Refusal {
     Token,
 }
 
-impl Guard {
+impl RequestGuard {
     pub(super) fn new(port: u16) -> Result<Self, Error> {
         let mut random = [0; 16];
         getrandom::fill(&mut random)
@@ -118,7 +118,7 @@ mod tests {
         #[case] origin: Option<&str>,
         #[case] expected: Result<(), Refusal>,
     ) {
-        let guard = Guard { port: 4100, token: "f00d".to_owned() };
+        let guard = RequestGuard { port: 4100, token: "f00d".to_owned() };
         let (method, path) = request.split_once(' ').unwrap();
         let mut headers = HeaderMap::new();
         headers.insert(HOST, host.parse().unwrap());
@@ -131,8 +131,8 @@ mod tests {
 
     #[test]
     fn each_start_has_another_token_of_128_bits() {
-        let first = Guard::new(4100).unwrap();
-        let second = Guard::new(4100).unwrap();
+        let first = RequestGuard::new(4100).unwrap();
+        let second = RequestGuard::new(4100).unwrap();
 
         assert_eq!(first.token.len(), 32);
         assert_ne!(first.token, second.token);

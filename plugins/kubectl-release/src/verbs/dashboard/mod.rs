@@ -19,7 +19,7 @@ use clap::Args;
 use jiff::Timestamp;
 use tokio::net::TcpListener;
 
-use self::guard::Guard;
+use self::guard::RequestGuard;
 use super::status::Options;
 use crate::{Cluster, Error, Exit, Session, cli::GlobalArgs, out::Environment, print::Style};
 
@@ -46,7 +46,7 @@ struct Dashboard {
     global: GlobalArgs,
     environment: Environment,
     args: DashboardArgs,
-    guard: Guard,
+    guard: RequestGuard,
 }
 
 impl Dashboard {
@@ -79,7 +79,7 @@ pub async fn run(args: &DashboardArgs, session: &mut Session<'_>) -> Result<Exit
     };
     let listener =
         TcpListener::bind((Ipv4Addr::LOCALHOST, wanted_port)).await.map_err(cannot_listen)?;
-    let guard = Guard::new(listener.local_addr().map_err(cannot_listen)?.port())?;
+    let guard = RequestGuard::new(listener.local_addr().map_err(cannot_listen)?.port())?;
 
     // Only the address goes to standard output, so that a script can open it.
     session.out.note(format!("Open this address to see the targets of {}:", cluster.place()))?;

@@ -109,10 +109,10 @@ impl askama::filters::HtmlSafe for Overview {}
 
 struct Section {
     urgency: Urgency,
-    rows: Vec<Row>,
+    rows: Vec<TargetRow>,
 }
 
-struct Row {
+struct TargetRow {
     urgency: Urgency,
     target: TargetId,
     icon: Icon,
@@ -127,8 +127,9 @@ struct Row {
 impl Overview {
     pub(super) fn new(targets: &Targets, options: &Options) -> Self {
         let Targets { fleet, pipelines, has_all_namespaces } = targets;
-        let followed = fleet.members.iter().map(|member| Row::new(fleet, member, options));
-        let deployed = pipelines.items().iter().map(|release| Row::of_pipeline(release, options));
+        let followed = fleet.members.iter().map(|member| TargetRow::new(fleet, member, options));
+        let deployed =
+            pipelines.items().iter().map(|release| TargetRow::of_pipeline(release, options));
         let mut rows: Vec<_> = followed.chain(deployed).collect();
         rows.sort_by_cached_key(|row| (row.icon != Icon::Bad, row.target.to_string()));
 
@@ -165,12 +166,13 @@ fn unread_workload(member: &Member) -> Option<&str> {
     why.should_report().then(|| why.describe())
 }
 
-impl Row {
+impl TargetRow {
     fn new(fleet: &Fleet, member: &Member, options: &Options) -> Self {
         let summary = fleet.summary(member);
         let problem = list::problem(member, &summary);
         let newer = list::newer(member, options);
-        // A block stands because somebody wanted it, or the state tells of the failure already.
+        // A blocked version asks nothing of a person. Either somebody wanted the block, or the
+        // target's state already shows the failure.
         let request = newer.iter().find(|(gate, ..)| {
             matches!(gate.attention(), Attention::Requested | Attention::Needed) && !is_block(*gate)
         });
@@ -204,7 +206,7 @@ impl Row {
             None => status.and_then(|status| status.wanted.as_ref()?.tag.clone()),
         };
 
-        let waits = request.is_some() && summary.is_ready();
+        let is_waiting = request.is_some() && summary.is_ready();
         let target = &member.target.value;
         Self {
             urgency,
@@ -212,12 +214,12 @@ impl Row {
                 namespace: target.namespace().unwrap_or_default(),
                 name: target.name_any(),
             },
-            icon: if waits { Icon::Warn } else { summary.icon() },
+            icon: if is_waiting { Icon::Warn } else { summary.icon() },
             next: next.filter(|next| *next != version),
             version,
             message,
             since: summary.since.map(|since| Moment::new(since, options)),
-            state: if waits { "Waiting".to_owned() } else { summary.word },
+            state: if is_waiting { "Waiting".to_owned() } else { summary.word },
         }
     }
 
@@ -293,7 +295,7 @@ mod tests {
         #[case] gate: Option<&str>,
         #[case] expected: Urgency,
     ) {
-        let row = Row::new(&Fleet::default(), &member(state, gate), &options());
+        let row = TargetRow::new(&Fleet::default(), &member(state, gate), &options());
 
         assert_eq!(row.urgency, expected);
     }

@@ -89,7 +89,7 @@ async fn add_slash(uri: Uri) -> Redirect {
 
 /// Without a target, a page lists all of them.
 #[derive(Deserialize)]
-struct Subject {
+struct PageQuery {
     target: Option<TargetId>,
 }
 
@@ -103,7 +103,7 @@ struct Page {
     content: String,
 }
 
-async fn page(State(dashboard): Shared, Query(Subject { target }): Query<Subject>) -> Response {
+async fn page(State(dashboard): Shared, Query(PageQuery { target }): Query<PageQuery>) -> Response {
     let view = View::open(dashboard.clone(), target.clone()).await;
 
     let title = target.as_ref().map_or_else(|| "Targets".to_owned(), TargetId::to_string);
@@ -113,7 +113,10 @@ async fn page(State(dashboard): Shared, Query(Subject { target }): Query<Subject
     respond(StatusCode::OK, html)
 }
 
-async fn events(State(dashboard): Shared, Query(Subject { target }): Query<Subject>) -> Response {
+async fn events(
+    State(dashboard): Shared,
+    Query(PageQuery { target }): Query<PageQuery>,
+) -> Response {
     let (sender, mut receiver) = mpsc::channel(1);
     tokio::spawn(async move {
         let follow = async { View::open(dashboard, target).await.follow(&sender).await };

@@ -210,7 +210,7 @@ impl View {
         }
     }
 
-    /// Whether a read has failed in a way that no watch will report the end of.
+    /// Whether a read has failed. No watch reports when it would work again, so the page must poll.
     fn is_incomplete(&self) -> bool {
         let Some(Data::One(snapshot)) = &self.data else { return self.failure.is_some() };
         let whys = [

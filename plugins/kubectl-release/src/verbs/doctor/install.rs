@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// The findings, and the versions for the heading.
-pub(super) struct Installation {
+pub(super) struct InstallationReport {
     pub(super) findings: Vec<Finding>,
     pub(super) operators: Fact<Vec<Deployment>>,
     pub(super) server: Fact<String>,
@@ -56,7 +56,7 @@ pub(super) async fn findings(
     cluster: &Cluster,
     prefix: AnnotationPrefix,
     namespace: Option<&str>,
-) -> Installation {
+) -> InstallationReport {
     let (served, schema, operators, server, permissions) = futures::join!(
         served(cluster),
         schema(cluster, &prefix),
@@ -75,7 +75,7 @@ pub(super) async fn findings(
     for operator in operators.items() {
         findings.extend(super::notifications::findings(cluster, operator).await);
     }
-    Installation { findings, operators, server }
+    InstallationReport { findings, operators, server }
 }
 
 async fn served(cluster: &Cluster) -> Finding {

@@ -15,7 +15,7 @@ use k8s_openapi::api::admissionregistration::v1::{
 use kube::api::ListParams;
 use serde_json::Value;
 
-use self::{args::DoctorArgs, fleet::CheckedTargets, install::Installation, text::Detail};
+use self::{args::DoctorArgs, fleet::CheckedTargets, install::InstallationReport, text::Detail};
 use super::version::PLUGIN;
 use crate::{
     Cluster, Error, Exit, Session,
@@ -54,7 +54,7 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
     let namespace = cluster.scope(args.all_namespaces);
     let installation = install::findings(&cluster, prefix.clone(), namespace).await;
     let heading = heading(&cluster, &installation);
-    let Installation { mut findings, operators, .. } = installation;
+    let InstallationReport { mut findings, operators, .. } = installation;
     let lacks_crds = findings
         .iter()
         .any(|finding| finding.check == Check::Served && finding.level == Level::Error);
@@ -82,7 +82,7 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
 }
 
 /// Names the cluster, and the versions of the operator, the plugin and Kubernetes.
-fn heading(cluster: &Cluster, installation: &Installation) -> String {
+fn heading(cluster: &Cluster, installation: &InstallationReport) -> String {
     let operator = match installation.operators.items().first().and_then(of_operator) {
         Some(version) => format!("operator v{version}"),
         None => "operator not found".to_owned(),

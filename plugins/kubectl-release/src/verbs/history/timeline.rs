@@ -34,31 +34,35 @@ const WIDE_COLUMNS: &[&str] = &["OBJECT", "URL"];
 pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
-    let asked = session.global.annotation_prefix.clone();
+    let prefix_flag = session.global.annotation_prefix.clone();
     let (fleet, releases, rollbacks) = join!(
-        cluster.fleet(scope, None, Depth::Workload, asked.as_ref()),
+        cluster.fleet(scope, None, Depth::Workload, prefix_flag.as_ref()),
         records(&cluster, scope),
         records(&cluster, scope),
     );
+
     let fleet = fleet.map_err(installed)?;
     let (releases, unread_releases) = releases?;
     let (rollbacks, unread_rollbacks) = rollbacks?;
-    let (holds, unknown) = holds(&cluster, &fleet, asked.as_ref()).await;
+    let (holds, unknown) = holds(&cluster, &fleet, prefix_flag.as_ref()).await;
+
     let mut prefixes = BTreeMap::new();
     for member in &fleet.members {
         let target = &member.target.value;
         let key = (target.namespace().unwrap_or_default(), target.name_any());
-        prefixes.insert(key, prefix_of(target, asked.as_ref()));
+        prefixes.insert(key, prefix_of(target, prefix_flag.as_ref()));
     }
     let mut changes = timeline(&releases, &rollbacks, holds, |namespace, target| {
         let own = prefixes.get(&(namespace.to_owned(), target.to_owned()));
-        own.or(asked.as_ref()).cloned().unwrap_or_default()
+        own.or(prefix_flag.as_ref()).cloned().unwrap_or_default()
     });
+
     if args.name.is_some() {
         changes.retain(|change| change.target == args.name);
     }
     let count = changes.len();
     changes.truncate(args.limit.unwrap_or(count));
+
     if let Some(format) = args.output.machine_format() {
         let names: Vec<_> = changes.iter().map(|change| change.object.clone()).collect();
         let report = json!({ "apiVersion": REPORT_VERSION, "kind": "Timeline", "items": changes });
@@ -68,6 +72,7 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
     } else {
         print_table(args, &changes, session)?;
     }
+
     for why in unknown {
         session.out.note(format!("note: {why}"))?;
     }
@@ -85,34 +90,35 @@ async fn records<K: Resource<DynamicType = ()> + DeserializeOwned>(
     cluster: &Cluster,
     namespace: Option<&str>,
 ) -> Result<(Vec<K>, Vec<String>), Error> {
-    let mut read = Vec::new();
+    let mut parsed = Vec::new();
     let mut unread = Vec::new();
     for object in cluster.pages(&kind_of::<K>(), namespace, None).await? {
         let name = object.name_any();
         match Object::<K>::read(object) {
-            Ok(object) => read.push(object.value),
+            Ok(object) => parsed.push(object.value),
             Err(error) => unread.push(format!("{} {name}: {}", K::kind(&()), error.message)),
         }
     }
-    Ok((read, unread))
+    Ok((parsed, unread))
 }
 
 /// The holds and freezes in force, and why some are unknown.
 async fn holds(
     cluster: &Cluster,
     fleet: &Fleet,
-    asked: Option<&AnnotationPrefix>,
+    prefix_flag: Option<&AnnotationPrefix>,
 ) -> (Vec<Change>, Vec<String>) {
     let mut holds = Vec::new();
     let mut unknown = Vec::new();
-    // A freeze holds every target, so no other namespace needs a read.
+
+    // A freeze shows as a hold on every target, so only namespaces with a held target need a read.
     let mut namespaces = BTreeMap::new();
     for member in &fleet.members {
         let Some(status) = member.status() else { continue };
         let Some(held) = find(&status.conditions, "Held") else { continue };
         let target = &member.target.value;
         let namespace = target.namespace().unwrap_or_default();
-        let prefix = prefix_of(target, asked);
+        let prefix = prefix_of(target, prefix_flag);
         let since = held.last_transition_time.0;
         if status.hold.is_some() {
             let record = member.live().and_then(|live| live.hold_record(&prefix));
@@ -124,6 +130,7 @@ async fn holds(
         }
         namespaces.insert(namespace, (prefix, since));
     }
+
     let kind = kind_of::<Namespace>();
     let reads = join_all(namespaces.keys().map(|name| cluster.get(&kind, None, name))).await;
     for ((name, (prefix, since)), read) in namespaces.into_iter().zip(reads) {
@@ -154,6 +161,7 @@ fn print_table(
     let wide = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
     let mut table = Table::of(&[&COLUMNS[skip..], wide].concat());
     let cell = |text: &Option<String>| Line::from(text.clone().unwrap_or_default());
+
     for change in changes {
         let when = if is_absolute { seconds(change.time) } else { age::between(change.time, now) };
         let version = change.version.as_deref().unwrap_or_default();
@@ -161,6 +169,7 @@ fn print_table(
         let ended =
             change.until.map(|end| format!("ended after {}", age::between(change.time, end)));
         let notes: Vec<_> = change.note.iter().cloned().chain(ended).collect();
+
         let cells = [
             change.namespace.clone().into(),
             when.into(),

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    Subject,
+    OwnedObject,
     field::{is_unowned_replicas, shown},
 };
 use crate::{
@@ -50,7 +50,11 @@ impl Gutter {
 }
 
 /// Prints the pod template, or the whole object.
-pub(super) fn print(subject: &Subject, all: bool, session: &mut Session<'_>) -> Result<(), Error> {
+pub(super) fn print(
+    subject: &OwnedObject,
+    all: bool,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
     let mut lines = Vec::new();
     let mut walk = Walk { subject, lines: &mut lines };
     let template = FieldPath::of_fields(["spec", "template"]);
@@ -81,7 +85,7 @@ pub(super) fn print(subject: &Subject, all: bool, session: &mut Session<'_>) -> 
 
 /// Walks through an object, and adds a line for each field.
 struct Walk<'w> {
-    subject: &'w Subject,
+    subject: &'w OwnedObject,
     lines: &'w mut Vec<BlameLine>,
 }
 
@@ -247,7 +251,7 @@ mod tests {
                 "lists": [[1, 2], []], "tolerations": [{}],
             } } },
         });
-        let subject = Subject::new(value.clone(), true, belay_api::AnnotationPrefix::default());
+        let subject = OwnedObject::new(value.clone(), true, belay_api::AnnotationPrefix::default());
         let subject = subject.unwrap();
         let mut lines = Vec::new();
         let mut walk = Walk { subject: &subject, lines: &mut lines };

@@ -9,7 +9,7 @@ use belay_render_rules::replicas::{self, Autoscaler};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{REPORT_VERSION, Subject};
+use super::{OwnedObject, REPORT_VERSION};
 use crate::{
     Error, Session,
     facts::age,
@@ -34,7 +34,7 @@ fn pod_spec(kind: &str) -> Option<&'static str> {
 
 /// Looks up the owners of a path. `image` means the images of the followed containers, or of all if
 /// none are named.
-pub(super) fn answers<'s>(subject: &'s Subject, path: &str) -> Result<Vec<Answer<'s>>, Error> {
+pub(super) fn answers<'s>(subject: &'s OwnedObject, path: &str) -> Result<Vec<Answer<'s>>, Error> {
     let mut answers = Vec::new();
     for path in expand(subject, path)? {
         let query: Query = path.parse().map_err(|error: belay_ownership::PathError| {
@@ -46,7 +46,7 @@ pub(super) fn answers<'s>(subject: &'s Subject, path: &str) -> Result<Vec<Answer
     Ok(answers)
 }
 
-fn expand(subject: &Subject, path: &str) -> Result<Vec<String>, Error> {
+fn expand(subject: &OwnedObject, path: &str) -> Result<Vec<String>, Error> {
     if path == "replicas" {
         return Ok(vec!["spec.replicas".to_owned()]);
     }
@@ -70,7 +70,7 @@ fn expand(subject: &Subject, path: &str) -> Result<Vec<String>, Error> {
 
 /// Prints the owners as tables.
 pub(super) fn print(
-    subject: &Subject,
+    subject: &OwnedObject,
     answers: &[Answer<'_>],
     autoscaler: Option<&Autoscaler>,
     headers: bool,
@@ -110,7 +110,7 @@ pub(super) fn print(
     Ok(())
 }
 
-fn owners_table(subject: &Subject, answer: &Answer<'_>, session: &Session<'_>) -> Table {
+fn owners_table(subject: &OwnedObject, answer: &Answer<'_>, session: &Session<'_>) -> Table {
     let now = session.out.now();
     let absolute = session.global.style.absolute_time;
 
@@ -133,7 +133,7 @@ pub(super) fn is_unowned_replicas(answer: &Answer<'_>) -> bool {
 }
 
 /// Explains why a field has no owner.
-fn unowned(subject: &Subject, answer: &Answer<'_>, autoscaler: Option<&Autoscaler>) -> String {
+fn unowned(subject: &OwnedObject, answer: &Answer<'_>, autoscaler: Option<&Autoscaler>) -> String {
     if !subject.ownership.undecodable().is_empty() {
         return "Nobody is known to own it; entries that cannot be decoded may.".to_owned();
     }
@@ -184,7 +184,7 @@ pub(super) fn written(time: Option<Timestamp>, now: Timestamp, absolute: bool) -
 }
 
 /// Returns the NOTE column for an owner.
-fn note(subject: &Subject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
+fn note(subject: &OwnedObject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
     if let Some(note) = &owner.note {
         return note.to_string();
     }
@@ -215,7 +215,7 @@ fn note(subject: &Subject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
 }
 
 /// Builds the JSON and YAML output.
-pub(super) fn report(subject: &Subject, answers: &[Answer<'_>]) -> Value {
+pub(super) fn report(subject: &OwnedObject, answers: &[Answer<'_>]) -> Value {
     let owner = |owner: &Owner<'_>| {
         let via = match &owner.via {
             Via::Field => "field".to_owned(),
@@ -257,7 +257,7 @@ pub(super) fn report(subject: &Subject, answers: &[Answer<'_>]) -> Value {
 
 /// Whether all fields have the expected owner. Mismatches are printed on standard error.
 pub(super) fn expect(
-    subject: &Subject,
+    subject: &OwnedObject,
     answers: &[Answer<'_>],
     expected: &ExpectedOwner,
     session: &mut Session<'_>,

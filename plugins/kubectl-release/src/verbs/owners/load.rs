@@ -8,7 +8,7 @@ use belay_ownership::Answer;
 use belay_render_rules::replicas::Autoscaler;
 use serde_json::{Value, json};
 
-use super::{Subject, args::OwnersArgs, discover, field::is_unowned_replicas};
+use super::{OwnedObject, args::OwnersArgs, discover, field::is_unowned_replicas};
 use crate::{
     Error, Session,
     error::Class,
@@ -22,19 +22,19 @@ use crate::{
 pub(super) async fn subjects(
     args: &OwnersArgs,
     session: &mut Session<'_>,
-) -> Result<Vec<Subject>, Error> {
+) -> Result<Vec<OwnedObject>, Error> {
     let prefix = session.global.annotation_prefix.clone();
     if args.filename.is_empty() {
         let (value, recorded_prefix) = live(&args.object, session).await?;
         let prefix = prefix.or(recorded_prefix).unwrap_or_default();
-        return Ok(vec![Subject::new(value, true, prefix)?]);
+        return Ok(vec![OwnedObject::new(value, true, prefix)?]);
     }
 
     let mut subjects = Vec::new();
     for file in &args.filename {
         let unreadable = |error| Error::other(format!("read {}: {error}", file.display()));
         for value in objects(file, session).map_err(unreadable)? {
-            subjects.push(Subject::new(value, false, prefix.clone().unwrap_or_default())?);
+            subjects.push(OwnedObject::new(value, false, prefix.clone().unwrap_or_default())?);
         }
     }
     Ok(subjects)
@@ -45,7 +45,7 @@ pub(super) async fn subjects(
 /// The API server records a write to `/scale` only if the replicas already had an owner. So the
 /// autoscaler of a chart that leaves them out never appears in `managedFields`.
 pub(super) async fn unrecorded_autoscaler(
-    subject: &Subject,
+    subject: &OwnedObject,
     answers: &[Answer<'_>],
     session: &mut Session<'_>,
 ) -> Option<Autoscaler> {

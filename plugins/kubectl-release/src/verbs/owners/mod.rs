@@ -26,7 +26,7 @@ use crate::{
 pub const REPORT_VERSION: &str = "cli.belay.dev/v1";
 
 /// An object with its decoded ownership. A Secret's values are redacted.
-struct Subject {
+struct OwnedObject {
     value: Value,
     ownership: Ownership,
     /// Whether it came from the API server. A file may simply have been saved without
@@ -35,7 +35,7 @@ struct Subject {
     prefix: AnnotationPrefix,
 }
 
-impl Subject {
+impl OwnedObject {
     fn new(value: Value, is_live: bool, prefix: AnnotationPrefix) -> Result<Self, Error> {
         let entries = value.pointer("/metadata/managedFields").cloned().unwrap_or_default();
         let ownership = Ownership::from_value(&entries).map_err(|error| {
@@ -47,8 +47,8 @@ impl Subject {
         Ok(Self { value, ownership, is_live, prefix })
     }
 
-    fn text(&self, at: &str) -> &str {
-        self.value.pointer(at).and_then(Value::as_str).unwrap_or_default()
+    fn text(&self, pointer: &str) -> &str {
+        self.value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
     }
 
     fn name(&self) -> String {
@@ -72,13 +72,13 @@ impl Subject {
     }
 
     fn undecodable(&self) -> Value {
-        let one = |bad: &belay_ownership::Undecodable| {
+        let to_json = |entry: &belay_ownership::Undecodable| {
             json!({
-                "manager": bad.manager, "operation": bad.operation,
-                "subresource": bad.subresource, "problem": bad.problem.to_string(),
+                "manager": entry.manager, "operation": entry.operation,
+                "subresource": entry.subresource, "problem": entry.problem.to_string(),
             })
         };
-        self.ownership.undecodable().iter().map(one).collect()
+        self.ownership.undecodable().iter().map(to_json).collect()
     }
 
     /// Returns warnings about missing or undecodable `managedFields`.
@@ -99,8 +99,8 @@ impl Subject {
                 )
             });
         }
-        for bad in self.ownership.undecodable() {
-            warnings.push(format!("{}: an entry cannot be decoded: {bad}", self.name()));
+        for entry in self.ownership.undecodable() {
+            warnings.push(format!("{}: an entry cannot be decoded: {entry}", self.name()));
         }
         warnings
     }
@@ -112,12 +112,14 @@ fn hide_secrets(value: &mut Value) {
     if value.get("kind").and_then(Value::as_str) != Some("Secret") {
         return;
     }
+
     for field in ["data", "stringData"] {
         let values = value.get_mut(field).and_then(Value::as_object_mut);
         for (_, secret) in values.into_iter().flatten() {
             *secret = HIDDEN.into();
         }
     }
+
     let annotations = value.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut);
     for (key, copy) in annotations.into_iter().flatten() {
         if key == "kubectl.kubernetes.io/last-applied-configuration" {
@@ -132,6 +134,7 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
     }
     let expected = args.expect.as_deref().map(expected).transpose()?;
     let subjects = load::subjects(args, session).await?;
+
     let mut exit = Exit::Done;
     let mut reports = Vec::new();
     for (index, subject) in subjects.iter().enumerate() {
@@ -141,6 +144,7 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
         if args.output.machine_format().is_none() && index > 0 {
             session.out.line("")?;
         }
+
         if args.blame {
             blame::print(subject, args.all, session)?;
             continue;
@@ -152,6 +156,7 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
             }
             continue;
         };
+
         let answers = field::answers(subject, path)?;
         if args.output.machine_format().is_some() {
             reports.push(field::report(subject, &answers));
@@ -159,13 +164,15 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
             let autoscaler = load::unrecorded_autoscaler(subject, &answers, session).await;
             field::print(subject, &answers, autoscaler.as_ref(), !args.no_headers, session)?;
         }
-        if let Some(expected) = &expected {
-            let met = field::expect(subject, &answers, expected, session)?;
-            exit = if met { exit } else { Exit::Bad };
+        if let Some(expected) = &expected
+            && !field::expect(subject, &answers, expected, session)?
+        {
+            exit = Exit::Bad;
         }
     }
+
     if let Some(format) = args.output.machine_format() {
-        let names: Vec<String> = subjects.iter().map(Subject::name).collect();
+        let names: Vec<String> = subjects.iter().map(OwnedObject::name).collect();
         let value = match <[Value; 1]>::try_from(reports) {
             Ok([only]) => only,
             Err(items) => json!({ "apiVersion": "v1", "kind": "List", "items": items }),
@@ -197,13 +204,13 @@ mod tests {
     #[case("helm/Apply", "helm", Some(belay_ownership::Operation::Apply))]
     #[case("a/b", "a/b", None)]
     #[case("a/b/Update", "a/b", Some(belay_ownership::Operation::Update))]
-    fn an_expected_owner_is_read(
+    fn an_expected_owner_is_split_into_manager_and_operation(
         #[case] text: &str,
         #[case] manager: &str,
         #[case] operation: Option<belay_ownership::Operation>,
     ) {
-        let read = expected(text).unwrap();
-        assert_eq!((read.manager.as_str(), read.operation), (manager, operation));
+        let owner = expected(text).unwrap();
+        assert_eq!((owner.manager.as_str(), owner.operation), (manager, operation));
     }
 
     #[test]

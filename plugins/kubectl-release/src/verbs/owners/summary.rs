@@ -5,7 +5,7 @@ use belay_engine::annotations::is_gitops;
 use belay_ownership::{BEFORE_FIRST_APPLY, Element, Entry, FieldPath, Operation};
 use serde_json::{Value, json};
 
-use super::{REPORT_VERSION, Subject};
+use super::{OwnedObject, REPORT_VERSION};
 use crate::{
     Error, Session,
     facts::age,
@@ -20,13 +20,14 @@ const MAX_FIELDS: usize = 3;
 
 /// Prints the summary as a table.
 pub(super) fn print(
-    subject: &Subject,
+    subject: &OwnedObject,
     headers: bool,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     if !subject.ownership.has_entries() {
         return Ok(());
     }
+
     let now = session.out.now();
     let absolute = session.global.style.absolute_time;
     let columns = ["MANAGER", "OP", "SUB", "FIELDS", "WRITES", "LAST ENTRY", "LOOKS LIKE"];
@@ -51,7 +52,7 @@ pub(super) fn print(
 }
 
 /// Builds the JSON and YAML output.
-pub(super) fn report(subject: &Subject) -> Value {
+pub(super) fn report(subject: &OwnedObject) -> Value {
     let manager = |entry: Entry<'_>| {
         json!({
             "manager": entry.manager(),
@@ -75,13 +76,14 @@ pub(super) fn report(subject: &Subject) -> Value {
 pub(crate) fn writes(paths: &[FieldPath]) -> String {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
     for path in paths {
-        let (group, field) = place(path.elements());
+        let (group, field) = group_and_field(path.elements());
         match groups.iter_mut().find(|(known, _)| *known == group) {
             Some((_, fields)) if !fields.contains(&field) => fields.push(field),
             Some(_) => {}
             None => groups.push((group, vec![field])),
         }
     }
+
     let mut words = Vec::new();
     for (group, mut fields) in groups {
         if group.ends_with('.') {
@@ -101,6 +103,7 @@ pub(crate) fn writes(paths: &[FieldPath]) -> String {
             });
         }
     }
+
     let more = words.len().saturating_sub(MAX_WORDS);
     let text = words.into_iter().take(MAX_WORDS).collect::<Vec<_>>().join(", ");
     if more > 0 { format!("{text}, +{more}") } else { text }
@@ -108,7 +111,7 @@ pub(crate) fn writes(paths: &[FieldPath]) -> String {
 
 /// Returns the group that a field belongs to, and its name in that group. A container's group ends
 /// with a dot.
-fn place(elements: &[Element]) -> (String, String) {
+fn group_and_field(elements: &[Element]) -> (String, String) {
     let name = |element: &Element| match element {
         Element::Field(name) => name.to_string(),
         other => FieldPath::new(vec![other.clone()]).to_string(),
@@ -117,17 +120,19 @@ fn place(elements: &[Element]) -> (String, String) {
         matches!(element, Element::Field(name)
             if matches!(name.as_ref(), "containers" | "initContainers" | "ephemeralContainers"))
     };
-    if let Some(at) = elements.iter().position(is_list)
-        && let Some(Element::Key(key)) = elements.get(at + 1)
+
+    if let Some(index) = elements.iter().position(is_list)
+        && let Some(Element::Key(key)) = elements.get(index + 1)
         && let Some(belay_ownership::Literal::Text(container)) = key.get("name")
     {
-        let field = elements.get(at + 2).map(name).unwrap_or_default();
+        let field = elements.get(index + 2).map(name).unwrap_or_default();
         return (format!("{container}."), field);
     }
+
     let names: Vec<String> = elements.iter().map(name).collect();
-    if let Some(at) = names.iter().position(|name| name == "annotations" || name == "labels") {
-        let last = names.get(at + 1).and_then(|key| key.rsplit('/').next());
-        return (names[at].clone(), last.unwrap_or_default().to_owned());
+    if let Some(index) = names.iter().position(|name| name == "annotations" || name == "labels") {
+        let last = names.get(index + 1).and_then(|key| key.rsplit('/').next());
+        return (names[index].clone(), last.unwrap_or_default().to_owned());
     }
     names.split_first().map(|(group, rest)| (group.clone(), rest.join("."))).unwrap_or_default()
 }
@@ -200,7 +205,10 @@ mod tests {
     #[case::several(&["spec.replicas", "spec.paused"], "spec")]
     #[case::too_many(&["a", "b", "c", "d", "e", "f"], "a, b, c, d, +2")]
     #[case::none(&[], "")]
-    fn writes_are_told_in_few_words(#[case] texts: &[&str], #[case] expected: &str) {
+    fn a_managers_fields_are_summarized_in_few_words(
+        #[case] texts: &[&str],
+        #[case] expected: &str,
+    ) {
         assert_eq!(writes(&paths(texts)), expected);
     }
 }

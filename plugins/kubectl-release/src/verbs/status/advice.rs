@@ -12,7 +12,7 @@ use crate::{
     print::{Line, Paint},
 };
 
-/// `why` shows all steps.
+/// `status` shows at most this many next steps. `why` shows them all.
 const MAX_STEPS: usize = 3;
 
 impl TargetView<'_> {
@@ -22,7 +22,7 @@ impl TargetView<'_> {
 
     pub(super) fn advice(&self, diagnosis: &Diagnosis, options: &Options) -> Vec<Line> {
         let mut lines = Vec::new();
-        let mut say = |label: &str, text: &str| {
+        let mut add_line = |label: &str, text: &str| {
             if !text.is_empty() {
                 lines.push(options.line(label, text.into(), Line::new()));
             }
@@ -31,13 +31,13 @@ impl TargetView<'_> {
         if let Some(cause) = &diagnosis.cause
             && let Some(label) = self.cause_label(cause)
         {
-            say(label, &cause.text());
+            add_line(label, &cause.text());
         }
         for problem in diagnosis.setup_faults() {
-            say("Setup", &problem.message);
+            add_line("Setup", &problem.message);
         }
         for line in self.newer(diagnosis) {
-            say("Newer", &line);
+            add_line("Newer", &line);
         }
 
         // The first lines of the page have said what to do about an operator that is down.
@@ -48,21 +48,21 @@ impl TargetView<'_> {
         steps.retain(|step| !step.starts_with("kubectl release status "));
         steps.truncate(MAX_STEPS);
         for (index, step) in steps.iter().enumerate() {
-            say(if index == 0 { step_label(diagnosis) } else { "" }, step);
+            add_line(if index == 0 { step_label(diagnosis) } else { "" }, step);
         }
         if let Some(retry) = &diagnosis.retry {
-            say("To retry", &retry.command);
+            add_line("To retry", &retry.command);
         }
 
         if diagnosis.state.is_bad() {
             let mut more = self.further_reading(diagnosis, options);
             more.retain(|command| !steps.contains(command));
-            say("See", &more.join("        "));
+            add_line("See", &more.join("        "));
         }
         lines
     }
 
-    /// `None` if another line of the page has the cause.
+    /// The label of the line that shows the cause. It is `None` if another line already shows it.
     fn cause_label(&self, cause: &Cause) -> Option<&'static str> {
         match cause.origin {
             Origin::Candidate { .. } | Origin::Selection | Origin::Observing => None,
@@ -142,7 +142,7 @@ impl TargetView<'_> {
     }
 }
 
-/// Steps are a fix only if something is wrong.
+/// The label of the next steps. They are called a fix only if something is wrong.
 fn step_label(diagnosis: &Diagnosis) -> &'static str {
     let Some(cause) = &diagnosis.cause else { return "Fix" };
     let has_fault = diagnosis.setup_faults().next().is_some();

@@ -31,7 +31,7 @@ use super::{
 use crate::{
     Error,
     facts::{
-        chain::is_same,
+        chain::is_same_tag,
         obstacle::{selected, selection_note},
         plan::image_tag,
         summary::Summary,
@@ -220,14 +220,14 @@ impl Awaited {
 
         let block = status.blocked.iter().find(|block| self.is_tag(&block.from, release))?;
         let running = status.current.as_ref().and_then(|current| current.tag.as_deref());
-        if running.is_some_and(|tag| is_same(tag, &block.from)) {
+        if running.is_some_and(|tag| is_same_tag(tag, &block.from)) {
             return None;
         }
         Some(format!("is blocked: {}", block.reason))
     }
 
     fn is_version(&self, version: &str) -> bool {
-        is_same(version, &self.text) || VersionId::from(version).is_called(&self.text)
+        is_same_tag(version, &self.text) || VersionId::from(version).is_called(&self.text)
     }
 
     fn is_digest(&self, digest: Option<&String>) -> bool {

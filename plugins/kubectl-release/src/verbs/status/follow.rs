@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::{
     args::StatusArgs,
-    list, notes, nothing, options,
+    empty_list_message, list, note_unreadable, options,
     refresh::{Rate, Refresh, Tick, changes},
     screen::Screen,
 };
@@ -69,9 +69,9 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
                 let mut fleet = latest.clone();
                 list::select(&mut fleet, args, &options(args, session));
                 if std::mem::take(&mut is_first) {
-                    notes(&fleet, session)?;
+                    note_unreadable(&fleet, session)?;
                     if fleet.members.is_empty() {
-                        session.out.note(nothing(args, scope))?;
+                        session.out.note(empty_list_message(args, scope))?;
                     }
                 }
                 if redraws {

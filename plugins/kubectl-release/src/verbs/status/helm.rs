@@ -6,7 +6,7 @@ use crate::{
     facts::{
         helm::{
             ApplyMethod, ChartImage, Declared, Forecast, Outcome, Record, Source,
-            chart::{Container, used_belay},
+            chart::{ContainerId, used_belay},
         },
         live::{LiveContainer, tag},
     },
@@ -22,6 +22,7 @@ pub(super) fn line(view: &TargetView<'_>, is_at_rest: bool, options: &Options) -
     if matches!(view.snapshot.helm, Fact::Unknown(Why::NotAsked)) {
         return None;
     }
+
     let source = Source::of(live, &view.snapshot.helm);
     let (first, second) = match &source {
         Source::Release(record)
@@ -63,7 +64,8 @@ impl TargetView<'_> {
 }
 
 fn next_upgrade(view: &TargetView<'_>, source: &Source, record: &Record) -> Option<Line> {
-    let (live, container) = (view.live.as_ref()?, view.first_followed()?);
+    let live = view.live.as_ref()?;
+    let container = view.first_followed()?;
     let forecast = Forecast::of(source, live, container, &view.prefix)?;
     // Only Helm 4 records how it applied a revision.
     let (helm, plain, rendered) = match record.method {
@@ -72,20 +74,24 @@ fn next_upgrade(view: &TargetView<'_>, source: &Source, record: &Record) -> Opti
             ("Helm 4", &forecast.four, &forecast.four_rendered)
         }
     };
+
     if view.reverted().is_some_and(|reverted| reverted.by_helm) {
         let line = warning(&format!("{helm} put the older image back"));
         return Some(line.plain("  (unless that was meant, use --post-renderer belay)"));
     }
-    let chart = ChartImage::of(record, Container::of(live, container));
+
+    let chart = ChartImage::of(record, ContainerId::of(live, container));
     if plain.is_good() {
         let icon = Icon::Good;
         let good = format!("compatible {}", icon.as_str());
-        return Some(Line::new().with(icon.paint(), good).plain(why(&chart, container)));
+        return Some(Line::new().with(icon.paint(), good).plain(why_kept(&chart, container)));
     }
+
     let is_edited = matches!(chart, ChartImage::Hidden | ChartImage::Stripped);
     if rendered.is_good() && (is_edited || used_belay(record)) {
         return Some(Line::from(format!("{helm} keeps the image with --post-renderer belay")));
     }
+
     let words = match plain {
         Outcome::Unknown(why) => return Some(unknown(why)),
         Outcome::Resets(Some(image)) => format!("resets it to {}", tag(image)),
@@ -99,7 +105,7 @@ fn warning(text: &str) -> Line {
 }
 
 /// Explains why the next upgrade keeps the image.
-fn why(chart: &ChartImage, container: &LiveContainer) -> String {
+fn why_kept(chart: &ChartImage, container: &LiveContainer) -> String {
     let field = format!("{}.image", container.name);
     match chart {
         ChartImage::Absent => format!("  (chart does not set {field})"),

@@ -32,7 +32,8 @@ const WIDE_COLUMNS: &[&str] =
 /// Marks a value that could not be read. The reason goes to standard error.
 const UNKNOWN: &str = "?";
 
-/// How the list gives way on a narrow terminal.
+/// The order in which columns shrink on a narrow terminal, each with the width that it shrinks to.
+/// A width of 0 removes the column.
 const SHRINK: &[Shrink] = &[
     ("OWNER", 0),
     ("IMAGE", 20),
@@ -61,6 +62,7 @@ impl FromStr for StatusSelector {
             Some(("status", words)) => (false, words.trim_start_matches('=')),
             _ => return Err("expected status=WORD or status!=WORD".to_owned()),
         };
+
         let mut all: Vec<_> = TargetReadyReason::ALL.iter().map(|reason| reason.as_str()).collect();
         all.push(PassiveReason::Observed.as_str());
         let status = |word: &str| {
@@ -85,7 +87,8 @@ impl StatusSelector {
 pub(super) fn select(fleet: &mut Fleet, args: &StatusArgs, options: &Options) {
     let mut members = std::mem::take(&mut fleet.members);
     members.retain(|member| {
-        let (summary, name) = (fleet.summary(member), member.target.value.name_any());
+        let summary = fleet.summary(member);
+        let name = member.target.value.name_any();
         args.status_selector.as_ref().is_none_or(|selector| selector.shows(&summary))
             && (args.name.is_none() || args.names().any(|given| *given == name))
             && (!args.behind || is_behind(member, &summary, options))
@@ -96,10 +99,9 @@ pub(super) fn select(fleet: &mut Fleet, args: &StatusArgs, options: &Options) {
 /// Whether a newer version does not run, or a person must act. A rollout that goes well is neither.
 pub(crate) fn is_behind(member: &Member, summary: &Summary, options: &Options) -> bool {
     let Some(status) = member.status() else { return true };
-    let [current, wanted] = [
-        status.current.as_ref().and_then(|it| it.tag.as_ref()),
-        status.wanted.as_ref().and_then(|it| it.tag.as_ref()),
-    ];
+    let current = status.current.as_ref().and_then(|current| current.tag.as_ref());
+    let wanted = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_ref());
+
     problem(member, summary).is_some()
         || (summary.progressing.is_none() && wanted.is_some() && wanted != current)
         || !newer(member, options).is_empty()
@@ -135,23 +137,27 @@ pub(super) fn table(fleet: &Fleet, with_namespace: bool, options: &Options) -> T
     if let Some(columns) = options.columns.filter(|_| !options.wide) {
         table.fit(columns, SHRINK);
     }
+
     for member in &fleet.members {
         table.row(row(fleet, member, options).into_iter().skip(skip));
     }
     table
 }
 
-/// The newer versions that do not run, each with its gate and its line. Those that wait for a person come
-/// first.
+/// The newer versions that do not run, each with its gate, its tag and a line about both. Those
+/// that wait for a person come first.
 pub(crate) fn newer(member: &Member, options: &Options) -> Vec<(Gate, String, String)> {
     let Some(status) = member.status() else { return Vec::new() };
     let prefix = prefix_of(&member.target.value, options.prefix.as_ref());
-    let own = |(gate, tag, line): Newer<'_>| (gate, tag.to_owned(), line);
-    let mut all: Vec<_> = waiting(status).map(own).collect();
-    all.sort_by_key(|(gate, ..)| gate.attention() != Attention::Requested);
-    all.extend(Stuck::of(status).and_then(|it| it.gated.map(|(gate, tag)| (gate, tag, it.line))));
-    all.extend(outside_range(status, member.live(), &prefix).map(own));
-    all
+    let to_owned = |(gate, tag, line): Newer<'_>| (gate, tag.to_owned(), line);
+
+    let mut versions: Vec<_> = waiting(status).map(to_owned).collect();
+    versions.sort_by_key(|(gate, ..)| gate.attention() != Attention::Requested);
+    versions.extend(
+        Stuck::of(status).and_then(|stuck| stuck.gated.map(|(gate, tag)| (gate, tag, stuck.line))),
+    );
+    versions.extend(outside_range(status, member.live(), &prefix).map(to_owned));
+    versions
 }
 
 /// The version that the column WANTED shows in place of the one that runs, and why it waits.
@@ -198,20 +204,24 @@ pub(super) fn notes(fleet: &Fleet, options: &Options) -> Vec<String> {
     for member in &fleet.members {
         let summary = fleet.summary(member);
         let shown = awaited(member, &summary, options);
-        let is_due = |one: &(Gate, String, String)| {
-            matches!(one.0.attention(), Attention::Requested | Attention::Needed)
-                || shown.as_ref() != Some(one)
+        let needs_note = |version: &(Gate, String, String)| {
+            let (gate, ..) = version;
+            matches!(gate.attention(), Attention::Requested | Attention::Needed)
+                || shown.as_ref() != Some(version)
         };
-        let unclear = member.status().and_then(Stuck::of).filter(|it| it.gated.is_none());
-        let lines = newer(member, options).into_iter().filter(is_due).map(|(.., line)| line);
+        let unclear = member.status().and_then(Stuck::of).filter(|stuck| stuck.gated.is_none());
+        let lines = newer(member, options).into_iter().filter(needs_note).map(|(.., line)| line);
+
         let target = &member.target.value;
-        let (namespace, name) = (target.namespace().unwrap_or_default(), target.name_any());
+        let namespace = target.namespace().unwrap_or_default();
+        let name = target.name_any();
         let unstarted = unstarted(member, &summary)
             .map(|line| format!("{line}; run: kubectl release why {name} -n {namespace}"));
+
         notes.extend(
             lines
                 .chain(unstarted)
-                .chain(unclear.map(|it| it.line))
+                .chain(unclear.map(|stuck| stuck.line))
                 .map(|line| format!("note: {namespace}/{name}: {line}")),
         );
     }
@@ -224,14 +234,34 @@ pub(super) fn row(fleet: &Fleet, member: &Member, options: &Options) -> Vec<Line
     let status = target.status.clone().unwrap_or_default();
     let summary = fleet.summary(member);
     let prefix = prefix_of(target, options.prefix.as_ref());
-    let (live, awaited) = (member.live(), awaited(member, &summary, options));
+    let live = member.live();
+    let awaited = awaited(member, &summary, options);
+
     let container =
         live.and_then(|live| live.followed(&status.containers, &prefix).into_iter().next());
     let running = container.map(|container| container.image.clone());
     let current = status.current.clone().unwrap_or_default();
     let version = container.map(LiveContainer::tag).or(current.tag);
     let running = running.or(current.image).unwrap_or_default();
-    let wanted = status.wanted.clone().unwrap_or_default();
+    let wanted = match (&awaited, observed_update(member, &summary)) {
+        (Some((gate, tag, _)), _) => {
+            Line::new().with(Paint::Warn, format!("{}:{tag}", word(*gate)))
+        }
+        (None, Some(tag)) => format!("observe:{tag}").into(),
+        (None, None) => status.wanted.clone().unwrap_or_default().tag.unwrap_or_default().into(),
+    };
+    let workload = match (live, &status.workload) {
+        (Some(live), _) => live.resource.clone(),
+        (None, Some(recorded)) => {
+            crate::print::object::name(&recorded.api_version, &recorded.kind, &recorded.name)
+        }
+        (None, None) => String::new(),
+    };
+    let message = match awaited {
+        Some((.., line)) if !summary.is_bad() => line,
+        _ => summary.sentence(),
+    };
+
     let is_read = matches!(member.live, Fact::Known(_));
     let or_unknown = |cell: Option<Line>| match cell {
         Some(cell) => cell,
@@ -243,27 +273,11 @@ pub(super) fn row(fleet: &Fleet, member: &Member, options: &Options) -> Vec<Line
         target.name_any().into(),
         Line::new().with(summary.icon().paint(), summary.word.clone()),
         short_as(&running, &version.unwrap_or_default()).into(),
-        match &awaited {
-            Some((gate, tag, _)) => Line::new().with(Paint::Warn, format!("{}:{tag}", word(*gate))),
-            None => match observed_update(member, &summary) {
-                Some(tag) => format!("observe:{tag}").into(),
-                None => wanted.tag.unwrap_or_default().into(),
-            },
-        },
+        wanted,
         or_unknown(live.map(ready)),
         or_unknown(live.zip(container).map(|(live, container)| owner(live, container))),
         summary.since.map(|since| options.age(since)).unwrap_or_default().into(),
-        live.map(|live| live.resource.clone())
-            .or_else(|| {
-                let recorded = status.workload.as_ref()?;
-                Some(crate::print::object::name(
-                    &recorded.api_version,
-                    &recorded.kind,
-                    &recorded.name,
-                ))
-            })
-            .unwrap_or_default()
-            .into(),
+        workload.into(),
         status.containers.join(",").into(),
         current.digest.unwrap_or_default().into(),
         or_unknown(live.map(|live| {
@@ -274,10 +288,7 @@ pub(super) fn row(fleet: &Fleet, member: &Member, options: &Options) -> Vec<Line
             Ok(image) => tag(image).into(),
             Err(_) => Line::from((Paint::Warn, UNKNOWN)),
         })),
-        awaited
-            .filter(|_| !summary.is_bad())
-            .map_or_else(|| summary.sentence(), |(.., line)| line)
-            .into(),
+        message.into(),
     ]
 }
 
@@ -318,13 +329,19 @@ mod tests {
     #[case("status==Stalled", "Ready", false)]
     #[case("status!=Ready", "Ready", false)]
     #[case("status!=Ready", "Stalled", true)]
-    fn statuses_are_selected(#[case] selector: &str, #[case] word: &str, #[case] shown: bool) {
+    fn a_selector_shows_only_the_matching_statuses(
+        #[case] selector: &str,
+        #[case] word: &str,
+        #[case] shown: bool,
+    ) {
         let summary = Summary { word: word.to_owned(), ..Summary::unknown("") };
         assert_eq!(selector.parse::<StatusSelector>().unwrap().shows(&summary), shown);
     }
 
     #[rstest]
-    fn others_are_refused(#[values("Stalled", "phase=x", "status=", "status=a,,b")] text: &str) {
+    fn a_selector_without_a_known_status_is_refused(
+        #[values("Stalled", "phase=x", "status=", "status=a,,b")] text: &str,
+    ) {
         text.parse::<StatusSelector>().unwrap_err();
     }
 }

@@ -55,11 +55,12 @@ pub async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, E
     if args.timeout.is_some() && !follows {
         return Err(Error::usage("--timeout ends a watch: it needs --watch or --until"));
     }
+
     match &args.name {
         Some(name) if follows => Box::pin(watch::run(args, name, session)).await,
-        Some(name) if args.others.is_empty() => Box::pin(one(args, name, session)).await,
+        Some(name) if args.others.is_empty() => Box::pin(show_target(args, name, session)).await,
         None if follows => Box::pin(follow::run(args, session)).await,
-        _ => Box::pin(all(args, session)).await,
+        _ => Box::pin(show_list(args, session)).await,
     }
 }
 
@@ -82,7 +83,11 @@ pub fn options(args: &StatusArgs, session: &Session<'_>) -> Options {
     }
 }
 
-async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result<Exit, Error> {
+async fn show_target(
+    args: &StatusArgs,
+    name: &str,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let parts = if args.output.machine_format().is_some() {
         Parts { lease: true, helm: args.shows_chart(), ..Parts::default() }
@@ -96,11 +101,13 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
             ..PARTS
         }
     };
+
     let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
-        return pipelines::one(args, &snapshot, session);
+        return pipelines::show_target(args, &snapshot, session);
     }
     cluster.require_target(&snapshot, session.global.annotation_prefix.as_ref()).await?;
+
     let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
     if let Some(format) = args.output.machine_format() {
         let mut notes = snapshot.outage().into_iter().flat_map(Outage::notes);
@@ -113,42 +120,48 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
         }
         rows::print(&automation::rows(&snapshot), &snapshot, session)?;
     }
+
     for why in &snapshot.unread {
         session.out.note(format!("note: skipped an object that cannot be parsed: {why}"))?;
     }
     warn_of_skew(&snapshot, session)?;
     warn_unchecked(&snapshot.lease, args, session)?;
+
     let is_ready = view.summary.is_ready() && snapshot.outage().is_none();
     let is_bad = view.summary.is_bad() || (args.exit_code && !is_ready);
     Ok(if is_bad { Exit::Bad } else { Exit::Done })
 }
 
-async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
     let options = options(args, session);
     let prefix = session.global.annotation_prefix.clone();
     let labels = args.selector.as_deref();
+
     let mut fleet =
         cluster.fleet(scope, labels, args.depth(), prefix.as_ref()).await.map_err(installed)?;
     let outages = cluster.check_operators(&mut fleet).await;
     outages.into_iter().try_for_each(|line| session.out.note(line))?;
-    // A selector must not turn an outage into success.
+    // Check this before selecting, because a selector must not turn an outage into success.
     let is_down = fleet.operators.outages().next().is_some();
+
     list::select(&mut fleet, args, &options);
+    // A name that is not in the list may be filtered out or missing. Only the latter is an error.
     let is_listed = |name: &&String| {
-        fleet.members.iter().any(|one| one.target.value.metadata.name.as_ref() == Some(name))
+        fleet.members.iter().any(|member| member.target.value.metadata.name.as_ref() == Some(name))
     };
     if let Some(name) = args.names().find(|name| !is_listed(name)) {
         cluster.snapshot(&cluster.namespace, name, Parts::default()).await.required_target()?;
     }
+
     let pipelines = pipelines::table(args, &cluster, session).await?;
     if let Some(format) = args.output.machine_format() {
         let item = |member: &Member| with_chart(member.target.raw.clone(), member.chart.as_ref());
         let items: Vec<_> = fleet.members.iter().map(item).collect();
         object::print_list(&items.iter().collect::<Vec<_>>(), format, session.out)?;
     } else if fleet.members.is_empty() && pipelines.is_empty() {
-        session.out.note(nothing(args, scope))?;
+        session.out.note(empty_list_message(args, scope))?;
     } else if !fleet.members.is_empty() {
         list::table(&fleet, args.all_namespaces, &options).print(session.out, !args.no_headers)?;
         list::notes(&fleet, &options).into_iter().try_for_each(|line| session.out.note(line))?;
@@ -159,37 +172,47 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
         }
         pipelines.print(session.out, true)?;
     }
-    notes(&fleet, session)?;
+
+    note_unreadable(&fleet, session)?;
     if args.output.machine_format().is_none() && !args.is_narrowed() {
         // `doctor` reports the kinds that cannot be listed.
         let prefix = prefix.unwrap_or_default();
-        let (found, _) = cluster.unsupported(scope, None, &prefix).await;
-        for one in found {
-            session.out.note(format!("note: {}/{}: {}", one.namespace, one.name, one.message))?;
+        let (unsupported, _) = cluster.unsupported(scope, None, &prefix).await;
+        for workload in unsupported {
+            session.out.note(format!(
+                "note: {}/{}: {}",
+                workload.namespace, workload.name, workload.message
+            ))?;
         }
         if let Some(namespace) = scope {
-            for one in cluster.left_behind(namespace, &prefix).await {
-                session.out.note(format!("note: {one}"))?;
+            for workload in cluster.left_behind(namespace, &prefix).await {
+                session.out.note(format!("note: {workload}"))?;
             }
         }
     }
+
     warn_unchecked(&fleet.operators, args, session)?;
-    let is_ready = !is_down && fleet.members.iter().all(|one| fleet.summary(one).is_ready());
+    let is_ready = !is_down && fleet.members.iter().all(|member| fleet.summary(member).is_ready());
     Ok(if args.exit_code && !is_ready { Exit::Bad } else { Exit::Done })
 }
 
-/// Says that an exit code rests on a status that may be old.
+/// Warns if the exit code depends on a status that may be old, because the operator's Lease could
+/// not be read.
 fn warn_unchecked(
     operators: &Operators,
     args: &StatusArgs,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let mut notes = operators.unchecked().filter(|_| args.exit_code || args.until.is_some());
-    Ok(notes.try_for_each(|line| session.out.note(line))?)
+    if args.exit_code || args.until.is_some() {
+        for line in operators.unchecked() {
+            session.out.note(line)?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the message for an empty list.
-fn nothing(args: &StatusArgs, namespace: Option<&str>) -> String {
+fn empty_list_message(args: &StatusArgs, namespace: Option<&str>) -> String {
     match namespace {
         _ if args.behind => "No target is behind or needs a person.".to_owned(),
         Some(namespace) => format!("No targets found in {namespace} namespace."),
@@ -198,7 +221,7 @@ fn nothing(args: &StatusArgs, namespace: Option<&str>) -> String {
 }
 
 /// Prints what could not be read, each cause once.
-fn notes(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error> {
+fn note_unreadable(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error> {
     let whys = fleet.members.iter().filter_map(|member| member.live.why());
     let whys: BTreeSet<&str> = whys.filter(|why| why.should_report()).map(Why::describe).collect();
     for why in whys {
@@ -218,9 +241,9 @@ fn notes(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error> {
 fn warn_of_skew(snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Error> {
     let instance = snapshot.status().and_then(|status| status.instance.clone());
     let Some(instance) = instance else { return Ok(()) };
-    let place = instance.split_once('/').map(|(namespace, _)| namespace);
+    let namespace = instance.split_once('/').map(|(namespace, _)| namespace);
     let operators = snapshot.operator.items();
-    let own = operators.iter().find(|one| one.metadata.namespace.as_deref() == place);
+    let own = operators.iter().find(|operator| operator.metadata.namespace.as_deref() == namespace);
     let version = own.and_then(of_operator);
     super::version::warn(version.as_deref(), session)
 }

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Shows one target. It has no ReleaseTarget, so machine-readable output is its active Release.
-pub(super) fn one(
+pub(super) fn show_target(
     args: &StatusArgs,
     snapshot: &Snapshot,
     session: &mut Session<'_>,
@@ -26,6 +26,7 @@ pub(super) fn one(
         session.out.line(rows::title(snapshot))?;
         rows::print(&rows, snapshot, session)?;
     }
+
     let is_bad =
         rows.iter().any(|row| row.icon == Icon::Bad || args.exit_code && row.icon != Icon::Good);
     Ok(if is_bad { Exit::Bad } else { Exit::Done })

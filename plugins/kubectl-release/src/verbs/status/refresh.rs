@@ -70,7 +70,7 @@ impl Refresh {
         Self { signals, rate, polls: false, tick, ticks: 0, deadline }
     }
 
-    /// Turns polling on for good if `is_needed`.
+    /// Turns polling on if `is_needed`. Nothing turns it off again.
     pub(crate) fn poll_if(&mut self, is_needed: bool) {
         self.polls |= is_needed;
     }
@@ -81,7 +81,7 @@ impl Refresh {
 
     pub(crate) async fn next(&mut self) -> Tick {
         let deadline = self.deadline;
-        let over = async {
+        let timeout = async {
             match deadline {
                 #[expect(clippy::disallowed_methods, reason = "the pace of what a terminal shows")]
                 Some(deadline) => sleep_until(deadline).await,
@@ -90,7 +90,7 @@ impl Refresh {
         };
         tokio::select! {
             biased;
-            () = over => Tick::Timeout,
+            () = timeout => Tick::Timeout,
             signal = self.signals.next() => {
                 self.polls |= signal != Some(Signal::Changed);
                 Tick::Read

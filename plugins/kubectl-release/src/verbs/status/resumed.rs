@@ -10,7 +10,7 @@ use belay_engine::block::Block;
 use kube::ResourceExt as _;
 
 use super::view::TargetView;
-use crate::{Cluster, facts::chain::is_same};
+use crate::{Cluster, facts::chain::is_same_tag};
 
 impl TargetView<'_> {
     pub(super) async fn predates_resume(&self, cluster: &Cluster) -> bool {
@@ -63,7 +63,7 @@ impl TargetView<'_> {
 
         let mut candidates = self.status.candidates.iter();
         candidates.any(|candidate| {
-            candidate.known_gate() == Some(Gate::Blocked) && is_same(&candidate.tag, allowed)
+            candidate.known_gate() == Some(Gate::Blocked) && is_same_tag(&candidate.tag, allowed)
         }) && !self.snapshot.releases.values().any(has_used_allow)
     }
 }

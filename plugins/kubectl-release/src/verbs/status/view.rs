@@ -69,8 +69,10 @@ impl Options {
         let missing = VALUE_COLUMN.saturating_sub(width(&label)).max(1);
         let mut line = Line::new().dim(label).plain(" ".repeat(missing)).and(first);
         if !second.is_empty() {
-            let at = width(&line.plain_text(self.style));
-            line = line.plain(" ".repeat(SECOND_COLUMN.saturating_sub(at).max(3))).and(second);
+            let used_columns = width(&line.plain_text(self.style));
+            line = line
+                .plain(" ".repeat(SECOND_COLUMN.saturating_sub(used_columns).max(3)))
+                .and(second);
         }
         line.hanging(VALUE_COLUMN)
     }
@@ -143,6 +145,7 @@ impl<'s> TargetView<'s> {
             let word = Line::from((Paint::Warn, "Unknown ⚠"));
             return options.line("Target", first, word.plain(format!("  it was {}", summary.word)));
         }
+
         let reverted = self.reverted();
         let icon =
             if reverted.is_some() && summary.is_ready() { Icon::Warn } else { summary.icon() };
@@ -152,6 +155,7 @@ impl<'s> TargetView<'s> {
             Some(reverted) => format!("{}  {}", self.detail(options), reverted.line),
             None => self.detail(options),
         };
+
         let second = if detail.is_empty() { word } else { word.plain(format!("  {detail}")) };
         options.line("Target", first, second)
     }
@@ -162,12 +166,13 @@ impl<'s> TargetView<'s> {
 
     fn detail(&self, options: &Options) -> String {
         let summary = &self.summary;
-        let since = summary.since.map(|since| options.age(since));
-        let since = |words: &str| match &since {
+        let age = summary.since.map(|since| options.age(since));
+        let since = |words: &str| match &age {
             Some(since) if options.absolute_time => format!("{words}(since {since})"),
             Some(since) => format!("{words}({since})"),
             None => words.trim_end().to_owned(),
         };
+
         match summary.reason {
             Some(TargetReadyReason::Ready) => match summary.since {
                 Some(time) => format!("(since {})", options.age(time)),
@@ -201,6 +206,7 @@ impl<'s> TargetView<'s> {
             let updated = if replicas.is_observed { replicas.updated } else { 0 };
             format!("{updated} of {} updated", replicas.wanted)
         });
+
         let cause = self.summary.progressing.as_ref();
         let word = cause.map(|cause| cause.word.clone());
         let first = match cause.and_then(|cause| cause.reason) {
@@ -222,6 +228,7 @@ impl<'s> TargetView<'s> {
             }
             _ => word,
         };
+
         let parts: Vec<String> = first.into_iter().chain(self.waiting(options)).collect();
         parts.join(", ")
     }
@@ -241,9 +248,9 @@ impl<'s> TargetView<'s> {
         }
         if let Some(WaitReason::Deadline) = waiting.reason.known() {
             let deadline = self.deadline();
-            let begun = until.saturating_sub(deadline).unwrap_or(until);
-            let gone = age::human(options.now.duration_since(begun).max(SignedDuration::ZERO));
-            return Some(format!("{gone} of {}", age::human(deadline)));
+            let started = until.saturating_sub(deadline).unwrap_or(until);
+            let elapsed = age::human(options.now.duration_since(started).max(SignedDuration::ZERO));
+            return Some(format!("{elapsed} of {}", age::human(deadline)));
         }
         let left = until.duration_since(options.now).max(SignedDuration::ZERO);
         if waiting.reason.known() == Some(WaitReason::RollbackTimeout) {
@@ -259,8 +266,10 @@ impl<'s> TargetView<'s> {
             .and_then(|live| live.annotation(&self.prefix, AnnotationKey::Deadline))
             .and_then(|text| text.parse::<Duration>().ok())
             .and_then(|duration| i64::try_from(duration.as_secs()).ok());
-        let own = live.and_then(|live| live.progress_deadline).filter(|own| *own < i32::MAX.into());
-        SignedDuration::from_secs(annotated.or(own).unwrap_or(600))
+        let of_workload = live
+            .and_then(|live| live.progress_deadline)
+            .filter(|seconds| *seconds < i32::MAX.into());
+        SignedDuration::from_secs(annotated.or(of_workload).unwrap_or(600))
     }
 
     pub(super) fn target(&self, options: &Options) -> Line {
@@ -298,6 +307,7 @@ impl<'s> TargetView<'s> {
             let text = "no container is named to follow";
             return vec![options.line("Image", Line::new().with(Paint::Warn, text), Line::new())];
         }
+
         let mut lines = Vec::new();
         for (index, container) in followed.into_iter().enumerate() {
             let label = if index == 0 { "Image" } else { "" };
@@ -325,20 +335,24 @@ impl<'s> TargetView<'s> {
     fn image(&self, container: &LiveContainer, options: &Options) -> Line {
         let name = format!("{}  ", container.name);
         let running = container.tag();
-        if let Some((from, to)) = self.way(container) {
-            let [from, to] = [&from, &to].map(|one| self.labelled(one, one));
+
+        if let Some((from, to)) = self.version_change(container) {
+            let [from, to] = [&from, &to].map(|version| self.labelled(version, version));
             return Line::from(format!("{name}{from} → {to}"));
         }
-        if let Some(wanted) =
-            self.wanted_instead(container).filter(|_| self.summary.progressing.is_none())
+        if self.summary.progressing.is_none()
+            && let Some(wanted) = self.wanted_instead(container)
         {
-            let [running, wanted] = [running.as_str(), wanted].map(|one| self.labelled(one, one));
+            let [running, wanted] =
+                [running.as_str(), wanted].map(|version| self.labelled(version, version));
             return Line::from(format!("{name}wanted {wanted}, live {running}"));
         }
+
         let digest = self.status.current.as_ref().and_then(|current| current.digest.clone());
         let digest = digest.filter(|_| !container.image.contains('@')).map(|digest| {
             format!(" @{}", if options.wide { digest } else { short_digest(&digest) })
         });
+
         let image = match container.image.split_once('@') {
             Some((image, _)) if VersionId::from(running.as_str()).is_digest() => {
                 let digest = running.split_once('@').map_or("", |(_, digest)| digest);
@@ -356,16 +370,15 @@ impl<'s> TargetView<'s> {
     /// `text`, followed by the label of `version` if it has one.
     fn labelled(&self, version: &str, text: &str) -> String {
         let mut releases = self.snapshot.releases.values();
-        let release = releases.find(|one| belay_engine::history::tag(one) == version);
-        release.map_or_else(
-            || text.to_owned(),
-            |one| history::Entry::of(one, [].into_iter()).labelled(text),
-        )
+        match releases.find(|release| belay_engine::history::tag(release) == version) {
+            Some(release) => history::Entry::of(release, [].into_iter()).labelled(text),
+            None => text.to_owned(),
+        }
     }
 
     /// Formats the first container's change of tags, for logs: `1.9.2 -> 2.0.0`.
     pub(super) fn change(&self) -> Option<String> {
-        let (from, to) = self.way(self.first_followed()?)?;
+        let (from, to) = self.version_change(self.first_followed()?)?;
         Some(format!("{from} -> {to}"))
     }
 
@@ -373,20 +386,27 @@ impl<'s> TargetView<'s> {
         self.status.wanted.as_ref()?.tag.as_deref().filter(|wanted| *wanted != container.tag())
     }
 
-    /// The versions that a move leaves and reaches. `None` if nothing moves, or the direction is unclear.
-    fn way(&self, container: &LiveContainer) -> Option<(String, String)> {
+    /// The old and the new version of the rollout in progress. It is `None` if there is no rollout,
+    /// or if it is unclear which version is the new one.
+    fn version_change(&self, container: &LiveContainer) -> Option<(String, String)> {
         let progress = self.summary.progressing.as_ref()?.reason;
         let Some(wanted) = self.wanted_instead(container) else {
             return Some((self.tag_before(container)?, container.tag()));
         };
-        // The image changes first. For a moment the status still wants the Release that is being left.
+
+        // The operator changes the image before the status. For a moment, the status therefore
+        // still wants the Release that is being left.
         let release = self.status.wanted.as_ref()?.release.as_ref();
         let is_repair = matches!(
             progress,
             Some(ProgressingReason::ImageReverted | ProgressingReason::Restoring)
         );
-        let lags = release.is_some() && release == self.status.active.as_ref() && !is_repair;
-        (!lags && self.stale_note().is_none()).then(|| (container.tag(), wanted.to_owned()))
+        let is_status_behind =
+            release.is_some() && release == self.status.active.as_ref() && !is_repair;
+        if is_status_behind || self.stale_note().is_some() {
+            return None;
+        }
+        Some((container.tag(), wanted.to_owned()))
     }
 
     fn active(&self) -> Option<&Release> {
@@ -409,7 +429,7 @@ impl<'s> TargetView<'s> {
             history::rollback_to(active, last_activation(active)?, rollbacks.values().rev())
         })?;
         let signature = history::signature(rollback);
-        // The cause says it already.
+        // Leave the line out if the line with the cause already says the same.
         if let Some(cause) = &diagnosis.rolled_back
             && (is_system(rollback) || cause.ends_with(&signature))
         {
@@ -418,12 +438,14 @@ impl<'s> TargetView<'s> {
         Some(options.line("Rollback", signature.into(), Line::new()))
     }
 
-    /// Returns the container's tag before the move. That is the active Release's, until the operator has
-    /// recorded the move.
+    /// Returns the container's tag before the rollout. That is the tag of the active Release until
+    /// the operator has recorded the rollout, and of the previous Release afterwards.
     fn tag_before(&self, container: &LiveContainer) -> Option<String> {
-        let (name, source) = (container.name.to_string(), self.live.as_ref()?.source(&self.prefix));
+        let name = container.name.to_string();
+        let source = self.live.as_ref()?.source(&self.prefix);
         let other_tag = |release: &Release| {
-            let image = release.status.as_ref()?.images.iter().find(|one| one.container == name)?;
+            let image =
+                release.status.as_ref()?.images.iter().find(|image| image.container == name)?;
             Some(live::version(image.stored.as_deref().unwrap_or(&image.asked), source.as_ref()))
                 .filter(|before| *before != container.tag())
         };
@@ -459,6 +481,7 @@ impl<'s> TargetView<'s> {
             Some(before) => format!("{before} → {}", entry.tag),
             None => format!("{} found running", entry.tag),
         };
+
         let took = entry.took.map(|took| format!("   took {}", age::human(took)));
         let text = format!(
             "{change}   {}{}   by release {name}",

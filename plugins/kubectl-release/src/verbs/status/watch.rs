@@ -32,10 +32,10 @@ use crate::{
 const RATE: Rate = Rate { pace: Duration::from_millis(200), poll: 2 };
 
 /// How long a wait gives the operator to notice a `resume`.
-const RESUME: Duration = Duration::from_secs(20);
+const RESUME_GRACE: Duration = Duration::from_secs(20);
 
 /// How changes are shown.
-enum Show {
+enum Presentation {
     Frames(Screen),
     Lines(line::Lines),
     Json { last: Option<String> },
@@ -52,84 +52,94 @@ pub(super) async fn run(
     let mut snapshot = cluster.snapshot(&namespace, name, parts).await;
     snapshot.required_target()?;
     warn_unchecked(&snapshot.lease, args, session)?;
-    let mut show = match args.output.machine_format() {
-        Some(Format::Json) => Show::Json { last: None },
+
+    let mut presentation = match args.output.machine_format() {
+        Some(Format::Json) => Presentation::Json { last: None },
         Some(_) => return Err(Error::usage("-w supports only -o json and -o wide")),
-        None if session.out.terminal.stdout => Show::Frames(Screen::default()),
-        None => Show::Lines(line::Lines::default()),
+        None if session.out.terminal.stdout => Presentation::Frames(Screen::default()),
+        None => Presentation::Lines(line::Lines::default()),
     };
+
     let prefix = session.global.annotation_prefix.as_ref();
     let mut awaited = Awaited::of(args, &TargetView::of(&snapshot, prefix))?;
     let signals = signals(&cluster, &namespace, name, &snapshot);
     let mut refresh = Refresh::new(signals, RATE, args.timeout);
     refresh.poll_if(snapshot.workload().is_none());
+
     let started = Instant::now();
-    let mut read = started;
-    let mut news: Vec<_> = snapshot.outage().into_iter().flat_map(Outage::notes).collect();
-    let mut is_last = false;
+    let mut last_read = started;
+    let mut outage_notes: Vec<_> = snapshot.outage().into_iter().flat_map(Outage::notes).collect();
+    let mut has_timed_out = false;
+
     loop {
         let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
         let is_resuming = args.until != Some(Until::Held)
-            && started.elapsed() < RESUME
+            && started.elapsed() < RESUME_GRACE
             && view.predates_resume(&cluster).await;
         let (verdict, why) = match &mut awaited {
             _ if is_resuming => (None, None),
             // Do not end on a status that describes a previous image.
             _ if view.stale_note().is_some() => (None, None),
             None => (verdict(&view.summary, args.until), None),
-            Some(awaited) => match awaited.verdict(&view, Instant::now(), is_last) {
+            Some(awaited) => match awaited.verdict(&view, Instant::now(), has_timed_out) {
                 Some(Ok(())) => (Some(Exit::Done), None),
                 Some(Err(why)) => (Some(Exit::Bad), Some(why)),
                 None => (None, None),
             },
         };
-        // The operator may only be restarting, so the wait goes on.
-        let asks = args.until.is_some() || args.exit_code;
-        let is_unknown = asks && snapshot.outage().is_some();
+
+        // Without an operator, success is unknown. It may only be restarting, so the wait goes on.
+        let wants_verdict = args.until.is_some() || args.exit_code;
+        let is_unknown = wants_verdict && snapshot.outage().is_some();
         let verdict = verdict.filter(|exit| *exit != Exit::Done || !is_unknown);
-        if is_last && verdict.is_none() {
+        if has_timed_out && verdict.is_none() {
             let diagnosis = view.diagnosis(&options(args, session));
             return Err(timed_out(args, &view, &diagnosis, awaited.as_ref()));
         }
-        if verdict.is_some() && matches!(show, Show::Frames(_)) {
-            // The final frame includes the parts that earlier frames skip. Its advice depends on the other
-            // members and on a freeze.
+
+        if verdict.is_some() && matches!(presentation, Presentation::Frames(_)) {
+            // The final frame includes the parts that earlier frames skip, because its advice
+            // depends on the other members and on a freeze.
             let parts = Parts { members: true, surroundings: true, rollbacks: true, ..PARTS };
             let whole = cluster.snapshot(&namespace, name, parts).await;
             if whole.target().is_some() {
                 snapshot = whole;
             }
         }
-        if !matches!(show, Show::Frames(_)) {
-            news.drain(..).try_for_each(|line| session.out.note(line))?;
+
+        if !matches!(presentation, Presentation::Frames(_)) {
+            outage_notes.drain(..).try_for_each(|line| session.out.note(line))?;
         }
-        display(&mut show, &snapshot, verdict.is_some(), args, session)?;
+        display(&mut presentation, &snapshot, verdict.is_some(), args, session)?;
         if let Some(exit) = verdict {
             why.into_iter().try_for_each(|why| session.out.note(why))?;
             return Ok(exit);
         }
+
         match refresh.next().await {
             Tick::Timeout => {
-                is_last = true;
+                has_timed_out = true;
                 continue;
             }
             Tick::Interval => continue,
-            // No watch reports what happens to the other members of a group, or that a Release has
-            // recorded the awaited digest as a rebuild.
+            // Usually it is enough to read the Lease. But no watch reports what happens to the
+            // other members of a group, or that a Release has recorded the awaited digest as a
+            // rebuild.
             Tick::Lease if snapshot.group.is_none() && awaited.is_none() => {
                 let later = cluster.operators_of(snapshot.status()).await;
-                news = snapshot.lease.update(later);
+                outage_notes = snapshot.lease.update(later);
                 continue;
             }
             Tick::Lease | Tick::Read => {}
         }
-        refresh.throttle(read).await;
-        read = Instant::now();
+
+        refresh.throttle(last_read).await;
+        last_read = Instant::now();
         let next = cluster.snapshot(&namespace, name, parts).await;
         match &next.target {
             Fact::Known(Some(_)) => {
                 refresh.poll_if(next.workload().is_none());
-                news = snapshot.lease.update(next.lease);
+                outage_notes = snapshot.lease.update(next.lease);
                 snapshot = Snapshot { lease: snapshot.lease, ..next };
             }
             Fact::Known(None) => {
@@ -142,7 +152,7 @@ pub(super) async fn run(
 }
 
 fn display(
-    show: &mut Show,
+    presentation: &mut Presentation,
     snapshot: &Snapshot,
     is_last: bool,
     args: &StatusArgs,
@@ -150,8 +160,8 @@ fn display(
 ) -> Result<(), Error> {
     let view = TargetView::of(snapshot, session.global.annotation_prefix.as_ref());
     let options = options(args, session);
-    match show {
-        Show::Frames(screen) => {
+    match presentation {
+        Presentation::Frames(screen) => {
             let lines = view.lines(&options);
             if is_last {
                 screen.finish(&lines, session.out)?;
@@ -159,13 +169,13 @@ fn display(
                 screen.draw(&lines, session.out)?;
             }
         }
-        Show::Lines(lines) => {
+        Presentation::Lines(lines) => {
             if let Some(line) = lines.next(&view, &options) {
                 session.out.line(line)?;
                 session.out.flush()?;
             }
         }
-        Show::Json { last } => {
+        Presentation::Json { last } => {
             let text = object::compact(&raw_target(snapshot));
             if last.as_ref() != Some(&text) {
                 session.out.raw(&text)?;
@@ -202,13 +212,14 @@ fn timed_out(
     let outage = view.snapshot.outage();
     let word = if outage.is_some() { "Unknown" } else { &view.summary.word };
     let seconds = args.timeout.unwrap_or_default().as_secs();
-    let runs = view.status.current.as_ref().and_then(|current| current.tag.as_ref());
-    let message = match args.awaited.as_ref().zip(runs) {
-        Some((awaited, runs)) => {
-            format!("waited {seconds}s for {awaited}; {namespace}/{name} is {word} at {runs}")
+    let running = view.status.current.as_ref().and_then(|current| current.tag.as_ref());
+    let message = match args.awaited.as_ref().zip(running) {
+        Some((awaited, running)) => {
+            format!("waited {seconds}s for {awaited}; {namespace}/{name} is {word} at {running}")
         }
         None => format!("{namespace}/{name} is still {word} after {seconds}s"),
     };
+
     let cause = match (outage, awaited) {
         (Some(outage), _) => outage.fact.clone(),
         (None, Some(awaited)) => awaited.waits_for(view),
@@ -231,19 +242,19 @@ pub(crate) fn signals(
 ) -> BoxStream<'static, Signal> {
     let named = |name: &str| watcher::Config::default().fields(&format!("metadata.name={name}"));
     let target = cluster.api(&kind_of::<belay_api::ReleaseTarget>(), Some(namespace));
-    let mut all = vec![changes(target, named(name))];
+    let mut streams = vec![changes(target, named(name))];
     if let Some(workload) = snapshot.workload() {
         let types = workload.types.clone().unwrap_or_default();
         let kind = snapshot.resource.clone().filter(|kind| kind.kind == types.kind);
         if let (Some(kind), Some(name)) = (kind, &workload.metadata.name) {
-            all.push(changes(cluster.api(&kind, Some(namespace)), named(name)));
+            streams.push(changes(cluster.api(&kind, Some(namespace)), named(name)));
         }
         if let Ok(selector) = selector_of(workload) {
             let config = watcher::Config::default().labels(&selector.to_string());
-            all.push(changes(cluster.api(&kind_of::<Pod>(), Some(namespace)), config));
+            streams.push(changes(cluster.api(&kind_of::<Pod>(), Some(namespace)), config));
         }
     }
-    futures::stream::select_all(all).boxed()
+    futures::stream::select_all(streams).boxed()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use belay_connect::file;
 use clap::Args;
 use similar::{ChangeTag, TextDiff};
 
-use self::save::Replacement;
+use self::save::FileEdit;
 use crate::{
     Error, Exit, Out, Session,
     facts::values::{NamedKey, ValuesFile},
@@ -78,7 +78,7 @@ pub async fn run(args: &ValuesArgs, session: &mut Session<'_>) -> Result<Exit, E
     let mut edits = Vec::new();
     for ((path, before), after) in args.files.iter().zip(&files).zip(&plan.files) {
         if before.text != after.text {
-            edits.push(Replacement { path, before, after });
+            edits.push(FileEdit { path, before, after });
         }
     }
     if edits.is_empty() {
@@ -118,7 +118,7 @@ fn read(path: &Path) -> Result<ValuesFile, Error> {
 }
 
 /// The diff has no lines of context, because they may hold passwords and end up in a job's log.
-fn print_diff(out: &mut Out, edit: &Replacement<'_>) -> Result<(), Error> {
+fn print_diff(out: &mut Out, edit: &FileEdit<'_>) -> Result<(), Error> {
     let before: Vec<_> = edit.before.text.lines().collect();
     let after: Vec<_> = edit.after.text.lines().collect();
     out.line(format!("--- {}", edit.before.name))?;

@@ -10,7 +10,7 @@ use tempfile::NamedTempFile;
 
 use crate::{Error, facts::values::ValuesFile};
 
-pub(super) struct Replacement<'a> {
+pub(super) struct FileEdit<'a> {
     pub(super) path: &'a Path,
     pub(super) before: &'a ValuesFile,
     pub(super) after: &'a ValuesFile,
@@ -23,8 +23,8 @@ struct Prepared {
 }
 
 /// Prepares all files before it replaces the first.
-pub(super) fn replace_all(replacements: &[Replacement<'_>]) -> Result<(), Error> {
-    let failed = |replacement: &Replacement<'_>, why: io::Error| {
+pub(super) fn replace_all(replacements: &[FileEdit<'_>]) -> Result<(), Error> {
+    let failed = |replacement: &FileEdit<'_>, why: io::Error| {
         Error::other(format!("write the values file {}: {why}", replacement.after.name))
     };
 
@@ -38,7 +38,7 @@ pub(super) fn replace_all(replacements: &[Replacement<'_>]) -> Result<(), Error>
     Ok(())
 }
 
-fn prepare(replacement: &Replacement<'_>) -> io::Result<Prepared> {
+fn prepare(replacement: &FileEdit<'_>) -> io::Result<Prepared> {
     // A symbolic link stays, and the file that it points to is replaced.
     let old = fs::canonicalize(replacement.path)?;
     let metadata = fs::metadata(&old)?;
@@ -79,7 +79,7 @@ mod tests {
     fn replace(paths: &[&Path]) -> Result<(), Error> {
         let before = &ValuesFile::parse("values.yaml", OLD.as_bytes()).unwrap();
         let after = &ValuesFile::parse("values.yaml", NEW.as_bytes()).unwrap();
-        let all: Vec<_> = paths.iter().map(|path| Replacement { path, before, after }).collect();
+        let all: Vec<_> = paths.iter().map(|path| FileEdit { path, before, after }).collect();
         replace_all(&all)
     }
 

@@ -1,0 +1,199 @@
+//! The page of one target. It presents the same diagnosis, timeline and owners as the verbs, and
+//! offers the actions that make sense now. Each submodule fills in one section of the page.
+
+mod details;
+mod events;
+mod owners;
+mod pods;
+mod verdict;
+mod versions;
+
+use askama::Template;
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, target::StalledReason};
+use belay_engine::annotations::Source;
+
+use self::{
+    details::KeyFact, events::Event, owners::OwnerRow, pods::PodGroup, verdict::Verdict,
+    versions::WaitingVersion,
+};
+use super::{
+    action::{Action, ActionVerb, Button},
+    html::tone,
+    links::TargetId,
+};
+use crate::{
+    facts::{
+        automation,
+        diagnosis::Diagnosis,
+        explanation::can_roll_back,
+        live::{Live, LiveContainer},
+        pipeline,
+        plan::Destination,
+        summary::Summary,
+    },
+    print::Icon,
+    read::{Snapshot, lease::Outage},
+    verbs::status::{Options, TargetView},
+};
+
+#[derive(Template)]
+#[template(path = "target.html")]
+pub(super) struct TargetPage {
+    target: TargetId,
+    state: Badge,
+    buttons: Vec<Button>,
+    outages: Vec<Outage>,
+    /// What could not be read.
+    notices: Vec<String>,
+    /// `None` for a target that a pipeline deploys.
+    verdict: Option<Verdict>,
+    remarks: Vec<Badge>,
+    details: Vec<KeyFact>,
+    versions: Vec<WaitingVersion>,
+    pods: Vec<PodGroup>,
+    events: Vec<Event>,
+    owners: Vec<OwnerRow>,
+}
+
+impl askama::filters::HtmlSafe for TargetPage {}
+
+/// Text with the colour and symbol of a state.
+struct Badge {
+    tone: &'static str,
+    text: String,
+}
+
+impl Badge {
+    fn new(icon: Icon, text: impl Into<String>) -> Self {
+        Self { tone: tone(icon), text: text.into() }
+    }
+}
+
+/// What the parts of the page are made from.
+struct PageInputs<'a> {
+    snapshot: &'a Snapshot,
+    prefix: AnnotationPrefix,
+    live: Option<Live>,
+    can_act: bool,
+    options: &'a Options,
+}
+
+impl TargetPage {
+    pub(super) fn new(snapshot: &Snapshot, can_act: bool, options: &Options) -> Self {
+        let prefix = snapshot.prefix(options.prefix.as_ref());
+        let live = snapshot.workload().map(|workload| Live::of(workload, &prefix));
+        let inputs = PageInputs { snapshot, prefix, live, can_act, options };
+
+        let mut page = Self {
+            target: inputs.id(),
+            state: Badge::new(Icon::Idle, "Deployed by a pipeline"),
+            buttons: inputs.buttons(),
+            outages: snapshot.outage().into_iter().cloned().collect(),
+            notices: inputs.notices(),
+            verdict: None,
+            remarks: Vec::new(),
+            details: inputs.details(),
+            versions: inputs.waiting_versions(),
+            pods: inputs.pods(),
+            events: inputs.events(),
+            owners: inputs.owners(),
+        };
+        let remark =
+            |row: automation::Row| Badge::new(row.icon, format!("{}: {}", row.label, row.text));
+
+        if snapshot.target().is_none() {
+            page.remarks
+                .extend(pipeline::rows(snapshot, Some(&inputs.prefix)).into_iter().map(remark));
+            return page;
+        }
+
+        let namespace = Some(snapshot.namespace.as_str());
+        let diagnosis = Diagnosis::of(snapshot, &inputs.prefix, namespace, options.now);
+        let state = &diagnosis.state;
+        page.state = match snapshot.outage() {
+            Some(_) => Badge::new(Icon::Warn, "Unknown"),
+            None => Badge::new(state.icon(), &state.word),
+        };
+        page.verdict = Some(inputs.verdict(&diagnosis));
+        page.remarks = inputs.remarks(&diagnosis);
+        page.remarks.extend(automation::rows(snapshot).into_iter().map(remark));
+        page
+    }
+}
+
+impl PageInputs<'_> {
+    fn id(&self) -> TargetId {
+        TargetId { namespace: self.snapshot.namespace.clone(), name: self.snapshot.name.clone() }
+    }
+
+    fn view(&self) -> TargetView<'_> {
+        TargetView::of(self.snapshot, Some(&self.prefix))
+    }
+
+    fn annotation(&self, key: AnnotationKey) -> Option<&str> {
+        self.live.as_ref()?.annotation(&self.prefix, key)
+    }
+
+    fn source(&self) -> Option<Source> {
+        self.live.as_ref()?.source(&self.prefix)
+    }
+
+    fn first_container(&self) -> Option<&LiveContainer> {
+        let names = &self.snapshot.status()?.containers;
+        self.live.as_ref()?.followed(names, &self.prefix).into_iter().next()
+    }
+
+    fn button(&self, verb: ActionVerb, version: Option<&str>) -> Option<Button> {
+        let action = Action { verb, target: self.id(), version: version.map(str::to_owned) };
+        self.can_act.then(|| action.button())
+    }
+
+    fn rollback_button(&self, version: Option<&str>) -> Option<Button> {
+        let to = version.map_or(Destination::Latest, |version| Destination::Named(version.into()));
+        let button = self.button(ActionVerb::Rollback, version)?;
+        can_roll_back(self.snapshot, &self.prefix, &to, self.options.now).then_some(button)
+    }
+
+    fn buttons(&self) -> Vec<Button> {
+        let mut buttons = Vec::new();
+        if let Some(live) = &self.live
+            && self.snapshot.target().is_some()
+        {
+            let is_held = live.is_held(&self.prefix);
+            let stall = Summary::of(self.snapshot.status()).stalled.and_then(|stall| stall.reason);
+            if is_held || stall == Some(StalledReason::ChangedByPerson) {
+                buttons.extend(self.button(ActionVerb::Resume, None));
+            }
+            if !is_held {
+                buttons.extend(self.button(ActionVerb::Hold, None));
+            }
+        }
+        buttons.extend(self.rollback_button(None));
+        buttons
+    }
+
+    fn notices(&self) -> Vec<String> {
+        let snapshot = self.snapshot;
+        let parts = [
+            ("The workload", snapshot.workload.why()),
+            ("Releases", snapshot.releases.why()),
+            ("Rollbacks", snapshot.rollbacks.why()),
+            ("Policies", snapshot.policies.why()),
+            ("Pods", snapshot.pods.why()),
+            ("ReplicaSets", snapshot.replica_sets.why()),
+        ];
+
+        let mut notices: Vec<_> = snapshot.lease.unchecked().collect();
+        for (what, why) in parts {
+            if let Some(why) = why.filter(|why| why.should_report()) {
+                notices.push(format!("{what} could not be read: {}", why.describe()));
+            }
+        }
+        notices
+            .extend(snapshot.unread.iter().map(|why| format!("An object cannot be parsed: {why}")));
+        notices
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests;

@@ -1,0 +1,38 @@
+//! The field managers of a target's workload, with the fields that each one owns.
+
+use belay_ownership::Ownership;
+use kube::ResourceExt as _;
+
+use super::PageInputs;
+use crate::verbs::owners::{looks_like, writes};
+
+pub(super) struct OwnerRow {
+    pub(super) manager: String,
+    /// How it writes, and which tool it seems to be.
+    pub(super) kind: String,
+    pub(super) summary: String,
+    pub(super) fields: Vec<String>,
+}
+
+impl PageInputs<'_> {
+    pub(super) fn owners(&self) -> Vec<OwnerRow> {
+        let workload = self.snapshot.workload().filter(|_| self.snapshot.target().is_some());
+        let Some(workload) = workload else { return Vec::new() };
+        let ownership = Ownership::decode(workload.managed_fields());
+
+        let mut owners = Vec::new();
+        for entry in ownership.entries() {
+            let paths = entry.paths();
+            let mut kind =
+                vec![looks_like(&entry), entry.operation().as_str(), entry.subresource()];
+            kind.retain(|word| !word.is_empty());
+            owners.push(OwnerRow {
+                manager: entry.manager().to_owned(),
+                kind: kind.join(" · "),
+                summary: writes(&paths),
+                fields: paths.iter().map(ToString::to_string).collect(),
+            });
+        }
+        owners
+    }
+}

@@ -1,0 +1,48 @@
+//! A target's pods, grouped by the version that they run.
+
+use std::collections::BTreeMap;
+
+use belay_engine::slim::Pod;
+
+use super::{Badge, PageInputs};
+use crate::facts::{live, pods::PodLine};
+
+/// The pods that run one version.
+pub(super) struct PodGroup {
+    pub(super) version: String,
+    pub(super) pods: Vec<PodRow>,
+}
+
+pub(super) struct PodRow {
+    pub(super) name: String,
+    pub(super) state: Badge,
+    pub(super) info: String,
+}
+
+impl PageInputs<'_> {
+    /// The pods by their version, with those of the workload's own version first.
+    pub(super) fn pods(&self) -> Vec<PodGroup> {
+        let Some(followed) = self.first_container() else { return Vec::new() };
+        let source = self.source();
+        let version_of = |pod: &Pod| {
+            let spec = pod.spec.as_ref()?;
+            let mut containers =
+                spec.containers.iter().chain(spec.init_containers.iter().flatten());
+            let container = containers.find(|container| container.name == followed.name.name)?;
+            Some(live::version(container.image.as_ref()?, source.as_ref()))
+        };
+
+        let mut by_version = BTreeMap::<String, Vec<PodRow>>::new();
+        for pod in self.snapshot.pods.items() {
+            let line = PodLine::of(pod);
+            let state = Badge::new(line.icon, line.word);
+            let row = PodRow { name: line.name, state, info: line.info };
+            by_version.entry(version_of(pod).unwrap_or_default()).or_default().push(row);
+        }
+
+        let mut groups: Vec<_> =
+            by_version.into_iter().map(|(version, pods)| PodGroup { version, pods }).collect();
+        groups.sort_by_key(|group| group.version != followed.tag());
+        groups
+    }
+}

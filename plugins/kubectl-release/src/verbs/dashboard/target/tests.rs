@@ -1,0 +1,107 @@
+use rstest::rstest;
+use serde_json::{Value, from_value, json};
+
+use super::{super::html::render, *};
+use crate::{
+    print::Style,
+    read::{Fact, Object, Why},
+};
+
+const TIME: &str = "2026-01-01T00:00:00Z";
+
+pub(crate) fn options() -> Options {
+    Options {
+        now: TIME.parse().unwrap(),
+        absolute_time: false,
+        all_revisions: false,
+        wide: false,
+        namespace: None,
+        prefix: None,
+        style: Style::default(),
+        columns: None,
+    }
+}
+
+fn object<T: serde::de::DeserializeOwned>(value: Value) -> Object<T> {
+    Object { value: from_value(value).unwrap(), raw: Value::Null }
+}
+
+/// A target with `text` wherever its users can write freely, and a version at `gate`.
+fn snapshot(text: &str, gate: &str) -> Snapshot {
+    let target = json!({
+        "metadata": { "name": "cart" },
+        "status": {
+            "containers": ["app"],
+            "candidates": [{ "tag": text, "gate": gate, "message": text }],
+            "conditions": [{
+                "type": "Ready", "status": "True", "reason": "Ready", "message": text,
+                "lastTransitionTime": TIME,
+            }],
+        },
+    });
+    let workload = json!({
+        "apiVersion": "apps/v1", "kind": "Deployment",
+        "metadata": {
+            "name": "cart",
+            "annotations": { "belay.dev/repo": "acme/cart", "belay.dev/range": text },
+            "managedFields": [{
+                "manager": text, "operation": "Update", "fieldsType": "FieldsV1",
+                "fieldsV1": { "f:spec": { "f:replicas": {} } },
+            }],
+        },
+        "spec": { "template": { "spec": { "containers": [{ "name": "app", "image": text }] } } },
+    });
+    let release = json!({
+        "metadata": { "name": "cart-1" },
+        "config": { "targetName": "cart", "revisions": [
+            { "name": "application", "id": "v1", "metadata": { "url": "javascript:run()" } },
+        ] },
+        "status": { "activations": [{ "ordinal": 1, "startTime": TIME, "initiator": text }] },
+    });
+    Snapshot {
+        namespace: "shop".to_owned(),
+        name: "cart".to_owned(),
+        target: Fact::Known(Some(object(target))),
+        workload: Fact::Known(Some(from_value(workload).unwrap())),
+        releases: Fact::Known(vec![object(release)]),
+        pods: Fact::Unknown(Why::Forbidden(text.to_owned())),
+        ..Snapshot::default()
+    }
+}
+
+fn html(snapshot: &Snapshot, can_act: bool) -> String {
+    render(&TargetPage::new(snapshot, can_act, &options())).unwrap()
+}
+
+#[test]
+fn text_from_the_cluster_stays_text() {
+    let html = html(&snapshot("\"><marquee>\u{202e}", "Approval"), true);
+
+    assert!(
+        html.contains("Pods could not be read: &#34;&#62;&#60;marquee&#62;\\u{202e}"),
+        "{html}"
+    );
+    for harmful in ["<marquee", "\u{202e}", "javascript:"] {
+        assert!(!html.contains(harmful), "{harmful} is in {html}");
+    }
+}
+
+#[rstest]
+#[case("Approval", true, &["hold", "reject", "approve"])]
+#[case("Window", true, &["hold", "reject", "approve-now"])]
+#[case("Blocked", true, &["hold", "resume"])]
+#[case("Lower", true, &["hold"])]
+#[case("Approval", false, &[])]
+fn the_page_offers_the_actions_that_fit_the_gate(
+    #[case] gate: &str,
+    #[case] can_act: bool,
+    #[case] expected: &[&str],
+) {
+    let html = html(&snapshot("v2", gate), can_act);
+
+    let links = html.split("action?verb=").skip(1);
+    let mut verbs: Vec<_> = links.filter_map(|link| link.split('&').next()).collect();
+    // That button depends on the history, and not on a gate.
+    verbs.retain(|verb| *verb != "rollback");
+    assert_eq!(verbs, expected);
+}

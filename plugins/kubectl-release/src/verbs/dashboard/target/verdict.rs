@@ -1,0 +1,99 @@
+//! The diagnosis at the top of a target's page, and the remarks below it.
+
+use belay_api::target::Gate;
+
+use super::{Badge, PageInputs};
+use crate::{
+    facts::{
+        diagnosis::{Diagnosis, Origin, Severity},
+        obstacle::Reverted,
+    },
+    print::Icon,
+};
+
+/// The diagnosis in words.
+pub(super) struct Verdict {
+    pub(super) heading: Badge,
+    pub(super) sentences: Vec<String>,
+    pub(super) steps: Vec<Step>,
+}
+
+pub(super) struct Step {
+    pub(super) text: String,
+    pub(super) is_command: bool,
+}
+
+impl PageInputs<'_> {
+    pub(super) fn verdict(&self, diagnosis: &Diagnosis) -> Verdict {
+        let steps =
+            diagnosis.next.iter().filter(|step| !step.starts_with("kubectl release status "));
+        let steps = steps.map(|step| Step {
+            text: step.clone(),
+            is_command: step.starts_with("kubectl ") || step.starts_with("helm "),
+        });
+        let steps = steps.collect();
+
+        if self.snapshot.outage().is_some() {
+            let heading = Badge::new(Icon::Warn, "The state is unknown");
+            let sentence = format!("When an operator last ran, it was {}.", diagnosis.state.word);
+            return Verdict { heading, sentences: vec![sentence], steps };
+        }
+        let Some(cause) = &diagnosis.cause else {
+            let state = &diagnosis.state;
+            let heading = if state.is_ready() { "Nothing needs a person" } else { &state.word };
+            let heading = Badge::new(state.icon(), heading);
+            return Verdict { heading, sentences: vec![state.sentence()], steps };
+        };
+
+        let icon = match cause.severity {
+            Severity::Busy => Icon::Busy,
+            Severity::Waiting => Icon::Idle,
+            Severity::Unclear => Icon::Warn,
+            Severity::Broken => Icon::Bad,
+        };
+        let heading = match &cause.origin {
+            Origin::Candidate { tag, gate: Some(Gate::Approval) } => {
+                Badge::new(Icon::Warn, format!("{tag} waits for an approval"))
+            }
+            Origin::Candidate { tag, .. } => Badge::new(icon, format!("{tag}: {}", cause.reason)),
+            Origin::Rollback => Badge::new(icon, "The last update was rolled back"),
+            Origin::Hold => Badge::new(icon, "Updates are on hold"),
+            _ => Badge::new(icon, &cause.reason),
+        };
+
+        let mut sentences = Vec::new();
+        // The heading and the steps say all about an approval.
+        if !matches!(cause.origin, Origin::Candidate { gate: Some(Gate::Approval), .. }) {
+            sentences.push(cause.text());
+        }
+        if diagnosis.state.progressing.is_some() {
+            sentences.push(self.view().progress(self.options));
+        } else {
+            sentences.extend(cause.wait.clone());
+        }
+        sentences.retain(|sentence| *sentence != cause.reason);
+        Verdict { heading, sentences, steps }
+    }
+
+    pub(super) fn remarks(&self, diagnosis: &Diagnosis) -> Vec<Badge> {
+        let snapshot = self.snapshot;
+        let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
+        let reverted = snapshot.status().and_then(|status| Reverted::of(&snapshot.name, status));
+
+        let mut warnings = Vec::new();
+        warnings
+            .extend(diagnosis.rolled_back.clone().filter(|_| origin != Some(&Origin::Rollback)));
+        warnings.extend(reverted.map(|reverted| reverted.line));
+        warnings.extend(diagnosis.setup_faults().map(|problem| problem.message.clone()));
+        warnings.extend(snapshot.left_behind.iter().map(ToString::to_string));
+        warnings.extend(self.view().stale_note());
+
+        let mut remarks: Vec<_> =
+            warnings.into_iter().map(|text| Badge::new(Icon::Warn, text)).collect();
+        for remark in &diagnosis.remarks {
+            let icon = if remark.is_warning { Icon::Warn } else { Icon::Idle };
+            remarks.push(Badge::new(icon, remark.sentence()));
+        }
+        remarks
+    }
+}

@@ -1,0 +1,85 @@
+//! The newer versions that wait, each with its links and with the buttons that fit its gate.
+
+use belay_api::{
+    annotations::AnnotationKey,
+    target::{Attention, CandidateStatus, Gate, UpdateStep},
+};
+use belay_engine::history::tag;
+
+use super::{Badge, PageInputs};
+use crate::{
+    facts::{
+        obstacle::{is_block, outside_range},
+        plan::active,
+    },
+    print::Icon,
+    verbs::dashboard::{
+        action::{ActionVerb, Button},
+        html::without_command,
+        links::VersionLinks,
+    },
+};
+
+pub(super) struct WaitingVersion {
+    pub(super) tag: String,
+    pub(super) gate: Badge,
+    pub(super) message: String,
+    pub(super) notes: Option<String>,
+    pub(super) comparison: Option<String>,
+    pub(super) buttons: Vec<Button>,
+}
+
+impl PageInputs<'_> {
+    /// The newer versions that the target's settings do not rule out, and the highest one that only
+    /// its range keeps out.
+    pub(super) fn waiting_versions(&self) -> Vec<WaitingVersion> {
+        let Some(status) = self.snapshot.status() else { return Vec::new() };
+        let links =
+            VersionLinks::new(self.source().as_ref(), self.snapshot.releases.values().collect());
+        let active_tag = active(self.snapshot).map(tag);
+        let out_of_range =
+            outside_range(status, self.live.as_ref(), &self.prefix).map(|(_, tag, _)| tag);
+
+        let mut versions = Vec::new();
+        for candidate in &status.candidates {
+            let Some(gate) = candidate.gate() else { continue };
+            let is_wanted = gate.known().is_none_or(|gate| gate.step() > Some(UpdateStep::Policy));
+            if !is_wanted && out_of_range != Some(&candidate.tag) {
+                continue;
+            }
+
+            let icon = match gate.known() {
+                Some(gate) if is_block(gate) => Icon::Bad,
+                Some(gate)
+                    if matches!(gate.attention(), Attention::Requested | Attention::Needed) =>
+                {
+                    Icon::Warn
+                }
+                _ => Icon::Idle,
+            };
+            versions.push(WaitingVersion {
+                tag: candidate.tag.clone(),
+                gate: Badge::new(icon, gate.as_str()),
+                message: without_command(candidate.message.as_deref().unwrap_or_default())
+                    .to_owned(),
+                notes: links.notes(&candidate.tag),
+                comparison: active_tag.and_then(|from| links.comparison(from, &candidate.tag)),
+                buttons: self.version_buttons(candidate),
+            });
+        }
+        versions
+    }
+
+    fn version_buttons(&self, candidate: &CandidateStatus) -> Vec<Button> {
+        let needs_approval = self.annotation(AnnotationKey::Approval).is_some();
+        let verbs: &[ActionVerb] = match candidate.known_gate() {
+            Some(Gate::Approval) => &[ActionVerb::Reject, ActionVerb::Approve],
+            Some(Gate::Hold) if needs_approval => &[ActionVerb::Reject, ActionVerb::Approve],
+            Some(Gate::Window) => &[ActionVerb::Reject, ActionVerb::ApproveNow],
+            Some(gate) if is_block(gate) => &[ActionVerb::Resume],
+            Some(Gate::Range) => &[],
+            _ => &[ActionVerb::Reject],
+        };
+        verbs.iter().filter_map(|verb| self.button(*verb, Some(&candidate.tag))).collect()
+    }
+}
