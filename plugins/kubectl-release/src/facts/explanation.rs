@@ -73,6 +73,12 @@ pub fn names_in<'a>(
     }
 }
 
+/// Whether `rollback` needs `--driver`, because a pipeline deploys the target and it has no policy
+/// that could name one.
+pub fn lacks_driver(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> bool {
+    snapshot.is_from_pipeline(Some(prefix)) && snapshot.policies.items().is_empty()
+}
+
 /// What to do if a plain `rollback` would be refused.
 fn instead_of_rollback(
     snapshot: &Snapshot,
@@ -82,7 +88,7 @@ fn instead_of_rollback(
     if !can_roll_back(snapshot, prefix, &Destination::Latest, now) {
         return Some(NO_WAY_BACK);
     }
-    if snapshot.is_from_pipeline(Some(prefix)) && snapshot.policies.items().is_empty() {
+    if lacks_driver(snapshot, prefix) {
         return Some(NO_DRIVER);
     }
     None

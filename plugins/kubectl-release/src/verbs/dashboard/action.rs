@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     Cluster, Error, Exit, Out, Session,
-    cli::{self, Cli},
+    cli::{self, Cli, cluster::ClusterArgs},
     out::Terminal,
     session::Review,
     verbs::{approve, hold, reject, resume, rollback},
@@ -210,10 +210,8 @@ impl Action {
         let is_agreed = review.is_agreed();
         let plan = review.plan.filter(|_| !is_agreed).map(|lines| ShownPlan::new(&lines));
         let output = captured.stdout.text() + &captured.stderr.text();
-        // Without its context, a pasted command could reach another cluster.
-        let context =
-            dashboard.global.cluster.context.as_ref().map(|name| format!("--context={name}"));
-        let quoted: Vec<_> = context.iter().chain(&arguments).map(|word| quote(word)).collect();
+        let options = cluster_options(&dashboard.global.cluster);
+        let quoted: Vec<_> = options.iter().chain(&arguments).map(|word| quote(word)).collect();
         ActionPage {
             frame: Frame::new(dashboard, format!("{} {}", self.verb.label(), self.target)),
             command: format!("kubectl release {}", quoted.join(" ")),
@@ -236,6 +234,17 @@ impl ActionPage {
             http::StatusCode::OK
         }
     }
+}
+
+/// The options with which the dashboard chose its cluster. Without them, a pasted command could
+/// reach another one. `--server` is left out, because its URL may hold a password.
+fn cluster_options(args: &ClusterArgs) -> Vec<String> {
+    let options = [
+        args.kubeconfig.as_ref().map(|path| format!("--kubeconfig={}", path.display())),
+        args.context.as_ref().map(|name| format!("--context={name}")),
+        args.cluster.as_ref().map(|name| format!("--cluster={name}")),
+    ];
+    options.into_iter().flatten().collect()
 }
 
 fn parse(arguments: &[String]) -> Result<cli::Verb, Error> {
@@ -288,5 +297,16 @@ mod tests {
 
         assert_eq!(arguments.join(" "), expected);
         parse(&arguments).unwrap();
+    }
+
+    #[test]
+    fn the_command_to_paste_names_the_dashboards_kubeconfig_and_context() {
+        let args = ClusterArgs {
+            kubeconfig: Some("staging.yaml".into()),
+            context: Some("eu".to_owned()),
+            ..ClusterArgs::default()
+        };
+
+        assert_eq!(cluster_options(&args), ["--kubeconfig=staging.yaml", "--context=eu"]);
     }
 }

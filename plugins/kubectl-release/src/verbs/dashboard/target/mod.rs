@@ -25,7 +25,7 @@ use crate::{
     facts::{
         automation,
         diagnosis::Diagnosis,
-        explanation::can_roll_back,
+        explanation::{can_roll_back, lacks_driver},
         live::{Live, LiveContainer},
         pipeline,
         plan::Destination,
@@ -149,6 +149,11 @@ impl PageInputs<'_> {
     }
 
     fn rollback_button(&self, version: Option<&str>) -> Option<Button> {
+        // The page has no way to ask for a driver, so the button could only fail.
+        if lacks_driver(self.snapshot, &self.prefix) {
+            return None;
+        }
+
         let to = version.map_or(Destination::Latest, |version| Destination::Named(version.into()));
         let button = self.button(ActionVerb::Rollback, version)?;
         can_roll_back(self.snapshot, &self.prefix, &to, self.options.now).then_some(button)
