@@ -36,33 +36,33 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Read:
-  status       the running and desired versions, and any problem
-  history      the Releases of a target, or one timeline of all targets
-  owners       who owns each field of an object
-  dashboard    a web page on this machine that shows the targets and acts on them
+  status       show which version runs, which one should run, and any problem
+  history      list the versions that a target has run, or what happened to all targets
+  owners       show which field manager owns each field of an object
+  dashboard    serve a web page on this machine that shows the targets and acts on them
 Change:
-  rollback     go back to an earlier Release
-  hold         stop updates of a target, or freeze a namespace
-  resume       follow new releases again
-  approve      let a version start that waits for a person or a window
-  reject       block one version
+  rollback     return a target to an earlier version
+  hold         stop the updates of a target, or freeze a whole namespace
+  resume       end a hold, or allow a blocked version again
+  approve      start a version that waits for an approval or for its time window
+  reject       block a version before it is deployed
   adopt        let Belay take the image over from its current field manager
-  leave        hand the image back to Helm
+  leave        stop Belay's updates of a target, and hand its image back to Helm
   record       record what a pipeline has deployed
   values       write the running versions into Helm values files
 Diagnose:
-  why          each step of an update, and where it stops
-  doctor       checks of the installation and of every target
-  version      versions of plugin and operator
-  completion   completion for shells
+  why          show each step of an update, and the step at which it stops
+  doctor       check the installation and every target
+  version      show the versions of the plugin and the operator
+  completion   print a script for tab completion
 
 Examples:
-  kubectl release status -A --behind        what waits or needs a person, in all namespaces
+  kubectl release status -A --behind        list the targets that wait or need a person
   kubectl release status web -n shop -w     watch one target
-  kubectl release rollback web --hold       go back, and stay there until `resume web`
+  kubectl release rollback web --hold       roll back, and stop updates until `resume web`
   kubectl release hold --all -A             freeze every namespace until `resume --all -A`
   kubectl release doctor                    find what the setup lacks, such as access to a registry
-  kubectl release owners web --path image   who owns the image
+  kubectl release owners web --path image   show who owns the image
 ";
 
 /// The verb groups, examples and exit codes of the top-level help.
@@ -71,8 +71,8 @@ fn after_help() -> String {
     format!("{EXAMPLES}\nExit codes:\n{}", codes.join("\n"))
 }
 
-/// Shows which image a workload runs, who owns that field and why an update is stuck, and rolls
-/// back without conflicts with Helm.
+/// Shows what Belay is doing with your workloads, and lets you approve, stop or roll back an
+/// update. A workload that has Belay's annotations is called a target.
 #[derive(Debug, Parser)]
 #[command(
     name = "kubectl-release",
@@ -118,56 +118,56 @@ pub struct GlobalArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show the running and desired versions, and any problem
+    /// Show which version a target runs, which one it should run, and any problem
     #[command(aliases = ["get", "ls"])]
     Status(StatusArgs),
-    /// List the Releases of a target, or one timeline of all targets
+    /// List the versions that a target has run, or show one timeline of all targets
     #[command(alias = "hist")]
     History(HistoryArgs),
-    /// Roll back to an earlier Release; shows the plan and asks for confirmation
+    /// Return a target to an earlier version, after showing the plan and asking you to confirm it
     #[command(alias = "undo")]
     Rollback(RollbackArgs),
-    /// Stop updates of a target, or of all targets of a namespace
+    /// Stop the updates of a target, or freeze all targets of a namespace
     #[command(aliases = ["suspend", "freeze"])]
     #[command(after_help = "\
 Examples:
   kubectl release hold web --reason audit   stop updates of one target
-  kubectl release hold web 1.9.2            also record the version that you expect
+  kubectl release hold web 1.9.2            also record the version that it should stay at
   kubectl release hold --all                freeze the namespace
   kubectl release hold --all -A             freeze every namespace that has a target")]
     Hold(HoldArgs),
-    /// Follow new releases again
+    /// End a hold or a freeze so that updates continue, or allow a blocked version again
     #[command(after_help = "\
 Examples:
-  kubectl release resume web                 end its hold
+  kubectl release resume web                 end the target's hold
   kubectl release resume web --allow 1.9.3   also try a blocked version once more
-  kubectl release resume --all -A            end every freeze; holds of single targets stay")]
+  kubectl release resume --all -A            end every freeze, but no hold of a single target")]
     Resume(ResumeArgs),
-    /// Let a waiting version start; shows the plan and asks for confirmation
+    /// Start a version that waits for an approval or for its time window
     #[command(after_help = "\
 Examples:
-  kubectl release approve web                   show the version that waits, and ask
-  kubectl release approve web --yes             the only version that waits, without asking
-  kubectl release approve web 2.0.0 --yes       exactly this version, as a script should
-  kubectl release approve web 2.0.0 --now       even outside its window")]
+  kubectl release approve web                   show the waiting version, and ask to confirm
+  kubectl release approve web --yes             approve the only waiting version without asking
+  kubectl release approve web 2.0.0 --yes       approve exactly this version, as scripts should
+  kubectl release approve web 2.0.0 --now       start it even outside its time window")]
     Approve(ApproveArgs),
-    /// Block one version that has not been deployed
+    /// Block a version before it is deployed, so that Belay skips it
     #[command(after_help = "\
 Examples:
   kubectl release reject web 2.0.0")]
     Reject(RejectArgs),
-    /// Let Belay take the image over, once, from its current field manager
+    /// Allow Belay to take the image over once from the field manager that owns it now
     #[command(after_help = "\
 Examples:
   kubectl release adopt web")]
     Adopt(AdoptArgs),
-    /// Hand the image back to Helm, without a rollout
+    /// Stop Belay's updates of a target, and hand its image back to Helm without a rollout
     #[command(after_help = "\
 Examples:
   kubectl release leave web
   kubectl release leave --all -A --dry-run")]
     Leave(LeaveArgs),
-    /// Record what a pipeline has deployed, as the active Release
+    /// Record the version that your pipeline has deployed as the target's active Release
     Record(RecordArgs),
     /// Write the running versions of a Helm release into its values files
     Values(ValuesArgs),
@@ -176,13 +176,13 @@ Examples:
     Owners(OwnersArgs),
     /// Serve a web page on this machine that shows the targets and acts on them
     Dashboard(DashboardArgs),
-    /// Show each step of a target's update, and where it stops
+    /// Show each step of a target's update, and the step at which it stops
     Why(WhyArgs),
     /// Check the installation and every target
     Doctor(DoctorArgs),
-    /// Show the versions of plugin and operator
+    /// Show the versions of the plugin and the operator
     Version(VersionArgs),
-    /// Print completion for kubectl or a shell
+    /// Print a script that sets up tab completion for kubectl or a shell
     Completion(CompletionArgs),
     /// Print completion candidates for kubectl
     #[command(name = "__complete", hide = true)]

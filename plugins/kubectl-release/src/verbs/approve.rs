@@ -45,9 +45,9 @@ use crate::{
 pub struct ApproveArgs {
     /// Name of the target
     pub name: String,
-    /// The version to approve; default: the only one that waits
+    /// The version to approve. You can leave it out if only one version is waiting
     pub tag: Option<String>,
-    /// Start it even outside its window
+    /// Start the update even outside the target's time window
     #[arg(long)]
     pub now: bool,
     /// Skip the confirmation

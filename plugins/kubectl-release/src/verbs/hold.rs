@@ -24,21 +24,22 @@ pub struct HoldArgs {
     /// Name of the target
     #[arg(required_unless_present_any = ["all", "selector"], conflicts_with = "all")]
     pub name: Option<String>,
-    /// The tag to stay at; default: the running version
+    /// The version that the target should stay at, by default the one that runs. A hold never
+    /// changes the image
     pub tag: Option<String>,
-    /// Freeze the namespace: hold all its targets, also those that come later
+    /// Freeze the namespace. This holds all of its targets, including those created later
     #[arg(long)]
     pub all: bool,
-    /// With --all: in every namespace that has a target
+    /// With --all, freeze every namespace that has a target
     #[arg(short = 'A', long, requires = "all", conflicts_with = "name")]
     pub all_namespaces: bool,
-    /// All targets whose workloads have these labels
+    /// Hold all targets whose workloads have these labels
     #[arg(short = 'l', long, value_name = "LABELS", conflicts_with_all = ["name", "all"])]
     pub selector: Option<String>,
-    /// The reason to record
+    /// Why you stop updates. The timeline of `history` shows this text
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,
-    /// Accepted for scripts; this verb asks for no confirmation
+    /// This has no effect, because this command never asks for confirmation
     #[arg(short, long)]
     pub yes: bool,
     #[command(flatten)]

@@ -48,10 +48,10 @@ pub struct LeaveArgs {
     /// Name of the target
     #[arg(required_unless_present = "all", conflicts_with = "all")]
     pub name: Option<String>,
-    /// All targets in the namespace
+    /// Hand back all targets in the namespace
     #[arg(long)]
     pub all: bool,
-    /// With --all: in all namespaces
+    /// With --all, hand back the targets of all namespaces
     #[arg(short = 'A', long, requires = "all")]
     pub all_namespaces: bool,
     /// Skip the confirmation

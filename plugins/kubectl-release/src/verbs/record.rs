@@ -35,19 +35,19 @@ pub struct RecordArgs {
     /// `application`
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub id: String,
-    /// Its GitHub repository; required by the driver github
+    /// The GitHub repository of what was deployed. A rollback with the driver github needs it
     #[arg(long, value_name = "OWNER/NAME")]
     pub repo: Option<RepoSlug>,
-    /// Its source, if not GitHub: a repository URL or a chart name
+    /// Where it came from, if not from GitHub: a repository's URL or a chart's name
     #[arg(long, value_name = "SOURCE", conflicts_with = "repo")]
     pub source: Option<String>,
-    /// Another revision that was deployed with it; repeatable
+    /// Something else that was deployed with it, such as a chart. You can repeat this option
     #[arg(long, value_name = "NAME=ID", value_parser = pair)]
     pub revision: Vec<(String, String)>,
     /// The source of a --revision: a repository URL, OWNER/NAME or a chart name; repeatable
     #[arg(long, value_name = "NAME=SOURCE", value_parser = pair)]
     pub revision_source: Vec<(String, String)>,
-    /// A label for the Release, which analysis templates must also have; repeatable
+    /// A label for the Release. Analysis templates must have it too. You can repeat this option
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     pub label: Vec<(String, String)>,
     /// A label selector for additional analysis templates
@@ -59,7 +59,7 @@ pub struct RecordArgs {
     /// Only record that the deployment starts now; the Release does not become active
     #[arg(long)]
     pub starting: bool,
-    /// Accepted for scripts; this verb asks for no confirmation
+    /// This has no effect, because this command never asks for confirmation
     #[arg(short, long)]
     pub yes: bool,
     #[command(flatten)]

@@ -31,7 +31,7 @@ pub struct RejectArgs {
     pub name: String,
     /// The version to block
     pub tag: String,
-    /// Accepted for scripts; this verb asks for no confirmation
+    /// This has no effect, because this command never asks for confirmation
     #[arg(short, long)]
     pub yes: bool,
     #[command(flatten)]

@@ -36,16 +36,16 @@ pub struct ResumeArgs {
     /// Name of the target
     #[arg(required_unless_present_any = ["all", "selector"], conflicts_with = "all")]
     pub name: Option<String>,
-    /// Retry this blocked tag or digest once, or take one that Belay has passed over
+    /// Let Belay try this blocked tag or digest once more, or deploy one that it has skipped
     #[arg(long, value_name = "TAG", conflicts_with = "all")]
     pub allow: Option<String>,
-    /// End the freeze of the namespace; holds of single targets stay
+    /// End the freeze of the namespace. Targets that have a hold of their own stay on hold
     #[arg(long)]
     pub all: bool,
-    /// With --all: in every namespace that has a target
+    /// With --all, end the freeze of every namespace that has a target
     #[arg(short = 'A', long, requires = "all", conflicts_with = "name")]
     pub all_namespaces: bool,
-    /// All targets whose workloads have these labels
+    /// Resume all targets whose workloads have these labels
     #[arg(short = 'l', long, value_name = "LABELS", conflicts_with_all = ["name", "all", "allow"])]
     pub selector: Option<String>,
     /// Skip the confirmation

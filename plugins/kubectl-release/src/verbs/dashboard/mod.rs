@@ -26,8 +26,8 @@ use crate::{Cluster, Error, Exit, Session, cli::GlobalArgs, out::Environment, pr
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
-  kubectl release dashboard -A                    the targets of all namespaces
-  kubectl release dashboard -n shop --read-only   one namespace, without the buttons")]
+  kubectl release dashboard -A                    show the targets of all namespaces
+  kubectl release dashboard -n shop --read-only   show one namespace, without the buttons")]
 pub struct DashboardArgs {
     /// Show the targets of all namespaces
     #[arg(short = 'A', long)]

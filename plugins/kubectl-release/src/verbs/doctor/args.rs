@@ -12,13 +12,14 @@ pub struct DoctorArgs {
     /// Check all namespaces
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
-    /// Only the targets whose workloads have these labels
+    /// Check only the targets whose workloads have these labels
     #[arg(short = 'l', long, value_name = "LABELS")]
     pub selector: Option<String>,
-    /// Only forecast the next upgrade of this Helm release; works without Belay in the cluster
+    /// Only predict what the next upgrade of this Helm release will do. This works even if Belay is
+    /// not installed
     #[arg(long, value_name = "NAME", conflicts_with_all = ["name", "all_namespaces", "selector"])]
     pub release: Option<String>,
-    /// Leave out these checks, such as RL115; they then do not affect the exit code
+    /// Leave out these checks, such as RL115, so that they do not affect the exit code
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     pub skip: Vec<Check>,
     #[command(flatten)]

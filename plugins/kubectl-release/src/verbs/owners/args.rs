@@ -14,13 +14,14 @@ pub struct OwnersArgs {
     /// Read objects from a file, or - for standard input; repeatable
     #[arg(short = 'f', long, value_name = "FILE", conflicts_with = "object")]
     pub filename: Vec<PathBuf>,
-    /// The field: image, replicas, or a path like .spec.template.spec.containers[name="app"].image
+    /// Show only this field: image, replicas, or a path such as
+    /// .spec.template.spec.containers[name="app"].image
     #[arg(long, value_name = "PATH")]
     pub path: Option<String>,
     /// Print the pod template as YAML, with the owner of each line
     #[arg(long, conflicts_with = "path")]
     pub blame: bool,
-    /// With --blame: print the whole object
+    /// With --blame, print the whole object instead of the pod template
     #[arg(long, requires = "blame")]
     pub all: bool,
     /// Exit with 3 unless this manager is the field's only owner: MANAGER or MANAGER/Apply

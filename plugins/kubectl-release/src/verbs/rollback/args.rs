@@ -11,36 +11,38 @@ use crate::cli::change::{ChangeArgs, InvalidPair, pair, reason};
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
-  kubectl release rollback web                 to the last healthy Release
-  kubectl release rollback web --to 1.9.1      to a tag
-  kubectl release rollback web --to -2         two Releases back
+  kubectl release rollback web                 return to the last healthy version
+  kubectl release rollback web --to 1.9.1      return to the version with this tag
+  kubectl release rollback web --to -2         go back by two versions
   kubectl release rollback web --hold --yes --wait=5m")]
 pub struct RollbackArgs {
-    /// Names of the targets; more than one needs --yes
+    /// Names of the targets. With more than one name, you must also pass --yes
     #[arg(value_name = "NAME")]
     pub names: Vec<String>,
-    /// All targets in the namespace; needs --yes
+    /// Roll back all targets in the namespace. This needs --yes
     #[arg(long, requires = "yes")]
     pub all: bool,
-    /// All targets whose workloads have these labels; needs --yes
+    /// Roll back all targets whose workloads have these labels. This needs --yes
     #[arg(short = 'l', long, value_name = "LABELS", requires = "yes")]
     pub selector: Option<String>,
-    /// Roll back to a Release, a tag, a digest or its label, or -N for N Releases back
+    /// The version to roll back to. Give the name of a Release, a tag, a digest, the label that
+    /// `history` shows beside a digest, or -N to go back by N Releases
     #[arg(long, value_name = "RELEASE|TAG|-N", allow_hyphen_values = true)]
     pub to: Option<String>,
-    /// Also hold the target at that tag
+    /// Also put the target on hold, so that it stays at that version until you resume it
     #[arg(long)]
     pub hold: bool,
-    /// Roll back even if that Release is unhealthy or blocked
+    /// Roll back even if that version is unhealthy or blocked
     #[arg(long)]
     pub force: bool,
-    /// For a target that a pipeline deploys: github or argocd; default: the driver of its policy
+    /// How to roll back a target that a pipeline deploys: github or argocd. The default is the
+    /// driver that the target's rollback policy names
     #[arg(long, value_name = "DRIVER")]
     pub driver: Option<Driver>,
-    /// An option for the driver; true and false are booleans; repeatable
+    /// An option for the driver, in which true and false count as booleans. You can repeat it
     #[arg(long, value_name = "KEY=VALUE", value_parser = option)]
     pub option: Vec<(String, Value)>,
-    /// The reason to record
+    /// Why you roll back. The target's history shows this text
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,
     /// Wait until the Rollback finishes, by default for up to 30m

@@ -13,10 +13,10 @@ use crate::{
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
-  kubectl release status                 all targets of the namespace
-  kubectl release status -A --behind     what waits or needs a person, in all namespaces
-  kubectl release status web             one target
-  kubectl release status web -w          watch it until it settles
+  kubectl release status                 list the targets of the namespace
+  kubectl release status -A --behind     list those that wait or need a person, in all namespaces
+  kubectl release status web             show one target in detail
+  kubectl release status web -w          watch it until its update has ended
   kubectl release status web --until ready --for 1.9.2 --timeout 10m
   kubectl release status -o jsonpath='{range .items[*]}{.metadata.name}{\"\\n\"}{end}'
 
@@ -44,7 +44,7 @@ pub struct StatusArgs {
     /// Do not print headers
     #[arg(long)]
     pub no_headers: bool,
-    /// Also show older revisions
+    /// Also show the workload's older revisions
     #[arg(long)]
     pub all_revisions: bool,
     /// Watch for changes
@@ -110,7 +110,7 @@ impl StatusArgs {
 /// The state that `--until` waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Until {
-    /// The desired version is running and healthy
+    /// The version that should run is running and healthy
     Ready,
     /// The target is on hold, and no rollout is in progress
     Held,

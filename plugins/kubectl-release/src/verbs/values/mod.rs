@@ -19,7 +19,7 @@ const EXAMPLES: &str = "\
 Examples:
   kubectl release values web -f values.yaml           show what would change
   kubectl release values web -f values.yaml --write   change the file
-  kubectl release values web -f values.yaml --check   exit with 3 if the file is behind
+  kubectl release values web -f values.yaml --check   exit with 3 if the file is out of date
   kubectl release values web                          print a file that has only the versions
 
 Only healthy versions are written. If a target has none, its keys stay as they are, and the
@@ -34,13 +34,14 @@ pub struct ValuesArgs {
     /// A values file of the release; repeat it in the order in which Helm gets the files
     #[arg(short = 'f', long = "values", value_name = "FILE", value_delimiter = ',')]
     pub files: Vec<PathBuf>,
-    /// Change the files
+    /// Write the changes into the files, instead of only showing them
     #[arg(long, requires = "files", conflicts_with = "check")]
     pub write: bool,
-    /// Change nothing, and exit with 3 if a file is behind
+    /// Change nothing, and exit with 3 if a file is out of date
     #[arg(long, requires = "files")]
     pub check: bool,
-    /// The key that takes a target's version, such as web=image.tag; may be repeated
+    /// The key that holds a target's version, such as web=image.tag. Use it if the plugin cannot
+    /// find the key. You can repeat this option
     #[arg(long = "key", value_name = "[TARGET=]KEY")]
     pub keys: Vec<NamedKey>,
 }
