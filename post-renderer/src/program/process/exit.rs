@@ -27,13 +27,13 @@ impl Exit {
         match self {
             Self::Done => "the manifests are written; with `--explain`, the report",
             Self::Failed => {
-                "refused or failed, or ended by a signal, by the end of its parent or by \
-                 `--timeout`; standard error says why, and standard output ends with a line that \
-                 is not YAML"
+                "`belay` refused the upgrade or failed, or it stopped because of a signal, its \
+                 `--timeout` or the end of Helm; standard error says why, and standard output ends \
+                 with a line that is not YAML"
             }
             Self::Usage => {
                 "an option or a variable is unknown, or has a value that cannot be read; standard \
-                 output has the same line"
+                 output again ends with a line that is not YAML"
             }
         }
     }

@@ -191,6 +191,10 @@ impl View {
             Some(Data::One(snapshot)) => snapshot.status().into_iter().collect(),
             None => return,
         };
+        if statuses.is_empty() {
+            // There is no Lease to read, so only reading the page again can show that.
+            return self.read().await;
+        }
         let operators = self.dashboard.cluster.operators_of(statuses.iter().copied()).await;
 
         for status in statuses {

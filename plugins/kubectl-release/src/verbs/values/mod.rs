@@ -104,7 +104,8 @@ pub async fn run(args: &ValuesArgs, session: &mut Session<'_>) -> Result<Exit, E
     if args.write {
         out.note(format!("Wrote {}.", names.join(" and ")))?;
     } else {
-        out.note(format!("Run this command with --write to change {}.", names.join(" and ")))?;
+        let option = if args.check { "--write instead of --check" } else { "--write" };
+        out.note(format!("Run this command with {option} to change {}.", names.join(" and ")))?;
     }
     Ok(if args.check { Exit::Bad } else { exit })
 }
