@@ -47,17 +47,7 @@ impl ForgeConfig {
             return Err(ConfigError::PlainForge { url: base.to_string() });
         }
 
-        let credential = match (github.github_app_id, &github.github_app_key_file) {
-            (Some(app), Some(key_file)) => Credential::App(AppKey {
-                app,
-                installation: github.github_app_installation_id,
-                key_file: key_file.clone(),
-            }),
-            _ => match &github.github_token_file {
-                Some(file) => Credential::TokenFile(file.clone()),
-                None => Credential::Anonymous,
-            },
-        };
+        let credential = credential(github);
         Ok(Self { base, credential, ca_file: github.github_ca_file.clone(), interval, proxy: None })
     }
 
@@ -74,11 +64,25 @@ impl ForgeConfig {
     }
 }
 
+fn credential(github: &GithubArguments) -> Credential {
+    if let Some(app) = github.github_app_id
+        && let Some(key_file) = &github.github_app_key_file
+    {
+        let installation = github.github_app_installation_id;
+        return Credential::App(AppKey { app, installation, key_file: key_file.clone() });
+    }
+
+    match &github.github_token_file {
+        Some(file) => Credential::TokenFile(file.clone()),
+        None => Credential::Anonymous,
+    }
+}
+
 /// Whether the URL points to this machine.
 pub(super) fn is_loopback(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default();
-    let inner = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    let address = inner.unwrap_or(host).parse::<std::net::IpAddr>();
+    let ipv6 = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    let address = ipv6.unwrap_or(host).parse::<std::net::IpAddr>();
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 

@@ -32,18 +32,7 @@ pub struct RegistryConfig {
 
 impl RegistryConfig {
     pub(super) fn of(run: &Run, proxy: Option<Proxy>) -> Result<Self, ConfigError> {
-        let mut mirrors = BTreeMap::new();
-        for (registry, mirror) in &run.registry_mirror {
-            if let Some(first) = mirrors.insert(registry.clone(), mirror.clone())
-                && first != *mirror
-            {
-                return Err(ConfigError::TwoMirrors {
-                    registry: registry.clone(),
-                    first,
-                    second: mirror.clone(),
-                });
-            }
-        }
+        let mirrors = mirrors(run)?;
 
         let cloud = match run.registry_identity {
             IdentityKind::None => None,
@@ -83,17 +72,37 @@ impl RegistryConfig {
     }
 }
 
+/// Returns the mirror of each registry. It fails if a registry has two different ones.
+fn mirrors(run: &Run) -> Result<BTreeMap<String, String>, ConfigError> {
+    let mut mirrors = BTreeMap::new();
+    for (registry, mirror) in &run.registry_mirror {
+        if let Some(first) = mirrors.insert(registry.clone(), mirror.clone())
+            && first != *mirror
+        {
+            return Err(ConfigError::TwoMirrors {
+                registry: registry.clone(),
+                first,
+                second: mirror.clone(),
+            });
+        }
+    }
+    Ok(mirrors)
+}
+
 /// Builds the host policy. A registry that the administrator gives credentials for is trusted, so
 /// it may have a private address, as it does behind a private endpoint.
 fn hosts(run: &Run) -> Result<HostPolicy, ConfigError> {
     let trusted = run.registry_credentials_for.iter().map(|rule| rule.images.registry.as_str());
-    let listed = trusted.clone().filter_map(|host| host.parse().ok());
-    let mut hosts = HostPolicy::new(run.allow_host.iter().cloned().chain(listed));
+    let trusted_hosts = trusted.clone().filter_map(|host| host.parse().ok());
+    let mut hosts = HostPolicy::new(run.allow_host.iter().cloned().chain(trusted_hosts));
 
     let mirrors = run.registry_mirror.iter().filter_map(|(_, mirror)| mirror.split('/').next());
     let registries = run.allow_registry.iter().map(|rule| rule.registry.as_str()).chain(mirrors);
     let registries: Vec<_> =
         registries.chain(trusted).filter_map(|host| host.parse().ok()).collect();
+
+    // A proxy resolves names itself, so Belay cannot check their addresses. It therefore contacts
+    // only the hosts that the options name.
     if run.proxy.is_some() {
         if registries.is_empty() && hosts == HostPolicy::default() {
             return Err(ConfigError::ProxyWithoutHosts);

@@ -1,4 +1,8 @@
-//! Turns the difference that a write made into metrics and notifications, once for each change.
+//! Turns the operator's writes into metrics and notifications.
+//!
+//! Each change must be reported once, even if the response to its write is lost. So the operator
+//! remembers an object before it writes the status. It compares that copy with the response, or
+//! else with the next version that the watch delivers.
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,7 +31,8 @@ use crate::{
 };
 
 impl Operator {
-    fn unreported<T>(&self, key: &Key, work: impl FnOnce(&mut Unreported) -> T) -> T {
+    /// Gives `work` the remembered copies of the objects whose writes are not reported yet.
+    fn with_unreported<T>(&self, key: &Key, work: impl FnOnce(&mut Unreported) -> T) -> T {
         self.memory.of(key, |state| {
             let result = work(&mut state.unreported);
             if state.unreported.is_empty() {
@@ -43,13 +48,13 @@ impl Operator {
         match step {
             Step::ReleaseStatus { name, .. } => {
                 let Some(release) = self.stores.release(key.namespace(), name) else { return };
-                self.unreported(key, |before| {
+                self.with_unreported(key, |before| {
                     before.releases.entry(name.clone()).or_insert(release);
                 });
             }
             Step::RollbackStatus { name, .. } => {
                 let Some(rollback) = self.stores.rollback(key.namespace(), name) else { return };
-                self.unreported(key, |before| {
+                self.with_unreported(key, |before| {
                     before.rollbacks.entry(name.clone()).or_insert(rollback);
                 });
             }
@@ -59,33 +64,38 @@ impl Operator {
 
     /// Reports writes whose response was lost, once the watch shows their result.
     pub(crate) fn report_unanswered(&self, key: &Key) {
-        let Unreported { releases, rollbacks } = self.unreported(key, |before| before.clone());
+        let Unreported { releases, rollbacks } = self.with_unreported(key, |before| before.clone());
 
         for (name, before) in releases {
             match self.stores.release(key.namespace(), &name) {
-                Some(now) if now.status == before.status => {}
-                Some(now) => self.release_written(key, &now),
-                None => drop(self.unreported(key, |before| before.releases.remove(&name))),
+                Some(current) if current.status == before.status => {}
+                Some(current) => self.release_written(key, &current),
+                None => {
+                    self.with_unreported(key, |unreported| unreported.releases.remove(&name));
+                }
             }
         }
 
         for (name, before) in rollbacks {
             match self.stores.rollback(key.namespace(), &name) {
-                Some(now) if now.status == before.status => {}
-                Some(now) => self.rollback_written(key, &now),
-                None => drop(self.unreported(key, |before| before.rollbacks.remove(&name))),
+                Some(current) if current.status == before.status => {}
+                Some(current) => self.rollback_written(key, &current),
+                None => {
+                    self.with_unreported(key, |unreported| unreported.rollbacks.remove(&name));
+                }
             }
         }
     }
 
     pub(crate) fn release_written(&self, key: &Key, written: &Release) {
-        let before = self.unreported(key, |before| before.releases.remove(&written.name_any()));
+        let before =
+            self.with_unreported(key, |before| before.releases.remove(&written.name_any()));
         let Some(before) = before else { return };
 
         let target = &written.config().target_name;
         self.notify(key, target, |subject| subject.release_written(&before, written));
 
-        // A Release without a status is being restored from a backup.
+        // A Release that had no status is being restored from a backup, so its verdict is not new.
         if before.status.is_some()
             && let Some((ordinal, verdict)) = last_verdict(written)
             && last_verdict(&before) != Some((ordinal, verdict))
@@ -95,7 +105,8 @@ impl Operator {
     }
 
     pub(crate) fn rollback_written(&self, key: &Key, written: &Rollback) {
-        let before = self.unreported(key, |before| before.rollbacks.remove(&written.name_any()));
+        let before =
+            self.with_unreported(key, |before| before.rollbacks.remove(&written.name_any()));
         let Some(before) = before else { return };
         if has_ended(&before) || !has_ended(written) {
             return;
@@ -110,7 +121,7 @@ impl Operator {
         let Some(status) = &ended.status else { return };
         let Some(result) = find(&status.conditions, "Succeeded") else { return };
         let Ok(reason) = result.reason.parse::<SucceededReason>() else { return };
-        let took = time_taken(ended);
+        let duration = time_taken(ended);
 
         // Do not count a Rollback again when its status is restored from a backup. A restored
         // status has a start time, or an end that is older than the object. A Rollback whose status
@@ -118,7 +129,7 @@ impl Operator {
         let saved = self.settings.prefix.key(AnnotationKey::SavedStatus);
         let is_restored = before.status.is_none()
             && before.annotations().contains_key(&saved)
-            && (status.start_time.is_some() || took.is_none());
+            && (status.start_time.is_some() || duration.is_none());
         if is_restored {
             return;
         }
@@ -129,26 +140,27 @@ impl Operator {
             namespace: key.namespace(),
             driver: ended.spec.driver,
             initiator: ended.spec.initiated_by.type_,
-            completion: took.unwrap_or_default(),
+            completion: duration.unwrap_or_default(),
             retries: u32::try_from(retries).unwrap_or_default(),
         });
     }
 
-    /// Counts a pause as proven when an image was applied during it, once for each claim.
+    /// Counts a KEDA pause as proven if it was in effect when an image was applied. Each pause is
+    /// counted once.
     pub(crate) fn count_proof(&self, key: &Key, snapshot: &Snapshot, notices: &[Notice]) {
         let mut claims = snapshot.claims.iter().filter_map(|facts| facts.claim.as_ref());
-        let Some(own) = claims.find(|claim| claim.instance == self.settings.instance) else {
+        let Some(own_claim) = claims.find(|claim| claim.instance == self.settings.instance) else {
             return;
         };
 
-        let since = own.since;
+        let since = own_claim.since;
         let is_new = self.memory.of(key, |state| state.proven.replace(since) != Some(since));
         let was_paused =
             notices.iter().all(|notice| notice.reason != Note::RolledUnpaused.as_str());
         if is_new && was_paused {
             self.metrics.pause_proof(PauseProof::Proven);
-            let took = self.clock.now().duration_since(since);
-            self.metrics.pause_proven_after(Duration::try_from(took).unwrap_or_default());
+            let duration = self.clock.now().duration_since(since);
+            self.metrics.pause_proven_after(Duration::try_from(duration).unwrap_or_default());
         }
     }
 
@@ -169,7 +181,8 @@ impl Operator {
         self.notify(key, &after.spec.target_name, |subject| subject.policy_written(before, after));
     }
 
-    /// Returns the events for a target that has stalled or resumed.
+    /// Reports a target's new status. Returns the Kubernetes events to publish if the target has
+    /// stalled or resumed.
     pub(crate) fn target_written(
         &self,
         key: &Key,
@@ -222,9 +235,9 @@ impl Operator {
         }
     }
 
-    /// Counts the pause proofs that a new status reports.
+    /// Counts the outcome of a KEDA pause when the reason of the condition `Progressing` shows it.
     fn count_pause(&self, old: Option<&TargetStatus>, new: &TargetStatus) {
-        match (old.and_then(progress), progress(new)) {
+        match (old.and_then(progressing_reason), progressing_reason(new)) {
             (Some(ProgressingReason::CouldNotFreeze), _) => {}
             (_, Some(ProgressingReason::CouldNotFreeze)) => {
                 self.metrics.pause_proof(PauseProof::Unproven);
@@ -254,13 +267,14 @@ fn last_verdict(release: &Release) -> Option<(i64, Verdict)> {
     Some((last.ordinal, verdict(last)?))
 }
 
-/// Returns `None` if the Rollback ended before the object was created, as after a restore.
+/// Returns the time from a Rollback's creation to its end. Returns `None` if it ended before the
+/// object was created, as it has after a restore.
 fn time_taken(rollback: &Rollback) -> Option<Duration> {
     let created = rollback.metadata.creation_timestamp.as_ref()?.0;
     let ended = rollback.status.as_ref()?.completion_time.as_ref()?.0;
     Duration::try_from(ended.duration_since(created)).ok()
 }
 
-fn progress(status: &TargetStatus) -> Option<ProgressingReason> {
+fn progressing_reason(status: &TargetStatus) -> Option<ProgressingReason> {
     find(&status.conditions, "Progressing")?.reason.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! The followed workloads.
+//! Stores the workloads that Belay follows, and finds them by target, ScaledObject or group.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -26,14 +26,14 @@ pub(crate) struct Workload {
     pub(crate) is_followed: bool,
     /// Whether it belongs to a Helm release.
     pub(crate) is_from_helm: bool,
-    /// `None` if the name is invalid.
+    /// The name of its target, or `None` if that name is invalid.
     pub(crate) target: Option<TargetName>,
     /// The ScaledObject that its annotation names.
     pub(crate) scaled_object: Option<String>,
     pub(crate) group: Option<String>,
-    /// `None` if the annotation is invalid.
+    /// Its source, or `None` if the annotation `repo` is missing or invalid.
     pub(crate) repo: Option<Source>,
-    /// `None` if the selector cannot be written as a query.
+    /// Selects its pods. It is `None` if the selector cannot be written as a query.
     pub(crate) pods: Option<PodSelector>,
     pub(crate) placement: Placement,
     pub(crate) pull_secrets: Vec<String>,
@@ -41,17 +41,19 @@ pub(crate) struct Workload {
 }
 
 impl Workload {
-    /// `None` for a workload that is not followed.
+    /// Returns `None` for a workload that is not followed.
     pub(crate) fn of(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Option<Self> {
         let annotations = object.metadata.annotations.as_ref()?;
         let has = |key| annotations.contains_key(&prefix.key(key));
         if !has(AnnotationKey::Repo) && !has(AnnotationKey::Copies) {
             return None;
         }
-        Some(Self::any(object, prefix)).filter(|workload| workload.is_followed)
+
+        let workload = Self::any(object, prefix);
+        if workload.is_followed { Some(workload) } else { None }
     }
 
-    /// A workload, followed or not.
+    /// Reads a workload, whether it is followed or not.
     pub(crate) fn any(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Self {
         let mut facts = WorkloadFacts::of(object, &prefix.key(AnnotationKey::Release));
         let is_from_helm = facts.annotations.contains_key(HELM_RELEASE);
@@ -59,26 +61,20 @@ impl Workload {
         // manifest.
         facts.annotations.retain(|key, _| prefix.strip(key).is_some());
 
+        let annotation = |key| facts.annotations.get(&prefix.key(key));
+        let repo = annotation(AnnotationKey::Repo);
+        let scaled_object = annotation(AnnotationKey::ScaledObject).filter(|name| !name.is_empty());
+        let group = annotation(AnnotationKey::Group).filter(|name| !name.is_empty());
+
         let pod = object.spec.pod();
         let secrets = pod.and_then(|pod| pod.image_pull_secrets.as_deref()).unwrap_or_default();
         Self {
             id: WorkloadId::new(object.kind, NamespacedName::of(&object.metadata)),
-            is_followed: facts.annotations.contains_key(&prefix.key(AnnotationKey::Repo)),
+            is_followed: repo.is_some(),
             is_from_helm,
-            repo: facts
-                .annotations
-                .get(&prefix.key(AnnotationKey::Repo))
-                .and_then(|text| text.parse().ok()),
-            scaled_object: facts
-                .annotations
-                .get(&prefix.key(AnnotationKey::ScaledObject))
-                .filter(|name| !name.is_empty())
-                .cloned(),
-            group: facts
-                .annotations
-                .get(&prefix.key(AnnotationKey::Group))
-                .filter(|name| !name.is_empty())
-                .cloned(),
+            repo: repo.and_then(|text| text.parse().ok()),
+            scaled_object: scaled_object.cloned(),
+            group: group.cloned(),
             target: target_name(prefix, &facts.kind, &facts.name, &facts.annotations),
             pods: PodSelector::of(object).ok(),
             placement: pod.map(PodSpec::placement).unwrap_or_default(),
@@ -95,7 +91,8 @@ impl Workload {
         self.target.as_ref().map(|name| self.id.sibling(name.as_str()))
     }
 
-    /// The target, or the default one if the annotation is invalid.
+    /// Returns the target whose status describes this workload. If the annotated name is invalid,
+    /// that is the target with the default name.
     pub(super) fn reports_to(&self) -> Option<TargetId> {
         self.target_id().or_else(|| {
             let name = TargetName::default_for(self.id.kind.as_str(), &self.id.name).ok()?;
@@ -130,7 +127,7 @@ impl Workloads {
         self.all.len()
     }
 
-    /// Only of one kind, because each kind is listed by itself.
+    /// Returns the names of the workloads of one kind, since each kind has its own watch.
     pub(super) fn names(&self, kind: WorkloadKind) -> Vec<NamespacedName> {
         self.all.keys().filter(|id| id.kind == kind).map(|id| id.sibling(&id.name)).collect()
     }
@@ -161,12 +158,16 @@ impl Workloads {
     /// The oldest workload that names this target.
     pub(super) fn owner(&self, target: &TargetId) -> Option<&Arc<Workload>> {
         let workloads = self.naming(target).filter_map(|id| self.get(id));
-        workloads.filter(|workload| workload.target.is_some()).min_by_key(|workload| age(workload))
+        workloads
+            .filter(|workload| workload.target.is_some())
+            .min_by_key(|workload| oldest_first(workload))
     }
 
     /// The oldest workload that names this ScaledObject.
     pub(super) fn scaled_object_owner(&self, id: &NamespacedName) -> Option<&Arc<Workload>> {
-        self.of_scaled_object(id).filter_map(|id| self.get(id)).min_by_key(|workload| age(workload))
+        self.of_scaled_object(id)
+            .filter_map(|id| self.get(id))
+            .min_by_key(|workload| oldest_first(workload))
     }
 
     /// Stores a workload, or removes it if it is `None`. Returns whether anything changed.
@@ -182,32 +183,41 @@ impl Workloads {
 
         let old = self.all.remove(id);
         if let Some(old) = &old {
-            if let Some(target) = old.reports_to() {
-                self.by_target.remove(&target, id);
-            }
-            if let Some(object) = old.scaled_object_id() {
-                self.by_scaled_object.remove(&object, id);
-            }
-            if let Some(group) = old.group_id() {
-                self.by_group.remove(&group, id);
-            }
+            self.remove_from_indexes(id, old);
         }
 
         let Some(new) = new else { return old.is_some() };
-        if let Some(target) = new.reports_to() {
-            self.by_target.insert(target, new.id.clone());
-        }
-        if let Some(object) = new.scaled_object_id() {
-            self.by_scaled_object.insert(object, new.id.clone());
-        }
-        if let Some(group) = new.group_id() {
-            self.by_group.insert(group, new.id.clone());
-        }
+        self.add_to_indexes(&new);
         self.all.insert(new.id.clone(), Arc::new(new));
         true
     }
+
+    fn add_to_indexes(&mut self, workload: &Workload) {
+        if let Some(target) = workload.reports_to() {
+            self.by_target.insert(target, workload.id.clone());
+        }
+        if let Some(scaled_object) = workload.scaled_object_id() {
+            self.by_scaled_object.insert(scaled_object, workload.id.clone());
+        }
+        if let Some(group) = workload.group_id() {
+            self.by_group.insert(group, workload.id.clone());
+        }
+    }
+
+    fn remove_from_indexes(&mut self, id: &WorkloadId, workload: &Workload) {
+        if let Some(target) = workload.reports_to() {
+            self.by_target.remove(&target, id);
+        }
+        if let Some(scaled_object) = workload.scaled_object_id() {
+            self.by_scaled_object.remove(&scaled_object, id);
+        }
+        if let Some(group) = workload.group_id() {
+            self.by_group.remove(&group, id);
+        }
+    }
 }
 
-fn age(workload: &Workload) -> (jiff::Timestamp, &str, WorkloadKind) {
+/// A sort key. The name and the kind decide between workloads created in the same second.
+fn oldest_first(workload: &Workload) -> (jiff::Timestamp, &str, WorkloadKind) {
     (workload.facts.created, &workload.id.name, workload.id.kind)
 }
