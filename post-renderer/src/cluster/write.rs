@@ -1,4 +1,4 @@
-//! The two writes to a workload: its annotation `helm-upgrade`, and its `managedFields`.
+//! Sends `belay`'s two writes to a workload: the annotation `helm-upgrade`, and `managedFields`.
 
 use belay_api::shell::quote;
 use belay_render_rules::{FetchError, Settings};
@@ -12,7 +12,7 @@ use crate::cluster::{
 };
 
 impl ObjectKey {
-    /// The command with which a person sends a patch to this workload.
+    /// Returns the `kubectl` command with which a person can send this patch to the workload.
     pub(crate) fn patch_command(
         &self,
         patch_type: &str,
@@ -30,6 +30,7 @@ impl ObjectKey {
 }
 
 impl Cluster {
+    /// Sets one annotation, and leaves the others alone.
     pub(crate) async fn annotate(
         &self,
         workload: &ObjectKey,
@@ -58,11 +59,13 @@ impl Cluster {
         let request = Request::patch(format!("{workloads}/{}?fieldManager=belay", segment(name)?))
             .header(header::ACCEPT, JSON)
             .header(header::CONTENT_TYPE, content_type);
+
         let (status, body) = self.send(request, patch.to_string().into_bytes().into()).await?;
         if status.is_success() {
             return Ok(());
         }
-        let rule = rule(kind.api_version(), kind.plural(), "patch", Some(namespace));
-        Err(self.refused(status, &body, &rule))
+
+        let needed_rule = rule(kind.api_version(), kind.plural(), "patch", Some(namespace));
+        Err(self.refused(status, &body, &needed_rule))
     }
 }

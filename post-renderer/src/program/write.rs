@@ -1,4 +1,8 @@
-//! Step 5: `belay`'s own writes to the cluster. Neither restarts a pod.
+//! Step 5: makes `belay`'s own writes to the cluster, which prepare the workloads for Helm's.
+//!
+//! There are two, and neither restarts a pod. The annotation `helm-upgrade` lets a rollback of this
+//! upgrade keep the version that runs now. An edit of `managedFields` lets Helm change or remove
+//! what another field manager owns.
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{FetchError, handover};
@@ -8,6 +12,7 @@ use crate::{
     cluster::{Cluster, concurrently},
     program::{
         decide::Write,
+        process::error::WriteError,
         read::{Connection, Run},
     },
     report::Report,
@@ -21,26 +26,30 @@ pub(super) fn carry_out(
     Connection { cluster, runtime }: &Connection,
     writes: &[Write<'_>],
     report: &mut Report,
-) -> Result<(), String> {
-    runtime.block_on(mark(run, cluster, writes, report))?;
+) -> Result<(), WriteError> {
+    runtime.block_on(mark_upgrade(run, cluster, writes, report))?;
 
-    // If Helm 4 has called this process and is hidden, only its user knows whether it will write.
-    let is_in_doubt =
+    // Helm 4 rendered the input, but `belay` cannot see its process, so it cannot tell whether Helm
+    // will write. `hand_over` then changes nothing, and gives the user the command instead.
+    let is_helm_hidden =
         run.is_helm_4 && run.context.parent.helm().is_none() && !run.context.is_embedded();
+    if !run.context.is_writing() && !is_helm_hidden {
+        return Ok(());
+    }
+
     for write in writes.iter().filter(|write| !write.parts.is_empty()) {
-        if run.context.is_writing() || is_in_doubt {
-            runtime.block_on(hand_over(run, cluster, write, report))?;
-        }
+        runtime.block_on(hand_over(run, cluster, write, report))?;
     }
     Ok(())
 }
 
-async fn mark(
+/// Writes the annotation `helm-upgrade`. A failure is only a warning, except with `--strict`.
+async fn mark_upgrade(
     run: &Run<'_>,
     cluster: &Cluster,
     writes: &[Write<'_>],
     report: &mut Report,
-) -> Result<(), String> {
+) -> Result<(), WriteError> {
     let name = run.context.cli.annotation_prefix.key(AnnotationKey::HelmUpgrade);
     let marks = writes.iter().filter_map(|write| Some((write.key, write.mark.as_ref()?)));
     let requests = marks
@@ -54,54 +63,60 @@ async fn mark(
             ));
             continue;
         };
+
         let warning = format!(
             "write the annotation {name} on {workload}: {error}. Without it, a rollback of this \
              upgrade may bring an old image back for good"
         );
         if run.context.cli.strict {
-            return Err(format!("--strict stops before Helm changes anything: {warning}"));
+            return Err(WriteError::Strict { warning });
         }
         report.warn([warning]);
     }
     Ok(())
 }
 
-/// The error names a command that does the same, if `belay` cannot or may not.
+/// Gives parts of a workload to another field manager. If `belay` cannot or may not do so, the
+/// error names a command that does the same.
 async fn hand_over(
     run: &Run<'_>,
     cluster: &Cluster,
     Write { key, parts, .. }: &Write<'_>,
     report: &mut Report,
-) -> Result<(), String> {
+) -> Result<(), WriteError> {
     let purposes: Vec<_> = parts.iter().map(ToString::to_string).collect();
     let purpose = purposes.join(" and ");
-    let mut failure = String::new();
 
-    for _ in 0..HANDOVER_ATTEMPTS {
-        let found = cluster.workload(key, &run.context.cli.annotation_prefix).await;
-        let found =
-            found.map_err(|error| format!("read {key} again, so that {purpose}: {error}"))?;
-        let Some(live) = found.and_then(|found| found.whole()) else { return Ok(()) };
+    let mut attempts = 0;
+    loop {
+        let workload = match cluster.workload(key, &run.context.cli.annotation_prefix).await {
+            Ok(workload) => workload,
+            Err(error) => {
+                let cause = error.to_string();
+                return Err(WriteError::Read { workload: key.to_string(), purpose, cause });
+            }
+        };
+        let Some(live) = workload.and_then(|workload| workload.whole()) else { return Ok(()) };
         let operations = handover::patch(&live.value, key.kind, parts, &run.settings);
         if operations.is_empty() {
             return Ok(());
         }
 
         let patch = Value::from(operations);
-        let written = if run.context.is_writing() {
+        let result = if run.context.is_writing() {
             cluster.json_patch(key, &patch).await
         } else {
             Err(FetchError::Failed("belay sees no Helm, and so changes nothing".to_owned()))
         };
-        let Err(error) = written else {
+        let Err(cause) = result else {
             report.notes.push(format!("{key}: belay edited its managedFields, so that {purpose}"));
             return Ok(());
         };
-        failure = format!(
-            "edit the managedFields of {key}, so that {purpose}: {error}. Run `{}`, which restarts \
-             no pod, and upgrade again",
-            key.patch_command("json", &patch, &run.settings)
-        );
+
+        attempts += 1;
+        if attempts == HANDOVER_ATTEMPTS {
+            let command = key.patch_command("json", &patch, &run.settings);
+            return Err(WriteError::Patch { workload: key.to_string(), purpose, cause, command });
+        }
     }
-    Err(failure)
 }

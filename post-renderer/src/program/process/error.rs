@@ -101,7 +101,22 @@ pub(crate) enum RunError {
     Strict(Vec<String>),
     /// One of `belay`'s own writes to the cluster failed.
     #[error("{0}")]
-    Write(String),
+    Write(WriteError),
+}
+
+/// One of `belay`'s own writes to the cluster has failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WriteError {
+    /// The annotation `helm-upgrade` could not be written, which `--strict` does not tolerate.
+    #[error("--strict stops before Helm changes anything: {warning}")]
+    Strict { warning: String },
+    #[error("read {workload} again, so that {purpose}: {cause}")]
+    Read { workload: String, purpose: String, cause: String },
+    #[error(
+        "edit the managedFields of {workload}, so that {purpose}: {cause}. Run `{command}`, which \
+         restarts no pod, and upgrade again"
+    )]
+    Patch { workload: String, purpose: String, cause: FetchError, command: String },
 }
 
 impl From<RunError> for String {
