@@ -8,13 +8,12 @@ use std::{
 
 use anyhow::{Context as _, anyhow};
 use belay_adapters::{
-    argocd::ArgoCd,
     cluster::{
         AnalysisRun, Election, Events, Leadership, LeaseObserver, LeaseSettings, PauseKeys, Reader,
         Role, ScaledObject, Scalers, ServerClock, Writer, WriterSettings, check_crds,
     },
     forge::{Forge, Poller, PollerSettings},
-    notify::{self, Notifier},
+    notify::Notifier,
     registry::Registry,
 };
 use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback, annotations::AnnotationKey};
@@ -34,7 +33,7 @@ use tokio::{
 
 use crate::{
     admin::{Hint, Inspect},
-    config::{Allow, AnalysisConfig, RegistryConfig},
+    config::Options,
     images::Images,
     key::{Key, NamespacedName, TargetId},
     memory::Memory,
@@ -67,30 +66,6 @@ pub struct Parts {
     /// The settings that decisions depend on.
     pub settings: Settings,
     pub options: Options,
-}
-
-/// Configuration that decisions do not depend on.
-pub struct Options {
-    /// The only namespace to follow, or `None` for all.
-    pub only: Option<String>,
-    pub registry: RegistryConfig,
-    /// The repositories and registries that tenants may use.
-    pub allow: Allow,
-    /// `None` if analysis is off.
-    pub analysis: Option<AnalysisConfig>,
-    /// The server of the driver `argocd`.
-    pub argocd: Option<ArgoCd>,
-    /// `None` without webhooks.
-    pub notify: Option<notify::Settings>,
-    /// The Lease's holder identity: the name of the pod.
-    pub holder: String,
-    /// The Lease duration.
-    pub lease: Duration,
-    /// How long another installation's Lease must go unrenewed before this one takes its targets
-    /// over.
-    pub absence: Duration,
-    /// How many reconciles may run at a time.
-    pub concurrency: usize,
     pub metrics: Arc<Metrics>,
 }
 
@@ -263,7 +238,7 @@ async fn follow(
     handle: &Handle,
     mut stop: impl Future<Output = ()> + Unpin,
 ) -> anyhow::Result<()> {
-    let Parts { client, clock, forge, poll, registry, settings, options } = parts;
+    let Parts { client, clock, forge, poll, registry, settings, options, metrics } = parts;
     let client = lead.fence(client);
     let (queue, requests) = queue::channel();
     let stores = stores(&settings, &queue);
@@ -281,7 +256,7 @@ async fn follow(
 
     let background = Arc::default();
     let notifier = options.notify.map(|settings| {
-        let metrics = options.metrics.clone();
+        let metrics = metrics.clone();
         Notifier::start(&settings, move |webhook, outcome, events| {
             metrics.notified(webhook, outcome, events);
         })
@@ -308,7 +283,7 @@ async fn follow(
         tags,
         images,
         writer,
-        metrics: options.metrics,
+        metrics,
         allow: options.allow,
         namespaces,
         analysis: options.analysis,

@@ -18,16 +18,8 @@ use crate::{
     listen::listen,
     metrics::{ForgeSample, Metrics, Sample},
     release_pauses::{self, Task},
-    run::{Handle, Options, Parts, operate},
+    run::{Handle, Parts, operate},
 };
-
-/// The Lease duration: how long a standby waits for a leader that is gone.
-const LEASE_DURATION: Duration = Duration::from_secs(15);
-/// Another installation counts as gone once its Lease has not been renewed for this long. That is
-/// longer than it needs to recover from the loss of a node.
-const TAKEOVER_DELAY: Duration = Duration::from_mins(5);
-/// How many reconciles may run at a time. Each has at most one request to the API server open.
-const MAX_RECONCILES: usize = 16;
 
 /// Runs the operator until `stop` completes, or until a fatal error.
 pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Result<()> {
@@ -46,7 +38,8 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     let handle = Handle::default();
     let sampled = handle.clone();
     metrics.sample_with(move || sampled.sample());
-    let parts = parts(&config, metrics.clone())?;
+    let admin_access = config.admin_access();
+    let parts = parts(config, metrics.clone())?;
 
     // The servers stop when `running` is dropped, which happens once the operator has stopped.
     let (running, stopped) = watch::channel(());
@@ -70,13 +63,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
         Bounds::default(),
         when_stopped(stopped.clone()),
     );
-    let admin = serve_admin(
-        admin,
-        inspect,
-        config.admin_access(),
-        Bounds::default(),
-        when_stopped(stopped),
-    );
+    let admin = serve_admin(admin, inspect, admin_access, Bounds::default(), when_stopped(stopped));
 
     let operator = async move {
         let outcome = operate(parts, handle, stop).await;
@@ -127,11 +114,11 @@ async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> 
     bound.with_context(|| format!("listen on {address}; another address is set with {option}"))
 }
 
-fn parts(config: &Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
+fn parts(config: Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
     let clock = ServerClock::new();
     let client = connect(&clock)?;
     let forge = config.forge.client(clock.clock())?;
-    let registry = config.registry.client(clock.clock())?;
+    let registry = config.options.registry.client(clock.clock())?;
     let seed = u64::from(std::process::id());
     Ok(Parts {
         client,
@@ -142,21 +129,9 @@ fn parts(config: &Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
             ..PollerSettings::default()
         },
         registry,
-        settings: config.engine.clone(),
-        options: Options {
-            only: config.scope.namespace().map(ToOwned::to_owned),
-            registry: config.registry.clone(),
-            allow: config.allow.clone(),
-            analysis: config.analysis.clone(),
-            argocd: config.argocd.clone(),
-            notify: config.notify.clone(),
-            // In a pod, the host name is the pod's name.
-            holder: std::env::var("HOSTNAME").unwrap_or_else(|_| "belay-operator".to_owned()),
-            lease: LEASE_DURATION,
-            absence: TAKEOVER_DELAY,
-            concurrency: MAX_RECONCILES,
-            metrics,
-        },
+        settings: config.engine,
+        options: config.options,
+        metrics,
         clock,
     })
 }

@@ -2,15 +2,37 @@
 
 use std::{collections::BTreeMap, fmt::Display, str::FromStr};
 
-use belay_engine::notification::Subscription;
+use belay_adapters::{egress::Proxy, notify::Settings, registry::HostPolicy};
+use belay_engine::notification::{GithubSite, Subscription};
 
-use super::ConfigError;
+use super::{ConfigError, forge::certificates};
 use crate::cli::Run;
 
-/// By the name of the webhook.
+/// The subscription of each webhook, by the webhook's name.
 type Subscriptions = BTreeMap<String, Subscription>;
 
-pub(super) fn subscriptions(run: &Run) -> Result<Subscriptions, ConfigError> {
+/// Returns `None` if no webhook is configured. The other options are checked in any case.
+pub(super) fn settings(
+    run: &Run,
+    hosts: &HostPolicy,
+    proxy: Option<&Proxy>,
+) -> Result<Option<Settings>, ConfigError> {
+    let settings = Settings {
+        subscriptions: subscriptions(run)?,
+        cluster: run.notify_cluster_name.clone(),
+        github: GithubSite::of_api(run.github.github_url.as_str()),
+        ca: certificates("--notify-ca-file", run.notify_ca_file.as_deref())?,
+        proxy: proxy.cloned(),
+        ..Settings::new(run.notify_dir.clone(), hosts.clone())
+    };
+
+    if settings.folders.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(settings))
+}
+
+fn subscriptions(run: &Run) -> Result<Subscriptions, ConfigError> {
     let mut subscriptions = Subscriptions::new();
     for name in run.notify_dir.iter().filter_map(|folder| folder.file_name()) {
         subscriptions.insert(name.to_string_lossy().into_owned(), Subscription::default());

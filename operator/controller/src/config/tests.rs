@@ -19,7 +19,6 @@ fn the_instance_is_the_lease() {
     let config = config("--lease-name one --annotation-prefix release.example.com").unwrap();
     assert_eq!(config.engine.instance, "belay/one");
     assert_eq!(config.engine.prefix.as_str(), "release.example.com");
-    assert_eq!((config.namespace.as_str(), config.lease_name.as_str()), ("belay", "one"));
 }
 
 #[test]
@@ -31,7 +30,7 @@ fn decisions_get_what_the_options_say() {
     let expected = Settings {
         field_manager: "roller".to_owned(),
         migrate_from: Some("older".to_owned()),
-        revert_window: belay_api::Duration::from_secs(0),
+        revert_window: Duration::from_secs(0),
         max_concurrent_rollouts: 50,
         scaled_objects: true,
         pause_marks: vec!["old.example/paused-by".to_owned(), "old.example/at".to_owned()],
@@ -49,7 +48,7 @@ fn the_scope_is_the_cluster_or_the_own_namespace(
     #[case] words: &str,
     #[case] expected: Option<&str>,
 ) {
-    assert_eq!(config(words).unwrap().scope.namespace(), expected);
+    assert_eq!(config(words).unwrap().options.only.as_deref(), expected);
 }
 
 /// A credential can reveal too much to a namespace only if several namespaces share it.
@@ -63,7 +62,7 @@ fn the_scope_is_the_cluster_or_the_own_namespace(
 #[case("--github-token-file /token --scope namespace", true)]
 #[case("--github-token-file /token --scope namespace --allow-repo shop=acme/api", false)]
 fn a_private_repository_may_be_followed(#[case] words: &str, #[case] expected: bool) {
-    let allow = config(words).unwrap().allow;
+    let allow = config(words).unwrap().options.allow;
     assert_eq!(allow.may_follow("shop", "acme/web", true), expected);
     assert!(allow.may_follow("shop", "acme/web", false));
 }
@@ -114,7 +113,7 @@ fn an_image_is_asked_for_on_the_mirror(
     #[case] host: &str,
     #[case] repository: &str,
 ) {
-    let registry = config("--registry-mirror docker.io=mirror.corp/hub").unwrap().registry;
+    let registry = config("--registry-mirror docker.io=mirror.corp/hub").unwrap().options.registry;
     let asked = registry.asked(&belay_adapters::registry::Image::parse(image).unwrap());
     assert_eq!((asked.registry(), asked.repository()), (host, repository));
 }
@@ -155,12 +154,14 @@ fn who_may_see_the_debug_pages_follows_from_the_token() {
 #[case("--registry-credentials-for blog=ghcr.io", false)]
 fn the_operators_registry_credentials_need_a_rule(#[case] words: &str, #[case] expected: bool) {
     let image = belay_adapters::registry::Image::parse("ghcr.io/acme/web:1").unwrap();
-    assert_eq!(config(words).unwrap().allow.shares_credentials("shop", &image), expected);
+    let allow = config(words).unwrap().options.allow;
+    assert_eq!(allow.shares_credentials("shop", &image), expected);
 }
 
 #[test]
 fn a_registry_with_the_operators_credentials_may_be_behind_a_private_endpoint() {
-    let hosts = config("--registry-credentials-for shop=acme.azurecr.io").unwrap().registry.hosts;
+    let config = config("--registry-credentials-for shop=acme.azurecr.io").unwrap();
+    let hosts = config.options.registry.hosts;
     let allows = |host| hosts.check_address(host, [10, 0, 0, 7].into()).is_ok();
     assert_eq!(["acme.azurecr.io", "other.azurecr.io"].map(allows), [true, false]);
 }
@@ -174,12 +175,12 @@ fn a_registry_with_the_operators_credentials_may_be_behind_a_private_endpoint() 
 #[case("--notify-namespace team=", Some("expected NAME=VALUE"))]
 #[case("--notify-type team=failed", Some("release.failed"))]
 #[case("--notify-format team=slack", Some("full, text or teams"))]
-fn a_webhook_s_options_name_it(#[case] words: &str, #[case] problem: Option<&str>) {
+fn the_options_of_a_webhook_must_name_it(#[case] words: &str, #[case] problem: Option<&str>) {
     use belay_engine::notification::{Format, Kind, Subscription};
 
     match (config(&format!("--notify-dir /etc/team,/etc/all {words}")), problem) {
         (Ok(config), None) => {
-            let all = config.notify.unwrap().subscriptions;
+            let all = config.options.notify.unwrap().subscriptions;
             let (namespaces, types) = (vec!["pay".to_owned()], vec![Kind::Resumed]);
             assert_eq!(all["team"], Subscription { namespaces, types, format: Format::Text });
             assert_eq!(all["all"], Subscription::default());

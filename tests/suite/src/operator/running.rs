@@ -12,9 +12,9 @@ use belay_adapters::{
 use belay_engine::settings::{Settings, Windows};
 use belay_operator::{
     admin::Inspect as _,
-    config::{Allow, AnalysisConfig, RegistryConfig},
+    config::{Allow, AnalysisConfig, Options, RegistryConfig},
     metrics::Metrics,
-    run::{Handle, Options, Parts, operate},
+    run::{Handle, Parts, operate},
 };
 use belay_testkit::wait;
 use tokio::sync::oneshot;
@@ -214,7 +214,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
             lease,
             absence: Duration::ZERO,
             concurrency,
-            metrics,
         },
+        metrics,
     })
 }

@@ -1,0 +1,87 @@
+//! The part of the configuration that the running operator uses, and the engine never sees.
+
+use std::time::Duration;
+
+use belay_adapters::{
+    argocd::ArgoCd, egress::Proxy, forge::Credential, notify, registry::HostPolicy,
+};
+
+use super::{Allow, AnalysisConfig, ConfigError, RegistryConfig, argo, notifications};
+use crate::cli::{Run, ScopeKind};
+
+/// The Lease duration: how long a standby waits for a leader that is gone.
+const LEASE_DURATION: Duration = Duration::from_secs(15);
+/// Another installation counts as gone once its Lease has not been renewed for this long. That is
+/// longer than it needs to recover from the loss of a node.
+const TAKEOVER_DELAY: Duration = Duration::from_mins(5);
+/// How many reconciles may run at a time. Each has at most one request to the API server open.
+const MAX_RECONCILES: usize = 16;
+
+/// Configuration that decisions do not depend on.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The only namespace to follow, or `None` for all.
+    pub only: Option<String>,
+    pub registry: RegistryConfig,
+    /// The repositories and registries that tenants may use.
+    pub allow: Allow,
+    /// `None` if analysis is off.
+    pub analysis: Option<AnalysisConfig>,
+    /// The server of the driver `argocd`.
+    pub argocd: Option<ArgoCd>,
+    /// `None` without webhooks.
+    pub notify: Option<notify::Settings>,
+    /// The Lease's holder identity: the name of the pod.
+    pub holder: String,
+    /// The Lease duration.
+    pub lease: Duration,
+    /// How long another installation's Lease must go unrenewed before this one takes its targets
+    /// over.
+    pub absence: Duration,
+    /// How many reconciles may run at a time.
+    pub concurrency: usize,
+}
+
+impl Options {
+    pub(super) fn of(
+        run: &Run,
+        github: &Credential,
+        hosts: &HostPolicy,
+        proxy: Option<Proxy>,
+    ) -> Result<Self, ConfigError> {
+        let only = match run.scope {
+            ScopeKind::Cluster => None,
+            ScopeKind::Namespace => Some(run.namespace.clone()),
+        };
+        let analysis =
+            run.analysis.then(|| AnalysisConfig { instance_id: run.analysis_instance_id.clone() });
+
+        Ok(Self {
+            only,
+            allow: allow(run, github),
+            analysis,
+            notify: notifications::settings(run, hosts, proxy.as_ref())?,
+            argocd: argo::argocd(run, hosts, proxy.as_ref())?,
+            registry: RegistryConfig::of(run, proxy)?,
+            // In a pod, the host name is the pod's name.
+            holder: std::env::var("HOSTNAME").unwrap_or_else(|_| "belay-operator".to_owned()),
+            lease: LEASE_DURATION,
+            absence: TAKEOVER_DELAY,
+            concurrency: MAX_RECONCILES,
+        })
+    }
+}
+
+/// Builds the limits on tenants. An operator for the whole cluster serves several teams, so none of
+/// them may use its credentials without a rule.
+fn allow(run: &Run, github: &Credential) -> Allow {
+    let is_shared = run.scope == ScopeKind::Cluster;
+    let shares_credential = is_shared && !github.is_anonymous();
+    let allow = Allow::new(shares_credential, run.allow_repo.clone(), run.allow_registry.clone())
+        .with_deployments(run.allow_deployment.clone());
+
+    if is_shared || !run.registry_credentials_for.is_empty() {
+        return allow.with_credentials_for(run.registry_credentials_for.clone());
+    }
+    allow
+}
