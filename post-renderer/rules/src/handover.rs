@@ -6,9 +6,12 @@
 use std::fmt;
 
 use belay_workload::{ContainerName, WorkloadKind};
+use json_patch::{
+    AddOperation, PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf,
+};
 use serde_json::{Value, json};
 
-use super::{Settings, object::pointer_step};
+use super::Settings;
 
 /// A part of a workload that gets another owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,63 +61,75 @@ impl fmt::Display for Part {
 /// Returns the operations of a JSON patch that hands the parts over. There are none if nothing
 /// needs to change. The patch fails if the entries have changed their order in the meantime.
 pub fn patch(live: &Value, kind: WorkloadKind, parts: &[Part], settings: &Settings) -> Vec<Value> {
-    let entries = live["metadata"]["managedFields"].as_array().map_or(&[][..], Vec::as_slice);
-    let mut operations = Vec::new();
+    let Some(entries) = live["metadata"]["managedFields"].as_array() else { return Vec::new() };
 
     // Start at the end, because removing an entry moves those after it.
+    let mut operations = Vec::new();
     for (index, entry) in entries.iter().enumerate().rev() {
-        let manager = entry["manager"].as_str().unwrap_or_default();
-        if settings.is_helm_manager(manager) {
-            continue;
-        }
+        operations.extend(patch_entry(index, entry, kind, parts, settings));
+    }
+    operations.iter().map(|operation| json!(operation)).collect()
+}
 
-        let entry_path = format!("/metadata/managedFields/{index}");
-        let mut fields = entry["fieldsV1"].clone();
-        let is_operator = settings.owners.iter().any(|owner| owner == manager)
-            && fields["f:metadata"]["f:annotations"].is_object();
+/// Returns the operations for the entry of `managedFields` at `index`.
+fn patch_entry(
+    index: usize,
+    entry: &Value,
+    kind: WorkloadKind,
+    parts: &[Part],
+    settings: &Settings,
+) -> Vec<PatchOperation> {
+    let manager = entry["manager"].as_str().unwrap_or_default();
+    if settings.is_helm_manager(manager) {
+        return Vec::new();
+    }
 
-        let mut changes = Vec::new();
-        for part in parts {
-            let keys = part.keys(kind);
-            if is_operator && matches!(part, Part::Mark(_)) {
-                let pointer: String = keys.iter().map(|key| pointer_step(key)).collect();
-                let path = format!("{entry_path}/fieldsV1{pointer}");
-                changes.push(json!({ "op": "add", "path": path, "value": {} }));
-            } else if let Some(pointer) = remove(&mut fields, &keys) {
-                changes.push(
-                    json!({ "op": "remove", "path": format!("{entry_path}/fieldsV1{pointer}") }),
-                );
-            }
-        }
-        if changes.is_empty() {
-            continue;
-        }
+    let entry_path = PointerBuf::from_tokens(["metadata", "managedFields", &index.to_string()]);
+    let fields_path = entry_path.with_trailing_token("fieldsV1");
+    let mut fields = entry["fieldsV1"].clone();
+    let is_operator = settings.owners.iter().any(|owner| owner == manager)
+        && fields["f:metadata"]["f:annotations"].is_object();
 
-        operations.push(
-            json!({ "op": "test", "path": format!("{entry_path}/manager"), "value": manager }),
-        );
-        if fields == json!({}) {
-            operations.push(json!({ "op": "remove", "path": entry_path }));
-        } else {
-            operations.append(&mut changes);
+    let mut changes = Vec::new();
+    for part in parts {
+        let keys = part.keys(kind);
+        if is_operator && matches!(part, Part::Mark(_)) {
+            let path = fields_path.concat(&PointerBuf::from_tokens(&keys));
+            changes.push(PatchOperation::Add(AddOperation { path, value: json!({}) }));
+        } else if let Some(removed) = remove(&mut fields, &keys) {
+            let path = fields_path.concat(&removed);
+            changes.push(PatchOperation::Remove(RemoveOperation { path }));
         }
+    }
+    if changes.is_empty() {
+        return changes;
+    }
+
+    let path = entry_path.with_trailing_token("manager");
+    let mut operations = vec![PatchOperation::Test(TestOperation { path, value: manager.into() })];
+    if fields == json!({}) {
+        operations.push(PatchOperation::Remove(RemoveOperation { path: entry_path }));
+    } else {
+        operations.append(&mut changes);
     }
     operations
 }
 
 /// Removes a key, and each parent that becomes empty, because an empty parent would count as owned.
 /// Returns the JSON pointer to the outermost key that was removed.
-fn remove(fields: &mut Value, keys: &[String]) -> Option<String> {
+fn remove(fields: &mut Value, keys: &[String]) -> Option<PointerBuf> {
     let (key, rest) = keys.split_first()?;
     let child = fields.get_mut(key)?;
+    let pointer = PointerBuf::from_tokens([key]);
     if !rest.is_empty() {
         let below = remove(child, rest)?;
         if *child != json!({}) {
-            return Some(pointer_step(key) + &below);
+            return Some(pointer.concat(&below));
         }
     }
+
     fields.as_object_mut()?.remove(key);
-    Some(pointer_step(key))
+    Some(pointer)
 }
 
 #[cfg(test)]
@@ -155,5 +170,23 @@ mod tests {
                 remove(&format!("{pod}/f:initContainers")),
             ]
         );
+    }
+
+    /// Users see this text in a `kubectl patch` command.
+    #[test]
+    fn the_patch_gives_a_mark_to_the_operator_and_escapes_its_name() {
+        let fields = json!({ "f:metadata": { "f:annotations": { "f:other": {} } } });
+        let entry = json!({ "manager": "belay-operator", "fieldsV1": fields });
+        let live = json!({ "metadata": { "managedFields": [entry] } });
+        let parts = [Part::Mark("a.dev/b".to_owned())];
+
+        let operations = patch(&live, WorkloadKind::Deployment, &parts, &Settings::default());
+
+        let expected = concat!(
+            r#"[{"op":"test","path":"/metadata/managedFields/0/manager","value":"belay-operator"},"#,
+            r#"{"op":"add","path":"/metadata/managedFields/0/fieldsV1/f:metadata/f:annotations/"#,
+            r#"f:a.dev~1b","value":{}}]"#,
+        );
+        assert_eq!(Value::from(operations).to_string(), expected);
     }
 }
