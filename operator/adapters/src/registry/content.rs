@@ -3,26 +3,22 @@
 //! Responses are verified against their digests. They are cached, because Docker Hub counts each
 //! GET of a manifest as a pull.
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use belay_engine::observed::ImageDetails;
 use http::{Method, StatusCode};
 use jiff::Timestamp;
 use oci_client::manifest::{ImageIndexEntry, OciManifest};
 use serde::Deserialize;
-use tokio::sync::OnceCell;
 
 use super::{
     Image, Platform, Registry, RegistryError, Stage,
+    cache::{ImageConfig, Manifest, Member},
     exchange::{Access, RegistryRequest, Reply},
     head::sha256,
 };
 use crate::object::Object;
 
-const CACHE_SIZE: usize = 4096;
 /// An index with more platforms counts as unrestricted, to limit the cache's size.
 const MAX_PLATFORMS: usize = 64;
 /// A longer label is not kept, for the same reason.
@@ -47,67 +43,6 @@ pub enum Content {
     },
     /// Another artifact, such as a Helm chart or a signature.
     Other { is_chart: bool },
-}
-
-/// An image of an index.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Member {
-    /// `None` if the image does not restrict the platform.
-    pub platform: Option<Platform>,
-    pub digest: String,
-}
-
-/// The part of a manifest that is cached.
-#[derive(Clone)]
-enum Manifest {
-    Index {
-        platforms: Vec<Platform>,
-        /// The digest of the member whose date and labels stand for the whole index.
-        representative: Option<String>,
-        members: Vec<Member>,
-        details: ImageDetails,
-    },
-    Image {
-        /// The digest of the image's configuration.
-        config: String,
-        details: ImageDetails,
-    },
-    Other {
-        is_chart: bool,
-    },
-}
-
-#[derive(Clone)]
-struct ImageConfig {
-    platform: Platform,
-    built: Option<Timestamp>,
-    details: ImageDetails,
-}
-
-#[derive(Default)]
-pub(super) struct ContentCache {
-    manifests: DigestCache<Manifest>,
-    configs: DigestCache<ImageConfig>,
-}
-
-/// Caches values by `REGISTRY/REPOSITORY@DIGEST`. Concurrent readers of a value share one request.
-struct DigestCache<T>(Mutex<HashMap<String, Arc<OnceCell<T>>>>);
-
-impl<T> Default for DigestCache<T> {
-    fn default() -> Self {
-        Self(Mutex::default())
-    }
-}
-
-impl<T> DigestCache<T> {
-    fn cell(&self, image: &Image, digest: &str) -> Arc<OnceCell<T>> {
-        let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if cache.len() >= CACHE_SIZE {
-            cache.clear();
-        }
-        let key = format!("{}/{}@{digest}", image.registry(), image.repository());
-        cache.entry(key).or_default().clone()
-    }
 }
 
 impl Registry {

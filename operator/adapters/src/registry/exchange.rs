@@ -15,7 +15,7 @@ use reqwest::Url;
 
 use super::{
     HostPolicy, Identity, Lookup, PullCredential, Refusal, RegistryError, Stage,
-    content::ContentCache,
+    cache::ContentCache,
     error::TOO_LARGE,
     hosts::host_and_port,
     identity::Tokens,

@@ -11,6 +11,7 @@
 //! `oci-client` parses references and manifests. Its client is not used, because it resolves names
 //! and follows redirects without checks, and reads responses without a size limit.
 
+mod cache;
 mod challenge;
 mod content;
 mod credential;
@@ -34,7 +35,8 @@ mod token;
 
 pub(crate) use self::resolver::CheckedResolver;
 pub use self::{
-    content::{Content, Member},
+    cache::Member,
+    content::Content,
     credential::PullCredential,
     error::{RegistryError, Stage},
     exchange::{Access, Registry, Settings},

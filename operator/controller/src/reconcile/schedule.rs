@@ -1,6 +1,6 @@
 //! Arranges what the next reconcile needs: polls, watches, lookups and a wake-up.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use belay_adapters::cluster::PodWatch;
 use belay_engine::{
@@ -9,9 +9,12 @@ use belay_engine::{
 };
 use jiff::SignedDuration;
 
-use super::{observe::Prefetched, source::SourceRequest};
+use super::{
+    observe::Prefetched,
+    source::{SourceRequest, image_check},
+};
 use crate::{
-    images::{self, ImageCheck},
+    images,
     key::{Key, TargetId},
     lookups::Lookups,
     memory::{WatchedPods, wait_until},
@@ -157,28 +160,4 @@ impl Operator {
             image == renewed || now.duration_since(answer.read()) < IMAGE_ANSWER_TTL
         });
     }
-}
-
-/// Builds a check without platforms, which needs only a HEAD request.
-pub(super) fn image_check(snapshot: &Snapshot, image: &str) -> Option<ImageCheck> {
-    let workload = snapshot.workload.clone()?;
-    // An admission webhook may have rewritten Belay's images to another registry. The registry that
-    // Belay wrote must stay allowed.
-    let is_live = |stored: &String| {
-        workload.facts.containers.iter().any(|container| container.live.image == *stored)
-    };
-
-    let statuses = snapshot.releases.iter().filter_map(|release| release.status.as_ref());
-    let applied_images = statuses
-        .flat_map(|status| &status.images)
-        .filter(|image| image.stored.as_ref().is_some_and(is_live))
-        .map(|image| image.asked.clone())
-        .collect();
-    Some(ImageCheck {
-        workload,
-        image: image.to_owned(),
-        applied_images,
-        platforms: BTreeSet::new(),
-        with_date: false,
-    })
 }

@@ -1,5 +1,7 @@
 //! What a target needs from its source, and what the pollers have for it.
 
+use std::collections::BTreeSet;
+
 use belay_adapters::forge::View;
 use belay_engine::{
     Timestamp,
@@ -7,10 +9,9 @@ use belay_engine::{
     selection::{Query, ReleaseQuery},
 };
 
-use super::schedule::image_check;
 use crate::{
     forge::{self, RepoAccess},
-    images::PullIdentity,
+    images::{ImageCheck, PullIdentity},
     key::Key,
     operator::Operator,
     stores::Snapshot,
@@ -98,4 +99,28 @@ impl Operator {
             SourceRequest::Tags(request) => self.tags.answer(request),
         }
     }
+}
+
+/// Builds a check without platforms, which needs only a HEAD request.
+pub(super) fn image_check(snapshot: &Snapshot, image: &str) -> Option<ImageCheck> {
+    let workload = snapshot.workload.clone()?;
+    // An admission webhook may have rewritten Belay's images to another registry. The registry that
+    // Belay wrote must stay allowed.
+    let is_live = |stored: &String| {
+        workload.facts.containers.iter().any(|container| container.live.image == *stored)
+    };
+
+    let statuses = snapshot.releases.iter().filter_map(|release| release.status.as_ref());
+    let applied_images = statuses
+        .flat_map(|status| &status.images)
+        .filter(|image| image.stored.as_ref().is_some_and(is_live))
+        .map(|image| image.asked.clone())
+        .collect();
+    Some(ImageCheck {
+        workload,
+        image: image.to_owned(),
+        applied_images,
+        platforms: BTreeSet::new(),
+        with_date: false,
+    })
 }

@@ -10,7 +10,7 @@ use jiff::SignedDuration;
 use super::{Check, Move, ownership};
 use crate::{
     observed::DryRun,
-    plan::{Intent, Lookup, Outcome, findings::Findings, pause, target::Target},
+    plan::{Intent, Lookup, Outcome, findings::Findings, target::Target},
     time,
 };
 
@@ -18,19 +18,13 @@ use crate::{
 /// time.
 const MAX_AGE: SignedDuration = SignedDuration::from_secs(30);
 
-/// A dry run is needed only if something depends on the apply before it is made: other members, a
-/// migration or a KEDA pause. Otherwise the apply itself is the test.
-pub(super) fn is_needed(target: &Target<'_>) -> bool {
-    !target.peers.is_empty() || target.config.before.is_some() || pause::will_pause(target)
-}
-
 fn own<'a>(target: &Target<'a>) -> Option<&'a DryRun> {
     target.observed.automation.dry_runs.get(target.config.target.as_str()).map(AsRef::as_ref)
 }
 
 /// Continues once a dry run of the target's own apply has been accepted, however long ago.
 pub(super) fn check(target: &Target<'_>, change: &Move<'_>, findings: &mut Findings) -> Check {
-    if !is_needed(target) {
+    if !ownership::needs_dry_run(target) {
         return Continue(());
     }
     let intent = match ownership::check(target, change) {
@@ -55,7 +49,8 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>, findings: &mut Findi
 pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -> Check {
     let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
     let others = behind.map(|peer| (peer.name, peer.dry_run(target, tag)));
-    let own = is_needed(target).then(|| (target.config.target.as_str(), own(target)));
+    let own =
+        ownership::needs_dry_run(target).then(|| (target.config.target.as_str(), own(target)));
 
     let mut outcome = Continue(());
     for (name, dry_run) in own.into_iter().chain(others) {

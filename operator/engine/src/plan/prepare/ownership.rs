@@ -7,7 +7,7 @@
 use belay_api::gates::WaitReason;
 use jiff::Timestamp;
 
-use super::{Move, denial, dry_run};
+use super::{Move, denial};
 use crate::{
     annotations::is_gitops,
     history::name,
@@ -16,6 +16,7 @@ use crate::{
     plan::{
         Intent, Outcome,
         findings::{Findings, Progress, Stall, gitops_message},
+        pause,
         target::Target,
     },
 };
@@ -37,6 +38,12 @@ pub(super) enum ApplyObstacle {
     Denied { message: String, retry: Timestamp },
     /// The request failed and may succeed later.
     Failed { message: String, retry: Timestamp },
+}
+
+/// A dry run is needed only if something depends on the apply before it is made: other members, a
+/// migration or a KEDA pause. Otherwise the apply itself is the test.
+pub(super) fn needs_dry_run(target: &Target<'_>) -> bool {
+    !target.peers.is_empty() || target.config.before.is_some() || pause::will_pause(target)
 }
 
 /// Builds the apply for a move.
@@ -95,7 +102,7 @@ pub(super) fn retry(
     // A Rollback retries by counting a new attempt.
     let retry = refused.retry_time();
     let is_due = refused.attempt.is_none() && target.now >= retry;
-    let needs_dry_run = refused.attempt.is_none() && dry_run::is_needed(target);
+    let is_dry_run = refused.attempt.is_none() && needs_dry_run(target);
 
     match &refused.cause {
         Refusal::Conflict { managers } => {
@@ -111,7 +118,7 @@ pub(super) fn retry(
             if is_allowed { Ok(true) } else { Err(ApplyObstacle::Conflict(managers.clone())) }
         }
         Refusal::Denied { .. } | Refusal::Failed { .. } if is_due => Ok(false),
-        Refusal::Failed { message } if !needs_dry_run || refused.times < MAX_FAILURES => {
+        Refusal::Failed { message } if !is_dry_run || refused.times < MAX_FAILURES => {
             Err(ApplyObstacle::Failed { message: message.clone(), retry })
         }
         Refusal::Denied { message } | Refusal::Failed { message } => {
