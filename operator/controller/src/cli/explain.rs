@@ -15,7 +15,7 @@ pub struct Explain {
     #[arg(value_name = "OWNER/NAME", value_parser = repository)]
     pub repository: Source,
 
-    /// The tag of the running image; without it, every release counts as newer
+    /// The tag of the running image. Without this option, every version counts as newer
     #[arg(long, value_name = "TAG", value_parser = tag)]
     pub running: Option<String>,
 
@@ -34,8 +34,8 @@ pub struct Explain {
     #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CA_FILE")]
     pub registry_ca_file: Option<PathBuf>,
 
-    /// Allow the registry's token server to have a private address; http:// allows plain HTTP, also
-    /// for the registry; repeatable
+    /// Allow the registry's token server to have a private address. The prefix http:// allows plain
+    /// HTTP, also for the registry itself. You can repeat this option
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', env = "BELAY_ALLOW_HOST")]
     pub allow_host: Vec<AllowedHost>,
 

@@ -33,8 +33,8 @@ pub use self::{
 /// Updates annotated workloads to the newest GitHub release or registry tag, watches each rollout,
 /// and rolls back if it fails.
 ///
-/// An option's environment variable, if it has one, is shown next to it. Exit codes: 0 success;
-/// 1 failed; 2 wrong usage.
+/// An option's environment variable, if it has one, is shown next to it. The exit code is 0 after
+/// success, 1 after a failure, and 2 if the command line is wrong.
 #[derive(Debug, Parser)]
 #[command(name = "belay-operator", version, max_term_width = 100)]
 #[command(long_version = belay_connect::build::long_version())]
@@ -52,13 +52,13 @@ pub enum Command {
     Run(Box<Run>),
     /// Reads the releases of a repository once, and shows why each would or would not be deployed
     ///
-    /// Annotations are given as options: --range '^1' stands for the annotation range. Contacts no
-    /// cluster, and checks no image.
+    /// Give the annotations as options. For example, --range '^1' stands for the annotation range.
+    /// This command contacts no cluster, and checks no image.
     Explain(Box<Explain>),
     /// Removes all of Belay's pauses from KEDA ScaledObjects, and prints one line for each
     ///
-    /// Stop the operator first, or use --stop. Does nothing without KEDA. Exits with 1 and lists
-    /// the remaining pauses if it cannot remove them all.
+    /// Stop the operator first, or use --stop. Without KEDA, this command does nothing. If it
+    /// cannot remove all pauses, it lists the remaining ones and exits with 1.
     ReleasePauses(Box<ReleasePauses>),
     /// Recomputes the plan from the saved output of /debug/targets/NAMESPACE/NAME
     #[command(hide = true)]
@@ -75,7 +75,7 @@ pub struct Replay {
 /// The GitHub options that `run` and `explain` share.
 #[derive(Debug, Clone, clap::Args)]
 pub struct GithubArguments {
-    /// The base URL of GitHub's API; https://HOST/api/v3 for GitHub Enterprise Server
+    /// The base URL of GitHub's API. For GitHub Enterprise Server, use https://HOST/api/v3
     #[arg(
         long,
         value_name = "URL",
@@ -85,8 +85,8 @@ pub struct GithubArguments {
     )]
     pub github_url: Url,
 
-    /// A file with a token, read again before each use; without one GitHub allows 60 requests an
-    /// hour, for public repositories only
+    /// A file with a GitHub token, read again before each use. Without a token, GitHub allows 60
+    /// requests an hour, and only for public repositories
     #[arg(long, value_name = "FILE", env = "BELAY_GITHUB_TOKEN_FILE")]
     pub github_token_file: Option<PathBuf>,
 
@@ -109,7 +109,8 @@ pub struct GithubArguments {
     )]
     pub github_app_key_file: Option<PathBuf>,
 
-    /// Use only this installation of the App; default: the installation of each repository's owner
+    /// Use only this installation of the App. By default, Belay uses the installation of each
+    /// repository's owner
     #[arg(
         long,
         value_name = "ID",

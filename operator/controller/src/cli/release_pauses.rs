@@ -7,7 +7,7 @@ use super::{LogArguments, values};
 
 #[derive(Debug, Args)]
 pub struct ReleasePauses {
-    /// Only ScaledObjects in this namespace; default: all namespaces
+    /// Remove only the pauses in this namespace. By default, all namespaces are searched
     #[arg(long, value_name = "NS", value_parser = values::namespace)]
     pub namespace: Option<String>,
 
@@ -15,7 +15,8 @@ pub struct ReleasePauses {
     #[arg(long, value_name = "PREFIX", default_value_t, env = "BELAY_ANNOTATION_PREFIX")]
     pub annotation_prefix: AnnotationPrefix,
 
-    /// The full annotation key with which a previous operator marked its pauses; repeatable
+    /// The full key of the annotation with which an older operator marked the ScaledObjects that it
+    /// paused. You can repeat this option
     #[arg(
         long,
         value_name = "KEY",
@@ -25,8 +26,8 @@ pub struct ReleasePauses {
     )]
     pub migrate_pause_mark: Vec<String>,
 
-    /// First scale this operator Deployment to zero and wait until it releases its Lease, so that
-    /// it cannot pause again
+    /// First scale this Deployment of the operator to zero, and wait until it gives up its Lease,
+    /// so that it cannot pause a ScaledObject again
     #[arg(long, value_name = "NS/NAME", value_parser = values::namespaced_name)]
     pub stop: Option<(String, String)>,
 

@@ -1,4 +1,4 @@
-//! `belay-operator run`
+//! The options of `belay-operator run`.
 
 use std::{
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
@@ -15,12 +15,12 @@ use crate::config::{CredentialRule, RegistryRule, RepoRule};
 
 #[derive(Debug, Args)]
 pub struct Run {
-    /// Which workloads to follow
+    /// Whether Belay follows the workloads of the whole cluster or of one namespace
     #[arg(long, value_enum, default_value_t = ScopeKind::Cluster, env = "BELAY_SCOPE")]
     pub scope: ScopeKind,
 
-    /// The operator's own namespace, which holds its Lease; with --scope namespace, only its
-    /// workloads are followed
+    /// The operator's own namespace, which holds its Lease. With --scope namespace, Belay follows
+    /// only the workloads in this namespace
     #[arg(long, value_name = "NS", value_parser = values::namespace, env = "BELAY_NAMESPACE")]
     pub namespace: String,
 
@@ -39,8 +39,8 @@ pub struct Run {
     )]
     pub kinds: Vec<WorkloadKind>,
 
-    /// Delete an unready pod that blocks the rollout or rollback of an ordered StatefulSet; needs
-    /// delete on pods
+    /// Delete an unready pod that blocks the rollout or rollback of an ordered StatefulSet. The
+    /// operator needs permission to delete pods
     #[arg(
         long,
         value_name = "true|false",
@@ -81,8 +81,8 @@ pub struct Run {
     )]
     pub migrate_from_field_manager: Option<String>,
 
-    /// The full annotation key with which a previous operator marked its pauses of
-    /// ScaledObjects, which Belay then removes; repeatable
+    /// The full key of the annotation with which an older operator marked the KEDA ScaledObjects
+    /// that it paused. Belay removes those pauses. You can repeat this option
     #[arg(
         long,
         value_name = "KEY",
@@ -108,9 +108,9 @@ pub struct Run {
     #[arg(long, value_enum, default_value_t = IdentityKind::None, env = "BELAY_REGISTRY_IDENTITY")]
     pub registry_identity: IdentityKind,
 
-    /// Which namespaces and images may use the operator's own credentials and identity; the
-    /// namespace may contain * and ?; repeatable. Default: all with --scope namespace, none with
-    /// --scope cluster
+    /// Let the workloads of a namespace use the operator's own credentials and cloud identity for
+    /// these images. The namespace may contain * and ?. You can repeat this option. By default, all
+    /// workloads may use them with --scope namespace, and none with --scope cluster
     #[arg(
         long,
         value_name = "NS=HOST[/PATH]",
@@ -124,8 +124,8 @@ pub struct Run {
     #[arg(long, value_name = "URL", env = "BELAY_PROXY", hide_env_values = true)]
     pub proxy: Option<String>,
 
-    /// Hosts, domains and networks that are reached without the proxy, as in Go's NO_PROXY;
-    /// repeatable
+    /// A host, domain or network that Belay reaches without the proxy, written as in Go's NO_PROXY.
+    /// You can repeat this option
     #[arg(
         long,
         value_name = "HOST",
@@ -139,7 +139,8 @@ pub struct Run {
     #[arg(long, value_name = "FILE", requires = "proxy", env = "BELAY_PROXY_CREDENTIALS_FILE")]
     pub proxy_credentials_file: Option<PathBuf>,
 
-    /// Minimum interval between polls of a repository; longer if GitHub's rate limit requires it
+    /// How often Belay asks a source for new versions. It asks less often if GitHub's rate limit
+    /// requires that
     #[arg(
         long,
         value_name = "D",
@@ -149,9 +150,9 @@ pub struct Run {
     )]
     pub poll_interval: Duration,
 
-    /// If Helm restores an older image within this time after a Release became healthy, Belay
-    /// treats that as a manual rollback and keeps it, unless Helm only undoes an upgrade with
-    /// `belay`
+    /// If Helm restores an older image within this time after a version became healthy, Belay takes
+    /// that for a manual rollback and keeps the older image. This does not apply when Helm only
+    /// undoes an upgrade that used the post-renderer
     #[arg(
         long,
         value_name = "D",
@@ -169,7 +170,7 @@ pub struct Run {
     #[arg(long, hide = true, value_parser = values::duration, env = "BELAY_DEMO_REPAIR_AFTER")]
     pub demo_repair_after: Option<Duration>,
 
-    /// Maximum number of rollouts in progress
+    /// The maximum number of rollouts that may be in progress at the same time
     #[arg(
         long,
         value_name = "N",
@@ -179,7 +180,7 @@ pub struct Run {
     )]
     pub max_concurrent_rollouts: u32,
 
-    /// Let workloads set image-check: skip
+    /// Let a workload turn off the check of its images with the annotation image-check: skip
     #[arg(
         long,
         value_name = "true|false",
@@ -191,8 +192,8 @@ pub struct Run {
     )]
     pub allow_image_check_skip: bool,
 
-    /// Run the migrations that workloads name in the annotation before; needs get on CronJobs, and
-    /// get, create and patch on Jobs
+    /// Run the migration that a workload names in its annotation `before`. The operator needs
+    /// permission to get CronJobs, and to get, create and patch Jobs
     #[arg(
         long,
         value_name = "true|false",
@@ -204,8 +205,8 @@ pub struct Run {
     )]
     pub migrations: bool,
 
-    /// Use the pull secrets of pods and ServiceAccounts for image checks; needs get on Secrets and
-    /// ServiceAccounts
+    /// Use the pull secrets of pods and ServiceAccounts to check images. The operator needs
+    /// permission to get Secrets and ServiceAccounts
     #[arg(
         long,
         value_name = "true|false",
@@ -217,7 +218,8 @@ pub struct Run {
     )]
     pub read_pull_secrets: bool,
 
-    /// Check that images support the nodes' platforms; needs list and watch on nodes
+    /// Check that images support the platforms of the nodes. The operator needs permission to list
+    /// and watch nodes
     #[arg(
         long,
         value_name = "true|false",
@@ -229,7 +231,8 @@ pub struct Run {
     )]
     pub check_platforms: bool,
 
-    /// Check images from the first host on the second, which can include a path; repeatable
+    /// Look for the images of the first host on the second host, which can include a path. Belay
+    /// never writes the mirror into a workload. You can repeat this option
     #[arg(
         long,
         value_name = "HOST=HOST",
@@ -239,24 +242,25 @@ pub struct Run {
     )]
     pub registry_mirror: Vec<(String, String)>,
 
-    /// Private repositories that a namespace's workloads may follow, with the wildcards * and ?;
-    /// repeatable. Default: all with --scope namespace, none with --scope cluster and a token.
-    /// Public repositories are always allowed
+    /// Let the workloads of a namespace follow a private GitHub repository. Each part may contain *
+    /// and ?, and you can repeat this option. By default, all repositories are allowed with --scope
+    /// namespace, and only public ones with --scope cluster and a token. Public repositories are
+    /// always allowed
     #[arg(long, value_name = "NS=OWNER/NAME", value_delimiter = ',', env = "BELAY_ALLOW_REPO")]
     pub allow_repo: Vec<RepoRule>,
 
-    /// A registry, or a path on one, that Belay is allowed to check and deploy from; repeatable.
-    /// Default: the hosts of the workload's running images
+    /// Let Belay check and deploy images from this registry, or from a path on it. You can repeat
+    /// this option. By default, Belay checks only the registries of a workload's running images
     #[arg(long, value_name = "HOST[/PATH]", value_delimiter = ',', env = "BELAY_ALLOW_REGISTRY")]
     pub allow_registry: Vec<RegistryRule>,
 
-    /// Allow a host with a loopback, link-local or private address. The port is optional; http://
-    /// also allows plain HTTP; repeatable
+    /// Let Belay contact a host with a loopback, link-local or private address. The port is
+    /// optional, and the prefix http:// also allows plain HTTP. You can repeat this option
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', env = "BELAY_ALLOW_HOST")]
     pub allow_host: Vec<AllowedHost>,
 
-    /// Run Argo Rollouts' analysis templates for each release; needs list on both kinds of
-    /// template, and list, watch and create on AnalysisRuns
+    /// Run Argo Rollouts' analysis templates for each Release. The operator needs permission to
+    /// list both kinds of template, and to list, watch and create AnalysisRuns
     #[arg(long, env = "BELAY_ANALYSIS")]
     pub analysis: bool,
 
@@ -264,8 +268,8 @@ pub struct Run {
     #[arg(long, value_name = "ID", env = "BELAY_ANALYSIS_INSTANCE_ID")]
     pub analysis_instance_id: Option<String>,
 
-    /// Repositories in which a namespace's Rollbacks may create GitHub deployments, with the
-    /// wildcards * and ?; repeatable. Default: none
+    /// Let the Rollbacks of a namespace create GitHub deployments in a repository. Each part may
+    /// contain * and ?, and you can repeat this option. By default, no repository is allowed
     #[arg(
         long,
         value_name = "NS=OWNER/NAME",
@@ -286,13 +290,14 @@ pub struct Run {
     #[arg(long, value_name = "FILE", env = "BELAY_ARGOCD_CA_FILE")]
     pub argocd_ca_file: Option<PathBuf>,
 
-    /// Send notifications to the webhook whose address and signing key are the files url and key in
-    /// this directory, read again before each use; repeatable
+    /// Send notifications to a webhook. The directory holds its address in the file url, and its
+    /// signing key in the file key. Belay reads them again before each use. You can repeat this
+    /// option
     #[arg(long, value_name = "DIR", value_delimiter = ',', env = "BELAY_NOTIFY_DIR")]
     pub notify_dir: Vec<PathBuf>,
 
-    /// Send the webhook whose directory is called NAME only the events of this namespace;
-    /// repeatable
+    /// Send only the events of this namespace to the webhook NAME, which is the last part of a
+    /// --notify-dir. You can repeat this option
     #[arg(
         long,
         value_name = "NAME=NAMESPACE",
@@ -301,12 +306,13 @@ pub struct Run {
     )]
     pub notify_namespace: Vec<String>,
 
-    /// Send that webhook only events of this type, such as release.failed; repeatable
+    /// Send only events of this type, such as release.failed, to the webhook NAME. You can repeat
+    /// this option
     #[arg(long, value_name = "NAME=TYPE", value_delimiter = ',', env = "BELAY_NOTIFY_TYPE")]
     pub notify_type: Vec<String>,
 
-    /// The format of that webhook's messages: full (the default), text for only a short text, or
-    /// teams for Microsoft Teams; repeatable
+    /// The format of the messages to the webhook NAME: full (the default), text for only a short
+    /// text, or teams for Microsoft Teams. You can repeat this option
     #[arg(long, value_name = "NAME=FORMAT", value_delimiter = ',', env = "BELAY_NOTIFY_FORMAT")]
     pub notify_format: Vec<String>,
 
@@ -327,8 +333,8 @@ pub struct Run {
     )]
     pub health_bind: SocketAddr,
 
-    /// The listen address for /debug/targets/NAMESPACE/NAME; must be loopback without
-    /// --admin-token-file
+    /// The listen address for /debug/targets/NAMESPACE/NAME. It must be a loopback address, unless
+    /// you set --admin-token-file
     #[arg(
         long,
         value_name = "IP:PORT",
@@ -337,17 +343,22 @@ pub struct Run {
     )]
     pub admin_bind: SocketAddr,
 
-    /// A file with the token that --admin-bind requires, read again before each use
+    /// A file with the token that requests to --admin-bind must carry, read again before each use
     #[arg(long, value_name = "FILE", env = "BELAY_ADMIN_TOKEN_FILE")]
     pub admin_token_file: Option<PathBuf>,
 
-    /// A file with the secrets of the webhook for GitHub and registries, one per line. Without it,
-    /// the webhook is off
+    /// A file with secrets, one per line, for the webhook through which GitHub and registries
+    /// announce new versions. Without this file, the webhook is off
     #[arg(long, value_name = "FILE", env = "BELAY_WEBHOOK_SECRET_FILE")]
     pub webhook_secret_file: Option<PathBuf>,
 
-    /// The listen address for that webhook
-    #[arg(long, value_name = "IP:PORT", default_value_t = SocketAddr::from((Ipv6Addr::UNSPECIFIED, 8082)), env = "BELAY_WEBHOOK_BIND")]
+    /// The listen address for the webhook through which GitHub and registries announce new versions
+    #[arg(
+        long,
+        value_name = "IP:PORT",
+        default_value_t = SocketAddr::from((Ipv6Addr::UNSPECIFIED, 8082)),
+        env = "BELAY_WEBHOOK_BIND"
+    )]
     pub webhook_bind: SocketAddr,
 
     #[command(flatten)]
