@@ -103,7 +103,7 @@ impl<'a> Case<'a> {
                 allowed: self.allowed,
                 missing: &self.missing,
                 flaws: &BTreeMap::new(),
-                standings: &BTreeMap::new(),
+                approvals: &BTreeMap::new(),
                 seen: &BTreeMap::new(),
                 now: at(NOW),
             },

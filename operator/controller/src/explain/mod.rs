@@ -92,7 +92,7 @@ fn select_version(
         allowed: None,
         missing: &BTreeMap::new(),
         flaws: &BTreeMap::new(),
-        standings: &BTreeMap::new(),
+        approvals: &BTreeMap::new(),
         seen: &BTreeMap::new(),
         now,
     };

@@ -79,7 +79,7 @@ pub(super) const WRITES: Definition = counter(
 pub(super) const RELEASES: Definition = counter(
     "belay_release_ended_total",
     &["verdict"],
-    "Activations of Releases that ended or got a verdict",
+    "Times that a version ran until it was judged or replaced",
 );
 pub(super) const ROLLBACKS: Definition =
     counter("belay_rollback_terminal_total", ROLLBACK_LABELS, "Finished Rollbacks");
@@ -135,7 +135,7 @@ pub(super) const TARGET: Definition = gauge(
         "next",
         "gate",
     ],
-    "1 for each target that has a workload. Its newer version `next` waits at `gate`. \
+    "1 for each target that has a workload. `next` is a version that waits, and `gate` says why. \
      `workload_namespace` repeats `namespace`, which a scrape may overwrite",
 );
 pub(super) const ROLLBACK_FAILURE: Definition = gauge(

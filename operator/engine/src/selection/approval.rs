@@ -21,7 +21,7 @@ const EARLIER_REQUESTS: usize = 3;
 
 impl Gates<'_> {
     fn approval(&self, candidate: &Ranked<'_>) -> Option<&ApprovalState> {
-        self.context.standings.get(candidate.release.tag.as_str())
+        self.context.approvals.get(candidate.release.tag.as_str())
     }
 
     fn size(&self, candidate: &Ranked<'_>) -> Approval {

@@ -43,7 +43,7 @@ pub struct Context<'a> {
     /// now.
     pub seen: &'a BTreeMap<String, Timestamp>,
     /// Whether each release was approved or rejected, by release tag.
-    pub standings: &'a BTreeMap<String, ApprovalState>,
+    pub approvals: &'a BTreeMap<String, ApprovalState>,
     pub now: Timestamp,
 }
 

@@ -45,7 +45,7 @@ pub fn has_update(
         allowed: None,
         missing: &BTreeMap::new(),
         flaws: &BTreeMap::new(),
-        standings: &BTreeMap::new(),
+        approvals: &BTreeMap::new(),
         seen: &BTreeMap::new(),
         now,
     };

@@ -120,7 +120,7 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
         allowed: target.allowed(),
         missing: &missing_images(target),
         flaws: &passed_over::flaws(target),
-        standings: &approval::of(target),
+        approvals: &approval::of(target),
         seen: &sightings.times(target),
         now: target.now,
     };

@@ -104,7 +104,7 @@ checks! {
     Owner = "RL105",
     /// No other field manager has taken the image from the operator.
     Overwritten = "RL106",
-    /// The next `helm upgrade` keeps a followed image, if it runs like the last one.
+    /// The next `helm upgrade` keeps the running image, if you run it with the same flags as before.
     Helm = "RL110",
     /// The target's status has no note that needs attention.
     Notes = "RL111",
@@ -112,7 +112,8 @@ checks! {
     Pause = "RL112",
     /// No newer release is blocked, ambiguous, or stuck at the registry.
     Stuck = "RL113",
-    /// The operator has what the target needs, and the target's annotations are on the workload.
+    /// The operator has the settings and permissions that the target needs, and the target's
+    /// annotations are on the workload itself.
     Setup = "RL114",
     /// No label of the pods names another version than the one that they run.
     VersionLabel = "RL115",
@@ -122,10 +123,10 @@ checks! {
     Fields = "RL301",
     /// No hook under Helm 3 runs a different version than its followed workload.
     Hooks = "RL302",
-    /// No Helm hook that Belay's updates skip, such as a migration, uses a followed image.
+    /// No Helm hook, such as a migration, uses an image that Belay updates. Its updates run no hooks.
     SkippedHook = "RL303",
-    /// A chart's settings are valid, reach only the application, and group the workloads of one
-    /// version.
+    /// Belay's annotations in a chart are valid and are on the right workloads, and workloads that
+    /// share a version are in one group.
     Chart = "RL304",
 }
 
