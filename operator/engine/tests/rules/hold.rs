@@ -203,10 +203,10 @@ fn a_release_remembers_the_last_holds_that_have_ended() {
     for _ in 0..=hold_log::LIMIT {
         case.annotate(AnnotationKey::Hold, "true");
         case.annotate(AnnotationKey::HeldBy, RECORD);
-        case.work(100);
+        case.settle(100);
         case.strip(AnnotationKey::Hold);
         case.strip(AnnotationKey::HeldBy);
-        case.work(100);
+        case.settle(100);
     }
 
     let holds = LoggedHold::all(case.release_mut("v1.0.0"), &AnnotationPrefix::default());
