@@ -34,7 +34,7 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Automated")].reason
       name: Reason
       type: string
-    - description: Whether the policy should fire but cannot
+    - description: Whether the policy should roll back but cannot
       jsonPath: .status.conditions[?(@.type=="RollbackBlocked")].status
       name: Blocked
       type: string
@@ -48,7 +48,7 @@ spec:
       name: Status
       priority: 1
       type: string
-    - description: When the policy last fired
+    - description: When the policy last created a Rollback
       jsonPath: .status.lastAutomatedRollbackTime
       name: Fired
       type: date
@@ -217,8 +217,9 @@ spec:
                 type: string
               latchedFor:
                 description: >-
-                  The Release for which the policy last fired. It does not fire again until an
-                  update has activated a newer Release whose condition reaches the opposite status.
+                  The Release for which the policy last triggered a rollback. The policy stays
+                  off until an update deploys a newer Release, and that Release's condition has the
+                  opposite of the trigger's status.
                 maxLength: 253
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$

@@ -39,7 +39,7 @@ spec:
       name: Image
       priority: 1
       type: string
-    - description: When the last activation started
+    - description: When the Release last became active
       jsonPath: .status.activations[-1:].startTime
       name: Started
       type: date
@@ -130,7 +130,9 @@ spec:
                 - message: is immutable
                   rule: self == oldSelf
               workloadRef:
-                description: "The workload that the Release is for. This is informational: the native driver only changes workloads that have Belay's annotations."
+                description: >-
+                  The workload that the Release is for. This field is only for information, and
+                  does not let Belay change that workload. Only the workload's own annotations do.
                 properties:
                   container:
                     description: The container, as `NAME` or `init:NAME`.
@@ -195,7 +197,7 @@ spec:
                       format: date-time
                       type: string
                     verdict:
-                      description: The outcome of the activation. Set once.
+                      description: How this period turned out, such as `Healthy` or `Failed`. Set once.
                       enum:
                       - Healthy
                       - Failed
@@ -312,7 +314,7 @@ spec:
                 - container
                 x-kubernetes-list-type: map
               previousRelease:
-                description: The Release that was active before this one's first activation. Set once.
+                description: The Release that was active before this one first became active. Set once.
                 properties:
                   releaseRef:
                     description: The previous Release.
@@ -342,7 +344,7 @@ spec:
                 - transitionTime
                 type: object
               progress:
-                description: The progress of the current activation's rollout.
+                description: The progress of the rollout since the Release last became active.
                 properties:
                   available:
                     description: The highest number of available new pods so far.
@@ -374,8 +376,9 @@ spec:
                     type: integer
                   succeededTime:
                     description: >-
-                      When the rollout first succeeded. An unstable bake fails at a fixed time after
-                      this. For a Release from a pipeline, this is when its deployment ended.
+                      When the rollout first succeeded. The pods have a limited time from then on to
+                      complete the bake time. For a Release from a pipeline, this is when its
+                      deployment ended.
                     format: date-time
                     type: string
                   updated:

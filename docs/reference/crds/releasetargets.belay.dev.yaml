@@ -127,12 +127,14 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               candidates:
-                description: GitHub releases that might become the next Release, best first.
+                description: The versions that Belay might deploy next, with the preferred one first.
                 items:
-                  description: A candidate for the next Release, and the gate that holds it back.
+                  description: A version that Belay might deploy next, and the check that it has not passed.
                   properties:
                     gate:
-                      description: Why the candidate is not deployed. Absent if it is eligible.
+                      description: >-
+                        The check that keeps this version from being deployed. Absent if it passes all
+                        checks.
                       enum:
                       - Draft
                       - Pattern
@@ -163,8 +165,8 @@ spec:
                       type: string
                     since:
                       description: >-
-                        When the candidate began to wait. It restarts when a wait for the registry
-                        begins.
+                        When this version began to wait. The time is reset when it begins to wait for
+                        the registry.
                       format: date-time
                       type: string
                     tag:
@@ -258,7 +260,9 @@ spec:
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   tag:
-                    description: The image's tag. A fixed tag also has the start of its digest.
+                    description: >-
+                      The image's tag. For a fixed tag such as `main`, the start of the digest is
+                      appended.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -404,7 +408,9 @@ spec:
                     format: date-time
                     type: string
                   tag:
-                    description: The image's tag. A fixed tag also has the start of its digest.
+                    description: >-
+                      The image's tag. For a fixed tag such as `main`, the start of the digest is
+                      appended.
                     maxLength: 512
                     minLength: 1
                     type: string
