@@ -443,7 +443,7 @@ fn describe_last_run(to: &Release, now: Timestamp) -> String {
         None => "never judged".to_owned(),
     };
     let verdict = if history::is_proven(to) && !history::is_healthy(to) {
-        format!("proven, {verdict}")
+        format!("has worked before, {verdict}")
     } else {
         verdict
     };
