@@ -18,7 +18,7 @@ use super::{
 use crate::{
     Cluster, Error, Exit, FIELD_MANAGER, Session,
     cli::change::{ChangeArgs, DryRun},
-    facts::{history::find_digest, live::Live},
+    facts::{explanation::Explanation, history::find_digest, live::Live},
     print::{Line, Paint, Style, object},
     read::{Fact, Parts, Snapshot, lease::Outage, snapshot::installed},
 };
@@ -179,11 +179,23 @@ impl Subject<'_> {
     /// Formats the target for a suggested command: `web -n shop`, or `web` in the context's
     /// namespace.
     pub(super) fn command_args(self) -> String {
-        let cluster = self.cluster;
-        if self.snapshot.namespace == cluster.namespace && !cluster.has_namespace_flag {
-            return self.snapshot.name.clone();
+        match self.namespace_to_name() {
+            Some(namespace) => format!("{} -n {namespace}", self.snapshot.name),
+            None => self.snapshot.name.clone(),
         }
-        format!("{} -n {}", self.snapshot.name, self.snapshot.namespace)
+    }
+
+    /// The next steps of a reason, as commands for this target.
+    pub(super) fn commands(self, explanation: Explanation) -> Vec<String> {
+        explanation.commands(&self.snapshot.name, self.namespace_to_name().as_deref())
+    }
+
+    /// The target's namespace, if a command needs `-n` to find it.
+    fn namespace_to_name(self) -> Option<String> {
+        let cluster = self.cluster;
+        let is_implied =
+            self.snapshot.namespace == cluster.namespace && !cluster.has_namespace_flag;
+        (!is_implied).then(|| self.snapshot.namespace.clone())
     }
 
     /// Formats the heading of a prompt: `Roll back shop/web in context prod-eu`.

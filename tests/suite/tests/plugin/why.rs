@@ -82,7 +82,7 @@ async fn whatever_keeps_a_release_back_shows_in_status_doctor_and_why() -> Resul
     let bed = Bed::new("on-call").await?;
     let operator = bed.following(Wiring::default()).await?;
     bed.release("cli-v3.0.0").await?;
-    shown(&bed, "cli-v3.0.0 Pattern", "belay.dev/tag-pattern").await?;
+    shown(&bed, "cli-v3.0.0 is skipped", "belay.dev/tag-pattern").await?;
     bed.annotate("web", "fail-fast", Value::Null).await?;
     bed.annotate("web", "deadline", "10m".into()).await?;
     bed.publish("v1.1.0+crash-loop")?;

@@ -110,10 +110,7 @@ fn conclude(
     }
 
     let explanation = succeeded.and_then(|condition| explain::<SucceededReason>(&condition.reason));
-    for command in explanation
-        .iter()
-        .flat_map(|explanation| explanation.commands(&target.command_args(), None))
-    {
+    for command in explanation.into_iter().flat_map(|explanation| target.commands(explanation)) {
         session.out.note(format!("hint: {command}"))?;
     }
     Ok(Exit::Bad)

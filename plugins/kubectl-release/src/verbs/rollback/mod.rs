@@ -286,7 +286,7 @@ fn refused(target: Subject<'_>, why: PlanError) -> Error {
             let explanation = Explanation::of(rejection);
             let error = Error::other(format!("roll back {name}: {}", explanation.why()));
             let error = if detail == rejection.describe() { error } else { error.cause(detail) };
-            explanation.commands(&target.command_args(), None).into_iter().fold(error, Error::hint)
+            target.commands(explanation).into_iter().fold(error, Error::hint)
         }
     }
 }
