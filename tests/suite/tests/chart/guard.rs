@@ -36,12 +36,16 @@ pub(crate) async fn guarded(mode: &str) -> Result<Bed> {
     Ok(bed)
 }
 
+/// An API server answers slowly while it compiles the admission policies of other tests.
+pub(crate) const BELAY_TIMEOUT: &str = "50s";
+
 /// Runs Helm on the release `web`, whose chart names 1.0.0. `CHART` stands for that chart.
 async fn helm(bed: &Bed, major: Major, words: &str) -> Result<Finished> {
     let state = tempfile::tempdir()?;
     let registry = bed.image("").replace("/web:", "");
     let chart = format!("{} --set=image.registry={registry}", suite("charts/demo").display());
     let helm = helms::helm(bed.world.cluster, major, state.path()).await?;
+    let helm = helm.env("BELAY_TIMEOUT", BELAY_TIMEOUT);
     let helm = helm.args(words.replace("CHART", &chart).split_whitespace());
     Ok(helm.args(["--namespace", &bed.namespace]).run().await?)
 }

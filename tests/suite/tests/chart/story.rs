@@ -17,7 +17,7 @@ use belay_suite::{
 use belay_testkit::tool::Finished;
 use tempfile::TempDir;
 
-use crate::guard::guarded;
+use crate::guard::{BELAY_TIMEOUT, guarded};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Way {
@@ -150,7 +150,8 @@ impl Story {
         // A replacement fails if the Deployment's status changes while Helm runs.
         let run = self.bed.wait("Helm to meet no other write", || async {
             let helm = helms::helm(self.bed.world.cluster, major, state.path()).await?;
-            let helm = helm.env("BELAY_QUIET", "false").args(words.split(' ').map(spelled));
+            let helm = helm.env("BELAY_QUIET", "false").env("BELAY_TIMEOUT", BELAY_TIMEOUT);
+            let helm = helm.args(words.split(' ').map(spelled));
             let helm = helm.args(method).args(["-n", &self.bed.namespace]);
             let helm = if self.is_in_a_container { helm.in_a_container() } else { helm };
             let ended = helm.run().await?;

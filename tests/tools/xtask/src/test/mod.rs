@@ -128,9 +128,10 @@ fn jobs(cargo: &Cargo, binaries: &[TestBinary], selection: &Selection) -> Result
 }
 
 /// How many executables run at once. With three, two cores stay busy while one executable only
-/// waits. The exhaustive tests load the machine more, and would miss their deadlines.
+/// waits. Some groups load the machine more, so that their tests would miss their deadlines.
 fn lanes(groups: &[Group]) -> usize {
-    if groups.contains(&Group::Exhaustive) { 2 } else { 3 }
+    let is_heavy = |group: &Group| matches!(group, Group::Operator | Group::Exhaustive);
+    if groups.iter().any(is_heavy) { 2 } else { 3 }
 }
 
 /// Takes jobs from the end, so that the short unit tests run beside the last long job.
