@@ -87,10 +87,10 @@ fn every_exit_code_has_its_row_and_stands_in_the_help() {
     let help =
         [belay_post_renderer::program::cli::Cli::command(), belay_operator::cli::Cli::command()];
     for (command, (name, _, codes)) in help.iter().zip(exits::programs()) {
-        let about = command.get_long_about().unwrap().to_string();
-        let (_, documented) = about.split_once("Exit codes: ").unwrap();
-        let documented: Vec<_> =
-            documented.split("; ").filter_map(|entry| entry[..1].parse::<u8>().ok()).collect();
+        let about = command.get_long_about().unwrap().to_string().to_lowercase();
+        let sentence = about.split('.').find(|sentence| sentence.contains("exit code")).unwrap();
+        let documented: Vec<u8> =
+            sentence.split_whitespace().filter_map(|word| word.parse().ok()).collect();
         let codes: Vec<_> = codes.iter().map(|(code, _)| *code).collect();
         assert_eq!(documented, codes, "{name}");
     }
