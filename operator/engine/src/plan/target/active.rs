@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use belay_api::{Release, release::Activation};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Member, Target};
+use super::Target;
 use crate::{
     history::{
         activations, created, end_time, images, is_same, is_written_by_other, last_activation,
@@ -76,19 +76,21 @@ impl<'a> Target<'a> {
 
     /// A Release that has run is preferred to a newer one that has not.
     fn newest_with_live_images(&self, matching: Matching) -> Option<&'a Release> {
-        let has_run = |release: &Release| last_activation(release).is_some();
         self.releases().filter(|release| self.has_live_images(release, matching)).max_by(
-            |left, right| has_run(left).cmp(&has_run(right)).then_with(|| self.by_age(left, right)),
+            |left, right| {
+                let left_has_run = last_activation(left).is_some();
+                let right_has_run = last_activation(right).is_some();
+                left_has_run.cmp(&right_has_run).then_with(|| self.by_age(left, right))
+            },
         )
     }
 
     /// The Release whose activation ended last, other than the active one.
     pub(crate) fn last_active(&self) -> Option<&'a Release> {
-        let ended = |release: &Release| end_time(last_activation(release)?);
         self.releases()
-            .filter(|release| !self.history.is_active(release) && ended(release).is_some())
+            .filter(|release| !self.history.is_active(release) && last_end(release).is_some())
             .max_by(|left, right| {
-                ended(left).cmp(&ended(right)).then_with(|| self.by_age(left, right))
+                last_end(left).cmp(&last_end(right)).then_with(|| self.by_age(left, right))
             })
     }
 
@@ -109,9 +111,15 @@ impl<'a> Target<'a> {
         }
 
         let release = self.last_active()?;
-        let activation = last_activation(release).filter(|last| self.is_of_this_workload(last))?;
-        self.history.changed_by(release, activation)?;
-        Some(Replaced { release, activation, ended: end_time(activation)? })
+        let activation = last_activation(release)?;
+        if !self.is_of_this_workload(activation)
+            || self.history.changed_by(release, activation).is_none()
+        {
+            return None;
+        }
+
+        let ended = end_time(activation)?;
+        Some(Replaced { release, activation, ended })
     }
 
     /// Whether a run was on this workload, and not on a deleted one of the same name or another one
@@ -125,16 +133,8 @@ impl<'a> Target<'a> {
 
     /// Whether a Release's version has run on this target, or on another member of its group.
     pub(crate) fn has_run(&self, release: &Release) -> bool {
-        let version = tag(release);
-        let has_run_on = |peer: &Member<'_>| {
-            // A member that has rolled back to the version has run it too, even if the other
-            // members no longer see its Release.
-            let mut destinations =
-                peer.summary.blocks.iter().filter_map(|(_, block)| block.to.as_ref());
-            peer.release(version).and_then(last_activation).is_some()
-                || destinations.any(|to| to.tag == version)
-        };
-        last_activation(release).is_some() || self.peers.iter().any(has_run_on)
+        last_activation(release).is_some()
+            || self.peers.iter().any(|peer| peer.has_run(tag(release)))
     }
 
     pub(crate) fn has_run_here(&self, release: &Release) -> bool {
@@ -149,12 +149,8 @@ impl<'a> Target<'a> {
     /// Orders Releases by their last run, oldest first. Times are whole seconds, so the version and
     /// then the name break ties.
     pub(crate) fn by_age(&self, left: &Release, right: &Release) -> Ordering {
-        let times = |release: &Release| match last_activation(release) {
-            Some(last) => (Some(last.start_time.0), Some(end_time(last).unwrap_or(Timestamp::MAX))),
-            None => (created(&release.metadata), None),
-        };
-        times(left)
-            .cmp(&times(right))
+        last_period(left)
+            .cmp(&last_period(right))
             .then_with(|| self.rank(left).order(&self.rank(right)))
             .then_with(|| name(left).cmp(name(right)))
     }
@@ -163,6 +159,7 @@ impl<'a> Target<'a> {
     /// it already had Belay's `release` annotation when it was created.
     pub(crate) fn restore_ends(&self) -> Option<Timestamp> {
         self.release_annotation()?;
+
         let created = self.workload.created;
         let end = time::plus(created, RESTORE_WINDOW);
         if self.now >= end {
@@ -192,5 +189,19 @@ impl<'a> Target<'a> {
                     && self.history.is_applied(release, run)
             })
         })
+    }
+}
+
+/// When a Release's last run ended. `None` if it has never run, or still does.
+fn last_end(release: &Release) -> Option<Timestamp> {
+    end_time(last_activation(release)?)
+}
+
+/// The start and end of a Release's last run, for sorting. A run that has not ended sorts last. A
+/// Release that has never run sorts by its creation.
+fn last_period(release: &Release) -> (Option<Timestamp>, Option<Timestamp>) {
+    match last_activation(release) {
+        Some(run) => (Some(run.start_time.0), Some(end_time(run).unwrap_or(Timestamp::MAX))),
+        None => (created(&release.metadata), None),
     }
 }

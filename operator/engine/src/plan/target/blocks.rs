@@ -82,17 +82,18 @@ impl<'a> Target<'a> {
     /// Whether any member of the group has blocked a Release's version. A failure on another member
     /// says nothing about the versions that the member never ran.
     pub(crate) fn is_blocked_in_group(&self, release: &Release) -> bool {
-        let is_blocked_by = |peer: &Member<'_>| {
-            peer.blocks.iter().any(|(left, block)| {
-                let has_failed = matches!(
-                    block.reason,
-                    BlockedReason::RolloutFailed | BlockedReason::BlockedTemporarily
-                );
-                let has_range = !has_failed || peer.has_skipped(left, block);
-                block.from.tag == tag(release) || (has_range && self.blocks_release(block, release))
-            })
-        };
-        self.is_blocked(release) || self.peers.iter().any(is_blocked_by)
+        self.is_blocked(release) || self.peers.iter().any(|peer| self.is_blocked_by(peer, release))
+    }
+
+    fn is_blocked_by(&self, peer: &Member<'_>, release: &Release) -> bool {
+        peer.blocks.iter().any(|(blocked, block)| {
+            let has_failed = matches!(
+                block.reason,
+                BlockedReason::RolloutFailed | BlockedReason::BlockedTemporarily
+            );
+            let has_range = !has_failed || peer.has_skipped(blocked, block);
+            block.from.tag == tag(release) || (has_range && self.blocks_release(block, release))
+        })
     }
 
     /// Whether a block is in force and refuses this Release.
@@ -117,11 +118,11 @@ impl<'a> Target<'a> {
         let mut uses = self.blocks().filter_map(|(_, block)| block.allowed.as_ref());
         let Some(used) = uses.find(|used| used.value == allow) else { return Some(allow) };
 
-        let named = self.releases().find(|release| self.has_tag(release, allow));
-        let has_begun = named.is_some_and(|release| {
-            used.ordinal == MIGRATION
-                || activations(release).iter().any(|run| run.ordinal >= used.ordinal)
-        });
+        let Some(release) = self.releases().find(|release| self.has_tag(release, allow)) else {
+            return Some(allow);
+        };
+        let has_begun = used.ordinal == MIGRATION
+            || activations(release).iter().any(|run| run.ordinal >= used.ordinal);
         if has_begun { None } else { Some(allow) }
     }
 
@@ -145,15 +146,16 @@ impl<'a> Target<'a> {
         }
 
         let doublings = u32::try_from(count.saturating_sub(1)).unwrap_or_default();
-        let first = time::signed(self.settings.windows.temporary_block);
-        let wait = first.saturating_mul(2_i32.saturating_pow(doublings));
+        let first_wait = time::signed(self.settings.windows.temporary_block);
+        let wait = first_wait.saturating_mul(2_i32.saturating_pow(doublings));
         Some(time::plus(self.now, wait.min(LONGEST_WAIT)))
     }
 
     /// Why the next try of an excused version must wait. While the running version fails too,
     /// whatever explained the earlier failure may still be there.
     pub(crate) fn retry_obstacle(&self, version: &str) -> Option<String> {
-        excuse(self.release_of(version)?)?;
+        let release = self.release_of(version)?;
+        excuse(release)?;
         let active = self.active?;
 
         let is_failing = has_failed(active)
@@ -171,8 +173,10 @@ impl<'a> Target<'a> {
             Evidence::Faulty => BlockedReason::RolloutFailed,
         };
 
-        let is_due = self.block_of(release, ordinal).is_none();
-        is_due.then(|| self.new_block(release, ordinal, None, reason))
+        if self.block_of(release, ordinal).is_some() {
+            return None;
+        }
+        Some(self.new_block(release, ordinal, None, reason))
     }
 
     /// Blocks a Release and every version between it and the tag `to`, unless that is done.
@@ -183,14 +187,17 @@ impl<'a> Target<'a> {
         to: &str,
         reason: BlockedReason,
     ) -> Option<Step> {
-        let is_done = self.block_of(from, ordinal).is_some_and(|block| {
+        if let Some(block) = self.block_of(from, ordinal) {
+            let has_same_end = block.to.as_ref().is_some_and(|end| end.tag == to);
             // A person's rollback stays, even if Belay would have tried the version again.
-            let must_last =
+            let must_become_permanent =
                 block.reason == BlockedReason::BlockedTemporarily && reason != block.reason;
-            block.to.as_ref().is_some_and(|end| end.tag == to) && !must_last
-        });
+            if has_same_end && !must_become_permanent {
+                return None;
+            }
+        }
 
-        (!is_done).then(|| self.new_block(from, ordinal, Some(to), reason))
+        Some(self.new_block(from, ordinal, Some(to), reason))
     }
 
     /// The readable record of a Release's migration.
@@ -220,7 +227,7 @@ impl<'a> Target<'a> {
         let is_done = self
             .block_of(release, MIGRATION)
             .is_some_and(|old| old.count == block.count && old.allowed == block.allowed);
-        (!is_done).then(|| write_block(release, &block))
+        if is_done { None } else { Some(write_block(release, &block)) }
     }
 
     /// Writes the block that the run `ordinal` of a Release has caused. It replaces any earlier
@@ -233,16 +240,20 @@ impl<'a> Target<'a> {
         reason: BlockedReason,
     ) -> Step {
         let old = self.block(from);
-        let of_same_run = self.block_of(from, ordinal);
+        let block_of_same_run = self.block_of(from, ordinal);
         let mut count = old.map_or(0, |old| old.count);
-        if of_same_run.is_none() {
+        if block_of_same_run.is_none() {
             count = count.saturating_add(1);
         }
 
-        let until = match of_same_run {
-            _ if reason != BlockedReason::BlockedTemporarily => None,
-            Some(old) if old.reason == reason => old.until,
-            _ => self.next_try(from, count),
+        let until = if reason != BlockedReason::BlockedTemporarily {
+            None
+        } else if let Some(old) = block_of_same_run
+            && old.reason == reason
+        {
+            old.until
+        } else {
+            self.next_try(from, count)
         };
         let last_patch = match (to, self.versions()) {
             (Some(to), Some(versions)) => Block::last_patch(to, versions, &self.config.tag_pattern),

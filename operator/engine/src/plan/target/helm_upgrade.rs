@@ -24,13 +24,20 @@ use crate::{
 pub(super) struct UpgradeMarks<'a> {
     on_workload: Option<UpgradeMark>,
     /// The Release on which Belay has saved a mark.
-    keeper: Option<&'a Release>,
+    saved_on: Option<&'a Release>,
     /// The mark on that Release, unless it is from a deleted workload.
     saved: Option<UpgradeMark>,
 }
 
+/// A followed image that Helm owns.
+struct HelmImage<'a> {
+    image: &'a str,
+    /// The time of Helm's last write to the workload. Helm wrote the image no later than that.
+    written: Option<Timestamp>,
+}
+
 impl<'a> UpgradeMarks<'a> {
-    pub(super) fn of(
+    pub(super) fn parse(
         workload: &WorkloadFacts,
         releases: &[&'a Release],
         prefix: &AnnotationPrefix,
@@ -38,14 +45,16 @@ impl<'a> UpgradeMarks<'a> {
         let key = prefix.key(AnnotationKey::HelmUpgrade);
         let on_workload = workload.annotations.get(&key).and_then(|text| UpgradeMark::parse(text));
 
-        let (keeper, text) = releases
-            .iter()
-            .find_map(|release| Some((*release, release.metadata.annotations.as_ref()?.get(&key)?)))
-            .unzip();
-        let saved = text
-            .and_then(|text| UpgradeMark::parse(text))
-            .filter(|saved| saved.time() >= workload.created);
-        Self { on_workload, keeper, saved }
+        let stored = releases.iter().find_map(|release| {
+            let text = release.metadata.annotations.as_ref()?.get(&key)?;
+            Some((*release, text))
+        });
+        let Some((release, text)) = stored else {
+            return Self { on_workload, saved_on: None, saved: None };
+        };
+
+        let saved = UpgradeMark::parse(text).filter(|mark| mark.time() >= workload.created);
+        Self { on_workload, saved_on: Some(release), saved }
     }
 }
 
@@ -56,7 +65,7 @@ impl<'a> Target<'a> {
 
     /// The Release on which Belay has saved a mark.
     pub(crate) fn keeper_of_mark(&self) -> Option<&'a Release> {
-        self.marks.keeper
+        self.marks.saved_on
     }
 
     pub(crate) fn saved_mark(&self) -> Option<&UpgradeMark> {
@@ -67,27 +76,28 @@ impl<'a> Target<'a> {
     /// because `--force` and `kubectl rollout undo` bring old annotations back.
     pub(crate) fn upgrade_mark(&self) -> Option<&UpgradeMark> {
         match (self.mark_on_workload(), self.saved_mark()) {
-            (Some(own), Some(saved)) if own.time() < saved.time() || own.is_like(saved) => {
+            (Some(live), Some(saved)) if live.time() < saved.time() || live.is_like(saved) => {
                 Some(saved)
             }
-            (own, saved) => own.or(saved),
+            (live, saved) => live.or(saved),
         }
     }
 
-    /// The followed images that Helm owns, each with the time of Helm's last write to the workload.
-    /// Helm wrote the image no later than that.
-    fn images_by_helm(&self) -> impl Iterator<Item = (&str, Option<Timestamp>)> {
+    fn images_by_helm(&self) -> impl Iterator<Item = HelmImage<'a>> {
         self.config.containers.iter().filter_map(|container| {
             let entries = self.owners(container).iter().filter(|owner| is_helm(&owner.manager));
-            Some((self.live(container), entries.map(|owner| owner.time).max()?))
+            let written = entries.map(|owner| owner.time).max()?;
+            Some(HelmImage { image: self.live(container), written })
         })
     }
 
     /// Whether Helm has written an image for which `is_wanted` holds, while the upgrade may still
     /// have been running.
     fn has_written_during(&self, mark: &UpgradeMark, is_wanted: impl Fn(&str) -> bool) -> bool {
-        let is_in_time = |written: Timestamp| written <= mark.until;
-        self.images_by_helm().any(|(image, time)| is_wanted(image) && time.is_some_and(is_in_time))
+        self.images_by_helm()
+            .filter(|owned| is_wanted(owned.image))
+            .filter_map(|owned| owned.written)
+            .any(|written| written <= mark.until)
     }
 
     /// The Release that should run, if the last upgrade or its rollback wrote the live image
@@ -96,17 +106,23 @@ impl<'a> Target<'a> {
         let mark = self.upgrade_mark()?;
         let Some(start) = &mark.start else { return self.kept_by_old_mark(mark, replaced) };
 
+        // If the post-renderer could not read Helm's revisions, any image that is not newer may be
+        // from one of them.
         let may_be_restored =
             start.unknown_revisions && !self.live_version().rank.is_above(&self.rank(replaced));
         let is_unasked = |image: &str| mark.lists(image) || mark.keeps(image) || may_be_restored;
-        if !self.images_by_helm().any(|(image, _)| is_unasked(image)) {
+        if !self.images_by_helm().any(|owned| is_unasked(owned.image)) {
             return None;
         }
         if has_image(replaced, |image| mark.keeps(image)) {
             return Some(replaced);
         }
 
-        let run = last_activation(replaced).filter(|run| run.start_time.0 >= start.time)?;
+        let run = last_activation(replaced)?;
+        if run.start_time.0 < start.time {
+            return None;
+        }
+
         let initiator = run.initiator.as_deref().unwrap_or_default();
         let came_with_upgrade = self.is_accepted(replaced, run)
             || (is_helm(initiator) && !has_image(replaced, |image| mark.lists(image)));
@@ -141,18 +157,22 @@ impl<'a> Target<'a> {
         if !has_image(replaced, |image| mark.accepts(image)) {
             return Some(replaced);
         }
-        self.lineage().into_iter().rfind(|release| !is_same(release, replaced)).or(Some(replaced))
+
+        let earlier = self.lineage().into_iter().rfind(|release| !is_same(release, replaced));
+        Some(earlier.unwrap_or(replaced))
     }
 
     /// Why Helm was right to write the live image, if it was: a person has accepted it, or
     /// undoing an upgrade has brought it back. The activation remembers that, because the next
     /// upgrade replaces the mark.
     pub(crate) fn acceptance(&self) -> Option<Began> {
-        let recorded = self
-            .active
-            .and_then(|active| Some(self.history.began(active, open_activation(active)?)));
-        if matches!(recorded, Some(Began::Accepted | Began::AcceptedRepository | Began::Undone)) {
-            return recorded;
+        if let Some(active) = self.active
+            && let Some(run) = open_activation(active)
+        {
+            let began = self.history.began(active, run);
+            if matches!(began, Began::Accepted | Began::AcceptedRepository | Began::Undone) {
+                return Some(began);
+            }
         }
 
         let mark = self.upgrade_mark()?;

@@ -38,6 +38,10 @@ pub(super) fn repository_of(image: &str) -> Option<Repository> {
     Some(image.parse::<ImageRef>().ok()?.repository().clone())
 }
 
+fn is_on_host(image: &str, host: &str) -> bool {
+    image.parse::<ImageRef>().is_ok_and(|image| image.repository().host() == host)
+}
+
 impl<'a> Target<'a> {
     /// A container's image in the pod template.
     pub(crate) fn live(&self, container: &ContainerName) -> &'a str {
@@ -57,8 +61,8 @@ impl<'a> Target<'a> {
     /// digest removes the tag from the live image, so the variant is read from the active Release
     /// if possible.
     fn is_other_variant(&self, container: &ContainerName, image: &str) -> bool {
-        let Ok(own) = self.asked_by_name(container).parse::<ImageRef>() else { return false };
-        image.parse::<ImageRef>().is_ok_and(|other| own.is_other_variant(&other))
+        let Ok(running) = self.asked_by_name(container).parse::<ImageRef>() else { return false };
+        image.parse::<ImageRef>().is_ok_and(|other| running.is_other_variant(&other))
     }
 
     /// Like [`Self::asked`], but finds the container in the active Release only by its name.
@@ -76,19 +80,22 @@ impl<'a> Target<'a> {
         if self.config.containers.first() == Some(container) {
             return container;
         }
-        let Some(own) = self.live_repository(container) else {
+        let Some(repository) = self.live_repository(container) else {
             return self.config.containers.first().unwrap_or(container);
         };
 
-        let is_alike = |other: &ContainerName| {
-            self.live_repository(other).is_some_and(|repository| repository.is_mirror_of(&own))
-                && !self.is_other_variant(container, self.asked_by_name(other))
-        };
-        self.config
-            .containers
-            .iter()
-            .find(|other| *other == container || is_alike(other))
-            .unwrap_or(container)
+        for other in &self.config.containers {
+            if other == container {
+                return other;
+            }
+
+            let has_same_repository =
+                self.live_repository(other).is_some_and(|live| live.is_mirror_of(&repository));
+            if has_same_repository && !self.is_other_variant(container, self.asked_by_name(other)) {
+                return other;
+            }
+        }
+        container
     }
 
     /// Whether all followed containers get the same image.
@@ -106,8 +113,8 @@ impl<'a> Target<'a> {
     ) -> Option<&'r ContainerImage> {
         let recorded = images(release);
         let name = container.to_string();
-        if let Some(own) = recorded.iter().find(|image| image.container == name) {
-            return Some(own);
+        if let Some(image_of_container) = recorded.iter().find(|image| image.container == name) {
+            return Some(image_of_container);
         }
 
         let has_one_image = self.has_one_image();
@@ -155,9 +162,8 @@ impl<'a> Target<'a> {
             .releases()
             .filter(|release| last_activation(release).is_some())
             .flat_map(images)
-            .any(|earlier| {
-                earlier.asked.parse::<ImageRef>().is_ok_and(|earlier| earlier.tag() == live.tag())
-            });
+            .filter_map(|earlier| earlier.asked.parse::<ImageRef>().ok())
+            .any(|earlier| earlier.tag() == live.tag());
 
         // An image that a person has set stays.
         runs_earlier_release
@@ -169,24 +175,29 @@ impl<'a> Target<'a> {
 
     /// The images that deploy a Release.
     pub(crate) fn images_of(&self, release: &Release) -> Vec<IntendedImage> {
-        let image = |container: &ContainerName| {
-            let written = self.written(release, self.image_in(release, container)?);
+        let mut intended = Vec::new();
+        for container in self.config.containers.iter().chain(self.joining()) {
+            let Some(recorded) = self.image_in(release, container) else { continue };
+            let written = self.written(release, recorded);
             let image = self.replacement(tag(release), &written).unwrap_or(written);
-            Some(IntendedImage { container: container.clone(), image })
-        };
-        self.config.containers.iter().chain(self.joining()).filter_map(image).collect()
+            intended.push(IntendedImage { container: container.clone(), image });
+        }
+        intended
     }
 
     /// The images to record in the Release of a fixed tag's digest. All followed containers get the
     /// same one.
     pub(crate) fn pinned(&self, image: &str, digest: &str) -> Vec<ContainerImage> {
-        let pinned = |container: &ContainerName| ContainerImage {
-            container: container.to_string(),
-            asked: image.to_owned(),
-            stored: None,
-            digest: Some(digest.to_owned()),
-        };
-        self.config.containers.iter().map(pinned).collect()
+        self.config
+            .containers
+            .iter()
+            .map(|container| ContainerImage {
+                container: container.to_string(),
+                asked: image.to_owned(),
+                stored: None,
+                digest: Some(digest.to_owned()),
+            })
+            .collect()
     }
 
     /// The images of a new release, one for each [leader](Self::leader). `image_tag` is that of the
@@ -239,7 +250,8 @@ impl<'a> Target<'a> {
 
     /// The repository of the first container's next image.
     pub(crate) fn repository(&self) -> Result<Repository, RepositoryError> {
-        self.next_repository(self.config.containers.first().ok_or(RepositoryError::NoContainer)?)
+        let first = self.config.containers.first().ok_or(RepositoryError::NoContainer)?;
+        self.next_repository(first)
     }
 
     /// The annotation `image` decides. Without it, Belay keeps the repository that it last asked
@@ -250,13 +262,14 @@ impl<'a> Target<'a> {
         let recorded = self.active_or_last().and_then(|release| self.image_in(release, container));
         let asked = recorded.and_then(|image| image.asked.parse::<ImageRef>().ok());
 
-        let wanted = match (
-            self.annotated_repository(container),
-            asked.as_ref().map(ImageRef::repository),
-        ) {
-            (Some(annotated), _) => annotated,
-            (None, Some(asked)) if asked.is_mirror_of(parsed.repository()) => asked,
-            (None, _) => parsed.repository(),
+        let wanted = if let Some(annotated) = self.annotated_repository(container) {
+            annotated
+        } else if let Some(asked) = &asked
+            && asked.repository().is_mirror_of(parsed.repository())
+        {
+            asked.repository()
+        } else {
+            parsed.repository()
         };
         if !wanted.is_mirror_of(parsed.repository()) {
             return Err(RepositoryError::Differs {
@@ -269,21 +282,28 @@ impl<'a> Target<'a> {
 
     /// The annotation `image`, unless it is about another followed container's repository.
     fn annotated_repository(&self, container: &ContainerName) -> Option<&Repository> {
-        let image = self.config.image.as_ref()?;
-        let is_about = |container: &ContainerName| {
-            self.live_repository(self.leader(container))
-                .is_some_and(|live| image.is_mirror_of(&live))
-        };
-        (is_about(container) || !self.config.containers.iter().any(is_about)).then_some(image)
+        let annotated = self.config.image.as_ref()?;
+        if self.runs_mirror_of(container, annotated) {
+            return Some(annotated);
+        }
+
+        let is_about_another =
+            self.config.containers.iter().any(|other| self.runs_mirror_of(other, annotated));
+        if is_about_another { None } else { Some(annotated) }
+    }
+
+    fn runs_mirror_of(&self, container: &ContainerName, repository: &Repository) -> bool {
+        let live = self.live_repository(self.leader(container));
+        live.is_some_and(|live| repository.is_mirror_of(&live))
     }
 
     /// Whether an image is from a container's repository or from a mirror of it.
     pub(crate) fn is_of_repository(&self, container: &ContainerName, image: &str) -> bool {
         let live = self.live_repository(self.leader(container));
-        let Some(own) = self.annotated_repository(container).or(live.as_ref()) else {
+        let Some(expected) = self.annotated_repository(container).or(live.as_ref()) else {
             return false;
         };
-        image.parse::<ImageRef>().is_ok_and(|image| image.repository().is_mirror_of(own))
+        image.parse::<ImageRef>().is_ok_and(|image| image.repository().is_mirror_of(expected))
     }
 
     /// Whether an image's registry is one that the workload runs from, that its `image` annotation
@@ -291,14 +311,11 @@ impl<'a> Target<'a> {
     pub(crate) fn uses_registry_of(&self, image: &str) -> bool {
         let Ok(image) = image.parse::<ImageRef>() else { return false };
         let host = image.repository().host();
-        let is_on_host = |image: &str| {
-            image.parse::<ImageRef>().is_ok_and(|image| image.repository().host() == host)
-        };
 
         let applied = self.active.filter(|active| self.has_applied(active));
-        self.config.containers.iter().any(|container| is_on_host(self.live(container)))
+        self.config.containers.iter().any(|container| is_on_host(self.live(container), host))
             || self.config.image.as_ref().is_some_and(|image| image.host() == host)
-            || applied.into_iter().flat_map(images).any(|image| is_on_host(&image.asked))
+            || applied.into_iter().flat_map(images).any(|image| is_on_host(&image.asked, host))
     }
 
     /// Whether the live images are those that Belay applied for this Release.

@@ -11,16 +11,20 @@ use belay_api::{Release, gates::Verdict, release::Activation};
 use jiff::Timestamp;
 
 use super::Target;
-use crate::{
-    block::Block,
-    history::{Began, activations, end_time, is_same, name, tag, to_release, verdict},
-};
+use crate::history::{Began, activations, end_time, is_same, name, tag, to_release, verdict};
 
-/// One run, with its Release.
+/// One activation, with the Release that it belongs to.
 #[derive(Clone, Copy)]
 struct ReleaseRun<'a> {
     release: &'a Release,
     activation: &'a Activation,
+}
+
+impl ReleaseRun<'_> {
+    /// The start and end, for sorting. A run that has not ended sorts last.
+    fn period(&self) -> (Timestamp, Timestamp) {
+        (self.activation.start_time.0, end_time(self.activation).unwrap_or(Timestamp::MAX))
+    }
 }
 
 impl<'a> Target<'a> {
@@ -29,16 +33,16 @@ impl<'a> Target<'a> {
         let mut lineage: Vec<&Release> = Vec::new();
         let mut last_run = None;
         // The Release that the last run added, if another tool began that run.
-        let mut newcomer: Option<&Release> = None;
+        let mut added_by_other: Option<&Release> = None;
 
         for run in self.runs_in_order() {
             let ReleaseRun { release, activation } = run;
             let previous = last_run.replace(run);
             let began = self.history.began(release, activation);
 
-            // A newcomer that a repair or a restore replaces ran by accident.
-            let replaces_newcomer = newcomer.take_if(|added| !is_same(added, release)).is_some();
-            if replaces_newcomer
+            // If a repair or a restore replaces such a Release, it has run by accident.
+            let replaces_it = added_by_other.take_if(|added| !is_same(added, release)).is_some();
+            if replaces_it
                 && matches!(began, Began::Repair | Began::Restore)
                 && previous.is_some_and(|previous| !self.was_ended_by_other(previous, run))
             {
@@ -64,7 +68,7 @@ impl<'a> Target<'a> {
                     lineage.retain(|earlier| self.rank(earlier).is_below(&self.rank(release)));
                 }
                 None if !is_rollback && !self.history.is_applied(release, activation) => {
-                    newcomer = Some(release);
+                    added_by_other = Some(release);
                 }
                 None => {}
             }
@@ -82,11 +86,10 @@ impl<'a> Target<'a> {
             );
         }
 
-        let times = |run: &ReleaseRun<'_>| {
-            (run.activation.start_time.0, end_time(run.activation).unwrap_or(Timestamp::MAX))
-        };
         runs.sort_by(|left, right| {
-            times(left).cmp(&times(right)).then_with(|| self.by_age(left.release, right.release))
+            left.period()
+                .cmp(&right.period())
+                .then_with(|| self.by_age(left.release, right.release))
         });
         runs
     }
@@ -100,12 +103,11 @@ impl<'a> Target<'a> {
     /// Whether an update reached the destination of a rollback that had failed, on any member. That
     /// happens when the registry has dropped a digest, and the team pushes it again.
     fn completes_rollback(&self, previous: ReleaseRun<'_>, release: &Release) -> bool {
-        let leads_here = |block: &Block| {
+        let own_block = self.block_of(previous.release, previous.activation.ordinal);
+        let peer_blocks = self.peers.iter().flat_map(|peer| &peer.blocks).map(|(_, block)| *block);
+        own_block.into_iter().chain(peer_blocks).any(|block| {
             block.from.tag == tag(previous.release) && block.went_back_to(tag(release))
-        };
-        let own = self.block_of(previous.release, previous.activation.ordinal);
-        let of_peers = self.peers.iter().flat_map(|peer| &peer.blocks).map(|(_, block)| *block);
-        own.into_iter().chain(of_peers).any(leads_here)
+        })
     }
 
     /// Whether `run` began with a Rollback, or with another field manager's write that Belay
@@ -115,17 +117,19 @@ impl<'a> Target<'a> {
             return false;
         }
 
-        let has_left = !is_same(previous.release, run.release)
-            && (!self.was_ended_by_other(previous, run) || self.was_blocked_after(previous, run));
+        if !is_same(previous.release, run.release)
+            && (!self.was_ended_by_other(previous, run) || self.was_blocked_after(previous, run))
+        {
+            return true;
+        }
 
         // The Release that the Rollback left may have been deleted, so that `previous` is an
         // earlier run. The Rollback itself then shows what happened.
-        has_left
-            || self.history.rollbacks.iter().any(|rollback| {
-                to_release(rollback) == Some(name(run.release))
-                    && run.activation.initiator.as_ref()
-                        == Some(&rollback.spec.initiated_by.principal)
-            })
+        let initiator = run.activation.initiator.as_ref();
+        self.history.rollbacks.iter().any(|rollback| {
+            to_release(rollback) == Some(name(run.release))
+                && initiator == Some(&rollback.spec.initiated_by.principal)
+        })
     }
 
     /// Whether the move from `previous` to `next` has blocked the version that it left.

@@ -42,25 +42,31 @@ impl<'a> Member<'a> {
         let config = summary.config.as_deref();
         let active = summary.active.as_deref();
 
-        let is_in_force = |(release, block): &(&Release, &Block)| {
+        let mut blocks = Vec::new();
+        for (release, block) in &summary.blocks {
             let is_retried = active.is_some_and(|active| is_same(active, release))
-                && open_activation(release).is_some_and(|open| open.ordinal != block.ordinal);
-            block.counts_at(target.now) && !is_retried
-        };
-        let blocks = summary.blocks.iter().map(|(release, block)| (&**release, block));
-
-        let live = match (config, active) {
-            (Some(config), None) => {
-                config.containers.first().and_then(|name| peer.workload.image(name))
+                && open_activation(release).is_some_and(|run| run.ordinal != block.ordinal);
+            if block.counts_at(target.now) && !is_retried {
+                blocks.push((&**release, block));
             }
-            _ => None,
+        }
+
+        let unrecorded = if active.is_none()
+            && let Some(config) = config
+            && let Some(container) = config.containers.first()
+            && let Some(live) = peer.workload.image(container)
+        {
+            Some(target.version_of_image(live).tag)
+        } else {
+            None
         };
+
         Self {
             name: &summary.name,
             config,
             active,
-            unrecorded: live.map(|live| target.version_of_image(live).tag),
-            blocks: blocks.filter(is_in_force).collect(),
+            unrecorded,
+            blocks,
             peer,
             summary,
             conditions: Conditions::of(peer.status.as_ref()),
@@ -83,13 +89,24 @@ impl<'a> Member<'a> {
             return None;
         }
 
-        let started = |release: &&Release| Some(last_activation(release)?.start_time.0);
-        self.releases().filter(|release| started(release).is_some()).max_by_key(started)
+        self.releases()
+            .filter_map(|release| Some((release, last_activation(release)?)))
+            .max_by_key(|(_, run)| run.start_time.0)
+            .map(|(release, _)| release)
     }
 
     /// The version that it runs, whether or not that has a Release.
     pub(crate) fn version(&self) -> Option<&str> {
         self.active.map(tag).or(self.unrecorded.as_deref())
+    }
+
+    /// Whether it has ever run this version. A member that has rolled back to the version has run
+    /// it too, even if the other members no longer see its Release.
+    pub(super) fn has_run(&self, version: &str) -> bool {
+        let mut destinations =
+            self.summary.blocks.iter().filter_map(|(_, block)| block.to.as_ref());
+        self.release(version).and_then(last_activation).is_some()
+            || destinations.any(|destination| destination.tag == version)
     }
 
     /// Whether any Release has been active on its workload.
@@ -105,8 +122,9 @@ impl<'a> Member<'a> {
 
     /// The other operator that follows this member, if there is one. This operator cannot see that
     /// one's dry runs.
-    pub(crate) fn other_operator(&self, own: &str) -> Option<&'a str> {
-        self.peer.status.as_ref()?.instance.as_deref().filter(|instance| *instance != own)
+    pub(crate) fn other_operator(&self, this_instance: &str) -> Option<&'a str> {
+        let instance = self.peer.status.as_ref()?.instance.as_deref()?;
+        if instance == this_instance { None } else { Some(instance) }
     }
 
     pub(crate) fn is_cron_job(&self) -> bool {
@@ -117,18 +135,16 @@ impl<'a> Member<'a> {
         self.peer.workload.has_pods()
     }
 
-    pub(crate) fn runs(&self, wanted: &str) -> bool {
-        self.active.is_some_and(|active| tag(active) == wanted)
+    pub(crate) fn runs(&self, version: &str) -> bool {
+        self.active.is_some_and(|active| tag(active) == version)
     }
 
     /// Whether its rollback from `left` went further back than to the version that it ran before,
     /// for example because that image is gone.
     pub(crate) fn has_skipped(&self, left: &Release, block: &Block) -> bool {
-        let (Some(to), Some(config), Some(previous)) =
-            (&block.to, self.config, previous_release(left))
-        else {
-            return false;
-        };
+        let Some(to) = &block.to else { return false };
+        let Some(config) = self.config else { return false };
+        let Some(previous) = previous_release(left) else { return false };
         block.ordinal != MIGRATION && to.tag.release_name(&config.target) != previous
     }
 
@@ -160,8 +176,8 @@ impl<'a> Member<'a> {
         self.peer.releases.iter().map(|release| &**release)
     }
 
-    pub(crate) fn release(&self, wanted: &str) -> Option<&'a Release> {
-        self.releases().find(|release| tag(release) == wanted)
+    pub(crate) fn release(&self, version: &str) -> Option<&'a Release> {
+        self.releases().find(|release| tag(release) == version)
     }
 
     /// The accepted dry run of its move to `tag`, unless its workload has changed since.
@@ -226,10 +242,11 @@ impl<'a> Member<'a> {
             // A failed migration of an earlier release does not keep the member from taking this
             // release.
             None => {
-                self.conditions
+                let is_stalled = self
+                    .conditions
                     .stall
-                    .is_none_or(|stall| stall.reason == Some(StalledReason::MigrationFailed))
-                    && self.failed_write().is_none()
+                    .is_some_and(|stall| stall.reason != Some(StalledReason::MigrationFailed));
+                !is_stalled && self.failed_write().is_none()
             }
             Some(gate) => gate.known().is_some_and(|gate| !gate.holds_group()),
         }
@@ -244,13 +261,13 @@ impl<'a> Member<'a> {
     /// The member's messages about waiting for the group are left out, because members would
     /// otherwise quote each other without end.
     fn cause(&self, tag: &str) -> Option<&'a str> {
-        let gated = self.candidate(tag).filter(|candidate| {
-            !matches!(candidate.known_gate(), None | Some(Gate::WaitingForGroup | Gate::Lower))
-        });
-        gated
-            .and_then(|candidate| candidate.message.as_deref())
-            .or_else(|| self.failed_write())
-            .or(self.conditions.stall.map(|stall| stall.message))
+        if let Some(candidate) = self.candidate(tag)
+            && !matches!(candidate.known_gate(), None | Some(Gate::WaitingForGroup | Gate::Lower))
+            && let Some(message) = &candidate.message
+        {
+            return Some(message);
+        }
+        self.failed_write().or(self.conditions.stall.map(|stall| stall.message))
     }
 
     /// The error of an apply that the member is waiting to retry.

@@ -38,8 +38,9 @@ use crate::{
     settings::Settings,
 };
 
-/// The bake after a rollback to a proven version, which need only show that its pods serve again.
-const BAKE_OF_WAY_BACK: Duration = Duration::from_secs(15);
+/// The bake time after a rollback to a proven version, which need only show that its pods serve
+/// again.
+const ROLLBACK_BAKE: Duration = Duration::from_secs(15);
 
 /// Everything that a plan knows about one followed workload. The files of this module add the
 /// questions that the stages ask about it.
@@ -91,7 +92,7 @@ impl<'a> Target<'a> {
     ) -> Result<Self, NoTarget<'a>> {
         let workload = observed.workload.get().map_err(NoTarget::Unknown)?;
         let workload = workload.as_ref().ok_or(NoTarget::Unknown("the workload is gone"))?;
-        let record = observed.target.get().map_err(NoTarget::Unknown)?;
+        let release_target = observed.target.get().map_err(NoTarget::Unknown)?;
 
         let (mut config, unknown_annotations) = match workload.parse_annotations(settings) {
             ParsedAnnotations::Followed { settings, unknown } => (settings, unknown),
@@ -112,12 +113,12 @@ impl<'a> Target<'a> {
         let neighbours = observed.neighbours.get().map_err(NoTarget::Unknown)?;
         config.is_frozen = neighbours.is_frozen;
 
-        let stored = record.as_ref().map(|record| &record.status);
+        let stored = release_target.as_ref().map(|release_target| &release_target.status);
         let blocks = releases
             .iter()
             .filter_map(|release| Some((*release, Block::of(release, &settings.prefix)?)))
             .collect();
-        let marks = UpgradeMarks::of(workload, &releases, &settings.prefix);
+        let marks = UpgradeMarks::parse(workload, &releases, &settings.prefix);
         let saved_settings = SavedSettings::new(workload, releases.clone(), settings, now);
         let history = History::new(
             &observed.namespace,
@@ -149,9 +150,12 @@ impl<'a> Target<'a> {
         };
 
         // These fields are worked out from the ones above.
-        let peers =
-            neighbours.group.members().iter().filter(|peer| peer.workload.uid != workload.uid);
-        target.peers = peers.map(|peer| Member::new(&target, peer)).collect();
+        let members = neighbours.group.members();
+        target.peers = members
+            .iter()
+            .filter(|peer| peer.workload.uid != workload.uid)
+            .map(|peer| Member::new(&target, peer))
+            .collect();
         target.active = target.find_active();
         target.history.active = target.active;
         Ok(target)
@@ -250,8 +254,10 @@ impl<'a> Target<'a> {
 
     /// The pods, if they are known and the workload's controller has seen its current template.
     pub(super) fn pods(&self) -> Option<&'a [PodFacts]> {
-        let pods = self.observed.pods.value()?;
-        self.workload.rollout.is_observed().then_some(pods)
+        if !self.workload.rollout.is_observed() {
+            return None;
+        }
+        self.observed.pods.value().map(Vec::as_slice)
     }
 
     /// The pods, or none if they are unknown. Unlike [`Self::pods`], they may be outdated.
@@ -280,9 +286,10 @@ impl<'a> Target<'a> {
 
     /// The limits for a rollout that began at `applied`.
     pub(super) fn terms(&self, applied: Timestamp) -> Terms {
-        let way_back = self.active.filter(|active| self.history.rollback_to(active).is_some());
-        let bake = if way_back.is_some_and(is_proven) {
-            self.config.bake.min(BAKE_OF_WAY_BACK)
+        let rolled_back_to =
+            self.active.filter(|active| self.history.rollback_to(active).is_some());
+        let bake = if rolled_back_to.is_some_and(is_proven) {
+            self.config.bake.min(ROLLBACK_BAKE)
         } else {
             self.config.bake
         };
@@ -301,7 +308,7 @@ impl<'a> Target<'a> {
             fast: self.settings.windows.fast_failure,
             fail_fast: self.config.fail_fast,
             followed: self.config.containers.clone(),
-            is_rollback: way_back.is_some(),
+            is_rollback: rolled_back_to.is_some(),
         }
     }
 }

@@ -1,4 +1,7 @@
 //! Finds out from `managedFields` who owns the followed images.
+//!
+//! The owner decides what Belay may do. It replaces the image of a deployment tool such as Helm
+//! without asking, but that of a person only once the annotation `adopt` names it.
 
 use jiff::Timestamp;
 
@@ -92,18 +95,13 @@ impl<'a> Target<'a> {
         // too, unless they also own another image.
         let (adopted, others): (Vec<_>, Vec<_>) =
             self.config.containers.iter().partition(|container| self.live(container) == value);
-        let owns_another_image = |manager: &str| {
-            others
-                .iter()
-                .flat_map(|container| self.owners(container))
-                .any(|owner| owner.manager == manager)
-        };
+        let owners_of_others = others.iter().flat_map(|container| self.owners(container));
         adopted
             .iter()
             .flat_map(|container| self.owners(container))
             .chain(&self.workload.annotation_held_by)
             .map(|owner| owner.manager.as_str())
-            .filter(|sharer| !owns_another_image(sharer))
+            .filter(|sharer| !owners_of_others.clone().any(|owner| owner.manager == *sharer))
             .chain([manager.as_str()])
             .collect()
     }

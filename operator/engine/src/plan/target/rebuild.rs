@@ -24,18 +24,23 @@ pub(crate) struct Rebuild {
 impl Target<'_> {
     /// The image as Belay last wrote it, which may be with a later index than the Release's own.
     pub(crate) fn written(&self, release: &Release, image: &ContainerImage) -> String {
-        if let Some((name, own)) = image.asked.split_once('@')
-            && let Some((_, stored)) =
-                image.stored.as_deref().and_then(|stored| stored.split_once('@'))
-            && own != stored
-            && Digests::of(release, &self.settings.prefix)
-                .indexes
-                .iter()
-                .any(|index| index == stored)
-        {
-            return format!("{name}@{stored}");
+        match self.later_index(release, image) {
+            Some(rebuilt) => rebuilt,
+            None => image.asked.clone(),
         }
-        image.asked.clone()
+    }
+
+    /// The asked image with the stored digest, if that is another known index of the Release.
+    fn later_index(&self, release: &Release, image: &ContainerImage) -> Option<String> {
+        let (name, asked_digest) = image.asked.split_once('@')?;
+        let (_, stored_digest) = image.stored.as_deref()?.split_once('@')?;
+        if asked_digest == stored_digest {
+            return None;
+        }
+
+        let indexes = Digests::of(release, &self.settings.prefix).indexes;
+        let is_known = indexes.iter().any(|index| index == stored_digest);
+        is_known.then(|| format!("{name}@{stored_digest}"))
     }
 
     /// The digest that the fixed tag points to. After a rebuild, it is not the digest of the tag's
@@ -57,20 +62,24 @@ impl Target<'_> {
 
     /// The fixed tag's image, pinned to this digest.
     pub(crate) fn image_with(&self, digest: &str) -> Option<String> {
-        let fixed = self.config.repo.fixed_tag()?;
-        Some(self.repository().ok()?.with_tag(&format!("{fixed}@{digest}")))
+        let fixed_tag = self.config.repo.fixed_tag()?;
+        let repository = self.repository().ok()?;
+        Some(repository.with_tag(&format!("{fixed_tag}@{digest}")))
     }
 
     /// The labels and manifests of a digest of the fixed tag. They never change, so an answer of
     /// any age counts.
     pub(crate) fn details(&self, digest: &str) -> Option<&ImageDetails> {
-        self.observed.images.get(&self.image_with(digest)?)?.value()?.details()
+        let image = self.image_with(digest)?;
+        let answer = self.observed.images.get(&image)?.value()?;
+        answer.details()
     }
 
     /// What the registry has said about a digest of the fixed tag.
     fn answers_about<'s>(&'s self, version: &'s str) -> impl Iterator<Item = &'s ImageAnswer> {
         self.observed.images.iter().filter_map(move |(image, answer)| {
-            let pinned = self.config.repo.pinned_version(&image.parse().ok()?)?;
+            let image = image.parse().ok()?;
+            let pinned = self.config.repo.pinned_version(&image)?;
             if pinned == version { answer.value() } else { None }
         })
     }
@@ -85,23 +94,32 @@ impl Target<'_> {
 
     /// The manifests that a new Release of a version records.
     pub(crate) fn manifests(&self, version: &str) -> Vec<String> {
-        let of_version = self.answers_about(version).find_map(ImageAnswer::details);
-        let rebuild = self.rebuild.filter(|rebuild| rebuild.versions.get(version).is_some());
-        let details = of_version.or_else(|| self.details(&rebuild?.index));
+        let mut details = self.answers_about(version).find_map(ImageAnswer::details);
+        if details.is_none()
+            && let Some(rebuild) = self.rebuild
+            && rebuild.versions.get(version).is_some()
+        {
+            details = self.details(&rebuild.index);
+        }
         details.map(|details| details.members.clone()).unwrap_or_default()
     }
 
     /// Whether the registry's answers show that no node can pull the image.
     pub(crate) fn is_gone(&self, image: &str) -> bool {
-        let facts =
-            self.observed.heads.get(image).into_iter().chain(self.observed.images.get(image));
-        let answers: Vec<_> = facts.filter_map(|fact| Some((fact.read(), fact.value()?))).collect();
+        let lookups = [self.observed.heads.get(image), self.observed.images.get(image)];
+        let answers: Vec<_> = lookups
+            .into_iter()
+            .flatten()
+            .filter_map(|lookup| Some((lookup.read(), lookup.value()?)))
+            .collect();
 
         // A HEAD request succeeds even for an index whose manifests are missing, so a later
         // successful HEAD does not show that they are back.
         if answers.iter().any(|(_, answer)| matches!(answer, ImageAnswer::ManifestMissing { .. })) {
             return true;
         }
-        answers.iter().max_by_key(|(read, _)| *read).is_some_and(|(_, answer)| answer.is_gone())
+
+        let latest = answers.iter().max_by_key(|(read_at, _)| *read_at);
+        latest.is_some_and(|(_, answer)| answer.is_gone())
     }
 }

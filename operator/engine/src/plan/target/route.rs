@@ -21,7 +21,7 @@ impl<'a> Target<'a> {
         force: bool,
     ) -> Result<&'a Release, Rejection> {
         let Some(named) = named else {
-            return self.destinations(from).first().copied().ok_or(Rejection::NoReleaseToGoTo);
+            return self.first_destination(from).ok_or(Rejection::NoReleaseToGoTo);
         };
 
         match self.history.release(named) {
@@ -29,7 +29,7 @@ impl<'a> Target<'a> {
             None => Err(Rejection::ReleaseNotFound),
             Some(to) if self.history.is_active(to) => Err(Rejection::AlreadyActive),
             Some(to) if !self.has_run(to) => Err(Rejection::NoReleaseToGoTo),
-            Some(to) if !self.has_our_images(to) => Err(Rejection::OtherRepository),
+            Some(to) if !self.has_followed_repositories(to) => Err(Rejection::OtherRepository),
             Some(to) if !self.has_permitted_registries(to) => Err(Rejection::NotAllowed),
             Some(to) if !force && self.has_bare_tag(to) => Err(Rejection::NoReleaseToGoTo),
             Some(to) if !force && !is_proven(to) => Err(Rejection::NotHealthy),
@@ -71,14 +71,17 @@ impl<'a> Target<'a> {
         }
 
         let rank = self.rank(from);
-        let is_eligible = |release: &&Release| {
-            is_proven(release)
-                && !self.rank(release).is_above(&rank)
-                && !self.is_blocked_in_group(release)
-                && !self.history.is_active(release)
-                && self.has_our_images(release)
-        };
-        lineage.into_iter().rev().filter(is_eligible).collect()
+        lineage
+            .into_iter()
+            .rev()
+            .filter(|release| {
+                is_proven(release)
+                    && !self.rank(release).is_above(&rank)
+                    && !self.is_blocked_in_group(release)
+                    && !self.history.is_active(release)
+                    && self.has_followed_repositories(release)
+            })
+            .collect()
     }
 
     /// The Release that a Rollback from `from` tries first.
@@ -91,10 +94,9 @@ impl<'a> Target<'a> {
     /// followed that rollback yet.
     fn drop_skipped_digests(&self, lineage: &mut Vec<&Release>) {
         for (_, block) in self.peers.iter().flat_map(|peer| &peer.blocks) {
-            let index_of =
-                |version: &str| lineage.iter().position(|release| tag(release) == version);
-            if let Some(to) = block.to.as_ref().and_then(|to| index_of(&to.tag))
-                && let Some(from) = index_of(&block.from.tag)
+            if let Some(end) = &block.to
+                && let Some(to) = position_of(lineage, &end.tag)
+                && let Some(from) = position_of(lineage, &block.from.tag)
                 && to < from
             {
                 lineage.drain(to + 1..from);
@@ -117,7 +119,7 @@ impl<'a> Target<'a> {
     }
 
     /// Whether a Release has an image from the right repository for every followed container.
-    fn has_our_images(&self, release: &Release) -> bool {
+    fn has_followed_repositories(&self, release: &Release) -> bool {
         self.config.containers.iter().all(|container| {
             let image = self.image_in(release, container);
             image.is_some_and(|image| self.is_of_repository(container, &image.asked))
@@ -132,4 +134,8 @@ impl<'a> Target<'a> {
             Registries::OfLiveImages => self.uses_registry_of(&image.asked),
         })
     }
+}
+
+fn position_of(lineage: &[&Release], version: &str) -> Option<usize> {
+    lineage.iter().position(|release| tag(release) == version)
 }

@@ -1,5 +1,7 @@
 //! Reads the conditions of a ReleaseTarget's stored status.
 
+use std::str::FromStr;
+
 use belay_api::{
     NamedValue as _,
     conditions::{TargetCondition, find},
@@ -32,8 +34,8 @@ impl<'a> Conditions<'a> {
     pub(crate) fn of(status: Option<&'a TargetStatus>) -> Self {
         let conditions = status.map(|status| status.conditions.as_slice()).unwrap_or_default();
         Self {
-            progress: reported(conditions, TargetCondition::Progressing.as_str()),
-            stall: reported(conditions, TargetCondition::Stalled.as_str()),
+            progress: find_true(conditions, TargetCondition::Progressing.as_str()),
+            stall: find_true(conditions, TargetCondition::Stalled.as_str()),
             all: conditions,
         }
     }
@@ -50,14 +52,12 @@ impl<'a> Conditions<'a> {
     }
 
     pub(crate) fn note(&self, note: Note) -> Option<Reported<'a, Note>> {
-        reported(self.all, note.as_str())
+        find_true(self.all, note.as_str())
     }
 }
 
-fn reported<'a, R: std::str::FromStr>(
-    conditions: &'a [Condition],
-    type_: &str,
-) -> Option<Reported<'a, R>> {
+/// The condition of this type, if its status is `True`.
+fn find_true<'a, R: FromStr>(conditions: &'a [Condition], type_: &str) -> Option<Reported<'a, R>> {
     let condition = find(conditions, type_).filter(|condition| condition.status == "True")?;
     Some(Reported {
         reason: condition.reason.parse().ok(),

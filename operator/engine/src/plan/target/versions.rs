@@ -35,8 +35,7 @@ impl<'a> Target<'a> {
 
     /// The version that the fixed tag points to, with its digest.
     pub(crate) fn pinned_version(&self) -> Option<(&'a ListedVersion, &'a Pin)> {
-        let versions = self.versions()?;
-        versions.pinned()
+        self.versions()?.pinned()
     }
 
     pub(crate) fn repository_id(&self) -> Option<i64> {
@@ -78,23 +77,19 @@ impl<'a> Target<'a> {
     where
         'a: 'i,
     {
-        let release = self.active.filter(|active| {
-            active
-                .config()
-                .revisions
-                .iter()
-                .all(|revision| revision.type_.as_deref() != Some(FROM_IMAGE))
-        });
+        // A Release that was named after its image tag does not tell the release tag.
+        let release = self.active.filter(|active| !is_named_after_image(active));
         Running { release_tag: release.map(tag), image_tag: image.and_then(ImageRef::tag) }
     }
 
     fn version_of(&self, running: Running<'_>) -> RunningVersion {
-        let none = Versions::default();
-        RunningVersion::of(running, self.versions().unwrap_or(&none), &self.config)
+        let no_versions = Versions::default();
+        RunningVersion::of(running, self.versions().unwrap_or(&no_versions), &self.config)
     }
 
     pub(crate) fn tag_form(&self) -> TagForm {
-        self.version_of(self.running(self.asked_image().as_ref())).form
+        let image = self.asked_image();
+        self.version_of(self.running(image.as_ref())).form
     }
 
     /// The image tag that belongs to a release tag.
@@ -159,4 +154,9 @@ impl<'a> Target<'a> {
         let is_live = image.as_ref().and_then(ImageRef::tag) == Some(held.as_str());
         !is_live && self.active.is_none_or(|active| tag(active) != held)
     }
+}
+
+fn is_named_after_image(release: &Release) -> bool {
+    let revisions = &release.config().revisions;
+    revisions.iter().any(|revision| revision.type_.as_deref() == Some(FROM_IMAGE))
 }
