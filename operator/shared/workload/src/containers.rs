@@ -5,7 +5,11 @@ use std::{fmt, str::FromStr};
 use belay_api::limits;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+use crate::text::is_dns_label;
+
 const INIT_PREFIX: &str = "init:";
+/// An error quotes this much of an invalid name, which is more than any valid one has.
+const MAX_QUOTED_LENGTH: usize = 70;
 
 /// A container of a pod template: `NAME`, or `init:NAME` for an init container.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -33,24 +37,15 @@ impl FromStr for ContainerName {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (is_init, name) = match text.strip_prefix(INIT_PREFIX) {
-            Some(name) => (true, name),
-            None => (false, text),
-        };
+        let is_init = text.starts_with(INIT_PREFIX);
+        let name = text.strip_prefix(INIT_PREFIX).unwrap_or(text);
         if !is_dns_label(name) {
-            return Err(format!("{:?} is not a valid container name", limits::clip(text, 70)));
+            let text = limits::clip(text, MAX_QUOTED_LENGTH);
+            return Err(format!("{text:?} is not a valid container name"));
         }
 
         Ok(Self { is_init, name: name.to_owned() })
     }
-}
-
-fn is_dns_label(name: &str) -> bool {
-    !name.is_empty()
-        && name.len() <= 63
-        && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
-        && !name.starts_with('-')
-        && !name.ends_with('-')
 }
 
 impl fmt::Display for ContainerName {

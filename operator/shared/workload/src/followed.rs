@@ -9,16 +9,17 @@
 use std::cmp::Reverse;
 
 use belay_api::{annotations::AnnotationKey, limits};
-use belay_ownership::{FieldPath, Operation, Ownership};
-use serde::{Deserialize, Serialize};
 
 use crate::{
-    ContainerName, LiveContainer, WorkloadKind,
+    Applied, ContainerName, LiveContainer,
     annotations::Source,
     image::{ImageRef, Repository},
-    managers::writes_manifests,
     version::{TagPattern, TagTemplate, Version},
 };
+
+/// A message lists at most this many containers, in at most this many characters.
+const MAX_LISTED_NAMES: usize = 10;
+const MAX_LIST_LENGTH: usize = 300;
 
 /// Why Belay cannot choose the containers. Each message is printed after the annotation's name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -35,51 +36,6 @@ pub enum ContainerError {
     NoContainers,
     #[error("it is needed, because there are several images to choose from, in {0}")]
     Ambiguous(String),
-}
-
-/// The containers to which the operator last applied an image.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Applied {
-    /// The containers whose image the operator still owns.
-    pub owned: Vec<ContainerName>,
-    /// The containers whose image a person has changed since.
-    pub edited: Vec<ContainerName>,
-}
-
-impl Applied {
-    /// Finds these containers in `managedFields`. The operator's name can be configured, so it is
-    /// recognized as the field manager that applied the annotation `release_key`.
-    pub fn of(
-        kind: WorkloadKind,
-        pod: &[LiveContainer],
-        ownership: &Ownership,
-        release_key: &str,
-    ) -> Self {
-        let release = FieldPath::of_fields(["metadata", "annotations", release_key]);
-        let operator = ownership.entries().find(|entry| {
-            entry.operation() == Operation::Apply
-                && !writes_manifests(entry.manager())
-                && entry.has(&release)
-        });
-        let Some(operator) = operator else { return Self::default() };
-
-        let mut applied = Self::default();
-        for LiveContainer { name, .. } in pod {
-            let image = kind.image_path(name);
-            if operator.has(&image) {
-                applied.owned.push(name.clone());
-            } else if operator.has(&kind.container_path(name))
-                && is_owned_by_person(ownership, &image)
-            {
-                applied.edited.push(name.clone());
-            }
-        }
-        applied
-    }
-}
-
-fn is_owned_by_person(ownership: &Ownership, field: &FieldPath) -> bool {
-    ownership.entries().any(|entry| entry.has(field) && !writes_manifests(entry.manager()))
 }
 
 /// What a workload's annotations say about the containers to follow.
@@ -100,7 +56,7 @@ struct ParsedContainer<'p> {
 }
 
 impl<'p> ParsedContainer<'p> {
-    fn all(pod: &'p [LiveContainer]) -> Vec<Self> {
+    fn parse_all(pod: &'p [LiveContainer]) -> Vec<Self> {
         pod.iter()
             .map(|container| Self { container, image: container.image.parse().ok() })
             .collect()
@@ -113,7 +69,7 @@ impl<'p> ParsedContainer<'p> {
     /// An invalid image equals no other container's image.
     fn has_same_image(&self, other: &Self) -> bool {
         match (&self.image, &other.image) {
-            (Some(own), Some(other)) => own == other,
+            (Some(image), Some(other_image)) => image == other_image,
             _ => self.name() == other.name(),
         }
     }
@@ -157,7 +113,7 @@ impl<'a> ContainerChoice<'a> {
         pod: &[LiveContainer],
         applied: &Applied,
     ) -> Result<Vec<ContainerName>, ContainerError> {
-        let containers = ParsedContainer::all(pod);
+        let containers = ParsedContainer::parse_all(pod);
         let mut followed = match self.listed {
             Some(listed) => listed_containers(listed, pod)?,
             None => self.choose_by_image(&containers, applied)?,
@@ -166,22 +122,30 @@ impl<'a> ContainerChoice<'a> {
             return Err(ContainerError::TooMany);
         }
 
-        // Among equals `min_by_key` picks the first in the pod, whereas `max_by_key` picks the
-        // last.
-        let main_container = containers
+        // `false` sorts first, so this moves the main container to the front.
+        let main_container = self.main_container(&containers, &followed, applied);
+        followed.sort_by_key(|name| Some(name) != main_container);
+        Ok(followed)
+    }
+
+    /// Returns the followed container whose image gives the running version.
+    fn main_container<'p>(
+        &self,
+        containers: &[ParsedContainer<'p>],
+        followed: &[ContainerName],
+        applied: &Applied,
+    ) -> Option<&'p ContainerName> {
+        containers
             .iter()
             .filter(|container| followed.contains(container.name()))
+            // Among equals this picks the first in the pod. `max_by_key` would pick the last.
             .min_by_key(|container| {
                 // A person's edit says which version is meant to run.
                 let name = container.name();
                 let is_edited = applied.edited.contains(name) && !name.is_init;
                 Reverse((is_edited, self.likelihood(container, applied)))
             })
-            .map(ParsedContainer::name);
-
-        // `false` sorts first, so this moves the main container to the front.
-        followed.sort_by_key(|name| Some(name) != main_container);
-        Ok(followed)
+            .map(ParsedContainer::name)
     }
 
     /// Like [`Self::followed`], but returns every container that might be followed if the choice is
@@ -213,7 +177,7 @@ impl<'a> ContainerChoice<'a> {
         pod: &[LiveContainer],
         followed: &[ContainerName],
     ) -> Vec<ContainerName> {
-        let (followed, others): (Vec<_>, Vec<_>) = ParsedContainer::all(pod)
+        let (followed, others): (Vec<_>, Vec<_>) = ParsedContainer::parse_all(pod)
             .into_iter()
             .partition(|container| followed.contains(container.name()));
 
@@ -275,7 +239,10 @@ impl<'a> ContainerChoice<'a> {
     ) -> Vec<&'c ParsedContainer<'p>> {
         let mut regular: Vec<_> =
             containers.iter().filter(|container| !container.name().is_init).collect();
-        if matches!(regular[..], [only] if self.has_named_repository(only)) {
+        // A pod's only regular container wins, even if an init container has a likelier tag.
+        if let [only] = regular[..]
+            && self.has_named_repository(only)
+        {
             return regular;
         }
 
@@ -374,10 +341,10 @@ fn parse_names(annotation: &str) -> impl Iterator<Item = Result<ContainerName, S
     annotation.split(',').map(|name| name.trim().parse())
 }
 
-/// Joins names for a message, whose length is limited.
+/// Joins names for a message.
 fn join_names<'n>(names: impl Iterator<Item = &'n ContainerName>) -> String {
-    let names: Vec<_> = names.take(10).map(ToString::to_string).collect();
-    limits::clip(&names.join(", "), 300)
+    let names: Vec<_> = names.take(MAX_LISTED_NAMES).map(ToString::to_string).collect();
+    limits::clip(&names.join(", "), MAX_LIST_LENGTH)
 }
 
 #[cfg(test)]

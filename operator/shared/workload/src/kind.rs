@@ -34,7 +34,8 @@ impl WorkloadKind {
 
     /// The kind of an object with this `apiVersion` and `kind`.
     pub fn of(api_version: &str, kind: &str) -> Option<Self> {
-        kind.parse().ok().filter(|kind: &Self| kind.api_version() == api_version)
+        let kind: Self = kind.parse().ok()?;
+        if kind.api_version() == api_version { Some(kind) } else { None }
     }
 
     /// The name in a manifest, such as `StatefulSet`.

@@ -5,6 +5,7 @@
 //! This crate is internal to Belay's programs. Its items may change in any version.
 
 pub mod annotations;
+mod applied;
 mod containers;
 mod followed;
 pub mod image;
@@ -13,13 +14,15 @@ mod managers;
 pub mod placement;
 pub mod slim;
 mod spec;
+mod text;
 mod upgrade_mark;
 pub mod version;
 
 pub use self::{
     annotations::{OWN_ANNOTATIONS, is_setting},
+    applied::Applied,
     containers::{ContainerName, LiveContainer},
-    followed::{Applied, ContainerChoice, ContainerError, listed_containers, may_be_followed},
+    followed::{ContainerChoice, ContainerError, listed_containers, may_be_followed},
     kind::{UnknownKind, WorkloadKind},
     managers::{is_gitops, is_helm, is_kubectl},
     spec::{PodSpec, Spec},

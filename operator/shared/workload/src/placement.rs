@@ -4,7 +4,7 @@
 //! for amd64 alone is fine in a cluster with arm64 nodes, if a node selector keeps its pods off
 //! them. The rules here are the scheduler's for selectors, required affinity and taints.
 
-use std::collections::BTreeMap;
+use std::{cmp::Ordering, collections::BTreeMap};
 
 use k8s_openapi::api::core::v1::{NodeSelectorRequirement, NodeSelectorTerm, Taint, Toleration};
 
@@ -23,12 +23,7 @@ pub struct NodeFacts {
 impl From<Node> for NodeFacts {
     fn from(node: Node) -> Self {
         let mut taints = node.spec.taints.unwrap_or_default();
-        // A node that is cordoned or not ready may come back before the rollout ends.
-        taints.retain(|taint| {
-            let condition = taint.key.strip_prefix("node.kubernetes.io/");
-            taint.effect != "PreferNoSchedule"
-                && !matches!(condition, Some("not-ready" | "unreachable" | "unschedulable"))
-        });
+        taints.retain(keeps_pods_away);
 
         let platform = node
             .status
@@ -45,6 +40,15 @@ impl From<Node> for NodeFacts {
     }
 }
 
+/// A node that is cordoned or not ready may come back before the rollout ends, so the taints for
+/// those conditions do not count.
+fn keeps_pods_away(taint: &Taint) -> bool {
+    let condition = taint.key.strip_prefix("node.kubernetes.io/");
+    let is_temporary = matches!(condition, Some("not-ready" | "unreachable" | "unschedulable"));
+
+    taint.effect != "PreferNoSchedule" && !is_temporary
+}
+
 /// A pod template's scheduling constraints.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Placement {
@@ -55,22 +59,14 @@ pub struct Placement {
     tolerations: Vec<Toleration>,
 }
 
-impl From<&PodSpec> for Placement {
-    fn from(pod: &PodSpec) -> Self {
-        let affinity = pod.affinity.as_ref().and_then(|affinity| {
-            affinity
-                .node_affinity
-                .as_ref()?
-                .required_during_scheduling_ignored_during_execution
-                .clone()
-        });
-
-        Self {
-            node_name: pod.node_name.clone(),
-            os: pod.os.as_ref().map(|os| os.name.clone()),
-            selector: pod.node_selector.clone().unwrap_or_default(),
-            affinity: affinity.map(|required| required.node_selector_terms),
-            tolerations: pod.tolerations.clone().unwrap_or_default(),
+impl PodSpec {
+    pub fn placement(&self) -> Placement {
+        Placement {
+            node_name: self.node_name.clone(),
+            os: self.os.as_ref().map(|os| os.name.clone()),
+            selector: self.node_selector.clone().unwrap_or_default(),
+            affinity: self.required_nodes().map(|required| required.node_selector_terms.clone()),
+            tolerations: self.tolerations.clone().unwrap_or_default(),
         }
     }
 }
@@ -124,19 +120,25 @@ fn term_matches(term: &NodeSelectorTerm, node: &NodeFacts) -> bool {
 
 fn is_met(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
     let values = requirement.values.as_deref().unwrap_or_default();
-    let parse_number = |text: Option<&String>| text?.parse::<i64>().ok();
-    let numbers = parse_number(value).zip(parse_number(values.first()));
+    let numeric_order = compare_numbers(value, values.first());
 
     match requirement.operator.as_str() {
         "In" => value.is_some_and(|value| values.contains(value)),
         "NotIn" => value.is_none_or(|value| !values.contains(value)),
         "Exists" => value.is_some(),
         "DoesNotExist" => value.is_none(),
-        "Gt" => numbers.is_some_and(|(value, limit)| value > limit),
-        "Lt" => numbers.is_some_and(|(value, limit)| value < limit),
+        "Gt" => numeric_order == Some(Ordering::Greater),
+        "Lt" => numeric_order == Some(Ordering::Less),
         // An operator added in a later Kubernetes version might match the node.
         _ => true,
     }
+}
+
+/// Returns `None` unless both texts are present and are whole numbers.
+fn compare_numbers(value: Option<&String>, limit: Option<&String>) -> Option<Ordering> {
+    let value: i64 = value?.parse().ok()?;
+    let limit: i64 = limit?.parse().ok()?;
+    Some(value.cmp(&limit))
 }
 
 fn toleration_matches(toleration: &Toleration, taint: &Taint) -> bool {
@@ -187,7 +189,7 @@ mod tests {
     #[case(required(&[("metadata.name", "In", "win")]), "win")]
     fn pods_run_where_the_scheduler_may_put_them(#[case] mut pod: Value, #[case] expected: &str) {
         pod["containers"] = json!([]);
-        let placement = Placement::from(&from_value::<PodSpec>(pod).unwrap());
+        let placement = from_value::<PodSpec>(pod).unwrap().placement();
         let nodes = [
             ("amd", "linux", "4", "node.kubernetes.io/unschedulable", "NoSchedule"),
             ("arm", "linux", "8", "pool", "NoSchedule"),

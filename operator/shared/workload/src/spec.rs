@@ -11,7 +11,7 @@ use k8s_openapi::{
 };
 use serde::Deserialize;
 
-use crate::{ContainerName, LiveContainer, placement::Placement};
+use crate::{ContainerName, LiveContainer};
 
 /// The fields that Belay reads in the spec of any kind of workload. Those that a kind lacks keep
 /// their defaults.
@@ -65,7 +65,7 @@ pub struct PodSpec {
     pub(crate) node_name: Option<String>,
     pub(crate) node_selector: Option<BTreeMap<String, String>>,
     pub(crate) os: Option<PodOS>,
-    pub(crate) affinity: Option<Affinity>,
+    affinity: Option<Affinity>,
     pub(crate) tolerations: Option<Vec<Toleration>>,
 }
 
@@ -75,25 +75,16 @@ struct Container {
     image: Option<String>,
 }
 
-impl Container {
-    fn to_live(&self, is_init: bool) -> LiveContainer {
-        LiveContainer {
-            name: ContainerName { is_init, name: self.name.clone() },
-            image: self.image.clone().unwrap_or_default(),
-        }
-    }
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Affinity {
+    node_affinity: Option<NodeAffinity>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Affinity {
-    pub(crate) node_affinity: Option<NodeAffinity>,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct NodeAffinity {
-    pub(crate) required_during_scheduling_ignored_during_execution: Option<NodeSelector>,
+struct NodeAffinity {
+    required_during_scheduling_ignored_during_execution: Option<NodeSelector>,
 }
 
 impl Spec {
@@ -117,12 +108,20 @@ impl Spec {
 impl PodSpec {
     /// Returns all containers, with the init containers first.
     pub fn containers(&self) -> Vec<LiveContainer> {
-        let init = self.init_containers.iter().flatten().map(|container| container.to_live(true));
-        let regular = self.containers.iter().map(|container| container.to_live(false));
-        init.chain(regular).collect()
+        let init = self.init_containers.iter().flatten().map(|container| (container, true));
+        let regular = self.containers.iter().map(|container| (container, false));
+
+        init.chain(regular)
+            .map(|(container, is_init)| LiveContainer {
+                name: ContainerName { is_init, name: container.name.clone() },
+                image: container.image.clone().unwrap_or_default(),
+            })
+            .collect()
     }
 
-    pub fn placement(&self) -> Placement {
-        Placement::from(self)
+    /// The nodes that the pod's affinity requires, as opposed to those that it only prefers.
+    pub(crate) fn required_nodes(&self) -> Option<&NodeSelector> {
+        let node_affinity = self.affinity.as_ref()?.node_affinity.as_ref()?;
+        node_affinity.required_during_scheduling_ignored_during_execution.as_ref()
     }
 }

@@ -1,8 +1,8 @@
 //! Parses the annotations that allow overwriting the images of other field managers.
 
-use belay_api::limits;
+use belay_api::{limits, names::is_dns1123_subdomain};
 
-use crate::{is_gitops, is_kubectl};
+use crate::{is_gitops, is_kubectl, text::has_space_or_control};
 
 /// The most managers that `take-over` can list.
 const MAX_MANAGERS: usize = 20;
@@ -69,12 +69,11 @@ pub(super) fn parse_take_over(annotation: &str) -> Result<Vec<String>, ManagerEr
 pub(super) fn parse_adopt(annotation: &str) -> Result<Adopt, ManagerError> {
     let (manager, value) = annotation.split_once('=').ok_or(ManagerError::MalformedAdopt)?;
     if manager == "instance" {
-        return match value.split_once('/') {
-            Some((namespace, name)) if is_object_name(namespace) && is_object_name(name) => {
-                Ok(Adopt::Instance { lease: value.to_owned() })
-            }
-            _ => Err(ManagerError::MalformedAdopt),
-        };
+        let (namespace, name) = value.split_once('/').ok_or(ManagerError::MalformedAdopt)?;
+        if !is_dns1123_subdomain(namespace) || !is_dns1123_subdomain(name) {
+            return Err(ManagerError::MalformedAdopt);
+        }
+        return Ok(Adopt::Instance { lease: value.to_owned() });
     }
 
     check_manager_name(manager)?;
@@ -84,10 +83,6 @@ pub(super) fn parse_adopt(annotation: &str) -> Result<Adopt, ManagerError> {
     Ok(Adopt::Image { manager: manager.to_owned(), value: value.to_owned() })
 }
 
-fn is_object_name(name: &str) -> bool {
-    belay_api::names::is_dns1123_subdomain(name) && name.len() <= limits::OBJECT_NAME
-}
-
 fn check_manager_name(name: &str) -> Result<(), ManagerError> {
     if name.is_empty() {
         return Err(ManagerError::EmptyName);
@@ -95,7 +90,7 @@ fn check_manager_name(name: &str) -> Result<(), ManagerError> {
     if name.chars().count() > limits::FIELD_MANAGER {
         return Err(ManagerError::LongName);
     }
-    if name.chars().any(|character| character.is_control() || character.is_whitespace()) {
+    if has_space_or_control(name) {
         return Err(ManagerError::UnprintableName);
     }
     Ok(())

@@ -8,13 +8,11 @@ mod nearest;
 mod problem;
 mod read;
 mod repo;
+mod settings;
 mod source;
 mod window;
 
-use belay_api::{
-    AnnotationPrefix, Duration, NamedValue as _, TargetName,
-    annotations::{AnnotationKey, Approval, ImageCheck, Mode, OnFailure, PauseMode},
-};
+use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use self::{
@@ -23,15 +21,12 @@ pub use self::{
     problem::Problem,
     read::{ParsedAnnotations, Subject, Support, read, target_name},
     repo::{InvalidRepo, RepoSlug},
+    settings::{Hold, TargetSettings},
     source::{InvalidSource, Source},
     window::Windows,
 };
 pub use crate::{
     ContainerName, LiveContainer, is_gitops, is_helm, is_kubectl, managers::DeploymentTools,
-};
-use crate::{
-    image::Repository,
-    version::{Range, TagPattern, TagTemplate},
 };
 
 /// The value of `copies` after an upgrade without the post-renderer. The settings are then only in
@@ -72,97 +67,4 @@ pub fn annotation<'m>(
         .iter()
         .find(|(full_key, _)| prefix.strip(full_key) == Some(key.as_str()))
         .map(|(_, value)| value.as_str())
-}
-
-/// A target's parsed annotations, with defaults applied.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TargetSettings {
-    pub repo: Source,
-    /// The image repository. If absent, Belay uses the one it last applied, or else the live one.
-    pub image: Option<Repository>,
-    /// The containers to update. The image of the first one gives the running version.
-    pub containers: Vec<ContainerName>,
-    /// Containers that use the same image repository but are not updated.
-    pub left_out: Vec<ContainerName>,
-    pub target: TargetName,
-    /// The ScaledObject to pause.
-    pub scaled_object: Option<String>,
-    pub tag_pattern: TagPattern,
-    /// Whether `tag-pattern` is set, which requires listing releases.
-    pub lists_releases: bool,
-    /// If absent, Belay keeps the form of the running tag.
-    pub tag_template: Option<TagTemplate>,
-    /// If absent, Belay follows GitHub's latest release.
-    pub range: Option<Range>,
-    pub prereleases: bool,
-    /// The minimum time since a release was published, or since Belay first saw an image.
-    pub min_age: Duration,
-    /// Whether to append the digest to the tag. If absent, Belay does so if the running image has a
-    /// digest.
-    pub digest: Option<bool>,
-    pub image_check: ImageCheck,
-    /// `None` if the annotation is not set.
-    pub pause: Option<PauseMode>,
-    /// How long a rollout may go without progress.
-    pub deadline: Duration,
-    /// How long the new pods must stay available.
-    pub bake: Duration,
-    /// Whether a rollout fails early even while the workload stays available.
-    pub fail_fast: bool,
-    pub on_failure: OnFailure,
-    pub mode: Mode,
-    pub hold: Option<Hold>,
-    /// Whether the namespace is frozen. Unlike `hold`, a freeze lets an update finish that has
-    /// already begun.
-    pub is_frozen: bool,
-    pub approval: Option<Approval>,
-    pub window: Option<Windows>,
-    /// Problems with the annotations that only delay updates, such as `approval` and `window`. They
-    /// stop updates, but not rollbacks.
-    pub gate_problems: Vec<Problem>,
-    /// The tag of a blocked Release that may be tried once more.
-    pub allow: Option<String>,
-    /// The field managers whose images Belay may overwrite.
-    pub take_over: Vec<String>,
-    pub adopt: Option<Adopt>,
-    /// The group that the workload moves with.
-    pub group: Option<String>,
-    /// The suspended CronJob that is the template of the migration.
-    pub before: Option<String>,
-}
-
-impl TargetSettings {
-    /// Whether an update may be stored as a Release long before it starts.
-    pub fn has_waiting_releases(&self) -> bool {
-        self.approval.is_some() || self.window.is_some()
-    }
-
-    /// Whether a person has stopped the updates of this target, or of its whole namespace.
-    pub fn is_held(&self) -> bool {
-        self.hold.is_some() || self.is_frozen
-    }
-
-    /// Whether releases must be listed, because GitHub's latest release is not enough.
-    pub fn lists_all(&self) -> bool {
-        self.range.is_some() || self.lists_releases
-    }
-}
-
-/// The `hold` annotation, with which a person stops updates.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Hold {
-    /// The target stays at the version that is running.
-    Here,
-    /// The target stays at this release tag or image tag.
-    Tag(String),
-}
-
-impl Hold {
-    /// The annotation's value.
-    pub fn as_str(&self) -> &str {
-        match self {
-            Self::Here => "true",
-            Self::Tag(tag) => tag,
-        }
-    }
 }

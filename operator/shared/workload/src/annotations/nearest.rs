@@ -4,6 +4,8 @@ use belay_api::{NamedValue as _, annotations::AnnotationKey};
 
 /// Names are truncated to this length, which exceeds every known name, to bound the work.
 const MAX_LENGTH: usize = 40;
+/// A name with fewer characters may have only one typo.
+const MIN_LENGTH_FOR_TWO_TYPOS: usize = 5;
 
 /// Returns the annotation with the most similar name, if it is similar enough.
 pub fn nearest(name: &str) -> Option<AnnotationKey> {
@@ -37,10 +39,10 @@ pub(super) fn nearest_gate(name: &str) -> Option<AnnotationKey> {
 fn count_typos(name: &str, known: &str) -> Option<usize> {
     let typos = strsim::osa_distance(&normalize(name), &normalize(known));
 
-    // Allow one typo in a short name and two in a longer one, but never a wholly different word.
-    let is_short = name.chars().count().min(known.len()) < 5;
+    let is_short = name.chars().count().min(known.len()) < MIN_LENGTH_FOR_TWO_TYPOS;
     let allowed = if is_short { 1 } else { 2 };
-    if typos <= allowed && typos < known.len() { Some(typos) } else { None }
+    let is_other_word = typos >= known.len();
+    if typos <= allowed && !is_other_word { Some(typos) } else { None }
 }
 
 /// Removes the differences that do not count as typos: case, `-`, `_` and `.`.

@@ -2,10 +2,7 @@
 
 use std::fmt;
 
-use belay_api::limits;
-
-/// A value is truncated to this length in a problem.
-const MAX_VALUE_LENGTH: usize = 100;
+use crate::text::excerpt;
 
 /// An invalid or missing annotation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,8 +16,7 @@ pub struct Problem {
 
 impl Problem {
     pub fn new(key: String, value: Option<&str>, problem: impl Into<String>) -> Self {
-        let value = value.map(|value| limits::clip(value, MAX_VALUE_LENGTH));
-        Self { key, value, problem: problem.into() }
+        Self { key, value: value.map(excerpt), problem: problem.into() }
     }
 }
 

@@ -19,6 +19,7 @@ use super::{
 use crate::{
     Applied, ContainerChoice, ContainerName, LiveContainer, WorkloadKind,
     image::Repository,
+    text::{excerpt, has_space_or_control, is_dns_label},
     version::{InvalidRule, Range, TagPattern, TagTemplate, VersionId},
 };
 
@@ -28,8 +29,6 @@ const DEFAULT_DEADLINE: Duration = Duration::from_secs(600);
 const MAX_UNKNOWN: usize = 10;
 /// The most misspelt gates that are reported.
 const MAX_MISSPELT: usize = 3;
-/// The length to which a message shortens an unknown annotation's name.
-const MAX_NAME_LENGTH: usize = 100;
 const EXPECTED_DURATION: &str = "expected a duration such as 90s, 30m or 1h30m";
 
 /// The parts of a workload that its annotations refer to.
@@ -69,6 +68,19 @@ pub enum ParsedAnnotations {
     Problems(Vec<Problem>),
 }
 
+impl fmt::Display for ParsedAnnotations {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotFollowed => f.write_str("not followed"),
+            Self::Followed { settings, .. } => write!(f, "follows {}", settings.repo),
+            Self::Problems(problems) => {
+                let texts: Vec<_> = problems.iter().map(ToString::to_string).collect();
+                f.write_str(&texts.join("; "))
+            }
+        }
+    }
+}
+
 /// Parses a workload's annotations under `prefix`, and applies the defaults.
 pub fn read(
     prefix: &AnnotationPrefix,
@@ -80,18 +92,14 @@ pub fn read(
         .iter()
         .filter_map(|(key, value)| Some((prefix.strip(key)?, value.as_str())))
         .collect();
-    let mut reader = Reader { prefix, annotations, problems: Vec::new() };
+    let mut reader = AnnotationReader { prefix, annotations, problems: Vec::new() };
     if !reader.has(AnnotationKey::Repo) {
         return ParsedAnnotations::NotFollowed;
     }
 
     match reader.settings(subject, support) {
         Some(settings) if reader.problems.is_empty() => {
-            let unknown = reader
-                .unknown_names()
-                .take(MAX_UNKNOWN)
-                .map(|name| limits::clip(name, MAX_NAME_LENGTH))
-                .collect();
+            let unknown = reader.unknown_names().take(MAX_UNKNOWN).map(excerpt).collect();
             ParsedAnnotations::Followed { settings: Box::new(settings), unknown }
         }
         _ => ParsedAnnotations::Problems(reader.problems),
@@ -128,27 +136,27 @@ fn parse_target_name(
 
 /// Parses annotations one by one, and collects their problems. Each method records a problem for
 /// an invalid annotation, and then returns `None` or the default.
-struct Reader<'a> {
+struct AnnotationReader<'a> {
     prefix: &'a AnnotationPrefix,
     /// The names of Belay's annotations, without the prefix, and their values.
     annotations: Vec<(&'a str, &'a str)>,
     problems: Vec<Problem>,
 }
 
-struct Containers {
+struct ChosenContainers {
     followed: Vec<ContainerName>,
     left_out: Vec<ContainerName>,
 }
 
 /// The annotations that make an update wait.
-struct Gates {
+struct GateSettings {
     approval: Option<Approval>,
     window: Option<Windows>,
     /// These are kept apart from all other problems, because they must not stop a rollback.
     problems: Vec<Problem>,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> AnnotationReader<'a> {
     /// The order of the steps is the order in which their problems are reported.
     fn settings(&mut self, subject: Subject<'_>, support: Support) -> Option<TargetSettings> {
         use AnnotationKey as Key;
@@ -168,7 +176,7 @@ impl<'a> Reader<'a> {
         let mut tag_pattern = self.rule::<TagPattern>(Key::TagPattern).unwrap_or_default();
         let tag_template = self.rule::<TagTemplate>(Key::TagTemplate);
         let range = self.rule::<Range>(Key::Range);
-        let prereleases = self.flag(Key::Prereleases);
+        let prereleases = self.flag(Key::Prereleases).unwrap_or(false);
         let min_age = self.duration(Key::MinAge);
         if fixed_tag.is_some() {
             self.check_for_fixed_tag();
@@ -182,7 +190,7 @@ impl<'a> Reader<'a> {
         }
 
         // How the image is checked.
-        let mut digest = self.has(Key::Digest).then(|| self.flag(Key::Digest));
+        let mut digest = self.flag(Key::Digest);
         let image_check = self.image_check(support, digest == Some(true));
         let needs_digest = fixed_tag.is_some() || (is_registry && min_age.as_secs() > 0);
         if needs_digest && image_check == ImageCheck::Skip {
@@ -210,7 +218,7 @@ impl<'a> Reader<'a> {
         let take_over = self.parse(Key::TakeOver, managers::parse_take_over).unwrap_or_default();
         let adopt = self.parse(Key::Adopt, managers::parse_adopt);
 
-        let fail_fast = self.flag(Key::FailFast);
+        let fail_fast = self.flag(Key::FailFast).unwrap_or(false);
         let group = self.group(subject);
         let before = self.migration();
 
@@ -295,13 +303,8 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn flag(&mut self, key: AnnotationKey) -> bool {
-        let flag = self.parse(key, |text| match text {
-            "true" => Ok(true),
-            "false" => Ok(false),
-            _ => Err("expected true or false"),
-        });
-        flag.unwrap_or(false)
+    fn flag(&mut self, key: AnnotationKey) -> Option<bool> {
+        self.parse(key, |text| text.parse().map_err(|_| "expected true or false"))
     }
 
     fn duration(&mut self, key: AnnotationKey) -> Duration {
@@ -316,9 +319,8 @@ impl<'a> Reader<'a> {
 
     fn tag(&mut self, key: AnnotationKey) -> Option<String> {
         let text = self.value(key)?;
-        let is_valid = !text.is_empty()
-            && text.chars().count() <= limits::TAG
-            && !text.chars().any(|character| character.is_control() || character.is_whitespace());
+        let is_valid =
+            !text.is_empty() && text.chars().count() <= limits::TAG && !has_space_or_control(text);
         if !is_valid {
             let length = limits::TAG;
             let problem = format!("expected a tag of at most {length} characters without spaces");
@@ -339,12 +341,12 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn containers(&mut self, subject: Subject<'_>) -> Option<Containers> {
+    fn containers(&mut self, subject: Subject<'_>) -> Option<ChosenContainers> {
         let choice = ContainerChoice::of(|key| self.value(key));
         match choice.followed(subject.containers, subject.applied) {
             Ok(followed) => {
                 let left_out = choice.left_out(subject.containers, &followed);
-                Some(Containers { followed, left_out })
+                Some(ChosenContainers { followed, left_out })
             }
             Err(problem) => {
                 self.reject(AnnotationKey::Container, problem);
@@ -383,8 +385,7 @@ impl<'a> Reader<'a> {
         }
 
         self.parse(AnnotationKey::Group, |text| {
-            let is_label = is_dns1123_subdomain(text) && text.len() <= 63 && !text.contains('.');
-            if !is_label {
+            if !is_dns_label(text) {
                 return Err("expected at most 63 lower-case letters, digits and '-'");
             }
             Ok(text.to_owned())
@@ -468,8 +469,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn gates(&mut self, is_fixed_tag: bool) -> Gates {
-        let earlier_problems = self.problems.len();
+    fn gates(&mut self, is_fixed_tag: bool) -> GateSettings {
+        let earlier_problem_count = self.problems.len();
 
         let approval = self.choice(AnnotationKey::Approval);
         if is_fixed_tag && approval.is_some_and(|approval| approval != Approval::All) {
@@ -477,18 +478,18 @@ impl<'a> Reader<'a> {
         }
         let window = self.parse(AnnotationKey::Window, str::parse::<Windows>);
 
-        let mut problems = self.problems.split_off(earlier_problems);
+        let mut problems = self.problems.split_off(earlier_problem_count);
         let misspelt = self.unknown_names().filter_map(|name| self.misspelt_gate(name));
         problems.extend(misspelt.take(MAX_MISSPELT));
 
-        Gates { approval, window, problems }
+        GateSettings { approval, window, problems }
     }
 
     /// Returns a problem if an unknown name resembles a gate. Other unknown annotations only cause
     /// a note, but ignoring a misspelt gate would deploy a version that was meant to wait.
     fn misspelt_gate(&self, name: &str) -> Option<Problem> {
         let meant = self.prefix.key(nearest_gate(name)?);
-        let key = format!("{}/{}", self.prefix, limits::clip(name, MAX_NAME_LENGTH));
+        let key = format!("{}/{}", self.prefix, excerpt(name));
         Some(Problem::new(key, None, format!("it is unknown; is {meant} meant?")))
     }
 }
@@ -505,18 +506,5 @@ fn normalize_version(text: String, fixed_tag: Option<&str>) -> String {
     match VersionId::pinned(tag, digest) {
         Some(version) => version.to_string(),
         None => text,
-    }
-}
-
-impl fmt::Display for ParsedAnnotations {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotFollowed => f.write_str("not followed"),
-            Self::Followed { settings, .. } => write!(f, "follows {}", settings.repo),
-            Self::Problems(problems) => {
-                let texts: Vec<_> = problems.iter().map(ToString::to_string).collect();
-                f.write_str(&texts.join("; "))
-            }
-        }
     }
 }

@@ -7,6 +7,8 @@ use std::{
     str::FromStr,
 };
 
+use crate::text::excerpt;
+
 const MAX_OWNER_LENGTH: usize = 100;
 const MAX_NAME_LENGTH: usize = 100;
 
@@ -48,7 +50,7 @@ impl FromStr for RepoSlug {
             Some((owner, name)) if is_valid_owner(owner) && is_valid_name(name) => {
                 Ok(Self { text: text.to_owned() })
             }
-            _ => Err(InvalidRepo { text: belay_api::limits::clip(text, 100) }),
+            _ => Err(InvalidRepo { text: excerpt(text) }),
         }
     }
 }

@@ -4,7 +4,7 @@
 //! write weekdays, hours and a time zone, such as `Mon-Thu 02:00-05:00 Europe/Berlin`. The zones
 //! come from a database that is compiled in, so that all of Belay's programs agree.
 
-use std::str::FromStr;
+use std::{ops::Range, str::FromStr};
 
 use jiff::{
     SignedDuration, Timestamp, Zoned,
@@ -12,11 +12,16 @@ use jiff::{
     tz::TimeZone,
 };
 
+use crate::text::has_only_digits;
+
 const EXAMPLE: &str = "Mon-Thu 02:00-05:00 Europe/Berlin";
 const MAX_WINDOWS: usize = 20;
 const MAX_LENGTH: usize = 2_000;
-const DAYS: [&str; 7] =
+const DAYS_PER_WEEK: usize = 7;
+const DAYS: [&str; DAYS_PER_WEEK] =
     ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+/// A day's name may be shortened to this many letters.
+const MIN_DAY_LETTERS: usize = 3;
 /// The dashes that word processors put in place of `-`.
 const DASHES: [char; 6] = ['‐', '‑', '‒', '–', '—', '−'];
 const MINUTES_PER_DAY: u16 = 24 * 60;
@@ -28,7 +33,7 @@ pub struct Windows(Vec<Window>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Window {
     /// Whether the window opens on each day of the week, starting with Monday.
-    days: [bool; 7],
+    days: [bool; DAYS_PER_WEEK],
     /// When it opens, in minutes after midnight.
     start: u16,
     /// How long it stays open, in minutes.
@@ -46,8 +51,10 @@ impl Windows {
     pub fn closed_until(&self, now: Timestamp) -> Option<Zoned> {
         let mut openings = Vec::new();
         for window in &self.0 {
-            let never = || Timestamp::MAX.to_zoned(TimeZone::UTC);
-            let opening = window.current_or_next_opening(now).unwrap_or_else(never);
+            // Only a date beyond the calendar's end has no next opening.
+            let opening = window
+                .current_or_next_opening(now)
+                .unwrap_or_else(|| Timestamp::MAX.to_zoned(TimeZone::UTC));
             if opening.timestamp() <= now {
                 return None;
             }
@@ -112,24 +119,34 @@ impl FromStr for Windows {
     }
 }
 
+/// Parses `[DAYS] START-END ZONE`.
 fn parse_window(text: &str) -> Result<Window, InvalidWindow> {
     let mut words: Vec<_> = text.split_whitespace().collect();
     let zone = parse_zone(words.pop().unwrap_or_default())?;
 
+    // The days may contain spaces, so the first digit shows where the hours begin.
     let rest = words.join(" ").to_lowercase();
     let first_digit = rest.find(|character: char| character.is_ascii_digit());
     let (days, hours) = rest.split_at(first_digit.unwrap_or(rest.len()));
 
-    let not_hours = || InvalidWindow(format!("{hours:?} is not a range of hours"));
-    let (start, end) = hours.split_once('-').ok_or_else(not_hours)?;
-    let start = parse_time(start).filter(|start| *start < MINUTES_PER_DAY).ok_or_else(not_hours)?;
-    let end = parse_time(end).ok_or_else(not_hours)?;
+    let Some(Range { start, end }) = parse_hours(hours) else {
+        return Err(InvalidWindow(format!("{hours:?} is not a range of hours")));
+    };
     if start == end {
         return Err(InvalidWindow(format!("{hours} is empty; a whole day is 00:00-24:00")));
     }
 
     let length = if end > start { end - start } else { MINUTES_PER_DAY - start + end };
     Ok(Window { days: parse_days(days.trim())?, start, length, zone })
+}
+
+/// Parses `22:00-04:00` into minutes after midnight. Only the end may be `24:00`.
+fn parse_hours(text: &str) -> Option<Range<u16>> {
+    let (start, end) = text.split_once('-')?;
+    let start = parse_time(start)?;
+    let end = parse_time(end)?;
+
+    if start < MINUTES_PER_DAY { Some(start..end) } else { None }
 }
 
 /// Returns the zone database's own spelling of the name.
@@ -145,8 +162,7 @@ fn parse_zone(word: &str) -> Result<&'static str, InvalidWindow> {
 /// Parses a time from `0:00` to `24:00` into minutes after midnight.
 fn parse_time(text: &str) -> Option<u16> {
     let (hour, minute) = text.trim().split_once(':')?;
-    let has_only_digits = hour.bytes().chain(minute.bytes()).all(|byte| byte.is_ascii_digit());
-    if !has_only_digits || hour.len() > 2 || minute.len() != 2 {
+    if !has_only_digits(hour) || !has_only_digits(minute) || hour.len() > 2 || minute.len() != 2 {
         return None;
     }
 
@@ -157,30 +173,30 @@ fn parse_time(text: &str) -> Option<u16> {
 }
 
 /// Parses days such as `mon,wed-fri`. A range may cross Sunday, and an empty text means every day.
-fn parse_days(text: &str) -> Result<[bool; 7], InvalidWindow> {
+fn parse_days(text: &str) -> Result<[bool; DAYS_PER_WEEK], InvalidWindow> {
     if text.is_empty() {
-        return Ok([true; 7]);
+        return Ok([true; DAYS_PER_WEEK]);
     }
 
-    let mut days = [false; 7];
+    let mut days = [false; DAYS_PER_WEEK];
     for range in text.split(',') {
         let (first, last) = range.split_once('-').unwrap_or((range, range));
         let first = parse_day(first)?;
         let last = parse_day(last)?;
 
-        let further_days = (last + 7 - first) % 7;
+        let further_days = (last + DAYS_PER_WEEK - first) % DAYS_PER_WEEK;
         for offset in 0..=further_days {
-            days[(first + offset) % 7] = true;
+            days[(first + offset) % DAYS_PER_WEEK] = true;
         }
     }
     Ok(days)
 }
 
-/// Returns the index in [`DAYS`]. Three letters of a day's name are enough.
+/// Returns the index in [`DAYS`].
 fn parse_day(name: &str) -> Result<usize, InvalidWindow> {
     let name = name.trim();
     DAYS.iter()
-        .position(|day| name.len() >= 3 && day.starts_with(name))
+        .position(|day| name.len() >= MIN_DAY_LETTERS && day.starts_with(name))
         .ok_or_else(|| InvalidWindow(format!("{name:?} is not a day of the week")))
 }
 

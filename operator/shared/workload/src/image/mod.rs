@@ -11,6 +11,7 @@ pub use self::{
     reference::{ImageRef, is_digest},
     repository::{Repository, is_tag},
 };
+use crate::text::excerpt;
 
 /// An invalid image reference, or an invalid part of one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -23,7 +24,7 @@ pub struct InvalidImage {
 
 impl InvalidImage {
     fn new(expected: &'static str, text: &str, problem: &'static str) -> Self {
-        Self { expected, text: belay_api::limits::clip(text, 100), problem }
+        Self { expected, text: excerpt(text), problem }
     }
 
     /// The problem, without the offending text.

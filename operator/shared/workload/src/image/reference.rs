@@ -1,11 +1,14 @@
 //! Parses and prints whole image references, such as `ghcr.io/acme/web:1.2.0`.
 
-use std::{fmt, str::FromStr};
+use std::{fmt, ops::RangeInclusive, str::FromStr};
 
 use super::{InvalidImage, Repository, is_tag};
-use crate::version::Version;
+use crate::{text::has_only_hex_digits, version::Version};
 
 const EXPECTED: &str = "an image reference";
+/// The number of hex digits in a digest of any algorithm, and in one of SHA-256.
+const HASH_LENGTHS: RangeInclusive<usize> = 32..=128;
+const SHA256_LENGTH: usize = 64;
 
 /// An image reference: a repository with an optional tag and an optional digest.
 ///
@@ -31,7 +34,7 @@ impl ImageRef {
     /// any variant, so it never differs.
     pub fn is_other_variant(&self, other: &Self) -> bool {
         match (self.variant(), other.variant()) {
-            (Some(own), Some(other)) => own != other,
+            (Some(variant), Some(other_variant)) => variant != other_variant,
             _ => false,
         }
     }
@@ -90,9 +93,9 @@ pub fn is_digest(text: &str) -> bool {
     let Some((algorithm, hash)) = text.split_once(':') else { return false };
 
     algorithm.split(['+', '.', '_', '-']).all(is_algorithm_component)
-        && (32..=128).contains(&hash.len())
-        && hash.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
-        && (algorithm != "sha256" || hash.len() == 64)
+        && HASH_LENGTHS.contains(&hash.len())
+        && has_only_hex_digits(hash)
+        && (algorithm != "sha256" || hash.len() == SHA256_LENGTH)
 }
 
 fn is_algorithm_component(text: &str) -> bool {

@@ -7,6 +7,7 @@ use std::{
 };
 
 use super::InvalidImage;
+use crate::text::has_only_digits;
 
 const EXPECTED: &str = "an image repository";
 /// The length limit that registries and nodes enforce on a repository, including its host.
@@ -90,37 +91,38 @@ impl FromStr for Repository {
     type Err = InvalidImage;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = |problem| Err(InvalidImage::new(EXPECTED, text, problem));
+        let invalid = |problem| InvalidImage::new(EXPECTED, text, problem);
         if text.len() > MAX_LENGTH {
-            return invalid("it is longer than 255 characters");
+            return Err(invalid("it is longer than 255 characters"));
         }
 
         let (host, path) = match text.split_once('/') {
-            Some((first, rest)) if is_host_like(first) => {
-                if !is_host(first) {
-                    return invalid("its host is not a host name or address with optional port");
-                }
-                (first.to_ascii_lowercase(), rest)
-            }
-            _ => (HUB.to_owned(), text),
+            Some((first, rest)) if is_host_like(first) => (first, rest),
+            _ => (HUB, text),
         };
+        if !is_host(host) {
+            return Err(invalid("its host is not a host name or address with optional port"));
+        }
+        check_path(path).map_err(invalid)?;
 
-        if path.contains('@') {
-            return invalid("it must not have a digest");
-        }
-        if path.contains(':') {
-            return invalid("it must not have a tag");
-        }
-        if !path.split('/').all(is_path_component) {
-            return invalid(
-                "its path must be lower-case letters and digits, joined by '.', '_', '-' or '/'",
-            );
-        }
-
-        let host = if HUB_ALIASES.contains(&host.as_str()) { HUB.to_owned() } else { host };
+        let is_alias = HUB_ALIASES.iter().any(|alias| alias.eq_ignore_ascii_case(host));
+        let host = if is_alias { HUB.to_owned() } else { host.to_ascii_lowercase() };
         let is_official = host == HUB && !path.contains('/');
         let path = if is_official { format!("{HUB_LIBRARY}{path}") } else { path.to_owned() };
         Ok(Self { spelled: text.to_owned(), host, path })
+    }
+}
+
+/// Checks the part of a repository that follows the host, and returns its problem.
+fn check_path(path: &str) -> Result<(), &'static str> {
+    if path.contains('@') {
+        Err("it must not have a digest")
+    } else if path.contains(':') {
+        Err("it must not have a tag")
+    } else if !path.split('/').all(is_path_component) {
+        Err("its path must be lower-case letters and digits, joined by '.', '_', '-' or '/'")
+    } else {
+        Ok(())
     }
 }
 
@@ -154,8 +156,7 @@ fn is_host_name(text: &str) -> bool {
 }
 
 fn is_port(text: &str) -> bool {
-    // `parse` alone would accept a leading `+`.
-    text.bytes().all(|byte| byte.is_ascii_digit()) && text.parse::<u16>().is_ok()
+    has_only_digits(text) && text.parse::<u16>().is_ok()
 }
 
 /// Whether `text` consists of lower-case letters and digits, with separators only between them.

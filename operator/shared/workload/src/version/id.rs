@@ -1,13 +1,11 @@
-//! The identity of a version.
+//! The text by which Releases, blocks and messages name a version.
 
 use std::{fmt, ops::Deref};
 
 use belay_api::{Signature, TargetName, names::release_name};
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{Rank, TagPattern, Version};
-use crate::image::is_tag;
+use crate::{image::is_tag, text::has_only_hex_digits};
 
 /// The name of the revision in the Releases that Belay creates.
 pub const APPLICATION: &str = "application";
@@ -66,18 +64,8 @@ impl VersionId {
 
         is_image_or_tag
             && typed.len() >= MIN_TYPED_DIGITS
-            && is_hex(typed)
+            && has_only_hex_digits(typed)
             && (digits.starts_with(typed) || typed.starts_with(digits))
-    }
-
-    /// Returns its place in the order of releases. A digest is neither above nor below any other.
-    pub fn rank(&self, pattern: &TagPattern, published: Option<Timestamp>) -> Rank {
-        if self.is_digest() {
-            return Rank { digest: Some(self.0.clone()), ..Rank::default() };
-        }
-
-        let version = pattern.version_of(&self.0).and_then(Version::find);
-        Rank { version, published, digest: None }
     }
 
     /// Returns the name of the Release that Belay creates for this version of a target.
@@ -90,11 +78,7 @@ impl VersionId {
 /// Returns the shortened digits of `digest`, if both it and `tag` are valid.
 fn short_digits<'a>(tag: &str, digest: &'a str) -> Option<&'a str> {
     let digits = digest.strip_prefix(ALGORITHM)?;
-    if is_tag(tag) && is_hex(digits) { digits.get(..SHORT_DIGITS) } else { None }
-}
-
-fn is_hex(text: &str) -> bool {
-    text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+    if is_tag(tag) && has_only_hex_digits(digits) { digits.get(..SHORT_DIGITS) } else { None }
 }
 
 impl From<&str> for VersionId {
@@ -153,6 +137,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
+    use crate::version::TagPattern;
 
     const DIGEST: &str = "sha256:4f1c9a2b3d5e00000000000000000000000000000000000000000000000000ff";
 

@@ -1,5 +1,6 @@
 //! Versions: matching release tags, parsing and ordering their versions, and deriving image tags.
 
+mod compare;
 mod id;
 mod number;
 mod order;
@@ -10,14 +11,16 @@ pub mod suffix;
 mod template;
 
 pub use self::{
+    compare::Version,
     id::{APPLICATION, VersionId},
     number::Kind,
     order::Rank,
-    parse::{TagParts, Version},
+    parse::TagParts,
     pattern::TagPattern,
     range::Range,
     template::{Placeholder, TagTemplate, possible_tags},
 };
+use crate::text::excerpt;
 
 /// An invalid pattern, template or range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -30,7 +33,7 @@ pub struct InvalidRule {
 
 impl InvalidRule {
     fn new(expected: &'static str, text: &str, problem: impl Into<String>) -> Self {
-        Self { expected, text: belay_api::limits::clip(text, 100), problem: problem.into() }
+        Self { expected, text: excerpt(text), problem: problem.into() }
     }
 
     /// The problem, without the offending text.

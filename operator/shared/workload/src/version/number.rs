@@ -8,6 +8,13 @@ use std::ops::RangeInclusive;
 
 /// A number with fewer digits is not a commit hash, and may look like a date by coincidence.
 const LONG_DIGITS: usize = 7;
+/// All numbers with at most this many digits are counters.
+const COUNTER_DIGITS: usize = 3;
+const MAX_COUNTER: u128 = 999;
+
+/// The positions of the numbers in `MAJOR.MINOR.PATCH`.
+const MINOR_POSITION: usize = 1;
+const PATCH_POSITION: usize = 2;
 
 /// The values that each pair of digits can have in a date: century, year, month, day and hour.
 const DATE: [RangeInclusive<u8>; 5] = [20..=20, 0..=99, 1..=12, 1..=31, 0..=23];
@@ -37,12 +44,14 @@ enum Meaning {
 
 impl Kind {
     pub fn of(number: u128) -> Self {
-        if number < 1_000 {
-            return Self { meaning: Meaning::Counter, digits: 3 };
+        if number <= MAX_COUNTER {
+            return Self { meaning: Meaning::Counter, digits: COUNTER_DIGITS };
         }
 
         let text = number.to_string();
         let digits = text.len();
+        // A date has two digits for each of its parts, and may end after any of them. A Unix time
+        // has 10 digits in seconds, and 13 in milliseconds.
         let meaning = match digits {
             4 | 6 | 8 | 10 | 12.. if pairs_match(&text, &DATE) => Meaning::Date,
             4 | 6 | 8 | 10 | 12 if pairs_match(&text, &SHORT_DATE) => Meaning::ShortDate,
@@ -55,20 +64,20 @@ impl Kind {
 
     /// The kinds of a version's numbers, followed by those of the build numbers in its suffix.
     pub(super) fn of_all(numbers: &[u128], builds: &[u128]) -> Vec<Self> {
-        // A build number is judged as if it stood in the position of the patch number.
-        const PATCH_POSITION: usize = 2;
-        let builds = builds.iter().map(|build| (PATCH_POSITION, build));
-
+        let mut kinds = Vec::with_capacity(numbers.len() + builds.len());
         let mut follows_date = false;
-        let kinds = numbers.iter().enumerate().chain(builds).map(|(position, number)| {
+
+        // A build number is judged as if it stood in the position of the patch number.
+        let builds = builds.iter().map(|build| (PATCH_POSITION, build));
+        for (position, number) in numbers.iter().enumerate().chain(builds) {
             let mut kind = Self::of(*number);
             if kind.is_counter_at(position, follows_date) {
                 kind.meaning = Meaning::Counter;
             }
             follows_date |= kind.is_date();
-            kind
-        });
-        kinds.collect()
+            kinds.push(kind);
+        }
+        kinds
     }
 
     /// A short number late in the version is a counter, even if it looks like a date, as `2048` and
@@ -79,8 +88,8 @@ impl Kind {
         }
 
         match (self.digits, self.meaning) {
-            (4, Meaning::Date) => position > 2,
-            (4, Meaning::ShortDate) => position > 1,
+            (4, Meaning::Date) => position > PATCH_POSITION,
+            (4, Meaning::ShortDate) => position > MINOR_POSITION,
             _ => false,
         }
     }
@@ -124,7 +133,7 @@ pub(super) fn has_commit_length(digits: usize) -> bool {
 /// Whether each pair of digits is in its range, as far as the text goes.
 fn pairs_match(text: &str, ranges: &[RangeInclusive<u8>]) -> bool {
     ranges.iter().enumerate().all(|(index, range)| {
-        let pair = text.get(2 * index..2 * index + 2).and_then(|pair| pair.parse::<u8>().ok());
-        pair.is_none_or(|pair| range.contains(&pair))
+        let Some(pair) = text.get(2 * index..2 * index + 2) else { return true };
+        pair.parse().is_ok_and(|pair| range.contains(&pair))
     })
 }

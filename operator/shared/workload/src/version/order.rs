@@ -20,6 +20,18 @@ pub struct Rank {
     pub digest: Option<String>,
 }
 
+impl VersionId {
+    /// Returns its place in the order of releases. A digest is neither above nor below any other.
+    pub fn rank(&self, pattern: &TagPattern, published: Option<Timestamp>) -> Rank {
+        if self.is_digest() {
+            return Rank { digest: Some(self.as_str().to_owned()), ..Rank::default() };
+        }
+
+        let version = pattern.version_of(self.as_str()).and_then(Version::find);
+        Rank { version, published, digest: None }
+    }
+}
+
 impl Rank {
     pub fn of(tag: &str, pattern: &TagPattern, published: Option<Timestamp>) -> Self {
         VersionId::from(tag).rank(pattern, published)
@@ -27,15 +39,15 @@ impl Rank {
 
     /// Returns both versions, if they belong to the same product.
     pub fn versions<'a>(&'a self, other: &'a Self) -> Option<(&'a Version, &'a Version)> {
-        let own = self.version.as_ref()?;
-        let other = other.version.as_ref()?;
-        if own.product() == other.product() { Some((own, other)) } else { None }
+        let left = self.version.as_ref()?;
+        let right = other.version.as_ref()?;
+        if left.product() == right.product() { Some((left, right)) } else { None }
     }
 
     /// Compares by version, or else by publication time. Returns `None` if neither is possible.
     pub fn compare(&self, other: &Self) -> Option<Ordering> {
         match self.versions(other) {
-            Some((own, other)) => Some(own.cmp(other)),
+            Some((version, other_version)) => Some(version.cmp(other_version)),
             None => Some(self.published?.cmp(&other.published?)),
         }
     }
@@ -43,14 +55,13 @@ impl Rank {
     /// Whether two tags with the same version numbers were published in the opposite order to how
     /// they sort.
     pub fn contradicts(&self, other: &Self) -> bool {
-        let Some((own, others)) = self.versions(other) else { return false };
-        let (Some(own_time), Some(other_time)) = (self.published, other.published) else {
-            return false;
-        };
+        let Some((version, other_version)) = self.versions(other) else { return false };
+        let Some(time) = self.published else { return false };
+        let Some(other_time) = other.published else { return false };
 
-        own != others
-            && own.is_order_a_guess(others)
-            && own.cmp(others) == own_time.cmp(&other_time).reverse()
+        version != other_version
+            && version.is_order_a_guess(other_version)
+            && version.cmp(other_version) == time.cmp(&other_time).reverse()
     }
 
     /// Whether this release is known to be above `other`.
@@ -63,17 +74,17 @@ impl Rank {
         self.compare(other) == Some(Ordering::Less)
     }
 
-    /// Whether moving from `from` to this release is a downgrade. Moving from a version to
+    /// Whether moving from `current` to this release is a downgrade. Moving from a version to
     /// `latest`, a branch or a digest always counts as one, and so does leaving a digest of a fixed
     /// tag.
-    pub fn is_downgrade_from(&self, from: &Self) -> bool {
-        if from.digest.is_some() {
-            return self.digest != from.digest;
+    pub fn is_downgrade_from(&self, current: &Self) -> bool {
+        if current.digest.is_some() {
+            return self.digest != current.digest;
         }
 
-        let leaves_versions = from.version.is_some() && self.versions(from).is_none();
-        let leaves_published = from.published.is_some() && self.compare(from).is_none();
-        self.is_below(from) || leaves_versions || leaves_published
+        let loses_version = current.version.is_some() && self.versions(current).is_none();
+        let loses_order = current.published.is_some() && self.compare(current).is_none();
+        self.is_below(current) || loses_version || loses_order
     }
 
     /// A total order for listing candidates, unlike [`Self::compare`]. The best sorts last, and

@@ -2,17 +2,16 @@
 //!
 //! Many projects do not use semantic versions. Their tags have a product's name, two or four
 //! numbers, a date or a commit, as in `app@2.9.2`, `4.0.9.2-ls7` and `main-4f1c9a2-58`.
-//! [`TagParts`] finds the numbers in such a tag, and [`Version`] makes them comparable.
-
-use std::{borrow::Cow, fmt};
+//! [`TagParts`] finds the numbers in such a tag, and turns them into a [`Version`].
 
 use belay_api::limits;
 
 use super::{
-    Kind, TagPattern,
+    Version,
     pattern::COMMIT,
-    suffix::{self, SEPARATORS, Stage, Token},
+    suffix::{self, SEPARATORS, Token},
 };
+use crate::text::starts_with_digit;
 
 /// Separators between a product's name and its version.
 const AFTER_PRODUCT: [char; 5] = ['-', '_', '/', '@', '.'];
@@ -20,19 +19,7 @@ const AFTER_PRODUCT: [char; 5] = ['-', '_', '/', '@', '.'];
 const BUILD_PREFIXES: [&str; 4] = ["b", "r", "build", "rev"];
 /// The length of a date such as `2026-01-02`.
 const DATE_LENGTH: usize = 10;
-
-/// A version as real projects write it, which is often not semver. Digits are compared numerically
-/// wherever they appear. A prerelease sorts below its version, and a build above it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Version {
-    /// The numbers without trailing zeros, so that `1.4` equals `1.4.0`.
-    numbers: Vec<u64>,
-    stage: Stage,
-    suffix: Vec<Token>,
-    /// The part after `+`.
-    build: Vec<Token>,
-    product: String,
-}
+const YEAR_DIGITS: usize = 4;
 
 /// A tag split into three parts, such as `app@v`, `2.9.2` and `-rc.1`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,7 +80,7 @@ impl<'t> TagParts<'t> {
     fn is_runtime_of(&self, next: &Self) -> bool {
         let has_two_numbers = self.numbers.matches('.').count() == 1;
         let next_has_more = next.numbers.matches('.').count() > 1;
-        let next_may_be_date = next.numbers.find('.').is_some_and(|digits| digits >= 4);
+        let next_may_be_date = next.numbers.find('.').is_some_and(|digits| digits >= YEAR_DIGITS);
         let next_is_adjacent =
             self.suffix.trim_start_matches(['-', '_', 'v']).starts_with(next.numbers);
 
@@ -223,9 +210,9 @@ fn numbers_length(text: &str) -> usize {
 fn starts_with_date(text: &str) -> bool {
     let Some((date, rest)) = text.split_at_checked(DATE_LENGTH) else { return false };
 
-    date.as_bytes().get(4) == Some(&b'-')
+    date.as_bytes().get(YEAR_DIGITS) == Some(&b'-')
         && date.parse::<jiff::civil::Date>().is_ok()
-        && !rest.starts_with(|next: char| next.is_ascii_digit())
+        && !starts_with_digit(rest)
 }
 
 /// Puts `{commit}` in place of a commit in a product's name, so that all builds of a branch have
@@ -247,158 +234,6 @@ impl Version {
     /// Finds the version in a tag that may start with a product name: `app@2.9.2`, `b4600`.
     pub fn find(tag: &str) -> Option<Self> {
         TagParts::of(tag)?.version()
-    }
-
-    /// The name before the version, or empty. It has `{commit}` in place of a commit.
-    pub fn product(&self) -> &str {
-        &self.product
-    }
-
-    /// Whether the suffix looks like a prerelease.
-    pub fn is_prerelease(&self) -> bool {
-        self.stage == Stage::Prerelease
-    }
-
-    /// Whether the version has no suffix, or only a build suffix.
-    pub fn is_final(&self) -> bool {
-        self.stage == Stage::Final
-    }
-
-    pub fn has_suffix(&self) -> bool {
-        !self.suffix.is_empty() || !self.build.is_empty()
-    }
-
-    /// The variant in the suffix, such as `alpine` in `1.6.0-rc.1-alpine`. Empty if there is none.
-    pub fn variant(&self) -> String {
-        join(suffix::variant(&self.suffix))
-    }
-
-    /// Returns the version without the number that the pattern's `{build}` matches, because that
-    /// number is not part of the variant.
-    pub fn without_build(&self, pattern: &TagPattern) -> Cow<'_, Self> {
-        let mut version = Cow::Borrowed(self);
-        if pattern.has_build() && self.build.is_empty() {
-            version.to_mut().suffix.pop();
-        }
-        version
-    }
-
-    /// Describes the numbering scheme. Returns the suffix with `#` for each build number, and the
-    /// kinds of the first `count` numbers followed by those of the build numbers.
-    pub fn shape(&self, count: usize) -> (String, Vec<Kind>) {
-        let (shape, builds) = suffix::shape(&self.suffix);
-        let numbers: Vec<_> = (0..count).map(|index| self.number(index).into()).collect();
-        (shape, Kind::of_all(&numbers, &builds))
-    }
-
-    /// Whether one of the two versions has a date in a position where the other has none.
-    pub fn differs_by_date(&self, other: &Self) -> bool {
-        let count = self.numbers.len().max(other.numbers.len());
-        let (_, own_kinds) = self.shape(count);
-        let (_, other_kinds) = other.shape(count);
-
-        let pairs = own_kinds.into_iter().zip(other_kinds).take(count);
-        pairs.enumerate().any(|(position, (own, other))| {
-            let is_leading = position == 0 && count > 1;
-            own.differs_by_date(other, is_leading)
-        })
-    }
-
-    /// Whether the two suffixes first differ in a number that may count builds, because it does not
-    /// follow a known platform such as `jdk`.
-    pub fn may_be_build_of(&self, other: &Self) -> bool {
-        suffix::may_count_builds(&self.suffix, &other.suffix)
-    }
-
-    /// Whether the first number that differs may be a commit, as in `1.6.8123456`.
-    pub fn differs_by_commit(&self, other: &Self, pattern: &TagPattern) -> bool {
-        let difference = self.numbers.iter().zip(&other.numbers).find(|(own, other)| own != other);
-        difference.is_some_and(|(own, _)| self.looks_like_commit(*own, pattern))
-    }
-
-    /// Whether what looks like its version is a commit without letters, as in `main-8123456`.
-    pub fn is_only_a_commit(&self, pattern: &TagPattern) -> bool {
-        matches!(self.numbers[..], [number] if self.looks_like_commit(number, pattern))
-    }
-
-    fn looks_like_commit(&self, number: u64, pattern: &TagPattern) -> bool {
-        // If the commit or the build has a known place in the tag, this number is something else.
-        let has_other_place =
-            pattern.has_commit() || pattern.has_build() || self.product.contains(COMMIT);
-        !has_other_place && Kind::of(number.into()).is_commit()
-    }
-
-    /// Whether both have the same major and minor number.
-    pub fn is_same_minor_as(&self, other: &Self) -> bool {
-        self.major() == other.major() && self.number(1) == other.number(1)
-    }
-
-    /// Whether this version is above `other` if only their first `count` numbers are compared.
-    pub fn leads(&self, other: &Self, count: usize) -> bool {
-        let own_numbers = (0..count).map(|index| self.number(index));
-        let other_numbers = (0..count).map(|index| other.number(index));
-        own_numbers.gt(other_numbers)
-    }
-
-    pub fn major(&self) -> u64 {
-        self.number(0)
-    }
-
-    /// Returns the number at `index`, or 0 if the version has fewer numbers.
-    pub fn number(&self, index: usize) -> u64 {
-        self.numbers.get(index).copied().unwrap_or_default()
-    }
-
-    /// Whether the version is one long number, which could be a commit hash without letters.
-    pub fn may_be_commit(&self) -> bool {
-        matches!(self.numbers[..], [number] if number >= 1_000_000)
-    }
-
-    /// Whether the two differ only in their suffixes, or could both be commits. Their order is then
-    /// a guess that the publication times must confirm.
-    pub fn is_sibling_of(&self, other: &Self) -> bool {
-        self.numbers == other.numbers || (self.may_be_commit() && other.may_be_commit())
-    }
-
-    /// Whether the order of the two is a guess. That is so if [`Self::is_sibling_of`] holds, unless
-    /// they differ only in the build numbers after `+`.
-    pub fn is_order_a_guess(&self, other: &Self) -> bool {
-        let are_builds = self.numbers == other.numbers
-            && self.suffix == other.suffix
-            && !self.build.is_empty()
-            && !other.build.is_empty()
-            && suffix::is_alike(&join(&self.build), &join(&other.build));
-        self.is_sibling_of(other) && !are_builds
-    }
-
-    /// The first three numbers, which are all that a range compares.
-    pub fn semantic(&self) -> semver::Version {
-        semver::Version::new(self.number(0), self.number(1), self.number(2))
-    }
-
-    /// The suffix in a form that semver orders the same way, such as `rc.10` for `-rc10`.
-    pub(super) fn dotted_suffix(&self) -> String {
-        join(&self.suffix)
-    }
-}
-
-fn join<'t>(tokens: impl IntoIterator<Item = &'t Token>) -> String {
-    tokens.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(".")
-}
-
-impl fmt::Display for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.semantic().fmt(f)?;
-
-        for number in self.numbers.iter().skip(3) {
-            write!(f, ".{number}")?;
-        }
-        for (separator, tokens) in [('-', &self.suffix), ('+', &self.build)] {
-            if !tokens.is_empty() {
-                write!(f, "{separator}{}", join(tokens))?;
-            }
-        }
-        Ok(())
     }
 }
 

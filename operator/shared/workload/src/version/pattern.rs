@@ -9,14 +9,14 @@ use super::{
     InvalidRule, MAX_RULE_LENGTH, display_as_text,
     suffix::{SEPARATORS, may_be_commit},
 };
+use crate::text::{is_hex_digit, starts_with_digit};
 
 const EXPECTED: &str = "a tag pattern";
 const VERSION: &str = "{version}";
 pub(super) const COMMIT: &str = "{commit}";
 const BUILD: &str = "{build}";
 const COMMIT_LENGTHS: RangeInclusive<usize> = 6..=64;
-/// When generating tags from a pattern, at most this many optional characters are tried
-/// individually.
+/// [`TagPattern::tags_of`] tries at most this many optional characters one at a time.
 const MAX_TRIED_ALONE: usize = 4;
 
 /// A pattern for release tags, made of literal text, `x?` for an optional character, and exactly
@@ -28,17 +28,24 @@ const MAX_TRIED_ALONE: usize = 4;
 pub struct TagPattern {
     text: String,
     /// The pieces before `{version}`.
-    before: Vec<Piece>,
+    before: Vec<PatternPiece>,
     /// The pieces after `{version}`.
-    after: Vec<Piece>,
+    after: Vec<PatternPiece>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Piece {
+enum PatternPiece {
     Required(char),
     Optional(char),
     Commit,
     Build,
+}
+
+/// What matching does with an optional character that the tag has.
+#[derive(Clone, Copy)]
+enum Optionals {
+    Strip,
+    KeepInVersion,
 }
 
 impl TagPattern {
@@ -47,19 +54,17 @@ impl TagPattern {
     /// An optional character is consumed only if a digit follows. So `v?{version}` finds `1.2.0` in
     /// `v1.2.0`, but `vega` in `vega`. With `{build}`, the version goes on to the end of the tag.
     pub fn version_of<'t>(&self, tag: &'t str) -> Option<&'t str> {
-        let greedy = self.find_version(tag, true);
-        let starts_with_digit =
-            greedy.is_some_and(|version| version.starts_with(|first: char| first.is_ascii_digit()));
-        if starts_with_digit {
-            return greedy;
+        let stripped = self.find_version(tag, Optionals::Strip);
+        if stripped.is_some_and(starts_with_digit) {
+            return stripped;
         }
 
-        self.find_version(tag, false).or(greedy)
+        self.find_version(tag, Optionals::KeepInVersion).or(stripped)
     }
 
-    fn find_version<'t>(&self, tag: &'t str, strips_optional: bool) -> Option<&'t str> {
-        let rest = strip_pieces(tag, self.before.iter(), Side::Start, strips_optional)?;
-        let version = strip_pieces(rest, self.after.iter().rev(), Side::End, strips_optional)?;
+    fn find_version<'t>(&self, tag: &'t str, optionals: Optionals) -> Option<&'t str> {
+        let rest = strip_pieces(tag, self.before.iter(), Side::Start, optionals)?;
+        let version = strip_pieces(rest, self.after.iter().rev(), Side::End, optionals)?;
         if version.is_empty() {
             return None;
         }
@@ -67,12 +72,12 @@ impl TagPattern {
         Some(if self.has_build() { rest } else { version })
     }
 
-    pub fn has_commit(&self) -> bool {
-        self.before.contains(&Piece::Commit) || self.after.contains(&Piece::Commit)
+    pub(super) fn has_commit(&self) -> bool {
+        self.before.contains(&PatternPiece::Commit) || self.after.contains(&PatternPiece::Commit)
     }
 
     pub fn has_build(&self) -> bool {
-        self.after.last() == Some(&Piece::Build)
+        self.after.last() == Some(&PatternPiece::Build)
     }
 
     /// Whether two tags name different commits. An abbreviated hash names the same commit as the
@@ -91,7 +96,8 @@ impl TagPattern {
     /// none, and with each one alone.
     pub(super) fn tags_of(&self, version: &str) -> Vec<String> {
         let pieces = self.before.iter().chain(&self.after);
-        let optional_count = pieces.filter(|piece| matches!(piece, Piece::Optional(_))).count();
+        let optional_count =
+            pieces.filter(|piece| matches!(piece, PatternPiece::Optional(_))).count();
 
         let mut tags = vec![self.render(version, |_| true), self.render(version, |_| false)];
         for alone in 0..optional_count.min(MAX_TRIED_ALONE) {
@@ -110,14 +116,14 @@ impl TagPattern {
         for (pieces, following_text) in [(&self.before, version), (&self.after, "")] {
             for piece in pieces {
                 match *piece {
-                    Piece::Required(character) => tag.push(character),
-                    Piece::Optional(character) => {
+                    PatternPiece::Required(character) => tag.push(character),
+                    PatternPiece::Optional(character) => {
                         if includes(optional_index) {
                             tag.push(character);
                         }
                         optional_index += 1;
                     }
-                    Piece::Commit | Piece::Build => {}
+                    PatternPiece::Commit | PatternPiece::Build => {}
                 }
             }
             tag.push_str(following_text);
@@ -130,6 +136,7 @@ fn commits_in(tag: &str) -> impl Iterator<Item = &str> {
     tag.split(SEPARATORS).filter(|word| may_be_commit(word))
 }
 
+/// The side of a tag from which pieces are stripped.
 #[derive(Clone, Copy)]
 enum Side {
     Start,
@@ -163,24 +170,24 @@ impl Side {
 /// Strips what the pieces match from one side of `tag`. Returns `None` if they do not match.
 fn strip_pieces<'t, 'p>(
     tag: &'t str,
-    mut pieces: impl Iterator<Item = &'p Piece>,
+    mut pieces: impl Iterator<Item = &'p PatternPiece>,
     side: Side,
-    strips_optional: bool,
+    optionals: Optionals,
 ) -> Option<&'t str> {
     pieces.try_fold(tag, |rest, piece| match *piece {
-        Piece::Required(character) => side.strip(rest, character),
-        Piece::Optional(character) if strips_optional => side.strip(rest, character).or(Some(rest)),
-        Piece::Optional(_) => Some(rest),
-        Piece::Commit => {
-            side.strip_run(rest, |digit| matches!(digit, '0'..='9' | 'a'..='f'), COMMIT_LENGTHS)
-        }
-        Piece::Build => side.strip_run(rest, |digit| digit.is_ascii_digit(), 1..=usize::MAX),
+        PatternPiece::Required(character) => side.strip(rest, character),
+        PatternPiece::Optional(character) => match optionals {
+            Optionals::Strip => Some(side.strip(rest, character).unwrap_or(rest)),
+            Optionals::KeepInVersion => Some(rest),
+        },
+        PatternPiece::Commit => side.strip_run(rest, is_hex_digit, COMMIT_LENGTHS),
+        PatternPiece::Build => side.strip_run(rest, |digit| digit.is_ascii_digit(), 1..=usize::MAX),
     })
 }
 
 impl Default for TagPattern {
     fn default() -> Self {
-        let piece = Piece::Optional('v');
+        let piece = PatternPiece::Optional('v');
         Self { text: "v?{version}".to_owned(), before: vec![piece], after: Vec::new() }
     }
 }
@@ -204,10 +211,7 @@ impl FromStr for TagPattern {
         let before = parse_pieces(before).map_err(invalid)?;
         let after = parse_pieces(after).map_err(invalid)?;
 
-        // `Piece::Commit` stands in for `{version}` here, which is a placeholder too.
-        let all: Vec<_> = before.iter().chain(&[Piece::Commit]).chain(&after).collect();
-        let is_placeholder = |piece: &&Piece| matches!(piece, Piece::Commit | Piece::Build);
-        if all.windows(2).any(|pair| pair.iter().all(is_placeholder)) {
+        if has_adjacent_placeholders(&before, &after) {
             return Err(invalid("two placeholders need a character between them"));
         }
         if text.strip_suffix(BUILD).unwrap_or(text).contains(BUILD) {
@@ -218,7 +222,17 @@ impl FromStr for TagPattern {
     }
 }
 
-fn parse_pieces(text: &str) -> Result<Vec<Piece>, &'static str> {
+fn has_adjacent_placeholders(before: &[PatternPiece], after: &[PatternPiece]) -> bool {
+    let is_placeholder =
+        |piece: &PatternPiece| matches!(piece, PatternPiece::Commit | PatternPiece::Build);
+
+    // `{version}` stands between the two lists, and is a placeholder too.
+    before.last().is_some_and(is_placeholder)
+        || after.first().is_some_and(is_placeholder)
+        || before.windows(2).chain(after.windows(2)).any(|pair| pair.iter().all(is_placeholder))
+}
+
+fn parse_pieces(text: &str) -> Result<Vec<PatternPiece>, &'static str> {
     let mut pieces = Vec::new();
     let mut characters = text.chars();
     loop {
@@ -231,7 +245,7 @@ fn parse_pieces(text: &str) -> Result<Vec<Piece>, &'static str> {
         let piece = match characters.next() {
             None => return Ok(pieces),
             Some('?') => match pieces.pop() {
-                Some(Piece::Required(character)) => Piece::Optional(character),
+                Some(PatternPiece::Required(character)) => PatternPiece::Optional(character),
                 _ => return Err("each '?' must follow the character that may be missing"),
             },
             Some('{' | '}') => {
@@ -239,25 +253,25 @@ fn parse_pieces(text: &str) -> Result<Vec<Piece>, &'static str> {
             }
             Some('*' | '[' | ']' | '\\' | '^' | '~' | ':') => {
                 return Err(
-                    "it is not a glob or regular expression: only '?' and placeholders such \
-                            as {version} are special, and no tag has any of * [ ] \\ ^ ~ :",
+                    "it is not a glob or regular expression: only '?' and placeholders such as \
+                     {version} are special, and no tag has any of * [ ] \\ ^ ~ :",
                 );
             }
             Some(character) if character.is_whitespace() || character.is_control() => {
                 return Err("no tag has spaces or control characters");
             }
-            Some(character) => Piece::Required(character),
+            Some(character) => PatternPiece::Required(character),
         };
         pieces.push(piece);
     }
 }
 
 /// If `text` starts with `{commit}` or `{build}`, returns that piece and the rest of the text.
-fn strip_placeholder(text: &str) -> Option<(Piece, &str)> {
+fn strip_placeholder(text: &str) -> Option<(PatternPiece, &str)> {
     if let Some(rest) = text.strip_prefix(COMMIT) {
-        return Some((Piece::Commit, rest));
+        return Some((PatternPiece::Commit, rest));
     }
-    text.strip_prefix(BUILD).map(|rest| (Piece::Build, rest))
+    text.strip_prefix(BUILD).map(|rest| (PatternPiece::Build, rest))
 }
 
 display_as_text!(TagPattern);

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use semver::{Comparator, Prerelease, VersionReq};
 
 use super::{InvalidRule, MAX_RULE_LENGTH, Version, display_as_text};
+use crate::text::starts_with_digit;
 
 const EXPECTED: &str = "a range of versions";
 const OPERATORS: [char; 5] = ['=', '<', '>', '~', '^'];
@@ -127,7 +128,7 @@ fn check_comparator(comparator: &str) -> Result<(), AlternativeError> {
 
     if comparator.starts_with(OPERATORS) || has_wildcard {
         Ok(())
-    } else if comparator.starts_with(|first: char| first.is_ascii_digit()) {
+    } else if starts_with_digit(comparator) {
         Err(AlternativeError::MissingOperator(comparator.to_owned()))
     } else {
         Err(AlternativeError::NotAVersion)

@@ -8,8 +8,14 @@
 use std::fmt;
 
 use super::number::{Kind, has_commit_length};
+use crate::text::{has_only_digits, has_only_hex_digits};
 
 pub const SEPARATORS: [char; 4] = ['-', '.', '_', '+'];
+
+/// Git abbreviates a commit to at least this many digits.
+const MIN_COMMIT_LENGTH: usize = 7;
+/// Some build pipelines abbreviate it further.
+const SHORT_COMMIT_LENGTH: usize = 6;
 
 const PRERELEASES: &[&str] =
     &["alpha", "beta", "rc", "cr", "pre", "prerelease", "preview", "milestone", "snapshot"];
@@ -86,8 +92,7 @@ impl fmt::Display for Token {
 /// Whether a word looks like a commit hash, with or without the `g` of `git describe`.
 pub fn is_commit(word: &str) -> bool {
     let hash = word.strip_prefix('g').unwrap_or(word);
-    let is_all_digits = word.bytes().all(|byte| byte.is_ascii_digit());
-    hash.len() >= 7 && hash.bytes().all(is_hex) && !is_all_digits
+    hash.len() >= MIN_COMMIT_LENGTH && has_only_hex_digits(hash) && !has_only_digits(word)
 }
 
 /// Like `is_commit`, but also accepts a hash that has only digits, as one short hash in 27 does.
@@ -95,7 +100,7 @@ pub fn may_be_commit(word: &str) -> bool {
     if is_commit(word) {
         return true;
     }
-    if !has_commit_length(word.len()) || !word.bytes().all(|byte| byte.is_ascii_digit()) {
+    if !has_commit_length(word.len()) || !has_only_digits(word) {
         return false;
     }
 
@@ -110,15 +115,11 @@ pub fn may_be_commit(word: &str) -> bool {
 /// Whether a word before the version is a commit. Six characters are enough there, because it
 /// cannot be a build number.
 pub(super) fn is_commit_in_name(word: &str) -> bool {
-    let is_short_hash = word.len() == 6
-        && word.bytes().all(is_hex)
+    let is_short_hash = word.len() == SHORT_COMMIT_LENGTH
+        && has_only_hex_digits(word)
         && word.bytes().any(|byte| byte.is_ascii_digit())
         && word.bytes().any(|byte| byte.is_ascii_alphabetic());
     is_short_hash || may_be_commit(word)
-}
-
-fn is_hex(byte: u8) -> bool {
-    matches!(byte, b'0'..=b'9' | b'a'..=b'f')
 }
 
 /// Splits a suffix such as `rc.1` or `ls255`. Returns `None` if it has an empty part or an invalid
@@ -209,6 +210,7 @@ fn ends_k3s(before: &[Token], word: &Token) -> bool {
 fn starts_with_commit_or_date(tokens: &[Token]) -> bool {
     match tokens {
         [Token::Commit, ..]
+        // A year, a month and a day.
         | [Token::Number(2000..=2099), Token::Number(1..=12), Token::Number(1..=31), ..] => true,
         [Token::Number(number), ..] => Kind::of(*number).is_long(),
         _ => false,
@@ -224,6 +226,7 @@ fn starts_with_revision(before: &[Token], tokens: &[Token]) -> bool {
     }
 
     match tokens {
+        // The versions of runtimes, such as Java's, are mostly between these two ranges.
         [Token::Number(..=10 | 100..)] => true,
         [_, rest @ ..] => starts_with_commit_or_date(rest),
         [] => false,

@@ -14,17 +14,18 @@ const EXPECTED: &str = "a tag template";
 const MAX_POSSIBLE_TAGS: usize = 4;
 /// The length of an abbreviated commit in Git and most build pipelines.
 const SHORT_COMMIT_LENGTH: usize = 7;
+const FULL_COMMIT_LENGTH: usize = 40;
 
 /// A template for image tags, such as `{version}` or `{tag}-alpine`. `+` is not valid in an image
 /// tag and becomes `_`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagTemplate {
     text: String,
-    pieces: Vec<Piece>,
+    pieces: Vec<TemplatePiece>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Piece {
+enum TemplatePiece {
     Text(String),
     Placeholder(Placeholder),
 }
@@ -112,8 +113,8 @@ impl TagTemplate {
         let mut image_tag = String::new();
         for piece in &self.pieces {
             match piece {
-                Piece::Text(text) => image_tag.push_str(&text.replace('+', "_")),
-                Piece::Placeholder(placeholder) => {
+                TemplatePiece::Text(text) => image_tag.push_str(&text.replace('+', "_")),
+                TemplatePiece::Placeholder(placeholder) => {
                     image_tag.push_str(&placeholder.value(tag, version, commit)?);
                 }
             }
@@ -127,9 +128,10 @@ impl TagTemplate {
 
     /// Whether the template uses `{commit}` or `{short-commit}`.
     pub fn needs_commit(&self) -> bool {
-        self.pieces.iter().any(
-            |piece| matches!(piece, Piece::Placeholder(placeholder) if placeholder.is_commit()),
-        )
+        self.pieces.iter().any(|piece| match piece {
+            TemplatePiece::Placeholder(placeholder) => placeholder.is_commit(),
+            TemplatePiece::Text(_) => false,
+        })
     }
 
     /// Recovers the version from an image tag. This works only for a template with one placeholder.
@@ -152,12 +154,12 @@ impl TagTemplate {
         let mut only_placeholder = None;
         for piece in &self.pieces {
             match (piece, only_placeholder) {
-                (Piece::Text(text), None) => before.push_str(&text.replace('+', "_")),
-                (Piece::Text(text), Some(_)) => after.push_str(&text.replace('+', "_")),
-                (Piece::Placeholder(placeholder), None) if !placeholder.is_commit() => {
+                (TemplatePiece::Text(text), None) => before.push_str(&text.replace('+', "_")),
+                (TemplatePiece::Text(text), Some(_)) => after.push_str(&text.replace('+', "_")),
+                (TemplatePiece::Placeholder(placeholder), None) if !placeholder.is_commit() => {
                     only_placeholder = Some(*placeholder);
                 }
-                (Piece::Placeholder(_), _) => return None,
+                (TemplatePiece::Placeholder(_), _) => return None,
             }
         }
 
@@ -198,7 +200,7 @@ impl Default for TagTemplate {
     fn default() -> Self {
         Self {
             text: "{version}".to_owned(),
-            pieces: vec![Piece::Placeholder(Placeholder::Version)],
+            pieces: vec![TemplatePiece::Placeholder(Placeholder::Version)],
         }
     }
 }
@@ -212,35 +214,18 @@ impl FromStr for TagTemplate {
             return Err(invalid("it is longer than 200 characters"));
         }
 
-        let mut pieces = Vec::new();
-        let mut rest = text;
-        while !rest.is_empty() {
-            let placeholder = Placeholder::ALL
-                .into_iter()
-                .find(|placeholder| rest.starts_with(placeholder.name()));
-            let (piece, tail) = if let Some(placeholder) = placeholder {
-                (Piece::Placeholder(placeholder), &rest[placeholder.name().len()..])
-            } else {
-                let end = rest.find('{').unwrap_or(rest.len());
-                let (literal, tail) = rest.split_at(end);
-                if literal.is_empty() {
-                    let names = Placeholder::ALL.map(Placeholder::name).join(", ");
-                    return Err(invalid(&format!("only {names} can appear in braces")));
-                }
-                (Piece::Text(literal.to_owned()), tail)
-            };
-            pieces.push(piece);
-            rest = tail;
-        }
-
-        let has_placeholder = pieces.iter().any(|piece| !matches!(piece, Piece::Text(_)));
+        let Some(pieces) = parse_pieces(text) else {
+            let names = Placeholder::ALL.map(Placeholder::name).join(", ");
+            return Err(invalid(&format!("only {names} can appear in braces")));
+        };
+        let has_placeholder = pieces.iter().any(|piece| !matches!(piece, TemplatePiece::Text(_)));
         if !has_placeholder {
             return Err(invalid("it must contain a placeholder such as {version} or {tag}"));
         }
 
         let template = Self { text: text.to_owned(), pieces };
         // If even the simplest release gives an invalid tag, the literal text is wrong.
-        if template.render("1", "1", Some(&"0".repeat(40))).is_none() {
+        if template.render("1", "1", Some(&"0".repeat(FULL_COMMIT_LENGTH))).is_none() {
             return Err(invalid(
                 "an image tag is at most 128 letters, digits, '_', '.' and '-', and begins with \
                  neither '.' nor '-'",
@@ -248,6 +233,26 @@ impl FromStr for TagTemplate {
         }
         Ok(template)
     }
+}
+
+/// Returns `None` if a brace does not start a placeholder.
+fn parse_pieces(text: &str) -> Option<Vec<TemplatePiece>> {
+    let mut pieces = Vec::new();
+    let mut rest = text;
+    while !rest.is_empty() {
+        if rest.starts_with('{') {
+            let placeholder = Placeholder::ALL
+                .into_iter()
+                .find(|placeholder| rest.starts_with(placeholder.name()))?;
+            pieces.push(TemplatePiece::Placeholder(placeholder));
+            rest = &rest[placeholder.name().len()..];
+        } else {
+            let end = rest.find('{').unwrap_or(rest.len());
+            pieces.push(TemplatePiece::Text(rest[..end].to_owned()));
+            rest = &rest[end..];
+        }
+    }
+    Some(pieces)
 }
 
 display_as_text!(TagTemplate);

@@ -1,0 +1,54 @@
+//! Finds the containers to which the operator last applied an image.
+//!
+//! Belay normally recognizes the followed containers by their image. After `kubectl set image` that
+//! no longer works, but `managedFields` still shows which containers the operator has updated.
+
+use belay_ownership::{FieldPath, Operation, Ownership};
+use serde::{Deserialize, Serialize};
+
+use crate::{ContainerName, LiveContainer, WorkloadKind, managers::writes_manifests};
+
+/// The containers to which the operator last applied an image.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Applied {
+    /// The containers whose image the operator still owns.
+    pub owned: Vec<ContainerName>,
+    /// The containers whose image a person has changed since.
+    pub edited: Vec<ContainerName>,
+}
+
+impl Applied {
+    /// Finds these containers in `managedFields`. The operator's name can be configured, so it is
+    /// recognized as the field manager that applied the annotation `release_key`.
+    pub fn of(
+        kind: WorkloadKind,
+        pod: &[LiveContainer],
+        ownership: &Ownership,
+        release_key: &str,
+    ) -> Self {
+        let release = FieldPath::of_fields(["metadata", "annotations", release_key]);
+        let operator = ownership.entries().find(|entry| {
+            entry.operation() == Operation::Apply
+                && !writes_manifests(entry.manager())
+                && entry.has(&release)
+        });
+        let Some(operator) = operator else { return Self::default() };
+
+        let mut applied = Self::default();
+        for LiveContainer { name, .. } in pod {
+            let image = kind.image_path(name);
+            if operator.has(&image) {
+                applied.owned.push(name.clone());
+            } else if operator.has(&kind.container_path(name))
+                && is_owned_by_person(ownership, &image)
+            {
+                applied.edited.push(name.clone());
+            }
+        }
+        applied
+    }
+}
+
+fn is_owned_by_person(ownership: &Ownership, field: &FieldPath) -> bool {
+    ownership.entries().any(|entry| entry.has(field) && !writes_manifests(entry.manager()))
+}
