@@ -19,12 +19,14 @@ use crate::plugin::CredentialPlugin;
 pub(crate) fn prepare(login: &mut AuthInfo) -> Result<Option<CredentialPlugin>, BoxError> {
     prepare_token(login)?;
 
-    match login.exec.take() {
-        // client-go skips the plugin if the user has another credential. The plugin might
-        // authenticate as somebody else.
-        Some(exec) if !has_credential(login) => CredentialPlugin::start(exec, login).map(Some),
-        _ => Ok(None),
+    let Some(exec) = login.exec.take() else { return Ok(None) };
+    // client-go skips the plugin if the user has another credential. The plugin might authenticate
+    // as somebody else.
+    if has_credential(login) {
+        return Ok(None);
     }
+
+    Ok(Some(CredentialPlugin::start(exec, login)?))
 }
 
 fn has_credential(login: &AuthInfo) -> bool {
@@ -88,7 +90,9 @@ fn has_expired(jwt: &str) -> bool {
 
 /// Returns the claim `exp`, which is a Unix time in seconds.
 fn expiry_of(jwt: &str) -> Option<u64> {
-    let payload = BASE64_URL_SAFE_NO_PAD.decode(jwt.split('.').nth(1)?).ok()?;
+    // A JWT is `HEADER.PAYLOAD.SIGNATURE`.
+    let encoded_payload = jwt.split('.').nth(1)?;
+    let payload = BASE64_URL_SAFE_NO_PAD.decode(encoded_payload).ok()?;
     let claims: Value = serde_json::from_slice(&payload).ok()?;
     claims["exp"].as_u64()
 }

@@ -133,14 +133,20 @@ fn find_scalar_ending_in_colon(text: &str) -> Option<Range<usize>> {
         return None;
     }
 
-    Scanner::new(StrInput::new(text)).map_while(Result::ok).find_map(|token| {
-        let (span, TokenType::Scalar(ScalarStyle::Plain, _)) = token.into_parts() else {
-            return None;
-        };
-        let Range { start, end } = span.byte_range()?;
-        let after_colon = text.get(end..)?.strip_prefix(':')?;
-        if after_colon.starts_with(AFTER_AN_ITEM) { Some(start..end + 1) } else { None }
-    })
+    for token in Scanner::new(StrInput::new(text)).map_while(Result::ok) {
+        if let (span, TokenType::Scalar(ScalarStyle::Plain, _)) = token.into_parts()
+            && let Some(Range { start, end }) = span.byte_range()
+            && text.get(end..).is_some_and(starts_with_trailing_colon)
+        {
+            return Some(start..end + 1);
+        }
+    }
+    None
+}
+
+/// Whether the text starts with a colon that ends an item of a flow collection.
+fn starts_with_trailing_colon(text: &str) -> bool {
+    text.strip_prefix(':').is_some_and(|rest| rest.starts_with(AFTER_AN_ITEM))
 }
 
 /// Whether the text ends inside a flow collection, where indentation does not matter.

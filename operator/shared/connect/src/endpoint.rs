@@ -50,26 +50,22 @@ pub fn resolve(overrides: &Overrides, environment: &Environment) -> Result<Endpo
         None => find_user(&file, context.user.as_deref().unwrap_or_default()).unwrap_or_default(),
     };
 
-    if let Some(server) = overrides.server_url()? {
-        cluster.server = Some(server.to_string());
-        cluster.tls_server_name = None;
-    }
-    if overrides.replaces_trust() {
-        cluster.certificate_authority = None;
-        cluster.certificate_authority_data = None;
-    }
+    overrides.apply_to_cluster(&mut cluster)?;
 
     let pod_namespace = pod::namespace(environment);
     let in_cluster = cluster.server.is_none();
-    let mut config = match (in_cluster, &pod_namespace) {
-        (false, _) => build_config(cluster, user)
-            .map_err(|error| unusable_context(context_name, error_chain(error.as_ref())))?,
-        (true, Some(_)) => Config::incluster().map_err(|error| {
-            ConfigError::Unusable("the pod's account".to_owned(), error_chain(&error))
-        })?,
-        (true, None) => return Err(explain_missing_server(&file, context_name)),
+    let mut config = if !in_cluster {
+        build_config(cluster, user)
+            .map_err(|error| unusable_context(context_name, error_chain(error.as_ref())))?
+    } else if pod_namespace.is_some() {
+        Config::incluster().map_err(|error| ConfigError::Unusable {
+            origin: "the pod's account".to_owned(),
+            reason: error_chain(&error),
+        })?
+    } else {
+        return Err(explain_missing_server(&file, context_name));
     };
-    overrides.apply(&mut config)?;
+    overrides.apply_to_config(&mut config)?;
 
     // The pod's namespace applies even if the kubeconfig points to another cluster.
     let namespace = nonempty(overrides.namespace.as_ref())
@@ -91,9 +87,9 @@ fn explain_missing_server(file: &Kubeconfig, context_name: Option<&str>) -> Conf
     }
 }
 
-fn unusable_context(name: Option<&str>, why: String) -> ConfigError {
+fn unusable_context(name: Option<&str>, reason: String) -> ConfigError {
     let name = name.unwrap_or_default();
-    ConfigError::Unusable(format!("context {name:?} of the kubeconfig"), why)
+    ConfigError::Unusable { origin: format!("context {name:?} of the kubeconfig"), reason }
 }
 
 fn find_context(file: &Kubeconfig, name: &str) -> Result<Context, ConfigError> {

@@ -2,14 +2,13 @@
 
 use std::{error::Error, iter, path::PathBuf};
 
+/// Why Belay cannot tell which API server to connect to, or how.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    /// The kubeconfig's path, and why it cannot be read.
-    #[error("read the kubeconfig {path}: {1}", path = .0.display())]
-    Kubeconfig(PathBuf, String),
-    /// The CA file's path, and why it cannot be read.
-    #[error("read the certificate authority {path}: {1}", path = .0.display())]
-    Authority(PathBuf, String),
+    #[error("read the kubeconfig {}: {reason}", path.display())]
+    Kubeconfig { path: PathBuf, reason: String },
+    #[error("read the certificate authority {}: {reason}", path.display())]
+    Authority { path: PathBuf, reason: String },
     #[error(
         "no cluster is configured: there is no kubeconfig in KUBECONFIG or the home folder, and \
          this is no pod"
@@ -28,9 +27,12 @@ pub enum ConfigError {
     /// The flags are malformed or contradict each other.
     #[error("{0}")]
     Usage(String),
-    /// The configuration that kube rejected, and the reason.
-    #[error("use {0}: {1}")]
-    Unusable(String, String),
+    #[error("use {origin}: {reason}")]
+    Unusable {
+        /// Where the configuration comes from: a context, or the pod's service account.
+        origin: String,
+        reason: String,
+    },
 }
 
 /// Formats an error and its causes as one line. Skips causes that the message already includes.

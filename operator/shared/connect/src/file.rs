@@ -47,6 +47,7 @@ pub enum FileError {
 /// Reads a file, up to the size limit.
 pub fn read(path: &Path) -> Result<Vec<u8>, FileError> {
     let mut bytes = Vec::new();
+    // One byte more than the limit shows whether the file exceeds it.
     let length = File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
     if length as u64 > MAX_BYTES { Err(FileError::TooLarge) } else { Ok(bytes) }
 }
@@ -102,8 +103,11 @@ fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, FileError> {
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).ok().map(Cow::Borrowed),
     };
 
-    // UTF-16 without a byte order mark can be valid UTF-8, but is then full of NUL characters.
-    text.filter(|text| !text.contains('\0')).ok_or(FileError::Encoding)
+    match text {
+        // UTF-16 without a byte order mark can be valid UTF-8, but is then full of NUL characters.
+        Some(text) if !text.contains('\0') => Ok(text),
+        _ => Err(FileError::Encoding),
+    }
 }
 
 fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Option<String> {
@@ -156,10 +160,10 @@ fn parse_standard_yaml(text: &str) -> Result<Vec<Value>, FileError> {
         },
     };
 
-    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| classify(&error))
+    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| to_file_error(&error))
 }
 
-fn classify(error: &serde_saphyr::Error) -> FileError {
+fn to_file_error(error: &serde_saphyr::Error) -> FileError {
     // The parser wraps errors that occur inside an alias, so only the message identifies them.
     let message = error.to_string().to_lowercase();
     if message.contains("depth") || message.contains("recursion limit") {

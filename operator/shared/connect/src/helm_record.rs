@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 pub const MAX_STORED_BYTES: usize = 1 << 20;
 
 /// Size limit of a decompressed record. A Secret holds at most 1 MiB of compressed data.
-const MAX_BYTES: u64 = 64 << 20;
+const MAX_UNPACKED_BYTES: u64 = 64 << 20;
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
@@ -92,9 +92,8 @@ fn sorted_revisions<'l, T>(
 ) -> Vec<Revision<'l, T>> {
     let mut revisions = Vec::new();
     for (record, labels) in records {
-        let Some(Ok(number)) = labels.get("version").map(|version| version.parse()) else {
-            continue;
-        };
+        let Some(version) = labels.get("version") else { continue };
+        let Ok(number) = version.parse() else { continue };
         let status = labels.get("status").map(String::as_str).unwrap_or_default();
         revisions.push(Revision { number, status, record });
     }
@@ -111,7 +110,8 @@ fn sorted_revisions<'l, T>(
 pub fn decode<T: DeserializeOwned>(release: &[u8]) -> Result<T, &'static str> {
     let packed = BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?;
     // Early versions of Helm 3 did not compress.
-    let json = if packed.starts_with(&GZIP_MAGIC) { unpack(&packed, MAX_BYTES)? } else { packed };
+    let json =
+        if packed.starts_with(&GZIP_MAGIC) { unpack(&packed, MAX_UNPACKED_BYTES)? } else { packed };
     serde_json::from_slice(&json).map_err(|_| "it is not a record of Helm")
 }
 

@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::{
     ConfigError, Environment, error_chain,
     file::{self, FileError},
-    nonempty,
+    variable,
 };
 
 /// The fields of a cluster or user that hold a path, as JSON pointers.
@@ -40,35 +40,35 @@ enum LoadError {
 /// Fails if a file is malformed, or if the one that `flag` names is missing.
 pub fn load(flag: Option<&Path>, environment: &Environment) -> Result<Kubeconfig, ConfigError> {
     let flag = flag.filter(|path| !path.as_os_str().is_empty());
-    let paths = match (flag, nonempty(environment.get("KUBECONFIG"))) {
+    let paths = match (flag, variable(environment, "KUBECONFIG")) {
         (Some(path), _) => vec![path.to_owned()],
         (None, Some(list)) => env::split_paths(list).collect(),
         (None, None) => vec![default_path(environment, cfg!(windows))],
     };
+    let may_be_missing = flag.is_none();
 
     let mut merged = Kubeconfig::default();
     for path in paths {
-        let is_optional = flag.is_none();
-        if is_optional && matches!(path.try_exists(), Ok(false)) {
+        if may_be_missing && matches!(path.try_exists(), Ok(false)) {
             continue;
         }
         merged = merge(merged, &path)
-            .map_err(|error| ConfigError::Kubeconfig(path, error.to_string()))?;
+            .map_err(|error| ConfigError::Kubeconfig { path, reason: error.to_string() })?;
     }
     Ok(merged)
 }
 
 /// Finds `.kube/config` in the home folder. On Windows, client-go tries three home folders in turn.
 fn default_path(environment: &Environment, is_windows: bool) -> PathBuf {
-    let variable = |name: &str| nonempty(environment.get(name));
-
     let mut files = Vec::new();
-    files.extend(variable("HOME").map(config_in));
+    files.extend(variable(environment, "HOME").map(config_in));
     if is_windows {
-        if let (Some(drive), Some(path)) = (variable("HOMEDRIVE"), variable("HOMEPATH")) {
+        if let Some(drive) = variable(environment, "HOMEDRIVE")
+            && let Some(path) = variable(environment, "HOMEPATH")
+        {
             files.push(config_in(&format!("{drive}{path}")));
         }
-        files.extend(variable("USERPROFILE").map(config_in));
+        files.extend(variable(environment, "USERPROFILE").map(config_in));
     }
 
     match files.iter().find(|file| file.exists()).or(files.first()) {
@@ -100,6 +100,7 @@ fn merge(merged: Kubeconfig, path: &Path) -> Result<Kubeconfig, LoadError> {
     normalize(&mut document, path.parent().unwrap_or(path));
     let mut next: Kubeconfig =
         serde_json::from_value(document).map_err(|_| locate_type_error(&bytes))?;
+    // An empty name means that this file sets none, so a later file's must still count.
     next.current_context.take_if(|name| name.is_empty());
 
     merged.merge(next).map_err(|error| LoadError::Merge(Box::new(error)))
@@ -124,11 +125,9 @@ fn normalize(document: &mut Value, folder: &Path) {
 }
 
 fn resolve_paths(entry: &mut Value, folder: &Path) {
-    let resolve = |path: &str| folder.join(path).to_string_lossy().into_owned();
-
     for field in PATH_FIELDS {
         if let Some(Value::String(path)) = entry.pointer_mut(field) {
-            *path = resolve(path);
+            resolve_path(path, folder);
         }
     }
 
@@ -136,8 +135,12 @@ fn resolve_paths(entry: &mut Value, folder: &Path) {
     if let Some(Value::String(command)) = entry.pointer_mut("/exec/command")
         && command.contains(MAIN_SEPARATOR)
     {
-        *command = resolve(command);
+        resolve_path(command, folder);
     }
+}
+
+fn resolve_path(path: &mut String, folder: &Path) {
+    *path = folder.join(&*path).to_string_lossy().into_owned();
 }
 
 /// Finds out where a value has the wrong type. The parser's own message would quote the value,

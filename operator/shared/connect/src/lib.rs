@@ -13,22 +13,26 @@ mod error;
 pub mod file;
 pub mod helm_record;
 pub mod kubeconfig;
-mod names;
+mod name_lookup;
+mod no_proxy;
 mod overrides;
 mod plugin;
 mod pod;
 mod proxy;
 pub mod redact;
 mod retry;
+mod route;
 mod transport;
 mod trust;
+mod uri;
 
 pub use self::{
     endpoint::{Endpoint, resolve},
     error::{ConfigError, error_chain},
-    names::use_built_in_name_lookup,
+    name_lookup::use_built_in_name_lookup,
+    no_proxy::matches_no_proxy,
     overrides::Overrides,
-    proxy::{Proxy, ProxyError, matches_no_proxy},
+    proxy::{Proxy, ProxyError},
     transport::{Transport, TransportOptions, transport},
     trust::Trust,
 };
@@ -47,6 +51,11 @@ pub fn environment() -> Environment {
         environment.insert(name, value.to_string_lossy().into_owned());
     }
     environment
+}
+
+/// Returns an environment variable, unless it is unset or empty.
+fn variable<'e>(environment: &'e Environment, name: &str) -> Option<&'e str> {
+    nonempty(environment.get(name))
 }
 
 /// Treats an empty value as unset, as client-go does.

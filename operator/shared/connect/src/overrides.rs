@@ -6,7 +6,10 @@ use std::{
 };
 
 use http::Uri;
-use kube::{Config, config::AuthInfo};
+use kube::{
+    Config,
+    config::{AuthInfo, Cluster},
+};
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
 use crate::{ConfigError, nonempty, redact};
@@ -30,19 +33,29 @@ pub struct Overrides {
 }
 
 impl Overrides {
-    /// Parses the server's URL. The scheme defaults to HTTPS.
-    pub(crate) fn server_url(&self) -> Result<Option<Uri>, ConfigError> {
-        let Some(text) = nonempty(self.server.as_ref()).map(str::trim) else { return Ok(None) };
-        let scheme = if text.contains("://") { "" } else { "https://" };
-        parse_url("the API server", &format!("{scheme}{text}")).map(Some)
+    /// Applies the flags that must take effect before kube reads the kubeconfig's cluster.
+    pub(crate) fn apply_to_cluster(&self, cluster: &mut Cluster) -> Result<(), ConfigError> {
+        if let Some(server) = nonempty(self.server.as_ref()).map(str::trim) {
+            let default_scheme = if server.contains("://") { "" } else { "https://" };
+            let url = parse_url("the API server", &format!("{default_scheme}{server}"))?;
+            cluster.server = Some(url.to_string());
+            cluster.tls_server_name = None;
+        }
+
+        if self.replaces_trust() {
+            cluster.certificate_authority = None;
+            cluster.certificate_authority_data = None;
+        }
+        Ok(())
     }
 
     /// Whether the flags override the kubeconfig's certificate authority.
-    pub(crate) fn replaces_trust(&self) -> bool {
+    fn replaces_trust(&self) -> bool {
         self.certificate_authority.is_some() || self.insecure_skip_tls_verify == Some(true)
     }
 
-    pub(crate) fn apply(&self, config: &mut Config) -> Result<(), ConfigError> {
+    /// Applies the remaining flags to the configuration that kube has built.
+    pub(crate) fn apply_to_config(&self, config: &mut Config) -> Result<(), ConfigError> {
         if let Some(proxy) = nonempty(self.proxy_url.as_ref()) {
             config.proxy_url = Some(parse_url("the proxy", proxy)?);
         }
@@ -108,23 +121,24 @@ fn check_impersonation(login: &AuthInfo) -> Result<(), ConfigError> {
         || login.impersonate_groups.is_some()
         || login.impersonate_user_extra.is_some();
     if needs_user && login.impersonate.is_none() {
-        let why =
+        let reason =
             "a UID, groups or extra values can only be impersonated together with a user: name one";
-        return Err(ConfigError::Usage(why.to_owned()));
+        return Err(ConfigError::Usage(reason.to_owned()));
     }
     Ok(())
 }
 
-/// `what` names the URL in the error.
-fn parse_url(what: &str, text: &str) -> Result<Uri, ConfigError> {
+/// `purpose` says in the error what the URL is for.
+fn parse_url(purpose: &str, text: &str) -> Result<Uri, ConfigError> {
     text.parse().map_err(|error| {
-        ConfigError::Usage(format!("{what} {:?} is no URL: {error}", redact::without_user(text)))
+        let redacted = redact::without_user(text);
+        ConfigError::Usage(format!("{purpose} {redacted:?} is no URL: {error}"))
     })
 }
 
 /// Reads a PEM file, and returns its certificates as DER.
 fn read_certificates(path: &Path) -> Result<Vec<Vec<u8>>, ConfigError> {
-    let failed = |why: String| ConfigError::Authority(path.to_owned(), why);
+    let failed = |reason: String| ConfigError::Authority { path: path.to_owned(), reason };
 
     let pem = fs::read(path).map_err(|error| failed(error.to_string()))?;
     let certificates = CertificateDer::pem_slice_iter(&pem)

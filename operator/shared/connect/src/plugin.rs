@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tower::BoxError;
 
-use crate::{Environment, environment, nonempty, redact::one_line};
+use crate::{Environment, environment, nonempty, redact::one_line, variable};
 
 /// A credential plugin and its latest credential.
 #[derive(Clone)]
@@ -68,8 +68,8 @@ impl CredentialPlugin {
     /// Runs the plugin, and stores its client certificate in `login` if it returns one.
     pub(crate) fn start(exec: ExecConfig, login: &mut AuthInfo) -> Result<Self, BoxError> {
         let credential = run(&exec)?;
-        if let (Some(certificate), Some(key)) =
-            (&credential.client_certificate_data, &credential.client_key_data)
+        if let Some(certificate) = &credential.client_certificate_data
+            && let Some(key) = &credential.client_key_data
             && !key.is_empty()
         {
             login.client_certificate_data = Some(BASE64_STANDARD.encode(certificate));
@@ -100,7 +100,7 @@ impl CredentialPlugin {
 }
 
 fn run(exec: &ExecConfig) -> Result<Credential, PluginError> {
-    let output = command(exec)?.output().map_err(PluginError::Start)?;
+    let output = build_command(exec)?.output().map_err(PluginError::Start)?;
     if !output.status.success() {
         let stderr = one_line(String::from_utf8_lossy(&output.stderr).trim());
         return Err(PluginError::Failed { status: output.status, stderr });
@@ -115,7 +115,7 @@ fn run(exec: &ExecConfig) -> Result<Credential, PluginError> {
     }
 }
 
-fn command(exec: &ExecConfig) -> Result<Command, PluginError> {
+fn build_command(exec: &ExecConfig) -> Result<Command, PluginError> {
     let program = exec.command.as_ref().ok_or(PluginError::NoCommand)?;
     let path = if cfg!(windows) { find_by_pathext(program, &environment()) } else { None };
     let mut command = Command::new(path.unwrap_or_else(|| program.into()));
@@ -125,8 +125,8 @@ fn command(exec: &ExecConfig) -> Result<Command, PluginError> {
     let spec = json!({ "interactive": interactive, "cluster": exec.cluster });
     let info = json!({ "apiVersion": exec.api_version, "kind": "ExecCredential", "spec": spec });
     command.env("KUBERNETES_EXEC_INFO", info.to_string());
-    for variable in exec.env.iter().flatten() {
-        if let (Some(name), Some(value)) = (variable.get("name"), variable.get("value")) {
+    for setting in exec.env.iter().flatten() {
+        if let (Some(name), Some(value)) = (setting.get("name"), setting.get("value")) {
             command.env(name, value);
         }
     }
@@ -143,7 +143,7 @@ fn find_by_pathext(program: &str, environment: &Environment) -> Option<PathBuf> 
     if Path::new(program).extension().is_some() {
         names.push(program.to_owned());
     }
-    let extensions = nonempty(environment.get("PATHEXT")).unwrap_or(".com;.exe;.bat;.cmd");
+    let extensions = variable(environment, "PATHEXT").unwrap_or(".com;.exe;.bat;.cmd");
     for extension in extensions.split(';').filter(|extension| !extension.is_empty()) {
         names.push(format!("{program}{}", extension.to_ascii_lowercase()));
     }

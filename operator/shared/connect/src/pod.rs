@@ -2,23 +2,21 @@
 
 use std::{fs, path::Path};
 
-use crate::{Environment, nonempty};
+use crate::{Environment, variable};
 
 const SERVICE_ACCOUNT_FOLDER: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Returns the pod's namespace, or `None` outside a pod or without a mounted token.
 pub(crate) fn namespace(environment: &Environment) -> Option<String> {
-    let variable = |name: &str| nonempty(environment.get(name));
     let folder = Path::new(SERVICE_ACCOUNT_FOLDER);
-
-    let is_in_pod = variable("KUBERNETES_SERVICE_HOST").is_some()
-        && variable("KUBERNETES_SERVICE_PORT").is_some()
+    let is_in_pod = variable(environment, "KUBERNETES_SERVICE_HOST").is_some()
+        && variable(environment, "KUBERNETES_SERVICE_PORT").is_some()
         && folder.join("token").is_file();
     if !is_in_pod {
         return None;
     }
 
-    if let Some(namespace) = variable("POD_NAMESPACE") {
+    if let Some(namespace) = variable(environment, "POD_NAMESPACE") {
         return Some(namespace.to_owned());
     }
     let mounted = fs::read_to_string(folder.join("namespace")).unwrap_or_default();

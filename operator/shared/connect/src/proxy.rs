@@ -1,44 +1,48 @@
-//! Chooses a proxy from the kubeconfig or the environment as kubectl does, and connects through it:
-//! with CONNECT for `http` and `https` proxies, or with the SOCKS5 handshake.
+//! Chooses a proxy from the kubeconfig or the environment as kubectl does.
+//!
+//! When a proxy fails, users tend to suspect the API server. So each error here names the proxy,
+//! and the setting that it comes from.
 
-use std::{
-    future::Future,
-    pin::Pin,
-    task::{Context, Poll},
-};
+use std::{error::Error, fmt};
 
 use http::Uri;
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder, MaybeHttpsStream};
-use hyper_util::{
-    client::{
-        legacy::connect::{
-            HttpConnector,
-            proxy::{SocksV5, Tunnel},
-        },
-        proxy::matcher::{Intercept, Matcher},
-    },
-    rt::TokioIo,
-};
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use kube::Config;
-use rustls::ClientConfig;
-use tokio::net::TcpStream;
-use tower::{BoxError, Service, ServiceExt as _, service_fn};
+use tower::BoxError;
 
-use crate::{Environment, Overrides, error_chain, nonempty, redact};
+use crate::{
+    Environment, Overrides, error_chain, matches_no_proxy, nonempty, redact,
+    uri::{has_host, is_loopback, with_port},
+    variable,
+};
 
 const SOCKS_PORT: u16 = 1080;
-
-/// A connection to the API server or its proxy.
-pub(crate) type Stream = MaybeHttpsStream<TokioIo<TcpStream>>;
 
 /// A proxy, and the setting that configured it.
 #[derive(Clone)]
 pub struct Proxy {
-    uri: Uri,
+    pub(crate) uri: Uri,
     /// Holds the user and password from the proxy's URL.
-    login: Intercept,
-    /// The flag, variable or field that named the proxy, for messages.
-    origin: String,
+    pub(crate) login: Intercept,
+    setting: ProxySetting,
+}
+
+/// The setting that names a proxy.
+#[derive(Clone, Copy)]
+enum ProxySetting {
+    Flag,
+    Kubeconfig,
+    Variable(&'static str),
+}
+
+impl fmt::Display for ProxySetting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Flag => "--proxy-url",
+            Self::Kubeconfig => "proxy-url of the kubeconfig",
+            Self::Variable(name) => name,
+        })
+    }
 }
 
 /// A proxy is misconfigured or cannot be used.
@@ -52,7 +56,7 @@ pub struct ProxyError {
 
 impl ProxyError {
     /// Finds a proxy error among an error and its causes.
-    pub fn within<'e>(error: &'e (dyn std::error::Error + 'static)) -> Option<&'e Self> {
+    pub fn within<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e Self> {
         std::iter::successors(Some(error), |&error| error.source())
             .find_map(|cause| cause.downcast_ref())
     }
@@ -72,35 +76,36 @@ impl Proxy {
         let server = &config.cluster_url;
         if let Some(proxy) = &config.proxy_url {
             let is_from_flag = nonempty(overrides.proxy_url.as_ref()).is_some();
-            let origin = if is_from_flag { "--proxy-url" } else { "proxy-url of the kubeconfig" };
-            return Self::parse(&proxy.to_string(), origin, server).map(Some);
+            let setting = if is_from_flag { ProxySetting::Flag } else { ProxySetting::Kubeconfig };
+            return Self::parse(&proxy.to_string(), setting, server).map(Some);
         }
 
         let variables = match server.scheme_str() {
             Some("http") => ["HTTP_PROXY", "http_proxy"],
             _ => ["HTTPS_PROXY", "https_proxy"],
         };
-        let Some((variable, url)) = first_set(environment, variables) else { return Ok(None) };
+        let Some((name, url)) = first_set(environment, variables) else { return Ok(None) };
 
         let (_, exceptions) = first_set(environment, ["NO_PROXY", "no_proxy"]).unwrap_or_default();
+        // Go never uses the environment's proxy for loopback hosts.
         if is_loopback(server) || matches_no_proxy(server, exceptions) {
             return Ok(None);
         }
-        Self::parse(url, variable, server).map(Some)
+        Self::parse(url, ProxySetting::Variable(name), server).map(Some)
     }
 
-    fn parse(url: &str, origin: &str, server: &Uri) -> Result<Self, ProxyError> {
-        let invalid = |why: &str| ProxyError {
-            why: format!("the proxy {} {why}", redact::without_user(url)),
-            hint: format!("it stands in {origin}; write http://, https:// or socks5://HOST:PORT"),
+    fn parse(url: &str, setting: ProxySetting, server: &Uri) -> Result<Self, ProxyError> {
+        let invalid = |problem: &str| ProxyError {
+            why: format!("the proxy {} {problem}", redact::without_user(url)),
+            hint: format!("it stands in {setting}; write http://, https:// or socks5://HOST:PORT"),
         };
 
         // hyper parses a proxy's URL only as part of a matcher, so this one matches every server.
         let matcher = Matcher::builder().all(url.trim()).build();
-        let intercept = matcher
-            .intercept(server)
-            .filter(|intercept| intercept.uri().host().is_some_and(|host| !host.is_empty()))
-            .ok_or_else(|| invalid("is no proxy's URL"))?;
+        let intercept = match matcher.intercept(server) {
+            Some(intercept) if has_host(intercept.uri()) => intercept,
+            _ => return Err(invalid("is no proxy's URL")),
+        };
 
         let uri = match intercept.uri().scheme_str() {
             Some("http" | "https") => intercept.uri().clone(),
@@ -108,33 +113,39 @@ impl Proxy {
                 .ok_or_else(|| invalid("is no proxy's URL"))?,
             _ => return Err(invalid("is of a kind that kubectl does not use either")),
         };
-        Ok(Self { uri, login: intercept, origin: origin.to_owned() })
+        Ok(Self { uri, login: intercept, setting })
+    }
+
+    pub(crate) fn is_socks(&self) -> bool {
+        self.uri.scheme_str().is_some_and(|scheme| scheme.starts_with("socks"))
     }
 
     /// Returns the URL without user and password.
-    pub fn shown(&self) -> String {
+    fn redacted_url(&self) -> String {
         redact::url(&self.uri)
     }
 
-    fn error(&self, why: &str) -> BoxError {
-        let is_from_environment = self.origin.to_ascii_lowercase().ends_with("_proxy");
-        let advice = if is_from_environment {
-            "; name the API server in NO_PROXY if it can be reached without"
-        } else {
-            ""
+    fn error(&self, problem: &str) -> BoxError {
+        let advice = match self.setting {
+            ProxySetting::Variable(_) => {
+                "; name the API server in NO_PROXY if it can be reached without"
+            }
+            ProxySetting::Flag | ProxySetting::Kubeconfig => "",
         };
 
-        let hint = format!("the proxy stands in {}{advice}", self.origin);
-        Box::new(ProxyError { why: format!("the proxy {} {why}", self.shown()), hint })
+        Box::new(ProxyError {
+            why: format!("the proxy {} {problem}", self.redacted_url()),
+            hint: format!("the proxy stands in {}{advice}", self.setting),
+        })
     }
 
-    fn connect_error(&self, error: &dyn std::error::Error) -> BoxError {
+    pub(crate) fn connect_error(&self, error: &dyn Error) -> BoxError {
         self.error(&format!("cannot be connected to: {}", error_chain(error)))
     }
 
     /// Describes a failed handshake with the proxy, without blaming the API server. hyper does not
     /// export the types of these errors, so only their messages tell them apart.
-    fn handshake_error(&self, server: &Uri, error: &dyn std::error::Error) -> BoxError {
+    pub(crate) fn handshake_error(&self, server: &Uri, error: &dyn Error) -> BoxError {
         let message = error.to_string();
         let login_words = ["authorization", "authentication", "credentials"];
         if login_words.iter().any(|word| message.contains(word)) {
@@ -147,7 +158,7 @@ impl Proxy {
         }
 
         let (_, cause) = message.rsplit_once(" error: ").unwrap_or(("", &message));
-        let why = if cause == "unsuccessful" {
+        let reason = if cause == "unsuccessful" {
             "it refused"
         } else if cause.starts_with("unexpected") || cause.starts_with("io error") {
             "the connection broke off"
@@ -158,7 +169,7 @@ impl Proxy {
             Some(authority) => authority.as_str(),
             None => "the API server",
         };
-        self.error(&format!("opened no way to {target}: {why}"))
+        self.error(&format!("opened no way to {target}: {reason}"))
     }
 }
 
@@ -167,150 +178,7 @@ fn first_set<'e>(
     environment: &'e Environment,
     names: [&'static str; 2],
 ) -> Option<(&'static str, &'e str)> {
-    names.into_iter().find_map(|name| Some((name, nonempty(environment.get(name))?)))
-}
-
-/// Opens connections to the API server, through the proxy if there is one.
-#[derive(Clone)]
-pub(crate) struct Route {
-    tcp: HttpConnector,
-    /// The proxy, and the connector for reaching it if it speaks HTTP or HTTPS.
-    through: Option<(Proxy, HttpsConnector<HttpConnector>)>,
-}
-
-impl Route {
-    /// Like kubectl, verifies an `https` proxy with the API server's TLS settings.
-    pub(crate) fn new(tcp: HttpConnector, proxy: Option<Proxy>, tls: &ClientConfig) -> Self {
-        let through = proxy.map(|proxy| {
-            let mut tls = tls.clone();
-            // The application protocol is negotiated inside the tunnel.
-            tls.alpn_protocols = Vec::new();
-            let proxy_connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
-            (proxy, proxy_connector.enable_http1().wrap_connector(tcp.clone()))
-        });
-        Self { tcp, through }
-    }
-}
-
-impl Service<Uri> for Route {
-    type Error = BoxError;
-    type Future = Pin<Box<dyn Future<Output = Result<Stream, BoxError>> + Send>>;
-    type Response = Stream;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, server: Uri) -> Self::Future {
-        let tcp = self.tcp.clone();
-        match self.through.clone() {
-            None => Box::pin(async move { Ok(tcp.oneshot(server).await?.into()) }),
-            Some((proxy, proxy_connector)) => {
-                Box::pin(connect_through(proxy, tcp, proxy_connector, server))
-            }
-        }
-    }
-}
-
-async fn connect_through(
-    proxy: Proxy,
-    tcp: HttpConnector,
-    proxy_connector: HttpsConnector<HttpConnector>,
-    server: Uri,
-) -> Result<Stream, BoxError> {
-    let is_socks = proxy.uri.scheme_str().is_some_and(|scheme| scheme.starts_with("socks"));
-    let stream: Stream = if is_socks {
-        let connection = tcp.oneshot(proxy.uri.clone()).await;
-        connection.map_err(|error| proxy.connect_error(&error))?.into()
-    } else {
-        let connection = proxy_connector.oneshot(proxy.uri.clone()).await;
-        connection.map_err(|error| proxy.connect_error(error.as_ref()))?
-    };
-
-    // Both handshakes expect to open the connection themselves, so hand them the open one.
-    let mut stream = Some(stream);
-    let open_connection = service_fn(move |_: Uri| {
-        let stream =
-            stream.take().ok_or_else(|| std::io::Error::other("the connection is used up"));
-        std::future::ready(stream)
-    });
-
-    let server = with_port(&server, default_port(&server)).unwrap_or(server);
-    if is_socks {
-        let mut handshake = SocksV5::new(proxy.uri.clone(), open_connection);
-        if let Some((user, password)) = proxy.login.raw_auth() {
-            handshake = handshake.with_auth(user.to_owned(), password.to_owned());
-        }
-        let result = handshake.call(server.clone()).await;
-        return result.map_err(|error| proxy.handshake_error(&server, &error));
-    }
-
-    let mut tunnel = Tunnel::new(proxy.uri.clone(), open_connection);
-    if let Some(header) = proxy.login.basic_auth() {
-        tunnel = tunnel.with_auth(header.clone());
-    }
-    let result = tunnel.call(server.clone()).await;
-    result.map_err(|error| proxy.handshake_error(&server, &error))
-}
-
-fn default_port(server: &Uri) -> u16 {
-    if server.scheme_str() == Some("http") { 80 } else { 443 }
-}
-
-/// Adds the default port if the URL has none.
-fn with_port(uri: &Uri, default: u16) -> Option<Uri> {
-    if uri.port().is_some() {
-        return Some(uri.clone());
-    }
-    let scheme = uri.scheme_str()?;
-    format!("{scheme}://{}:{default}/", uri.host()?).parse().ok()
-}
-
-/// Go never uses the environment's proxy for loopback hosts.
-fn is_loopback(uri: &Uri) -> bool {
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost"
-        || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
-}
-
-/// Whether a `NO_PROXY` list matches a server by Go's rules, which include `HOST:PORT` and
-/// `*.DOMAIN`.
-pub fn matches_no_proxy(server: &Uri, list: &str) -> bool {
-    let list = list.to_ascii_lowercase();
-    let host = server.host().unwrap_or_default().to_ascii_lowercase();
-    let port = server.port_u16().unwrap_or(default_port(server)).to_string();
-
-    // In Go, a leading dot matches only subdomains, and `*` also matches IP addresses.
-    let entries: Vec<_> = list
-        .split(',')
-        .filter_map(|entry| host_of_entry(entry.trim(), &port))
-        .filter(|entry| entry.strip_prefix('.') != Some(&host))
-        .collect();
-    if entries.contains(&"*") {
-        return true;
-    }
-
-    // hyper's matcher handles domains and address ranges. The proxy is only a placeholder.
-    let matcher = Matcher::builder().all("http://unset.invalid").no(entries.join(",")).build();
-    format!("https://{host}").parse().is_ok_and(|server| matcher.intercept(&server).is_none())
-}
-
-/// Rewrites an entry of `NO_PROXY` for hyper, which knows neither ports nor `*.DOMAIN`. Returns
-/// `None` if the entry is for another port.
-fn host_of_entry<'e>(entry: &'e str, server_port: &str) -> Option<&'e str> {
-    let entry = if entry.starts_with("*.") { entry.trim_start_matches('*') } else { entry };
-
-    let host = match entry.rsplit_once(':') {
-        // An IPv6 address has colons of its own, and stands in brackets if a port follows.
-        Some((host, port)) if !host.contains(':') || host.ends_with(']') => {
-            if port != server_port {
-                return None;
-            }
-            host
-        }
-        _ => entry,
-    };
-    Some(host.trim_matches(['[', ']']))
+    names.into_iter().find_map(|name| Some((name, variable(environment, name)?)))
 }
 
 #[cfg(test)]
@@ -326,7 +194,7 @@ mod tests {
             .collect();
         let proxy =
             Proxy::of(&Config::new(server.parse().unwrap()), &Overrides::default(), &environment)?;
-        Ok(proxy.map(|proxy| proxy.shown()))
+        Ok(proxy.map(|proxy| proxy.redacted_url()))
     }
 
     #[rstest]

@@ -40,10 +40,11 @@ pub fn one_line(text: &str) -> String {
 
 /// Removes the user and password from a URL, even a malformed one.
 pub(crate) fn without_user(url: &str) -> String {
-    match (url.split_once("://"), url.rsplit_once('@')) {
-        (Some((scheme, _)), Some((_, host))) => format!("{scheme}://{host}"),
-        (None, Some((_, host))) => host.to_owned(),
-        (_, None) => url.to_owned(),
+    let Some((_, host)) = url.rsplit_once('@') else { return url.to_owned() };
+
+    match url.split_once("://") {
+        Some((scheme, _)) => format!("{scheme}://{host}"),
+        None => host.to_owned(),
     }
 }
 

@@ -39,10 +39,14 @@ impl Retries {
             _ => return None,
         };
 
-        let delay = match requested {
-            Some(_) if self.count >= MAX_REQUESTED_RETRIES => return None,
-            Some(delay) => delay,
-            None => Duration::from_millis(*BACKOFF_MILLISECONDS.get(self.count)?),
+        let delay = if let Some(requested) = requested {
+            if self.count >= MAX_REQUESTED_RETRIES {
+                return None;
+            }
+            requested
+        } else {
+            let milliseconds = BACKOFF_MILLISECONDS.get(self.count)?;
+            Duration::from_millis(*milliseconds)
         };
 
         let elapsed = self.first_sent?.elapsed();

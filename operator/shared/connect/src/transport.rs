@@ -20,15 +20,12 @@ use kube::{
 use rustls::{ClientConfig, pki_types::ServerName};
 use tower::{BoxError, ServiceBuilder, filter::AsyncFilterLayer, util::BoxCloneService};
 
-use crate::{
-    credentials,
-    proxy::{Proxy, Route},
-    retry::Retries,
-    trust::Trust,
-};
+use crate::{Proxy, Trust, credentials, retry::Retries, route::Route};
 
-/// Keep-alive interval for detecting dead connections.
+/// How long a connection may be silent before a keep-alive checks whether it is dead.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
+/// The time between TCP's keep-alives while they get no answer.
+const KEEP_ALIVE_RETRY: Duration = Duration::from_secs(5);
 
 /// How long an unused HTTP/1 connection is kept.
 ///
@@ -99,7 +96,7 @@ fn connector(
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(config.connect_timeout);
     tcp.set_keepalive(Some(KEEP_ALIVE));
-    tcp.set_keepalive_interval(Some(KEEP_ALIVE / 6));
+    tcp.set_keepalive_interval(Some(KEEP_ALIVE_RETRY));
     let route = Route::new(tcp, proxy, &tls);
 
     let mut connector = TimeoutConnector::new(https_connector(config, tls, route, multiplex)?);
