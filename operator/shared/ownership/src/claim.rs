@@ -4,7 +4,7 @@
 use serde_json::{Map, Value};
 
 use crate::{
-    Element, FieldPath, Literal, Schema, Structure, decode::MAX_DEPTH, resolve::key_of, schema,
+    Element, FieldPath, Literal, MAX_DEPTH, Schema, Structure, path::key_of, schema,
     schema::FieldType,
 };
 

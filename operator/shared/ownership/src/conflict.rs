@@ -1,10 +1,12 @@
 //! Predicts the conflicts of an apply without force, and parses those that the API server reports.
 
+use std::str::Chars;
+
 use serde_json::Value;
 
 use crate::{
     FieldPath, Identity, Operation, Ownership, Via, claim::Wanted, identity::BEFORE_FIRST_APPLY,
-    literal::same_value,
+    literal::is_same_value,
 };
 
 /// A predicted conflict.
@@ -33,31 +35,34 @@ impl Ownership {
         wanted: &[Wanted<'_>],
         live: &Value,
     ) -> Vec<Conflict> {
-        let mut conflicts = Vec::new();
-        let mut add = |path: FieldPath, owner: &Identity| {
-            let conflict = Conflict { path, owner: owner.clone() };
-            // Two fields of the same atomic value are one conflict.
-            if owner != applier && !conflicts.contains(&conflict) {
-                conflicts.push(conflict);
-            }
-        };
-
         let api_version = live.get("apiVersion").and_then(Value::as_str).unwrap_or_default();
         let before_first_apply =
             Identity::new(BEFORE_FIRST_APPLY, Operation::Update, "", api_version);
+
+        let mut conflicts = Vec::new();
         for field in wanted.iter().filter(|field| would_change(field, live)) {
             if !self.has_entries() && field.path.value_in(live).is_some() {
-                add(field.path.clone(), &before_first_apply);
+                add_once(&mut conflicts, field.path.clone(), &before_first_apply);
             }
             for owner in self.at(&field.path).owners {
                 let path = match owner.via {
                     Via::Field => field.path.clone(),
                     Via::Atomic(whole) => whole,
                 };
-                add(path, owner.entry.identity());
+                add_once(&mut conflicts, path, owner.entry.identity());
             }
         }
+
+        conflicts.retain(|conflict| conflict.owner != *applier);
         conflicts
+    }
+}
+
+/// Two fields of the same atomic value are only one conflict.
+fn add_once(conflicts: &mut Vec<Conflict>, path: FieldPath, owner: &Identity) {
+    let conflict = Conflict { path, owner: owner.clone() };
+    if !conflicts.contains(&conflict) {
+        conflicts.push(conflict);
     }
 }
 
@@ -65,7 +70,7 @@ fn would_change(field: &Wanted<'_>, live: &Value) -> bool {
     match (field.value, field.path.value_in(live)) {
         (_, None) => true,
         (None, Some(_)) => false,
-        (Some(wanted), Some(live)) => !same_value(wanted, live),
+        (Some(wanted), Some(live)) => !is_same_value(wanted, live),
     }
 }
 
@@ -98,7 +103,8 @@ impl ReportedConflict {
             return None;
         }
 
-        let (manager, rest) = unquote(message.strip_prefix("conflict with ")?)?;
+        let rest = message.strip_prefix("conflict with ")?;
+        let (manager, rest) = unquote(rest)?;
         let (subresource, rest) = match rest.strip_prefix(" with subresource ") {
             Some(rest) => unquote(rest)?,
             None => (String::new(), rest),
@@ -128,13 +134,14 @@ impl ReportedConflict {
             return Vec::new();
         };
 
-        causes
-            .iter()
-            .filter_map(|cause| {
-                let text = |name: &str| cause.get(name).and_then(Value::as_str).unwrap_or_default();
-                Self::of_cause(text("reason"), text("message"), text("field"))
-            })
-            .collect()
+        causes.iter().filter_map(Self::from_json).collect()
+    }
+
+    fn from_json(cause: &Value) -> Option<Self> {
+        let reason = cause["reason"].as_str().unwrap_or_default();
+        let message = cause["message"].as_str().unwrap_or_default();
+        let field = cause["field"].as_str().unwrap_or_default();
+        Self::of_cause(reason, message, field)
     }
 
     /// The identity of the conflicting owner.
@@ -152,35 +159,39 @@ impl ReportedConflict {
 fn unquote(text: &str) -> Option<(String, &str)> {
     let inner = text.strip_prefix('"')?;
     let mut unquoted = String::new();
-    let mut chars = inner.char_indices();
-    while let Some((index, character)) = chars.next() {
-        let character = match character {
-            '"' => return Some((unquoted, &inner[index + 1..])),
-            '\\' => match chars.next()?.1 {
-                'a' => '\u{7}',
-                'b' => '\u{8}',
-                'f' => '\u{c}',
-                'n' => '\n',
-                'r' => '\r',
-                't' => '\t',
-                'v' => '\u{b}',
-                'x' => code_point(&mut chars, 2)?,
-                'u' => code_point(&mut chars, 4)?,
-                'U' => code_point(&mut chars, 8)?,
-                escaped => escaped,
-            },
-            character => character,
-        };
-        unquoted.push(character);
+    let mut chars = inner.chars();
+    loop {
+        match chars.next()? {
+            '"' => return Some((unquoted, chars.as_str())),
+            '\\' => unquoted.push(read_escape(&mut chars)?),
+            character => unquoted.push(character),
+        }
     }
-    None
+}
+
+/// Reads what follows a backslash, and returns the character that it stands for.
+fn read_escape(chars: &mut Chars<'_>) -> Option<char> {
+    match chars.next()? {
+        'a' => Some('\u{7}'),
+        'b' => Some('\u{8}'),
+        'f' => Some('\u{c}'),
+        'n' => Some('\n'),
+        'r' => Some('\r'),
+        't' => Some('\t'),
+        'v' => Some('\u{b}'),
+        'x' => read_code_point(chars, 2),
+        'u' => read_code_point(chars, 4),
+        'U' => read_code_point(chars, 8),
+        escaped => Some(escaped),
+    }
 }
 
 /// Reads the hex digits of an escape such as `\u200b`.
-fn code_point(chars: &mut std::str::CharIndices<'_>, digits: usize) -> Option<char> {
+fn read_code_point(chars: &mut Chars<'_>, digits: usize) -> Option<char> {
     let mut code = 0;
     for _ in 0..digits {
-        code = code * 16 + chars.next()?.1.to_digit(16)?;
+        let digit = chars.next()?.to_digit(16)?;
+        code = code * 16 + digit;
     }
     char::from_u32(code)
 }

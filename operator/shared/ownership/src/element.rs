@@ -2,10 +2,7 @@
 
 use serde_json::Value;
 
-use crate::{Literal, Problem};
-
-/// Size limit of a key in `fieldsV1`, in bytes. A label or annotation key has at most 317.
-pub const MAX_KEY_BYTES: usize = 64 * 1024;
+use crate::{Literal, MAX_KEY_BYTES, Problem};
 
 /// One step of a path.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -90,6 +87,7 @@ impl ParsedKey {
             _ => return Err(Problem::missing_colon(key)),
         };
 
+        // The prefix and its colon are one byte each.
         let rest = &key[2..];
         let element = match prefix {
             b'f' => Element::field(rest),

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use k8s_openapi::jiff::Timestamp;
 
-use crate::{FieldPath, Identity, Operation, Ownership, decode::DecodedEntry, tree::ROOT};
+use crate::{FieldPath, Identity, Operation, Ownership, decode::DecodedEntry};
 
 /// What an entry says besides its fields, which are in the tree.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ impl OwnerRecord {
     }
 
     pub(crate) fn merge(&mut self, entry: &DecodedEntry) {
-        // The later entry wins, wherever it stands in the list.
+        // The entry with the later time wins, wherever it stands in the list.
         if (entry.time, &entry.api_version) > (self.time, &self.api_version) {
             self.time = entry.time;
             self.api_version.clone_from(&entry.api_version);
@@ -97,11 +97,8 @@ impl<'a> Entry<'a> {
     /// Whether exactly this field is in the entry's field set.
     pub fn has(self, path: &FieldPath) -> bool {
         let tree = &self.ownership.tree;
-        path.elements()
-            .iter()
-            .try_fold(ROOT, |node, element| tree.child(node, element))
-            .and_then(|node| tree.mark_of(node, self.index))
-            .is_some_and(|mark| mark.is_member)
+        let Some(node) = tree.find(path.elements()) else { return false };
+        tree.mark_of(node, self.index).is_some_and(|mark| mark.is_member)
     }
 
     /// Compares the owned fields with the expected ones, for example after a write.

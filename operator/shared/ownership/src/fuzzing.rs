@@ -47,8 +47,10 @@ pub fn fuzz(data: &[u8]) {
 
     if let Value::Array(mut entries) = value {
         entries.reverse();
-        let reversed = Ownership::from_value(&Value::Array(entries)).ok();
-        check_order_is_irrelevant(&ownership, reversed.as_ref(), query.as_ref(), live.as_ref());
+        let Ok(reversed) = Ownership::from_value(&Value::Array(entries)) else {
+            panic!("reversed entries are not read");
+        };
+        check_order_is_irrelevant(&ownership, &reversed, query.as_ref(), live.as_ref());
     }
 }
 
@@ -75,7 +77,7 @@ fn check_query(line: &str) -> Option<Query> {
 fn check_lookup(ownership: &Ownership, lookup: &Lookup<'_>) {
     assert!(!lookup.answers.is_empty(), "no answer");
     assert!(lookup.answers.len() <= MAX_ANSWERS, "too many answers");
-    let sets: Vec<_> = ownership.entries().map(|entry| (entry, entry.paths())).collect();
+    let owned_paths: Vec<_> = ownership.entries().map(|entry| (entry, entry.paths())).collect();
 
     let mut paths = BTreeSet::new();
     for answer in &lookup.answers {
@@ -84,37 +86,44 @@ fn check_lookup(ownership: &Ownership, lookup: &Lookup<'_>) {
 
     for answer in lookup.answers.iter().take(MAX_PATHS) {
         check_answer(answer);
-        for (entry, set) in &sets {
-            check_claim(answer, *entry, set);
+        for (entry, owned) in &owned_paths {
+            check_claim(answer, *entry, owned);
         }
     }
 }
 
 /// Checks an answer against one owner's list of paths.
-fn check_claim(answer: &Answer<'_>, entry: Entry<'_>, set: &[FieldPath]) {
+fn check_claim(answer: &Answer<'_>, entry: Entry<'_>, owned: &[FieldPath]) {
+    // `depth` is how many elements of the path the owner's entry has.
     let asked = answer.path.elements();
     let mut depth = asked.len();
-    while depth > 0 && !set.iter().any(|path| path.elements().starts_with(&asked[..depth])) {
+    while depth > 0 && !owned.iter().any(|path| path.elements().starts_with(&asked[..depth])) {
         depth -= 1;
     }
-    let is_member = depth > 0 && set.iter().any(|path| path.elements() == &asked[..depth]);
+    let is_member = depth > 0 && owned.iter().any(|path| path.elements() == &asked[..depth]);
 
     let owner = answer.owners.iter().find(|owner| owner.entry == entry);
     let via = owner.map(|owner| &owner.via);
-    let parent = answer.parents.contains(&entry);
-    let below = answer.below.contains(&entry);
+    let is_in_parents = answer.parents.contains(&entry);
+    let is_in_below = answer.below.contains(&entry);
 
     match (depth == asked.len(), is_member) {
         (true, true) => {
             assert_eq!(via, Some(&Via::Field), "{} is exactly {entry:?}'s", answer.path);
         }
-        (true, false) => assert!(below, "{entry:?} has something below {}", answer.path),
+        (true, false) => assert!(is_in_below, "{entry:?} has something below {}", answer.path),
         (false, true) => match via {
             Some(Via::Atomic(whole)) => assert_eq!(whole.elements(), &asked[..depth]),
-            other => assert!(parent && other.is_none(), "{entry:?} claims above {}", answer.path),
+            other => {
+                assert!(is_in_parents && other.is_none(), "{entry:?} claims above {}", answer.path);
+            }
         },
         (false, false) => {
-            assert!(via.is_none() && !parent && !below, "{entry:?} has no part in {}", answer.path);
+            assert!(
+                via.is_none() && !is_in_parents && !is_in_below,
+                "{entry:?} has no part in {}",
+                answer.path
+            );
         }
     }
 }
@@ -169,11 +178,10 @@ fn check_printed(path: &FieldPath) {
 
 fn check_order_is_irrelevant(
     ownership: &Ownership,
-    reversed: Option<&Ownership>,
+    reversed: &Ownership,
     query: Option<&Query>,
     live: Option<&Value>,
 ) {
-    let Some(reversed) = reversed else { panic!("reversed entries are not read") };
     if ownership.undecodable().iter().any(|entry| entry.problem.depends_on_order()) {
         return;
     }

@@ -68,12 +68,12 @@ impl Identity {
     /// [`UNKNOWN_MANAGER`].
     pub fn new(manager: &str, operation: Operation, subresource: &str, api_version: &str) -> Self {
         let manager = if manager.is_empty() { UNKNOWN_MANAGER } else { manager };
-        Self {
-            manager: manager.into(),
-            operation,
-            subresource: subresource.into(),
-            api_version: (operation == Operation::Update).then(|| api_version.into()),
-        }
+        let api_version = match operation {
+            Operation::Update => Some(api_version.into()),
+            Operation::Apply => None,
+        };
+
+        Self { manager: manager.into(), operation, subresource: subresource.into(), api_version }
     }
 
     /// The identity of a manager that applies to the main resource.
@@ -185,12 +185,12 @@ impl FromStr for ExpectedOwner {
 
     fn from_str(text: &str) -> Result<Self, NoManager> {
         // Any other slash is part of the name, as in `manager/v1`.
-        let (manager, operation) = match text.rsplit_once('/') {
-            Some((manager, word)) => match word.parse() {
-                Ok(operation) => (manager, Some(operation)),
-                Err(NotAnOperation) => (text, None),
-            },
-            None => (text, None),
+        let (manager, operation) = if let Some((manager, word)) = text.rsplit_once('/')
+            && let Ok(operation) = word.parse()
+        {
+            (manager, Some(operation))
+        } else {
+            (text, None)
         };
 
         if manager.is_empty() {

@@ -33,7 +33,9 @@ mod element;
 mod entry;
 #[doc(hidden)]
 pub mod fuzzing;
+mod hint;
 mod identity;
+mod limits;
 mod literal;
 mod lookup;
 mod path;
@@ -46,20 +48,21 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use crate::{decode::Entries, entry::OwnerRecord, tree::Tree};
+use crate::{decode::DecodedEntries, entry::OwnerRecord, tree::Tree};
 pub use crate::{
-    decode::{MAX_DEPTH, MAX_ELEMENTS, MAX_ENTRIES, MAX_JSON_BYTES},
-    element::{Element, Key, MAX_KEY_BYTES},
+    element::{Element, Key},
     entry::{Difference, Entry},
+    hint::Hint,
     identity::{
         BEFORE_FIRST_APPLY, ExpectedOwner, Identity, NoManager, NotAnOperation, Note, Operation,
         UNKNOWN_MANAGER,
     },
+    limits::{MAX_DEPTH, MAX_ELEMENTS, MAX_ENTRIES, MAX_JSON_BYTES, MAX_KEY_BYTES},
     literal::{Float, Literal},
     lookup::{Answer, Expectation, Owner, State, Via},
     path::{FieldPath, MAX_PATH_BYTES, MAX_SEGMENTS, PathError, PathProblem, Query, Segment},
     problem::{Problem, ReadError, Undecodable},
-    resolve::{Hint, Lookup, MAX_ANSWERS},
+    resolve::{Lookup, MAX_ANSWERS},
     schema::{Schema, Structure},
 };
 
@@ -80,7 +83,7 @@ pub struct Ownership {
 impl Default for Ownership {
     /// The ownership of an object without entries.
     fn default() -> Self {
-        Self::from_entries(Entries::default())
+        Self::from_entries(DecodedEntries::default())
     }
 }
 
@@ -91,14 +94,14 @@ impl Default for Ownership {
 /// Fails if the value is not a list. Other problems are in [`Ownership::undecodable`].
 impl<'de> Deserialize<'de> for Ownership {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Entries::from_deserializer(deserializer).map(Self::from_entries)
+        DecodedEntries::from_deserializer(deserializer).map(Self::from_entries)
     }
 }
 
 impl Ownership {
     /// Decodes an object's entries. Invalid ones are listed in [`Self::undecodable`].
     pub fn decode(entries: &[ManagedFieldsEntry]) -> Self {
-        Self::from_entries(Entries::from_typed(entries))
+        Self::from_entries(DecodedEntries::from_typed(entries))
     }
 
     /// Decodes the value of `metadata.managedFields`. Null means no entries.
@@ -107,7 +110,7 @@ impl Ownership {
     ///
     /// Returns [`ReadError::NotAList`] for any other value than a list or null.
     pub fn from_value(managed_fields: &Value) -> Result<Self, ReadError> {
-        Entries::from_value(managed_fields).map(Self::from_entries)
+        DecodedEntries::from_value(managed_fields).map(Self::from_entries)
     }
 
     /// Decodes the JSON text of `metadata.managedFields`. Unlike parsing into a [`Value`], this
@@ -117,7 +120,7 @@ impl Ownership {
     ///
     /// Fails if the text is too large, is not JSON, or is not a list.
     pub fn from_json(managed_fields: &[u8]) -> Result<Self, ReadError> {
-        Entries::from_json(managed_fields).map(Self::from_entries)
+        DecodedEntries::from_json(managed_fields).map(Self::from_entries)
     }
 
     /// Selects a schema. The default is [`Schema::Deployment`].
@@ -126,8 +129,8 @@ impl Ownership {
         Self { schema, ..self }
     }
 
-    fn from_entries(entries: Entries) -> Self {
-        let Entries { mut decoded, mut undecodable, total } = entries;
+    fn from_entries(entries: DecodedEntries) -> Self {
+        let DecodedEntries { mut decoded, mut undecodable, total } = entries;
         // Sort by identity, so that answers do not depend on order or time.
         decoded.sort_by(|left, right| left.identity.cmp(&right.identity));
 

@@ -68,7 +68,7 @@ impl Literal {
         Some(match value {
             Value::Null => Self::Null,
             Value::Bool(flag) => Self::Bool(*flag),
-            Value::Number(number) => Self::number(number),
+            Value::Number(number) => Self::from_number(number),
             Value::String(text) => Self::Text(text.as_str().into()),
             Value::Array(_) | Value::Object(_) => return None,
         })
@@ -76,7 +76,8 @@ impl Literal {
 
     /// Parses JSON text. Trailing bytes are an error.
     pub(crate) fn from_json(text: &str) -> Option<Self> {
-        serde_json::from_str(text).ok().map(|value| Self::from_value(&value))
+        let value = serde_json::from_str(text).ok()?;
+        Some(Self::from_value(&value))
     }
 
     /// Converts a value from a JSON parser. This recurses, and relies on the parser's depth limit.
@@ -90,7 +91,7 @@ impl Literal {
         Self::Json(json.into())
     }
 
-    fn number(number: &serde_json::Number) -> Self {
+    fn from_number(number: &serde_json::Number) -> Self {
         // 2^63, the first integer that does not fit in an i64.
         const I64_END: f64 = 9_223_372_036_854_775_808.0;
 
@@ -170,7 +171,7 @@ fn write_sorted(value: &Value, out: &mut String) {
 }
 
 /// Compares two values without recursion. Numbers are compared by value.
-pub(crate) fn same_value(left: &Value, right: &Value) -> bool {
+pub(crate) fn is_same_value(left: &Value, right: &Value) -> bool {
     let mut pending = vec![(left, right)];
     while let Some(pair) = pending.pop() {
         match pair {
@@ -231,9 +232,9 @@ mod tests {
     #[test]
     fn values_are_compared_whatever_their_key_order() {
         let value = json!({ "a": [1, { "b": 2 }], "c": 3.0 });
-        assert!(same_value(&value, &json!({ "c": 3, "a": [1.0, { "b": 2 }] })));
-        assert!(!same_value(&value, &json!({ "c": 3, "a": [{ "b": 2 }, 1] })));
-        assert!(!same_value(&value, &json!({ "c": 3, "d": [1, { "b": 2 }] })));
-        assert!(!same_value(&json!([1]), &json!({ "0": 1 })));
+        assert!(is_same_value(&value, &json!({ "c": 3, "a": [1.0, { "b": 2 }] })));
+        assert!(!is_same_value(&value, &json!({ "c": 3, "a": [{ "b": 2 }, 1] })));
+        assert!(!is_same_value(&value, &json!({ "c": 3, "d": [1, { "b": 2 }] })));
+        assert!(!is_same_value(&json!([1]), &json!({ "0": 1 })));
     }
 }

@@ -5,23 +5,22 @@
 //! `ports[*]`, and they forget to quote names with dots. This module finds the paths that they
 //! mean, with the help of the entries, the schema and the live object.
 
-use std::{collections::BTreeSet, fmt};
+use std::collections::BTreeSet;
 
 use serde_json::Value;
 
 use crate::{
-    Answer, Element, FieldPath, Literal, Ownership, Query, Segment, Structure,
-    element::Key,
-    path::{child_value, has_key, is_plain},
-    schema::{self, FieldType},
+    Answer, Element, FieldPath, Hint, Key, Literal, Ownership, Query, Segment, Structure,
+    path::{child_value, has_key, is_plain, key_of},
+    schema::FieldType,
     tree::{NodeId, ROOT},
 };
 
 /// The most answers that one query gives.
 pub const MAX_ANSWERS: usize = 5_000;
 
-/// The most parts that are joined to an unquoted name with dots.
-const MAX_JOINED: usize = 16;
+/// The most parts that an unquoted name with dots may have.
+const MAX_NAME_PARTS: usize = 16;
 
 /// The result of a query, with one answer per matching path.
 #[derive(Debug, Clone)]
@@ -30,50 +29,6 @@ pub struct Lookup<'a> {
     pub answers: Vec<Answer<'a>>,
     /// Whether more than [`MAX_ANSWERS`] paths matched.
     pub truncated: bool,
-}
-
-/// A hint for the user about a query.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Hint {
-    /// The name contains dots. It was found, but should be quoted.
-    QuoteName {
-        /// The whole name.
-        name: String,
-    },
-    /// The list's items are identified by key, so an index cannot be resolved without the live
-    /// object.
-    PositionNeedsObject {
-        /// The index in the query.
-        index: i64,
-    },
-    /// The index is out of range in the live list.
-    NoSuchPosition {
-        /// The index in the query.
-        index: i64,
-    },
-    /// `[*]` matched nothing, so the answer is for its parent.
-    NothingBelow,
-}
-
-impl fmt::Display for Hint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::QuoteName { name } => {
-                write!(
-                    f,
-                    "a name with dots needs quotes: {}",
-                    FieldPath::of_fields([name.as_str()])
-                )
-            }
-            Self::PositionNeedsObject { index } => write!(
-                f,
-                "which item [{index}] is can only be seen in the object: name it by key, such as \
-                 [name=app]"
-            ),
-            Self::NoSuchPosition { index } => write!(f, "the list has no item [{index}]"),
-            Self::NothingBelow => f.write_str("[*] stands for nothing here"),
-        }
-    }
 }
 
 /// A partly resolved path.
@@ -103,6 +58,13 @@ impl<'a> Cursor<'a> {
     fn live_child(&self, element: &Element) -> Option<&'a Value> {
         child_value(self.live?, element)
     }
+}
+
+/// An element below a cursor.
+struct Child<'a> {
+    element: Element,
+    /// The live value, if it has already been found. That saves searching the list again.
+    live: Option<&'a Value>,
 }
 
 impl Ownership {
@@ -141,7 +103,7 @@ impl Ownership {
                 }
                 Segment::One(Element::Key(key)) => self.descend_items(&cursor, key, &mut stack),
                 Segment::One(element @ Element::Value(_)) => {
-                    stack.push(self.descend(cursor, element.clone(), 1));
+                    stack.push(self.descend(cursor, element.clone()));
                 }
                 Segment::One(Element::Index(index)) => {
                     stack.push(self.descend_index(cursor, *index));
@@ -161,13 +123,13 @@ impl Ownership {
         Lookup { answers, truncated }
     }
 
-    /// Descends by one element, which stands for `consumed` segments of the query.
-    fn descend<'a>(&self, mut cursor: Cursor<'a>, element: Element, consumed: usize) -> Cursor<'a> {
+    /// Descends by one element, and moves on to the query's next segment.
+    fn descend<'a>(&self, mut cursor: Cursor<'a>, element: Element) -> Cursor<'a> {
         cursor.node = self.child_node(&cursor, &element);
         cursor.live = cursor.live_child(&element);
         cursor.field_type = cursor.field_type.and_then(|parent| parent.child(&element));
         cursor.elements.push(element);
-        cursor.next_segment += consumed;
+        cursor.next_segment += 1;
         cursor
     }
 
@@ -178,7 +140,7 @@ impl Ownership {
     /// below it.
     fn descend_field<'a>(
         &self,
-        cursor: Cursor<'a>,
+        mut cursor: Cursor<'a>,
         name: &str,
         segments: &[Segment],
     ) -> Cursor<'a> {
@@ -190,20 +152,26 @@ impl Ownership {
             _ => None,
         }));
 
-        if parts.len() > 1 && is_plain(name) && !self.has_grandchild(&cursor, &element, parts[1]) {
-            // The longest name that exists wins.
-            for count in (2..=parts.len().min(MAX_JOINED)).rev() {
-                let name = parts[..count].join(".");
-                let joined = Element::field(&name);
-                if self.has_child(&cursor, &joined) {
-                    let mut cursor = self.descend(cursor, joined, count);
-                    cursor.hints.push(Hint::QuoteName { name });
-                    return cursor;
-                }
-            }
+        let may_be_dotted_name = match parts.get(1) {
+            Some(next) => is_plain(name) && !self.has_grandchild(&cursor, &element, next),
+            None => false,
+        };
+        if !may_be_dotted_name {
+            return self.descend(cursor, element);
         }
 
-        self.descend(cursor, element, 1)
+        // The longest name that exists wins.
+        for count in (2..=parts.len().min(MAX_NAME_PARTS)).rev() {
+            let name = parts[..count].join(".");
+            let joined = Element::field(&name);
+            if self.has_child(&cursor, &joined) {
+                // The name uses up one segment of the query for each of its parts.
+                cursor.next_segment += count - 1;
+                cursor.hints.push(Hint::QuoteName { name });
+                return self.descend(cursor, joined);
+            }
+        }
+        self.descend(cursor, element)
     }
 
     fn has_child(&self, cursor: &Cursor<'_>, element: &Element) -> bool {
@@ -232,14 +200,14 @@ impl Ownership {
             keys.insert(key.clone());
         }
 
-        let children = keys.into_iter().map(|key| (Element::Key(key), None)).collect();
-        self.descend_each(cursor, children, stack);
+        let children = keys.into_iter().map(|key| Child { element: Element::Key(key), live: None });
+        self.descend_each(cursor, children.collect(), stack);
     }
 
     /// Returns the keys of all items that match a partial key, in the entries or the live object.
     fn complete_key(&self, cursor: &Cursor<'_>, partial: &Key) -> BTreeSet<Key> {
         let mut keys = BTreeSet::new();
-        for element in self.children(cursor) {
+        for element in self.children_in_entries(cursor) {
             if let Element::Key(key) = element
                 && partial.is_part_of(key)
             {
@@ -274,31 +242,17 @@ impl Ownership {
             }
         }
 
-        self.descend(cursor, element, 1)
+        self.descend(cursor, element)
     }
 
-    /// Descends into all children: first those of the live object, then those that only the entries
-    /// have. If there are none, the query ends here.
+    /// Descends into all children. If there are none, the query ends here.
     fn descend_all<'a>(
         &self,
         mut cursor: Cursor<'a>,
         segment_count: usize,
         stack: &mut Vec<Cursor<'a>>,
     ) {
-        let mut children: Vec<(Element, Option<&Value>)> = Vec::new();
-        if let Some(fields) = cursor.live.and_then(Value::as_object) {
-            children.extend(fields.iter().map(|(name, value)| (Element::field(name), Some(value))));
-        }
-        let kind = self.list_kind(&cursor);
-        for (index, item) in (0_i64..).zip(cursor.live_items()) {
-            let element = self.identify_item(&cursor, kind, item).unwrap_or(Element::Index(index));
-            children.push((element, Some(item)));
-        }
-        children.extend(self.children(&cursor).map(|element| (element.clone(), None)));
-
-        let mut seen = BTreeSet::new();
-        children.retain(|(element, _)| seen.insert(element.clone()));
-
+        let children = self.all_children(&cursor);
         if children.is_empty() {
             cursor.next_segment = segment_count;
             cursor.hints.push(Hint::NothingBelow);
@@ -308,16 +262,38 @@ impl Ownership {
         }
     }
 
-    /// Adds one cursor for each child. A child comes with its live value if the caller has already
-    /// found that, which saves searching the list again.
+    /// Returns each child once: first those of the live object, then those that only the entries
+    /// have.
+    fn all_children<'a>(&self, cursor: &Cursor<'a>) -> Vec<Child<'a>> {
+        let mut children = Vec::new();
+        for (name, value) in cursor.live.and_then(Value::as_object).into_iter().flatten() {
+            children.push(Child { element: Element::field(name), live: Some(value) });
+        }
+
+        let kind = self.list_kind(cursor);
+        for (index, item) in (0_i64..).zip(cursor.live_items()) {
+            let element = self.identify_item(cursor, kind, item).unwrap_or(Element::Index(index));
+            children.push(Child { element, live: Some(item) });
+        }
+
+        for element in self.children_in_entries(cursor) {
+            children.push(Child { element: element.clone(), live: None });
+        }
+
+        let mut seen = BTreeSet::new();
+        children.retain(|child| seen.insert(child.element.clone()));
+        children
+    }
+
+    /// Adds one cursor for each child.
     fn descend_each<'a>(
         &self,
         cursor: &Cursor<'a>,
-        children: Vec<(Element, Option<&'a Value>)>,
+        children: Vec<Child<'a>>,
         stack: &mut Vec<Cursor<'a>>,
     ) {
         // Take one more than the limit, so that the caller notices the truncation.
-        for (element, live) in children.into_iter().take(MAX_ANSWERS + 1) {
+        for Child { element, live } in children.into_iter().take(MAX_ANSWERS + 1) {
             let node = self.child_node(cursor, &element);
             let live = live.or_else(|| cursor.live_child(&element));
             let field_type = cursor.field_type.and_then(|parent| parent.child(&element));
@@ -341,8 +317,7 @@ impl Ownership {
         self.tree.child(cursor.node?, element)
     }
 
-    /// The children that the entries have at the cursor.
-    fn children(&self, cursor: &Cursor<'_>) -> impl Iterator<Item = &Element> {
+    fn children_in_entries(&self, cursor: &Cursor<'_>) -> impl Iterator<Item = &Element> {
         cursor.node.into_iter().flat_map(|node| self.tree.node(node).children.keys())
     }
 
@@ -354,7 +329,7 @@ impl Ownership {
             Some(Structure::Atomic | Structure::Granular) | None => {}
         }
 
-        let in_entries = self.children(cursor).find_map(|element| match element {
+        let in_entries = self.children_in_entries(cursor).find_map(|element| match element {
             Element::Key(_) => Some(ListKind::Keys),
             Element::Value(_) => Some(ListKind::Values),
             Element::Field(_) | Element::Index(_) => None,
@@ -368,7 +343,7 @@ impl Ownership {
             return names.iter().map(|name| (*name).into()).collect();
         }
 
-        let in_entries = self.children(cursor).find_map(|element| match element {
+        let in_entries = self.children_in_entries(cursor).find_map(|element| match element {
             Element::Key(key) => Some(key.fields().map(|(name, _)| name.into()).collect()),
             Element::Field(_) | Element::Value(_) | Element::Index(_) => None,
         });
@@ -394,19 +369,4 @@ enum ListKind {
     Keys,
     Values,
     Positions,
-}
-
-/// Returns the key of a live item. A missing key field gets its default, or is omitted.
-pub(crate) fn key_of<'n>(item: &Value, names: impl Iterator<Item = &'n str>) -> Option<Key> {
-    let item = item.as_object()?;
-    let fields = names.filter_map(|name| {
-        let value = match item.get(name) {
-            Some(value) => Literal::scalar(value)?,
-            None => schema::default_of_key(name)?.into(),
-        };
-        Some((name.into(), value))
-    });
-
-    let key = Key::new(fields);
-    if key.is_empty() { None } else { Some(key) }
 }

@@ -34,7 +34,7 @@ pub enum Structure {
 pub(crate) struct FieldType {
     pub(crate) structure: Structure,
     /// The types of a struct's fields.
-    fields: &'static [(&'static str, &'static Self)],
+    fields: Fields,
     /// The type of a list's items.
     item: Option<&'static Self>,
 }
@@ -65,13 +65,10 @@ impl Schema {
         }
     }
 
-    pub(crate) fn type_at(self, path: &[Element]) -> Option<&'static FieldType> {
-        path.iter().try_fold(self.root(), FieldType::child)
-    }
-
     /// Returns the structure of the field at a path, if the schema describes it.
     pub fn structure_at(self, path: &[Element]) -> Option<Structure> {
-        self.type_at(path).map(|field_type| field_type.structure)
+        let field_type = path.iter().try_fold(self.root(), FieldType::child)?;
+        Some(field_type.structure)
     }
 }
 

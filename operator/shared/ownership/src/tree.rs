@@ -46,6 +46,11 @@ impl Tree {
         self.nodes[id].children.get(element).copied()
     }
 
+    /// Returns the node at a path, if any entry has it.
+    pub(crate) fn find(&self, path: &[Element]) -> Option<NodeId> {
+        path.iter().try_fold(ROOT, |node, element| self.child(node, element))
+    }
+
     /// Adds an owner's fields. Owners must be added in ascending order, and may repeat.
     pub(crate) fn add(&mut self, owner: usize, entry: DecodedEntry) {
         // Nobody owns the whole object, even if an entry has `.` at its root.
@@ -90,6 +95,7 @@ impl Tree {
     /// Returns an owner's paths, sorted.
     pub(crate) fn paths_of(&self, owner: usize) -> Vec<FieldPath> {
         let mut paths = Vec::new();
+        // For each node that is being visited, the stack has its remaining children and its path.
         let mut stack = vec![(self.nodes[ROOT].children.iter(), FieldPath::root())];
         while let Some((children, path)) = stack.last_mut() {
             let Some((element, id)) = children.next() else {

@@ -5,7 +5,7 @@ mod print;
 
 use std::{fmt, str::FromStr};
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 pub use self::parse::{MAX_PATH_BYTES, MAX_SEGMENTS, PathError, PathProblem};
 pub(crate) use self::print::is_plain;
@@ -90,22 +90,26 @@ pub(crate) fn child_value<'v>(value: &'v Value, element: &Element) -> Option<&'v
 pub(crate) fn has_key(item: &Value, key: &Key) -> bool {
     let Some(item) = item.as_object() else { return false };
 
-    let mut has_any_field = false;
-    for (name, wanted) in key.fields() {
-        let actual = match item.get(name) {
-            Some(value) => {
-                has_any_field = true;
-                Literal::scalar(value)
-            }
-            None => schema::default_of_key(name).map(Literal::from),
-        };
-        if actual.as_ref() != Some(wanted) {
-            return false;
-        }
-    }
-
+    let is_match = key.fields().all(|(name, value)| key_field(item, name).as_ref() == Some(value));
     // Defaults alone do not identify an item.
-    has_any_field || key.is_empty()
+    is_match && (key.is_empty() || key.fields().any(|(name, _)| item.contains_key(name)))
+}
+
+/// Returns the key of a live item. A missing key field gets its default, or is omitted.
+pub(crate) fn key_of<'n>(item: &Value, names: impl Iterator<Item = &'n str>) -> Option<Key> {
+    let item = item.as_object()?;
+    let fields = names.filter_map(|name| Some((name.into(), key_field(item, name)?)));
+
+    let key = Key::new(fields);
+    if key.is_empty() { None } else { Some(key) }
+}
+
+/// Returns the value of one of an item's key fields, or its default if the item omits it.
+fn key_field(item: &Map<String, Value>, name: &str) -> Option<Literal> {
+    match item.get(name) {
+        Some(value) => Literal::scalar(value),
+        None => schema::default_of_key(name).map(Literal::from),
+    }
 }
 
 impl fmt::Display for FieldPath {

@@ -1,4 +1,7 @@
-//! Parses queries.
+//! Parses a path as a user types it, such as `spec.containers[name=app].image`.
+//!
+//! The syntax is a part of kubectl's JSONPath, plus the notation for list items that the API server
+//! uses in its messages about conflicts. So users can paste a path from either.
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -74,13 +77,17 @@ pub enum PathProblem {
 
 /// Parses a query. The result has at least one segment.
 pub(super) fn query(text: &str) -> Result<Vec<Segment>, PathError> {
-    let error = |at, problem| PathError { path: truncate(text), at, problem };
     if text.len() > MAX_PATH_BYTES {
-        return Err(error(MAX_PATH_BYTES, PathProblem::TooLong));
+        let problem = PathProblem::TooLong;
+        return Err(PathError { path: truncate(text), at: MAX_PATH_BYTES, problem });
     }
 
     let mut parser = Parser { text, position: 0 };
-    parser.path().map_err(|problem| error(parser.position, problem))
+    parser.path().map_err(|problem| PathError {
+        path: truncate(text),
+        at: parser.position,
+        problem,
+    })
 }
 
 struct Parser<'a> {
@@ -197,6 +204,12 @@ impl<'a> Parser<'a> {
             return Ok(Segment::One(Element::Value(value)));
         }
 
+        self.key_fields_or_word()
+    }
+
+    /// Parses `a=1,b=2]`, or a word that stands alone in the brackets. Both start with a name, so
+    /// only the character after that name tells them apart.
+    fn key_fields_or_word(&mut self) -> Result<Segment, PathProblem> {
         let mut fields: Vec<(Box<str>, Literal)> = Vec::new();
         loop {
             self.skip_spaces();
