@@ -307,6 +307,7 @@ macro_rules! note_state {
             }
 
             fn parse(condition_type: &str, reason: &str) -> Result<Self, UnknownValue> {
+                // Both must name a note. The type decides which one it is.
                 parse::<Self>(reason)?;
                 parse(condition_type)
             }
@@ -343,9 +344,8 @@ pub fn find<'a>(conditions: &'a [Condition], condition_type: &str) -> Option<&'a
 
 /// Returns a condition's status, or `Unknown` if the condition is absent or its status is invalid.
 pub fn status(conditions: &[Condition], condition_type: &str) -> ConditionStatus {
-    find(conditions, condition_type)
-        .and_then(|condition| parse(&condition.status).ok())
-        .unwrap_or(ConditionStatus::Unknown)
+    let Some(condition) = find(conditions, condition_type) else { return ConditionStatus::Unknown };
+    parse(&condition.status).unwrap_or(ConditionStatus::Unknown)
 }
 
 /// Copies the transition time from `old` to each condition in `new` whose status is unchanged, so
@@ -368,7 +368,7 @@ mod tests {
     use super::*;
     use crate::target::{Note, TargetState};
 
-    fn at(second: i64) -> Time {
+    fn time_at(second: i64) -> Time {
         Time(Timestamp::from_second(second).unwrap())
     }
 
@@ -378,12 +378,12 @@ mod tests {
         message: &str,
         second: i64,
     ) -> Condition {
-        reason.into().condition(status, message, None, at(second))
+        reason.into().condition(status, message, None, time_at(second))
     }
 
     fn assert_states_round_trip<S: State + PartialEq + std::fmt::Debug>() {
         for state in S::all() {
-            let condition = state.condition(ConditionStatus::True, "m", Some(3), at(7));
+            let condition = state.condition(ConditionStatus::True, "m", Some(3), time_at(7));
             assert_eq!(S::of(&condition).unwrap(), state);
             assert_eq!(condition.observed_generation, Some(3));
             assert!(!state.describe().is_empty());
@@ -445,8 +445,8 @@ mod tests {
 
         carry_transition_times(&mut new, &old);
 
-        assert_eq!(new[0].last_transition_time, at(1));
-        assert_eq!(new[1].last_transition_time, at(9));
+        assert_eq!(new[0].last_transition_time, time_at(1));
+        assert_eq!(new[1].last_transition_time, time_at(9));
         assert_eq!(status(&new, "Healthy"), ConditionStatus::True);
         assert_eq!(status(&new, "Blocked"), ConditionStatus::Unknown);
     }

@@ -20,6 +20,9 @@ use crate::{
 };
 
 /// Declares enums that each have some of the variants of a complete enum.
+///
+/// `Old("noun") of module::Complete { A, B, } reserved [B];` declares `Old` with the variants `A`
+/// and `B`. The noun and the reserved variant are those of [`NamedValue`].
 macro_rules! subsets {
     ($(
         $(#[$attribute:meta])? $name:ident($noun:literal) of $module:ident::$whole:ident {

@@ -7,6 +7,11 @@ use std::{
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+/// The letter of each unit and its length in seconds, in the order in which they are written.
+const UNITS: [(char, u64); 3] = [('h', 3600), ('m', 60), ('s', 1)];
+/// The most digits before a unit, as in [`Duration::PATTERN`].
+const MAX_DIGITS: usize = 7;
+
 /// A duration in whole seconds, written as hours, minutes and seconds in that order, each at most
 /// once: `90s`, `30m`, `1h30m`, `0s`.
 ///
@@ -51,12 +56,11 @@ impl fmt::Display for Duration {
             return f.pad("0s");
         }
 
-        let hours = self.0 / 3600;
-        let minutes = self.0 / 60 % 60;
-        let seconds = self.0 % 60;
-
         let mut text = String::new();
-        for (count, unit) in [(hours, 'h'), (minutes, 'm'), (seconds, 's')] {
+        let mut rest = self.0;
+        for (unit, unit_seconds) in UNITS {
+            let count = rest / unit_seconds;
+            rest %= unit_seconds;
             if count > 0 {
                 write!(text, "{count}{unit}")?;
             }
@@ -69,32 +73,28 @@ impl FromStr for Duration {
     type Err = InvalidDuration;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = || InvalidDuration { text: crate::limits::clip(text, 100) };
-        if text.is_empty() {
-            return Err(invalid());
+        match parse_seconds(text) {
+            Some(seconds) => Ok(Self(seconds)),
+            None => Err(InvalidDuration { text: crate::limits::excerpt(text) }),
         }
-
-        let mut units = [('h', 3600_u64), ('m', 60), ('s', 1)].into_iter();
-        let mut rest = text;
-        let mut seconds = 0_u64;
-        while !rest.is_empty() {
-            let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-            if !(1..=7).contains(&digits) {
-                return Err(invalid());
-            }
-
-            let (count, tail) = rest.split_at(digits);
-            let mut tail = tail.chars();
-            let unit = tail.next().ok_or_else(invalid)?;
-            // All iterations share `units`, so a unit cannot repeat or come out of order.
-            let (_, factor) = units.find(|(name, _)| *name == unit).ok_or_else(invalid)?;
-
-            let count: u64 = count.parse().map_err(|_| invalid())?;
-            seconds = seconds.saturating_add(count.saturating_mul(factor));
-            rest = tail.as_str();
-        }
-        Ok(Self(seconds))
     }
+}
+
+fn parse_seconds(text: &str) -> Option<u64> {
+    let mut seconds = 0;
+    let mut rest = text;
+    for (unit, unit_seconds) in UNITS {
+        let Some((digits, after_unit)) = rest.split_once(unit) else { continue };
+        if digits.len() > MAX_DIGITS || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+            return None;
+        }
+
+        let count: u64 = digits.parse().ok()?;
+        seconds += count * unit_seconds;
+        rest = after_unit;
+    }
+
+    if rest.is_empty() && !text.is_empty() { Some(seconds) } else { None }
 }
 
 impl Serialize for Duration {

@@ -43,6 +43,26 @@ pub const CANDIDATES: usize = 10;
 pub const BLOCKS: usize = 10;
 /// `ReleaseTarget.status.reverts`.
 pub const REVERTS: usize = 3;
+/// A label's value.
+pub(crate) const LABEL_VALUE: usize = 63;
+/// A single word, such as a kind or the type of a revision.
+pub(crate) const WORD: usize = 63;
+/// A container's name of 63 characters, with `init:` before it.
+pub(crate) const CONTAINER_NAME: usize = 68;
+/// `NAMESPACE/NAME`.
+pub(crate) const NAMESPACED_NAME: usize = 317;
+/// An image's digest, including its algorithm.
+pub(crate) const DIGEST: usize = 256;
+/// `config.revisions[].metadata.message`.
+pub(crate) const REVISION_MESSAGE: usize = 8192;
+/// `Rollback.status.deploymentID`.
+pub(crate) const DEPLOYMENT_ID: usize = 600;
+
+/// Shortens a user's text, so that an error can quote it.
+pub(crate) fn excerpt(text: &str) -> String {
+    const MAX_LENGTH: usize = 100;
+    clip(text, MAX_LENGTH)
+}
 
 /// Truncates `text` to at most `limit` code points, ending it with an ellipsis if it was longer.
 pub fn clip(text: &str, limit: usize) -> String {

@@ -32,7 +32,7 @@ pub struct InvalidName {
 
 impl InvalidName {
     fn new(expected: &'static str, text: &str, problem: impl Into<String>) -> Self {
-        Self { expected, text: limits::clip(text, 100), problem: problem.into() }
+        Self { expected, text: limits::excerpt(text), problem: problem.into() }
     }
 }
 
@@ -106,7 +106,7 @@ impl fmt::Display for TargetName {
 pub struct Signature(String);
 
 impl Signature {
-    const LENGTH: usize = 10;
+    pub(crate) const LENGTH: usize = 10;
 
     /// Computes the signature from the target and the name and ID of each revision. The order of
     /// revisions does not matter.
@@ -169,8 +169,10 @@ impl ShortHash {
     ///
     /// Returns [`InvalidName`] if `release` is not such a name.
     pub fn of_release(target: &TargetName, release: &str) -> Result<Self, InvalidName> {
-        let hash = release.strip_prefix(target.as_str()).and_then(|rest| rest.strip_prefix('-'));
-        if let Some(Ok(hash)) = hash.map(str::parse) {
+        if let Some(rest) = release.strip_prefix(target.as_str())
+            && let Some(digits) = rest.strip_prefix('-')
+            && let Ok(hash) = digits.parse()
+        {
             return Ok(hash);
         }
 
@@ -201,13 +203,15 @@ impl fmt::Display for ShortHash {
 /// Returns the value of the `<prefix>/target` label. A name that is too long for a label is
 /// truncated and hashed.
 pub fn target_label(target: &TargetName) -> String {
+    const HASH_DIGITS: usize = 10;
+
     let name = target.as_str();
-    if name.len() <= 63 {
+    if name.len() <= limits::LABEL_VALUE {
         return name.to_owned();
     }
 
-    // 52 characters, a hyphen and 10 digits fill a label's 63 characters.
-    format!("{name:.52}-{}", short_sha256(name.as_bytes(), 10))
+    let head = &name[..limits::LABEL_VALUE - "-".len() - HASH_DIGITS];
+    format!("{head}-{}", short_sha256(name.as_bytes(), HASH_DIGITS))
 }
 
 /// The name of a Release: `<target>-<first 7 digits of the signature>`.

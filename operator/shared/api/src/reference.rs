@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use crate::{
-    annotations::{AnnotationKey, DEFAULT_PREFIX, DefaultValue, Place},
+    annotations::{AnnotationKey, DEFAULT_PREFIX, DefaultValue, Usage},
     conditions::{
         PolicyCondition, PolicyState, ReleaseCondition, ReleaseState, RollbackCondition,
         RollbackState, State, TargetCondition,
@@ -91,10 +91,10 @@ pub fn annotations_page() -> String {
         );
     }
 
-    write_annotations(&mut page, Place::Release, "On a Release");
-    write_annotations(&mut page, Place::Application, "On an Argo CD Application");
-    write_annotations(&mut page, Place::Namespace, "On a Namespace");
-    write_annotations(&mut page, Place::Own, "Written by Belay");
+    write_annotations(&mut page, Usage::OnRelease, "On a Release");
+    write_annotations(&mut page, Usage::OnApplication, "On an Argo CD Application");
+    write_annotations(&mut page, Usage::OnNamespace, "On a Namespace");
+    write_annotations(&mut page, Usage::WrittenByBelay, "Written by Belay");
     page
 }
 
@@ -168,9 +168,9 @@ fn format_step(step: &str) -> String {
     if step.starts_with("kubectl ") { format!("`{step}`") } else { step }
 }
 
-fn write_annotations(page: &mut String, place: Place, title: &str) {
+fn write_annotations(page: &mut String, usage: Usage, title: &str) {
     write_line(page, format_args!("\n## {title}\n\n| annotation | meaning |\n| --- | --- |"));
-    for key in AnnotationKey::of(place) {
+    for key in AnnotationKey::with_usage(usage) {
         write_line(page, format_args!("| `{DEFAULT_PREFIX}/{key}` | {} |", key.describe()));
     }
 }

@@ -195,7 +195,7 @@ pub struct Revision {
 
     /// The kind of artifact: `github`, `git`, `container_image`, `helm_chart`, or any other word.
     #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 63))]
+    #[schemars(length(min = 1, max = limits::WORD))]
     pub type_: Option<String>,
 
     /// Descriptive metadata. Mutable.
@@ -229,7 +229,7 @@ pub struct RevisionMetadata {
 
     /// The commit message or title.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 8192))]
+    #[schemars(length(max = limits::REVISION_MESSAGE))]
     pub message: Option<String>,
 
     /// A link to more information.
@@ -243,7 +243,7 @@ pub struct RevisionMetadata {
 #[serde(rename_all = "camelCase")]
 pub struct WorkloadRef {
     /// The workload's kind, such as `Deployment`.
-    #[schemars(length(min = 1, max = 63))]
+    #[schemars(length(min = 1, max = limits::WORD))]
     pub kind: String,
 
     /// The workload's name.
@@ -252,7 +252,7 @@ pub struct WorkloadRef {
 
     /// The container, as `NAME` or `init:NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 68), pattern(schema::CONTAINER))]
+    #[schemars(length(max = limits::CONTAINER_NAME), pattern(schema::CONTAINER))]
     pub container: Option<String>,
 }
 
@@ -263,7 +263,7 @@ pub struct ReleaseStatus {
     /// The first ten hex digits of the SHA-256 of the target and revisions. The Release's name ends
     /// with the first seven.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 10), pattern(schema::SIGNATURE))]
+    #[schemars(length(max = Signature::LENGTH), pattern(schema::SIGNATURE))]
     pub signature: Option<String>,
 
     /// The image of each container.
@@ -306,7 +306,7 @@ pub struct ReleaseStatus {
 #[serde(rename_all = "camelCase")]
 pub struct ContainerImage {
     /// The container, as `NAME` or `init:NAME`.
-    #[schemars(length(min = 1, max = 68), pattern(schema::CONTAINER))]
+    #[schemars(length(min = 1, max = limits::CONTAINER_NAME), pattern(schema::CONTAINER))]
     pub container: String,
 
     /// The image that Belay applied.
@@ -320,7 +320,7 @@ pub struct ContainerImage {
 
     /// The image's digest, according to the registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 256), pattern(schema::DIGEST))]
+    #[schemars(length(max = limits::DIGEST), pattern(schema::DIGEST))]
     pub digest: Option<String>,
 }
 

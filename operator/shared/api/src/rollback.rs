@@ -256,7 +256,7 @@ pub struct RollbackStatus {
 
     /// The driver's ID for the deployment.
     #[serde(default, rename = "deploymentID", skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 600))]
+    #[schemars(length(min = 1, max = limits::DEPLOYMENT_ID))]
     pub deployment_id: Option<String>,
 
     /// A link to the deployment.

@@ -127,7 +127,7 @@ pub(crate) fn any_map(_: &mut SchemaGenerator) -> Schema {
 pub(crate) fn labels(_: &mut SchemaGenerator) -> Schema {
     metadata_map(&json!({
         "type": "string",
-        "maxLength": 63,
+        "maxLength": limits::LABEL_VALUE,
         "pattern": "^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$",
     }))
 }

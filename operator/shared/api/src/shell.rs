@@ -15,16 +15,18 @@ use std::borrow::Cow;
 /// assert_eq!(quote("v1+$(id)"), "'v1+$(id)'");
 /// ```
 pub fn quote(word: &str) -> Cow<'_, str> {
-    let is_plain =
-        |character: char| character.is_ascii_alphanumeric() || "_-./:@+,=".contains(character);
     // zsh expands `=name` to the path of a program.
-    if !word.is_empty() && !word.starts_with('=') && word.chars().all(is_plain) {
+    if !word.is_empty() && !word.starts_with('=') && word.chars().all(needs_no_quotes) {
         return word.into();
     }
 
     // fish reads a backslash inside single quotes as an escape, so backslashes go outside.
     let inner = word.replace('\'', r#"'"'"'"#).replace('\\', r"'\\'");
     format!("'{inner}'").into()
+}
+
+fn needs_no_quotes(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "_-./:@+,=".contains(character)
 }
 
 #[cfg(all(test, unix))]

@@ -43,7 +43,7 @@ impl UnknownValue {
     /// Creates the error for `text`, which is not a value of `T`. Long text is truncated.
     pub fn of<T: NamedValue>(text: &str) -> Self {
         let expected: Vec<_> = T::ALL.iter().map(|value| value.as_str()).collect();
-        Self { noun: T::NOUN, text: crate::limits::clip(text, 100), expected: expected.join(", ") }
+        Self { noun: T::NOUN, text: crate::limits::excerpt(text), expected: expected.join(", ") }
     }
 
     /// The unknown text, truncated if it was long.
@@ -182,6 +182,7 @@ impl<T: schemars::JsonSchema> schemars::JsonSchema for Open<T> {
 /// comment is its description, **which users read**. The list after `=>` holds its next steps, and
 /// `[reserved]` adds it to [`NamedValue::RESERVED`].
 macro_rules! named_values {
+    // The main rule calls this one for each `[reserved]`, so any other word fails to compile.
     (@reserved $value:expr) => { $value };
     (
         $noun:literal;

@@ -2,7 +2,7 @@
 
 use self::{
     DefaultValue::{Absent, Derived, Required, Value},
-    Place::Workload,
+    Usage::{OnApplication, OnNamespace, OnRelease, OnWorkload, WrittenByBelay},
 };
 use crate::values::{NamedValue as _, table};
 
@@ -19,208 +19,214 @@ pub enum DefaultValue {
     Derived(&'static str),
 }
 
-/// The kind of object on which users set an annotation.
+/// Who sets an annotation, and on which kind of object. The reference has one section for each.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
-    Workload(DefaultValue),
-    Release,
-    Application,
-    Namespace,
-    /// Only Belay sets it.
-    Own,
+pub(crate) enum Usage {
+    OnWorkload(DefaultValue),
+    OnRelease,
+    OnApplication,
+    OnNamespace,
+    WrittenByBelay,
 }
 
 table! {
     "annotation";
     /// An annotation's name, without the prefix.
-    pub enum AnnotationKey: Place {
+    pub enum AnnotationKey: Usage {
         /// Where Belay looks for new versions. Use `owner/name` for the releases of a GitHub
         /// repository, `oci://HOST/PATH` for the tags of an image, or `oci://HOST/PATH:TAG` for
         /// every push to one tag. The second form also needs `range` or `tag-pattern`.
-        Repo = "repo", Workload(Required),
+        Repo = "repo", OnWorkload(Required),
         /// The image's repository, without a tag. Belay appends the tag of each version.
         Image = "image",
-            Workload(Derived("the last one that Belay applied, or the running image's")),
+            OnWorkload(Derived("the last one that Belay applied, or the running image's")),
         /// The containers to update, as a comma-separated list of `NAME` or `init:NAME`. Belay
         /// updates them all at once, and each keeps its image repository. On a migration's CronJob,
         /// the annotation names the containers that get the new tag.
         Container = "container",
-            Workload(Derived("every container that runs the image named in `image` or `repo`; if neither names one, the image of the only container")),
+            OnWorkload(Derived(
+                "every container that runs the image named in `image` or `repo`; if neither names \
+                 one, the image of the only container"
+            )),
         /// The target's name, which the plugin's commands take and which Releases have as
         /// `targetName`.
         Target = "target",
-            Workload(Derived("a Deployment's name, or `statefulset.NAME` or `cronjob.NAME`")),
+            OnWorkload(Derived("a Deployment's name, or `statefulset.NAME` or `cronjob.NAME`")),
         /// The KEDA ScaledObject to pause around a rollout.
-        ScaledObject = "scaledobject", Workload(Absent),
+        ScaledObject = "scaledobject", OnWorkload(Absent),
         /// Which tags Belay considers, and where the version is in them. For example, use
         /// `web/v{version}` in a repository with several products. `{commit}` matches any commit,
         /// and `{build}` at the end matches a build number.
-        TagPattern = "tag-pattern", Workload(Value("v?{version}")),
+        TagPattern = "tag-pattern", OnWorkload(Value("v?{version}")),
         /// How Belay forms the image tag of a release. `{tag}` is the release's whole tag, and
         /// `{version}` is its version. A `+` becomes `_` in both, or `-` if you use `{dashed}` for
         /// the version. `{release}` is the version up to the `+`, and `{base}` also drops a build
         /// suffix such as `-r10`. `{commit}` is the release's commit, and `{short-commit}` is its
         /// first seven characters.
         TagTemplate = "tag-template",
-            Workload(Derived("the form of the running tag, such as `v{version}-alpine`")),
+            OnWorkload(Derived("the form of the running tag, such as `v{version}-alpine`")),
         /// A range of semantic versions, such as `^1`. Belay deploys the highest version in it.
         /// Without a range, it takes the release that GitHub marks as the latest, unless that is a
         /// backport, is younger than `min-age`, or belongs to another product.
-        Range = "range", Workload(Absent),
+        Range = "range", OnWorkload(Absent),
         /// If `true`, Belay also considers the prereleases in `range`.
-        Prereleases = "prereleases", Workload(Value("false")),
+        Prereleases = "prereleases", OnWorkload(Value("false")),
         /// How old a version must be before Belay deploys it. The time counts from when GitHub
         /// published the release, or from when Belay first saw the registry's tag with its current
         /// digest.
-        MinAge = "min-age", Workload(Value("0s")),
+        MinAge = "min-age", OnWorkload(Value("0s")),
         /// If `true`, Belay pins the image to its digest, as `tag@sha256:…`. If `false`, it writes
         /// only the tag.
         Digest = "digest",
-            Workload(Derived("`true` if the running image has a digest, or if you use `approval`, a fixed tag, or `min-age` with a registry")),
+            OnWorkload(Derived(
+                "`true` if the running image has a digest, or if you use `approval`, a fixed tag, \
+                 or `min-age` with a registry"
+            )),
         /// With `required`, Belay checks that the image exists before it deploys it. Use `skip` if
         /// only the nodes have credentials for the registry. That needs the chart value
         /// `allowImageCheckSkip`.
-        ImageCheck = "image-check", Workload(Value("required")),
+        ImageCheck = "image-check", OnWorkload(Value("required")),
         /// How the ScaledObject is paused: `scale-in`, `full` or `none`.
         Pause = "pause",
-            Workload(Derived("`scale-in` where `scaledobject` is set")),
+            OnWorkload(Derived("`scale-in` where `scaledobject` is set")),
         /// A rollout fails after this long without progress.
         Deadline = "deadline",
-            Workload(Derived("`progressDeadlineSeconds`, or 600 seconds if that is 2147483647")),
+            OnWorkload(Derived("`progressDeadlineSeconds`, or 600 seconds if that is 2147483647")),
         /// How long the new pods must stay available before a Release counts as healthy.
-        Bake = "bake", Workload(Value("1m")),
+        Bake = "bake", OnWorkload(Value("1m")),
         /// What to do after a failed rollout: `rollback` or `stop`.
-        OnFailure = "on-failure", Workload(Value("rollback")),
+        OnFailure = "on-failure", OnWorkload(Value("rollback")),
         /// With `apply`, Belay updates the workload. With `observe`, it only reports which version
         /// it would deploy.
-        Mode = "mode", Workload(Value("apply")),
+        Mode = "mode", OnWorkload(Value("apply")),
         /// Set it to `true` or a tag to stop updates. Rollbacks still work. On a Namespace, `true`
         /// holds all its targets.
-        Hold = "hold", Workload(Absent),
-        /// Which updates wait for `kubectl release approve`: `major` ones, `minor` and major ones, or
-        /// `all`.
-        Approval = "approval", Workload(Absent),
+        Hold = "hold", OnWorkload(Absent),
+        /// Which updates wait for `kubectl release approve`: `major` ones, `minor` and major ones,
+        /// or `all`.
+        Approval = "approval", OnWorkload(Absent),
         /// When updates may start, such as `Mon-Thu 02:00-05:00 Europe/Berlin`. Separate several
         /// windows with `;`.
-        Window = "window", Workload(Absent),
+        Window = "window", OnWorkload(Absent),
         /// The tag of a blocked version that Belay may try once more.
-        Allow = "allow", Workload(Absent),
+        Allow = "allow", OnWorkload(Absent),
         /// The exact names of field managers whose images Belay may always overwrite.
-        TakeOver = "take-over", Workload(Absent),
+        TakeOver = "take-over", OnWorkload(Absent),
         /// Your consent to take something over once. `MANAGER=VALUE` lets Belay overwrite the image
         /// that this field manager set. `instance=NAMESPACE/NAME` lets Belay take the target from
         /// that other operator.
-        Adopt = "adopt", Workload(Absent),
+        Adopt = "adopt", OnWorkload(Absent),
         /// If `true`, a missing image, a missing Secret or a crash loop fails the update after 30
         /// seconds, even while the old pods keep the workload available. The version is then
         /// blocked, and Belay does not try it again by itself.
-        FailFast = "fail-fast", Workload(Value("false")),
+        FailFast = "fail-fast", OnWorkload(Value("false")),
         /// The name of a group, which must be a DNS label. Belay updates the workloads of a
         /// namespace that have the same value together, and rolls them back together.
-        Group = "group", Workload(Absent),
+        Group = "group", OnWorkload(Absent),
         /// The name of a suspended CronJob in the same namespace. Belay runs its Job once for each
-        /// release, with the new image, and updates the workload and its group only after it succeeds.
-        Before = "before", Workload(Absent),
+        /// release, with the new image, and updates the workload and its group only after it
+        /// succeeds.
+        Before = "before", OnWorkload(Absent),
         /// A pipeline sets this to exactly `true` to say that the Release is active.
-        Active = "active", Place::Release,
+        Active = "active", OnRelease,
         /// When its deployment began (RFC 3339).
-        DeploymentStartTime = "deployment-start-time", Place::Release,
+        DeploymentStartTime = "deployment-start-time", OnRelease,
         /// When its deployment ended (RFC 3339).
-        DeploymentEndTime = "deployment-end-time", Place::Release,
+        DeploymentEndTime = "deployment-end-time", OnRelease,
         /// The name of the Release that was active before.
-        PreviousRelease = "previous-release", Place::Release,
+        PreviousRelease = "previous-release", OnRelease,
         /// Who approved the next deployment of this Release, and which images they approved.
         /// `kubectl release approve` writes it.
-        Approved = "approved", Place::Release,
-        /// The target's versions that a person has rejected, one on each line. `kubectl release reject`
-        /// writes it.
-        Rejected = "rejected", Place::Release,
+        Approved = "approved", OnRelease,
+        /// The target's versions that a person has rejected, one on each line.
+        /// `kubectl release reject` writes it.
+        Rejected = "rejected", OnRelease,
         /// A label selector that chooses analysis templates for this Release.
-        AnalysisSelector = "analysis-selector", Place::Release,
+        AnalysisSelector = "analysis-selector", OnRelease,
         /// If `true`, cluster-wide analysis templates labelled `global=true` do not apply to this
         /// Release.
-        NoGlobalAnalysis = "no-global-analysis", Place::Release,
+        NoGlobalAnalysis = "no-global-analysis", OnRelease,
         /// A target, as `NAMESPACE/TARGET`, whose Rollbacks may change and sync this Application.
-        MovedBy = "moved-by", Place::Application,
+        MovedBy = "moved-by", OnApplication,
         /// How many Releases are kept for each target (30 unless set).
-        ReleaseLimit = "release-limit", Place::Namespace,
+        ReleaseLimit = "release-limit", OnNamespace,
         /// On a workload: the name of the Release that is running. Belay writes it together with
         /// the image.
-        Release = "release", Place::Own,
+        Release = "release", WrittenByBelay,
         /// On a workload: the images that ran before the last `helm upgrade`, those that a rollback
         /// of that upgrade may bring back, and those that `--accept-image` accepted. The
         /// post-renderer writes it, and the operator saves a copy on a Release.
-        HelmUpgrade = "helm-upgrade", Place::Own,
+        HelmUpgrade = "helm-upgrade", WrittenByBelay,
         /// On a workload: its resourceVersion when the admission policy of `helmGuard=keep` last
         /// kept Helm from changing an image.
-        Kept = "kept", Place::Own,
+        Kept = "kept", WrittenByBelay,
         /// On a Release, and on a workload whose settings have changed: a copy of the settings,
         /// from which Belay puts them back after `kubectl rollout undo`.
-        Held = "held", Place::Own,
+        Held = "held", WrittenByBelay,
         /// On a workload or a Namespace that has `hold`: who set the hold with `kubectl release`,
         /// when and why.
-        HeldBy = "held-by", Place::Own,
+        HeldBy = "held-by", WrittenByBelay,
         /// On a workload whose settings the post-renderer copied from its pod template: why the
         /// copies are gone. It is `lost` after an upgrade without the post-renderer, and `left`
         /// after `kubectl release leave`.
-        Copies = "copies", Place::Own,
+        Copies = "copies", WrittenByBelay,
         /// On a Release: which versions are blocked, when a temporary block ends, and how often the
         /// version has failed or been rolled back.
-        Blocked = "blocked", Place::Own,
+        Blocked = "blocked", WrittenByBelay,
         /// On a Release that has failed: how its pods did compared with the previous version's, and
         /// whether it is to blame.
-        Comparison = "comparison", Place::Own,
+        Comparison = "comparison", WrittenByBelay,
         /// On a Release: for each time that it was active, why it became active and which field
         /// manager replaced it.
-        RunCauses = "run-causes", Place::Own,
+        RunCauses = "run-causes", WrittenByBelay,
         /// On a ScaledObject: who has paused it.
-        PauseOwner = "pause-owner", Place::Own,
+        PauseOwner = "pause-owner", WrittenByBelay,
         /// On a ScaledObject: when the pause expires (RFC 3339).
-        PauseExpires = "pause-expires", Place::Own,
+        PauseExpires = "pause-expires", WrittenByBelay,
         /// On Belay's CRDs: the version of their schema.
-        Schema = "schema", Place::Own,
+        Schema = "schema", WrittenByBelay,
         /// On a Release or Rollback: a copy of its status, because restoring a backup drops the
         /// status. Belay reads the copy only if the object has no status.
-        SavedStatus = "saved-status", Place::Own,
+        SavedStatus = "saved-status", WrittenByBelay,
         /// On a Release: the analysis templates that apply to its last activation, and their runs.
-        Checks = "checks", Place::Own,
+        Checks = "checks", WrittenByBelay,
         /// On a Rollback: what its driver changes, and how to undo that.
-        Journal = "journal", Place::Own,
+        Journal = "journal", WrittenByBelay,
         /// On a Release: the Job of its migration, and the result.
-        Migration = "migration", Place::Own,
+        Migration = "migration", WrittenByBelay,
         /// On a Release: the last ten holds and freezes that began while it was active.
-        HoldLog = "hold-log", Place::Own,
+        HoldLog = "hold-log", WrittenByBelay,
         /// On a Release that Belay found running: the digests that its pods ran. On a Release of a
         /// fixed tag: the manifests of its image and the platforms that it lacks. It also lists
         /// later pushes of the same image, and the digest of the migration's image if that is a
         /// different one.
-        Digests = "digests", Place::Own,
+        Digests = "digests", WrittenByBelay,
         /// On a ReleaseTarget: when Belay first saw each tag that waits for `min-age`.
-        Sightings = "sightings", Place::Own,
+        Sightings = "sightings", WrittenByBelay,
         /// On the operator's Lease: how often the operator looks for new versions.
         /// `kubectl release status --for` uses it to know when the operator must have seen a push.
-        PollInterval = "poll-interval", Place::Own,
+        PollInterval = "poll-interval", WrittenByBelay,
         /// On the operator's Lease: the version and the commit of the operator that holds it.
-        Build = "build", Place::Own,
+        Build = "build", WrittenByBelay,
     }
 }
 
 impl AnnotationKey {
     /// The annotations that users set on a workload.
     pub fn of_workloads() -> impl Iterator<Item = Self> {
-        Self::ALL.iter().copied().filter(|key| matches!(key.row(), Workload(_)))
+        Self::ALL.iter().copied().filter(|key| matches!(key.row(), OnWorkload(_)))
     }
 
-    /// The annotations of a place other than a workload.
-    pub(crate) fn of(place: Place) -> impl Iterator<Item = Self> {
-        Self::ALL.iter().copied().filter(move |key| key.row() == place)
+    /// The annotations of one usage. For those of a workload, use [`Self::of_workloads`].
+    pub(crate) fn with_usage(usage: Usage) -> impl Iterator<Item = Self> {
+        Self::ALL.iter().copied().filter(move |key| key.row() == usage)
     }
 
     /// Returns the annotation's default. Defaults are defined only here.
     pub fn default_value(self) -> DefaultValue {
         match self.row() {
-            Workload(default) => default,
-            Place::Release | Place::Application | Place::Namespace | Place::Own => Absent,
+            OnWorkload(default) => default,
+            OnRelease | OnApplication | OnNamespace | WrittenByBelay => Absent,
         }
     }
 }

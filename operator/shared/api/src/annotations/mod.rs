@@ -7,7 +7,7 @@ use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-pub(crate) use self::key::Place;
+pub(crate) use self::key::Usage;
 pub use self::key::{AnnotationKey, DefaultValue};
 #[expect(deprecated, reason = "earlier versions export these names here")]
 pub use crate::deprecated::{
@@ -67,15 +67,15 @@ impl FromStr for AnnotationPrefix {
     type Err = InvalidPrefix;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = |problem| Err(InvalidPrefix { text: limits::clip(text, 100), problem });
-        if !is_dns1123_subdomain(text) {
-            return invalid("it must be a DNS subdomain such as belay.dev, without a slash");
-        }
-        if RESERVED_DOMAINS.into_iter().any(|domain| is_in_domain(text, domain)) {
-            return invalid("kubernetes.io and k8s.io belong to Kubernetes itself");
-        }
+        let problem = if !is_dns1123_subdomain(text) {
+            "it must be a DNS subdomain such as belay.dev, without a slash"
+        } else if RESERVED_DOMAINS.into_iter().any(|domain| is_in_domain(text, domain)) {
+            "kubernetes.io and k8s.io belong to Kubernetes itself"
+        } else {
+            return Ok(Self(text.to_owned()));
+        };
 
-        Ok(Self(text.to_owned()))
+        Err(InvalidPrefix { text: limits::excerpt(text), problem })
     }
 }
 

@@ -128,7 +128,7 @@ impl JsonSchema for ReleaseTarget {
 pub struct TargetStatus {
     /// The operator that follows the target, identified by its Lease as `NAMESPACE/NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 317), pattern(schema::NAMESPACED_NAME))]
+    #[schemars(length(max = limits::NAMESPACED_NAME), pattern(schema::NAMESPACED_NAME))]
     pub instance: Option<String>,
 
     /// The annotation prefix that this operator reads.
@@ -144,7 +144,7 @@ pub struct TargetStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = limits::CONTAINERS),
-        inner(length(min = 1, max = 68), pattern(schema::CONTAINER)),
+        inner(length(min = 1, max = limits::CONTAINER_NAME), pattern(schema::CONTAINER)),
         extend("x-kubernetes-list-type" = "set")
     )]
     pub containers: Vec<String>,
@@ -218,7 +218,7 @@ pub struct Workload {
     pub api_version: String,
 
     /// The workload's kind, such as `Deployment`.
-    #[schemars(length(min = 1, max = 63))]
+    #[schemars(length(min = 1, max = limits::WORD))]
     pub kind: String,
 
     /// The workload's name.
@@ -226,7 +226,7 @@ pub struct Workload {
     pub name: String,
 
     /// The workload's UID, which distinguishes it from a recreated one.
-    #[schemars(length(min = 1, max = 63))]
+    #[schemars(length(min = 1, max = limits::WORD))]
     pub uid: String,
 }
 
@@ -246,7 +246,7 @@ pub struct Current {
 
     /// The image's digest, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 256), pattern(schema::DIGEST))]
+    #[schemars(length(max = limits::DIGEST), pattern(schema::DIGEST))]
     pub digest: Option<String>,
 
     /// The name of the image's Release.
