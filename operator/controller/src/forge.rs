@@ -26,37 +26,35 @@ pub(crate) fn source_fact(
     let read = view.reading.at;
     let answer = match &view.reading.identity {
         Ok(identity) if identity.private && !access.may_be_private => Ok(SourceAnswer::NotAllowed),
-        Ok(identity) => view.reading.versions(&query.wants)?.map(|releases| SourceAnswer::Found {
-            repository_id: Some(i64::try_from(identity.id).unwrap_or(i64::MAX)),
-            releases,
-            is_anonymous: access.is_anonymous,
-            is_low: view.is_low,
-        }),
+        Ok(identity) => {
+            let versions = view.reading.versions(&query.wants)?;
+            versions.map(|releases| SourceAnswer::Found {
+                repository_id: Some(i64::try_from(identity.id).unwrap_or(i64::MAX)),
+                releases,
+                is_anonymous: access.is_anonymous,
+                is_low: view.is_low,
+            })
+        }
         Err(unknown) => Err(unknown),
     };
 
-    Some(match answer {
-        Ok(answer) => Fact::known(answer, read),
+    let answer = match answer {
+        Ok(answer) => answer,
         // Answer as for a private repository that is not allowed. Otherwise a tenant could find out
         // which private repositories exist.
-        Err(Unknown::Hidden) if !access.may_be_private => {
-            Fact::known(SourceAnswer::NotAllowed, read)
-        }
-        Err(Unknown::Hidden) => Fact::known(SourceAnswer::NotFound, read),
-        Err(Unknown::Throttled { until }) => {
-            Fact::known(SourceAnswer::Throttled { until: *until }, read)
-        }
+        Err(Unknown::Hidden) if !access.may_be_private => SourceAnswer::NotAllowed,
+        Err(Unknown::Hidden) => SourceAnswer::NotFound,
+        Err(Unknown::Throttled { until }) => SourceAnswer::Throttled { until: *until },
         Err(Unknown::Denied { status: status @ (401 | 403 | 404) }) => {
-            let answer =
-                SourceAnswer::Denied { is_anonymous: access.is_anonymous, status: *status };
-            Fact::known(answer, read)
+            SourceAnswer::Denied { is_anonymous: access.is_anonymous, status: *status }
         }
         // Any other status comes from something between Belay and GitHub, such as a proxy, and may
         // be temporary.
         Err(Unknown::Denied { status }) => {
             let why = format!("GitHub refuses the request for {} ({status})", query.repo);
-            Fact::Unknown { why, read }
+            return Some(Fact::Unknown { why, read });
         }
-        Err(Unknown::Failed { why, .. }) => Fact::Unknown { why: why.clone(), read },
-    })
+        Err(Unknown::Failed { why, .. }) => return Some(Fact::Unknown { why: why.clone(), read }),
+    };
+    Some(Fact::known(answer, read))
 }

@@ -1,4 +1,7 @@
 //! Checks an image in its registry on behalf of one target.
+//!
+//! A version may be announced before its image is pushed, or the image may not run on the nodes.
+//! Its pods would then never start, so Belay asks the registry before it applies the image.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -12,6 +15,7 @@ use belay_adapters::{
         RegistryError,
     },
 };
+use belay_api::limits::{ITEM_MESSAGE, clip};
 use belay_connect::error_chain;
 use belay_engine::observed::{Fact, ImageAnswer, ImageDetails};
 
@@ -24,13 +28,13 @@ use crate::{
 type NodePlatform = (String, String);
 
 /// The clients and the configuration for image checks.
-pub(crate) struct Images {
+pub(crate) struct ImageChecker {
     pub(crate) client: kube::Client,
     pub(crate) registry: Registry,
     pub(crate) config: RegistryConfig,
     /// The limits on what tenants can request.
     pub(crate) allow: Allow,
-    /// See [`Images::lock_for`].
+    /// See [`ImageChecker::lock_for`].
     pub(crate) locks: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
 }
 
@@ -43,7 +47,7 @@ pub(crate) struct ImageCheck {
     /// The platforms of the nodes that the workload's pods can run on.
     pub(crate) platforms: BTreeSet<NodePlatform>,
     /// Whether the image's date and details are needed.
-    pub(crate) with_date: bool,
+    pub(crate) needs_details: bool,
 }
 
 /// The inputs that determine a workload's credentials.
@@ -55,7 +59,7 @@ pub(crate) struct PullIdentity {
 }
 
 impl PullIdentity {
-    pub(crate) fn of(workload: &Workload) -> Self {
+    pub(crate) fn from_workload(workload: &Workload) -> Self {
         Self {
             namespace: workload.id.namespace.to_string(),
             pull_secrets: workload.pull_secrets.clone(),
@@ -78,7 +82,7 @@ pub(crate) fn log_refused_host(host: &str, why: &Refusal) {
     tracing::warn!("{why}; to permit that, add {host} to {option}{mirror_hint}");
 }
 
-impl Images {
+impl ImageChecker {
     /// Returns the lock that makes digest checks run one at a time, because all of them are due at
     /// once when the operator starts. Each registry has its own lock, so a registry that hangs does
     /// not delay the others.
@@ -91,30 +95,27 @@ impl Images {
 
     /// Checks the image. An error gives an unknown fact.
     pub(crate) async fn check(&self, check: &ImageCheck, clock: &ServerClock) -> Fact<ImageAnswer> {
-        let answer = self.answer(check).await;
+        let answer = self.query_registry(check).await;
         let now = clock.now();
         match answer {
             Ok(answer) => Fact::known(answer, now),
-            Err(why) => {
-                let why = belay_api::limits::clip(&why, belay_api::limits::ITEM_MESSAGE);
-                Fact::Unknown { why, read: now }
-            }
+            Err(why) => Fact::Unknown { why: clip(&why, ITEM_MESSAGE), read: now },
         }
     }
 
     /// Whether the allow-list permits contacting the registry about this image or repository.
     pub(crate) fn permits(&self, check: &ImageCheck) -> bool {
+        let Ok(image) = Image::parse(&check.image) else { return false };
+
         let containers = &check.workload.facts.containers;
-        let live =
-            containers.iter().map(|container| &container.live.image).chain(&check.applied_images);
-        let live: Vec<Image> = live.filter_map(|image| Image::parse(image).ok()).collect();
-        Image::parse(&check.image).is_ok_and(|image| {
-            self.allow.may_ask(
-                image.registry(),
-                image.repository(),
-                live.iter().map(Image::registry),
-            )
-        })
+        let live_images: Vec<Image> = containers
+            .iter()
+            .map(|container| &container.live.image)
+            .chain(&check.applied_images)
+            .filter_map(|image| Image::parse(image).ok())
+            .collect();
+        let live_registries = live_images.iter().map(Image::registry);
+        self.allow.may_query(image.registry(), image.repository(), live_registries)
     }
 
     /// Returns the credentials for a workload. `contacted` is the image on the host that Belay will
@@ -134,7 +135,7 @@ impl Images {
         Ok(Credentials { pod, as_operator: self.allow.shares_credentials(namespace, contacted) })
     }
 
-    async fn answer(&self, check: &ImageCheck) -> Result<ImageAnswer, String> {
+    async fn query_registry(&self, check: &ImageCheck) -> Result<ImageAnswer, String> {
         let image = Image::parse(&check.image).map_err(|error| error_chain(&error))?;
         if !self.permits(check) {
             tracing::warn!(
@@ -144,8 +145,9 @@ impl Images {
             return Ok(ImageAnswer::NotAllowed);
         }
 
-        let contacted = self.config.asked(&image);
-        let credentials = self.credentials(&PullIdentity::of(&check.workload), &contacted).await?;
+        let contacted = self.config.mirrored(&image);
+        let credentials =
+            self.credentials(&PullIdentity::from_workload(&check.workload), &contacted).await?;
         let checked = self.registry.check_with(&contacted, credentials).await?;
         let answer = match checked.head {
             Ok(Head::Found { digest, access, .. }) => {
@@ -180,13 +182,15 @@ impl Images {
     ) -> Result<ImageAnswer, RegistryError> {
         let with_platforms = self.config.check_platforms && !check.platforms.is_empty();
         let mut content = None;
-        if with_platforms || check.with_date {
-            match self.registry.content(image, &digest, access, check.with_date).await {
+        if with_platforms || check.needs_details {
+            match self.registry.content(image, &digest, access, check.needs_details).await {
                 Ok(read) => content = Some(read),
+                // The date and the labels are optional, so an image passes without them.
                 Err(error) if !with_platforms && error.is_permanent() => {}
                 Err(error) => return Err(error),
             }
         }
+
         let (platforms, built) = match content {
             Some(Content::Image { platforms, built }) => (platforms, built),
             Some(Content::Other { is_chart }) => return Ok(ImageAnswer::NoImage { is_chart }),
@@ -223,20 +227,18 @@ impl Images {
             return Ok(ImageAnswer::ManifestMissing { manifest: first.digest.clone() });
         }
 
-        let is_supported = |node: &NodePlatform| {
-            if is_index {
-                present.iter().any(|member| runs_on(member, node))
-            } else {
-                platforms.is_empty()
-                    || platforms.iter().any(|platform| is_platform_of(platform, node))
-            }
+        let missing_platforms = if is_index {
+            unsupported_platforms(&nodes, |node| present.iter().any(|member| runs_on(member, node)))
+        } else if platforms.is_empty() {
+            Vec::new()
+        } else {
+            unsupported_platforms(&nodes, |node| {
+                platforms.iter().any(|platform| is_platform_of(platform, node))
+            })
         };
-        let missing = nodes.iter().filter(|node| !is_supported(node));
-        let missing_platforms =
-            missing.map(|(os, architecture)| format!("{os}/{architecture}")).collect();
 
         let mut details = None;
-        if check.with_date {
+        if check.needs_details {
             let mut for_nodes: Vec<_> = members.into_iter().map(|member| member.digest).collect();
             if !is_index {
                 for_nodes.push(digest.clone());
@@ -248,6 +250,15 @@ impl Images {
     }
 }
 
+/// Returns the nodes' platforms that an image does not support, as `OS/ARCHITECTURE`.
+fn unsupported_platforms(
+    nodes: &[&NodePlatform],
+    is_supported: impl Fn(&NodePlatform) -> bool,
+) -> Vec<String> {
+    let unsupported = nodes.iter().filter(|node| !is_supported(node));
+    unsupported.map(|(os, architecture)| format!("{os}/{architecture}")).collect()
+}
+
 fn runs_on(member: &Member, node: &NodePlatform) -> bool {
     member.platform.as_ref().is_none_or(|platform| is_platform_of(platform, node))
 }
@@ -257,7 +268,7 @@ fn is_platform_of(platform: &Platform, (os, architecture): &NodePlatform) -> boo
 }
 
 /// The label of a result in metrics.
-pub(crate) fn category(answer: &Fact<ImageAnswer>) -> &'static str {
+pub(crate) fn metric_label(answer: &Fact<ImageAnswer>) -> &'static str {
     match answer.value() {
         Some(ImageAnswer::Present { .. }) => "present",
         Some(

@@ -57,7 +57,7 @@ impl NamespacedName {
         Self { namespace: namespace.into(), name: name.into() }
     }
 
-    pub(crate) fn of(metadata: &ObjectMeta) -> Self {
+    pub(crate) fn from_metadata(metadata: &ObjectMeta) -> Self {
         let namespace = metadata.namespace.as_deref().unwrap_or_default();
         let name = metadata.name.as_deref().unwrap_or_default();
         Self::new(namespace, name)

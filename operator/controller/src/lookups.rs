@@ -26,6 +26,7 @@ impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
     /// Returns `None` if the request is already pending.
     pub(crate) fn start(&mut self, request: Request) -> Option<Ticket> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
+
         if self.pending.iter().any(|(pending, _)| *pending == request) {
             return None;
         }

@@ -42,25 +42,25 @@ pub(crate) struct KeyState {
     pub(crate) templates: Lookups<Vec<TemplateQuery>, Result<Templates, TemplatesUnknown>>,
     pub(crate) analysis_error: Option<AnalysisError>,
     /// The answer is `None` if the operator lost its Lease during the call.
-    pub(crate) driver: Lookups<DriverCall, Option<(Request, Answer, Timestamp)>>,
-    pub(crate) unreported: Unreported,
+    pub(crate) driver_calls: Lookups<DriverCall, Option<(Request, Answer, Timestamp)>>,
+    pub(crate) unreported: UnreportedWrites,
 
     /// The workload that the remaining fields are about.
     workload: Option<WorkloadId>,
     /// What the poller reads for this target.
-    pub(crate) followed: Option<ReleaseQuery>,
+    pub(crate) release_query: Option<ReleaseQuery>,
     /// When the target began to wait for the first answer from its source.
     pub(crate) source_pending_since: Option<Instant>,
     /// Registry answers by image.
-    pub(crate) images: Lookups<String, Fact<ImageAnswer>>,
+    pub(crate) image_checks: Lookups<String, Fact<ImageAnswer>>,
     /// Registry answers by image, for checks that ask only for the digest.
-    pub(crate) heads: Lookups<String, Fact<ImageAnswer>>,
+    pub(crate) digest_checks: Lookups<String, Fact<ImageAnswer>>,
     /// The reads of the workload's ScaledObject, by its name.
-    pub(crate) scaler: Lookups<String, ScalerRead>,
+    pub(crate) scaler_reads: Lookups<String, ScalerRead>,
     pub(crate) migration: Lookups<Query, Fact<Found>>,
     /// The last write of a migration's Job, if it was refused.
     pub(crate) job_refused: Option<Box<RefusedJob>>,
-    /// What `images` were checked with.
+    /// What `image_checks` were checked with.
     checked_with: Option<CheckInputs>,
     /// Tracks pending dry runs only. Their results are stored in `dry_run` or `refused`.
     pub(crate) dry_runs: Lookups<Box<Intent>, ()>,
@@ -78,13 +78,13 @@ pub(crate) struct KeyState {
     pub(crate) limitation_recorded: bool,
     /// When the last pause that was proven to work was claimed, so that the metrics count each
     /// pause once.
-    pub(crate) proven: Option<Timestamp>,
+    pub(crate) counted_pause: Option<Timestamp>,
     /// Whether the last reconcile ran before all Releases were listed, and the API server answered
     /// its write. The next reconcile then need not list the target's Releases again.
     pub(crate) continues_warm_up: bool,
     /// The notices of the last reconcile, so that each is sent once.
-    pub(crate) recorded: Vec<Notice>,
-    retry: Option<Backoff>,
+    pub(crate) last_notices: Vec<Notice>,
+    backoff: Option<Backoff>,
     /// The last status that the API server stored differently from how it was sent. Sending the
     /// same status again would have the same result, so it is skipped.
     pub(crate) altered_status: Option<Box<TargetStatus>>,
@@ -100,7 +100,7 @@ struct CheckInputs {
 
 /// An open watch of a workload's pods.
 pub(crate) struct WatchedPods {
-    pub(crate) pods_of: PodSelector,
+    pub(crate) selector: PodSelector,
     pub(crate) watch: PodWatch,
     /// Keeps the clock from jumping while the rollout is judged.
     pub(crate) _jump_guard: JumpGuard,
@@ -117,12 +117,12 @@ struct Backoff {
 /// afterwards. The stores cannot provide that, because the watch may deliver the new version before
 /// the response to the write arrives, or the response may be lost.
 #[derive(Default, Clone)]
-pub(crate) struct Unreported {
+pub(crate) struct UnreportedWrites {
     pub(crate) releases: BTreeMap<String, Arc<Release>>,
     pub(crate) rollbacks: BTreeMap<String, Arc<Rollback>>,
 }
 
-impl Unreported {
+impl UnreportedWrites {
     pub(crate) fn is_empty(&self) -> bool {
         self.releases.is_empty() && self.rollbacks.is_empty()
     }
@@ -130,7 +130,7 @@ impl Unreported {
 
 /// One read of a ScaledObject and its HPA.
 pub(crate) struct ScalerRead {
-    pub(crate) found: Fact<Scaler>,
+    pub(crate) result: Fact<Scaler>,
     pub(crate) started: Instant,
 }
 
@@ -138,7 +138,7 @@ impl ScalerRead {
     /// Returns the result, unless the watch saw the ScaledObject change after the read had started.
     pub(crate) fn unless_changed(&self, changed: Option<Instant>) -> Option<&Fact<Scaler>> {
         let is_stale = changed.is_some_and(|changed| changed > self.started);
-        if is_stale { None } else { Some(&self.found) }
+        if is_stale { None } else { Some(&self.result) }
     }
 }
 
@@ -164,26 +164,30 @@ impl Memory {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Works on the state of a key, and creates it if there is none.
-    pub(crate) fn of<T>(&self, key: &Key, work: impl FnOnce(&mut KeyState) -> T) -> T {
+    /// Works on the state of a key, and creates that state if there is none.
+    pub(crate) fn with<T>(&self, key: &Key, work: impl FnOnce(&mut KeyState) -> T) -> T {
         work(self.states().entry(key.clone()).or_default())
     }
 
     /// Works on the state of a key, if there is one.
-    pub(crate) fn with<T>(&self, key: &Key, work: impl FnOnce(&mut KeyState) -> T) -> Option<T> {
+    pub(crate) fn if_present<T>(
+        &self,
+        key: &Key,
+        work: impl FnOnce(&mut KeyState) -> T,
+    ) -> Option<T> {
         self.states().get_mut(key).map(|state| work(state))
     }
 
     /// Frees the state of a key that has no workload and nothing else to remember.
     pub(crate) fn prune(&self, key: &Key) {
         let mut states = self.states();
-        let is_empty = states.get(key).is_some_and(|state| {
-            state.workload.is_none()
-                && state.templates.is_empty()
-                && state.analysis_error.is_none()
-                && state.driver.is_empty()
-                && state.unreported.is_empty()
-        });
+        let Some(state) = states.get(key) else { return };
+
+        let is_empty = state.workload.is_none()
+            && state.templates.is_empty()
+            && state.analysis_error.is_none()
+            && state.driver_calls.is_empty()
+            && state.unreported.is_empty();
         if is_empty {
             states.remove(key);
         }
@@ -203,16 +207,16 @@ impl KeyState {
     pub(crate) fn set_workload(&mut self, workload: Option<&Workload>) {
         let id = workload.map(|workload| &workload.id);
         if id.is_none() || id != self.workload.as_ref() {
-            let Self { templates, analysis_error, driver, unreported, followed, .. } =
+            let Self { templates, analysis_error, driver_calls, unreported, release_query, .. } =
                 mem::take(self);
             *self = Self {
                 templates,
                 analysis_error,
-                driver,
+                driver_calls,
                 unreported,
-                // Kept so that `Operator::follow` can tell the poller to stop reading for this
-                // target.
-                followed,
+                // Kept so that `Operator::follow_source` can tell the poller to stop reading for
+                // this target.
+                release_query,
                 workload: id.cloned(),
                 ..Self::default()
             };
@@ -227,7 +231,7 @@ impl KeyState {
         if self.checked_with != checked_with {
             // An image check that failed may pass with other credentials or nodes, so keep only
             // those that passed.
-            self.images.retain_answers(|_, answer| match answer.value() {
+            self.image_checks.retain_answers(|_, answer| match answer.value() {
                 Some(ImageAnswer::Present { missing_platforms, .. }) => {
                     missing_platforms.is_empty()
                 }
@@ -240,39 +244,39 @@ impl KeyState {
     /// Counts a failed write and returns the delay before the next attempt. An early attempt,
     /// caused by a watch event, does not double the delay. Otherwise the many events of one rollout
     /// would turn an outage of seconds into a wait of minutes.
-    pub(crate) fn failed(&mut self, now: Instant) -> Duration {
-        let delay = match self.retry {
+    pub(crate) fn record_failed_write(&mut self, now: Instant) -> Duration {
+        let delay = match self.backoff {
             Some(Backoff { retry_at, .. }) if now < retry_at => return retry_at - now,
             Some(Backoff { delay, .. }) => (delay * 2).min(MAX_RETRY_DELAY),
             None => MIN_RETRY_DELAY,
         };
-        self.retry = Some(Backoff { retry_at: now + delay, delay });
+        self.backoff = Some(Backoff { retry_at: now + delay, delay });
         delay
     }
 
-    pub(crate) fn succeeded(&mut self) {
-        self.retry = None;
+    pub(crate) fn reset_backoff(&mut self) {
+        self.backoff = None;
     }
 
     /// Stores a refused apply, and counts how often in a row it was refused in that way.
-    pub(crate) fn refuse(&mut self, intent: &Intent, cause: Refusal, at: Timestamp) {
-        let refused = Refused::record(self.refused.as_ref(), &mut self.denied, intent, cause, at);
+    pub(crate) fn record_refused_apply(&mut self, intent: &Intent, cause: Refusal, now: Timestamp) {
+        let refused = Refused::record(self.refused.as_ref(), &mut self.denied, intent, cause, now);
         self.refused = Some(refused);
         self.dry_run = None;
     }
 
     /// Stores an accepted dry run. An earlier conflict is not forgotten, because the plan forces
     /// the apply only if it knows of that conflict.
-    pub(crate) fn accept(&mut self, intent: Intent, at: Timestamp) {
+    pub(crate) fn record_accepted_dry_run(&mut self, intent: Intent, now: Timestamp) {
         self.refused.take_if(|refused| {
             refused.attempt.is_none() && !matches!(refused.cause, Refusal::Conflict { .. })
         });
         self.denied.retain(|denied| denied.release != intent.release);
-        self.dry_run = Some(Arc::new(DryRun { intent, at }));
+        self.dry_run = Some(Arc::new(DryRun { intent, at: now }));
     }
 
     /// Stores a refused write of a pause, and counts how often in a row it was refused.
-    pub(crate) fn refuse_pause(&mut self, new: PauseRefused) {
+    pub(crate) fn record_refused_pause(&mut self, new: PauseRefused) {
         let times = match &self.pause_refused {
             Some(old) if old.scaled_object == new.scaled_object && old.is_drop == new.is_drop => {
                 old.times
@@ -282,18 +286,13 @@ impl KeyState {
         self.pause_refused = Some(PauseRefused { times: times.saturating_add(1), ..new });
     }
 
-    /// Returns the notices that the last reconcile did not have.
-    pub(crate) fn new_events(&mut self, notices: Vec<Notice>) -> Vec<Notice> {
+    /// Remembers the notices of this reconcile, and returns those that the last one did not have.
+    pub(crate) fn replace_notices(&mut self, notices: Vec<Notice>) -> Vec<Notice> {
         let new_events =
-            notices.iter().filter(|notice| !self.recorded.contains(notice)).cloned().collect();
-        self.recorded = notices;
+            notices.iter().filter(|notice| !self.last_notices.contains(notice)).cloned().collect();
+        self.last_notices = notices;
         new_events
     }
-}
-
-/// Returns the time from `now` to `until`, or zero if that has passed.
-pub(crate) fn wait_until(now: Timestamp, until: Timestamp) -> Duration {
-    Duration::try_from(until.duration_since(now)).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -305,9 +304,9 @@ mod tests {
         let mut state = KeyState::default();
         let start = Instant::now();
         let waits = [0, 0, 0, 1, 2, 3, 7, 8, 15, 31, 63, 127, 255, 511]
-            .map(|second| state.failed(start + Duration::from_secs(second)).as_secs());
+            .map(|second| state.record_failed_write(start + Duration::from_secs(second)).as_secs());
         assert_eq!(waits, [1, 1, 1, 2, 1, 4, 8, 7, 16, 32, 64, 128, 256, 300]);
-        state.succeeded();
-        assert_eq!(state.failed(start), MIN_RETRY_DELAY);
+        state.reset_backoff();
+        assert_eq!(state.record_failed_write(start), MIN_RETRY_DELAY);
     }
 }

@@ -38,7 +38,7 @@ pub(crate) struct NamespaceSettings {
 }
 
 impl NamespaceSettings {
-    fn of(metadata: ObjectMeta, prefix: &AnnotationPrefix) -> Self {
+    fn from_metadata(metadata: ObjectMeta, prefix: &AnnotationPrefix) -> Self {
         let frozen_by = HoldRecord::of_namespace(&metadata, prefix);
         let mut annotations = metadata.annotations.unwrap_or_default();
         let release_limit = annotations.remove(&prefix.key(AnnotationKey::ReleaseLimit));
@@ -69,7 +69,7 @@ pub(crate) struct Namespaces {
     prefix: AnnotationPrefix,
     stores: Arc<Stores>,
     queue: Queue,
-    known: Mutex<HashMap<String, CachedSettings>>,
+    cache: Mutex<HashMap<String, CachedSettings>>,
 }
 
 impl Namespaces {
@@ -79,16 +79,19 @@ impl Namespaces {
         stores: Arc<Stores>,
         queue: Queue,
     ) -> Self {
-        Self { api: Api::all(client), prefix, stores, queue, known: Mutex::default() }
+        Self { api: Api::all(client), prefix, stores, queue, cache: Mutex::default() }
     }
 
-    fn known(&self) -> MutexGuard<'_, HashMap<String, CachedSettings>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cache(&self) -> MutexGuard<'_, HashMap<String, CachedSettings>> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn cached(&self, namespace: &str) -> Option<NamespaceSettings> {
-        let known = self.known();
-        let cached = known.get(namespace).filter(|cached| cached.read_at.elapsed() < CACHE_TTL)?;
+        let cache = self.cache();
+        let cached = cache.get(namespace)?;
+        if cached.read_at.elapsed() >= CACHE_TTL {
+            return None;
+        }
         Some(cached.settings.clone())
     }
 
@@ -98,16 +101,19 @@ impl Namespaces {
     pub(crate) async fn read(&self, namespace: &str) -> NamespaceSettings {
         let answer = self.api.get_metadata_opt(namespace).await;
 
-        let mut known = self.known();
-        let last = known.get(namespace).map(|cached| &cached.settings);
+        let mut cache = self.cache();
+        let last = cache.get(namespace).map(|cached| &cached.settings);
         let was_frozen = last.is_some_and(|last| last.is_frozen);
         let was_frozen_by = last.and_then(|last| last.frozen_by.clone());
+
         let settings = match answer {
             Ok(object) => {
                 let metadata = object.map(|object| object.metadata).unwrap_or_default();
-                NamespaceSettings::of(metadata, &self.prefix)
+                NamespaceSettings::from_metadata(metadata, &self.prefix)
             }
-            Err(kube::Error::Api(status)) if status.code == 403 => forbidden(namespace, last),
+            Err(kube::Error::Api(status)) if status.code == 403 => {
+                settings_after_403(namespace, last)
+            }
             Err(error) => {
                 let why = error_chain(&error);
                 tracing::warn!(
@@ -124,9 +130,10 @@ impl Namespaces {
                 }
             }
         };
+
         let cached = CachedSettings { read_at: Instant::now(), settings: settings.clone() };
-        known.insert(namespace.to_owned(), cached);
-        drop(known);
+        cache.insert(namespace.to_owned(), cached);
+        drop(cache);
 
         if settings.is_frozen != was_frozen || settings.frozen_by != was_frozen_by {
             for key in self.stores.keys_in(namespace) {
@@ -159,7 +166,7 @@ impl Namespaces {
 /// Returns the settings of a namespace whose read was answered with 403. An API server that is
 /// starting may do that, which must not end a freeze. The log says once what the missing permission
 /// means, and not at every poll.
-fn forbidden(namespace: &str, last: Option<&NamespaceSettings>) -> NamespaceSettings {
+fn settings_after_403(namespace: &str, last: Option<&NamespaceSettings>) -> NamespaceSettings {
     let mut settings = last.cloned().unwrap_or_default();
     if !settings.is_forbidden {
         let effect = if settings.is_frozen { "its freeze stays" } else { "a freeze is ignored" };
@@ -196,8 +203,8 @@ mod tests {
         let limit = ReleaseLimit::Set("5".to_owned());
         let known = frozen(limit.clone(), false);
         let unknown = frozen(ReleaseLimit::Unknown { why: "no answer".to_owned() }, false);
-        assert_eq!(forbidden("shop", Some(&known)), frozen(limit, true));
-        assert_eq!(forbidden("shop", Some(&unknown)), frozen(ReleaseLimit::Unset, true));
+        assert_eq!(settings_after_403("shop", Some(&known)), frozen(limit, true));
+        assert_eq!(settings_after_403("shop", Some(&unknown)), frozen(ReleaseLimit::Unset, true));
     }
 
     #[test]
@@ -205,7 +212,7 @@ mod tests {
         let (mut reader, writer) = pipe().unwrap();
         let subscriber = tracing_subscriber::fmt().with_writer(Mutex::new(writer)).finish();
         let settings = tracing::subscriber::with_default(subscriber, || {
-            forbidden("shop", Some(&forbidden("shop", None)))
+            settings_after_403("shop", Some(&settings_after_403("shop", None)))
         });
 
         let mut log = String::new();

@@ -17,17 +17,17 @@ use tracing::Instrument as _;
 
 use crate::{
     config::{Allow, AnalysisConfig},
-    images::Images,
+    images::ImageChecker,
     key::Key,
     lookups::{Lookups, Ticket},
     memory::{KeyState, Memory},
     metrics::Metrics,
     namespaces::Namespaces,
     queue::Queue,
-    slots::Slots,
+    slots::RolloutSlots,
     stores::Stores,
-    tags::TagLists,
-    turns::Turns,
+    tags::TagPoller,
+    turns::BackupTurns,
 };
 
 /// What all reconciles share. The modules in `reconcile` add its methods.
@@ -37,16 +37,17 @@ pub(crate) struct Operator {
     pub(crate) clock: ServerClock,
     pub(crate) stores: Arc<Stores>,
     pub(crate) memory: Memory,
-    pub(crate) slots: Slots,
-    pub(crate) backups: Turns,
+    pub(crate) slots: RolloutSlots,
+    /// Whose turn it is to save backups of their status.
+    pub(crate) backup_turns: BackupTurns,
     pub(crate) queue: Queue,
-    pub(crate) poller: Arc<Poller>,
-    pub(crate) tags: Arc<TagLists>,
-    pub(crate) images: Arc<Images>,
+    pub(crate) github_poller: Arc<Poller>,
+    pub(crate) tag_poller: Arc<TagPoller>,
+    pub(crate) image_checker: Arc<ImageChecker>,
     pub(crate) reader: Reader,
     pub(crate) writer: Writer,
     pub(crate) scalers: Scalers,
-    pub(crate) pause: PauseKeys,
+    pub(crate) pause_keys: PauseKeys,
     pub(crate) events: Events,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) allow: Allow,
@@ -54,14 +55,15 @@ pub(crate) struct Operator {
     pub(crate) argocd: Option<ArgoCd>,
     pub(crate) notifier: Option<Notifier>,
     pub(crate) namespaces: Namespaces,
-    pub(crate) lead: Leadership,
+    pub(crate) leadership: Leadership,
+    /// Reads the Leases of other installations of Belay.
     pub(crate) leases: LeaseObserver,
     /// Held from observing to planning, so that two targets never take the same rollout slot.
-    pub(crate) deciding: Mutex<()>,
+    pub(crate) planning_lock: Mutex<()>,
     /// The targets that may start an update before all Releases are listed.
     pub(crate) early_starts: Mutex<HashSet<Key>>,
     /// Limits background lists, since each one takes a connection to the API server.
-    pub(crate) lists: Semaphore,
+    pub(crate) list_permits: Semaphore,
     /// The running lookups. `run` owns them, so they are aborted when it ends or is dropped.
     pub(crate) background: Weak<Mutex<JoinSet<()>>>,
 }
@@ -79,17 +81,18 @@ impl Operator {
         Answer: 'static,
         Read: Future<Output = Answer> + Send,
     {
-        let Some(ticket) = self.memory.of(key, |state| lookups(state).start(request)) else {
+        let Some(ticket) = self.memory.with(key, |state| lookups(state).start(request)) else {
             return;
         };
 
-        let this = self.clone();
+        let operator = self.clone();
         let key = key.clone();
         let task = async move {
-            let answer = read(this.clone(), ticket).await;
-            let is_stored = this.memory.with(&key, |state| lookups(state).finish(ticket, answer));
+            let answer = read(operator.clone(), ticket).await;
+            let is_stored =
+                operator.memory.if_present(&key, |state| lookups(state).finish(ticket, answer));
             if is_stored == Some(true) {
-                this.queue.enqueue(&key);
+                operator.queue.enqueue(&key);
             }
         };
         self.spawn(task.in_current_span());
@@ -99,6 +102,7 @@ impl Operator {
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let Some(background) = self.background.upgrade() else { return };
         let mut background = background.lock().unwrap_or_else(PoisonError::into_inner);
+
         // Free the tasks that have ended.
         while background.try_join_next().is_some() {}
         background.spawn(work);

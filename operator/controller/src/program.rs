@@ -3,6 +3,7 @@
 use std::{
     fs,
     io::{self, IsTerminal as _, Write as _},
+    path::Path,
     process::ExitCode,
 };
 
@@ -16,7 +17,7 @@ use crate::{
     config::Config,
     exit::Exit,
     explain::explain,
-    replay::{Agreement, replay},
+    replay::{Agreement, Replayed, replay},
     start,
 };
 
@@ -36,7 +37,7 @@ fn run_command() -> Exit {
     };
 
     let result = match cli.command {
-        Command::Run(arguments) => match Config::of(&arguments) {
+        Command::Run(arguments) => match Config::from_arguments(&arguments) {
             Ok(config) => run(&arguments, config),
             Err(error) => return report_usage(&Cli::usage_error("run", error)),
         },
@@ -66,6 +67,7 @@ fn run(arguments: &Run, config: Config) -> Result<()> {
     install_logger(&arguments.log);
     install_tls_provider();
     raise_open_file_limit();
+
     runtime()?.block_on(async {
         let stop = stop_signal()?;
         Box::pin(start::run(config, stop)).await
@@ -85,6 +87,7 @@ fn run_explain(arguments: &Explain) -> Result<()> {
 fn run_release_pauses(arguments: &ReleasePauses) -> Result<()> {
     install_logger(&arguments.log);
     install_tls_provider();
+
     runtime()?.block_on(async {
         let stop = stop_signal()?;
         let mut out = io::stdout();
@@ -97,16 +100,9 @@ fn run_release_pauses(arguments: &ReleasePauses) -> Result<()> {
 
 fn run_replay(arguments: &Replay) -> Exit {
     let file = &arguments.file;
-    let replayed = fs::read_to_string(file)
-        .map_err(anyhow::Error::from)
-        .and_then(|text| Ok(replay(&text)?))
-        .with_context(|| format!("replay {}", file.display()));
-    let shown = replayed.and_then(|replayed| {
-        print(&(serde_json::to_string_pretty(&replayed.computed)? + "\n"))?;
-        Ok(replayed.agreement)
-    });
+    let replayed = replay_file(file).with_context(|| format!("replay {}", file.display()));
 
-    let (summary, exit) = match shown {
+    let (summary, exit) = match replayed.and_then(|replayed| print_plan(&replayed)) {
         Ok(Agreement::Same) => ("the same as recorded", Exit::Done),
         Ok(Agreement::NothingRecorded) => ("no plan was recorded", Exit::Done),
         Ok(Agreement::Different) => ("DIFFERENT from what was recorded", Exit::Failed),
@@ -114,6 +110,17 @@ fn run_replay(arguments: &Replay) -> Exit {
     };
     let _ = writeln!(io::stderr(), "{summary}");
     exit
+}
+
+fn replay_file(file: &Path) -> Result<Replayed> {
+    let text = fs::read_to_string(file)?;
+    Ok(replay(&text)?)
+}
+
+/// Prints the computed plan, and returns how it compares to the recorded one.
+fn print_plan(replayed: &Replayed) -> Result<Agreement> {
+    print(&(serde_json::to_string_pretty(&replayed.computed)? + "\n"))?;
+    Ok(replayed.agreement)
 }
 
 fn print(text: &str) -> Result<()> {
@@ -162,6 +169,7 @@ fn install_logger(arguments: &LogArguments) {
     let filter =
         EnvFilter::try_new(&arguments.log_filter).unwrap_or_else(|_| EnvFilter::new("info"));
     let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+
     // An error means that a subscriber is already installed.
     let _ = match arguments.log_format {
         LogFormat::Text => subscriber.with_ansi(io::stderr().is_terminal()).try_init(),

@@ -64,6 +64,7 @@ impl DueKeys {
         self.arrivals += 1;
         let new = Position { priority, arrival: self.arrivals };
         let position = self.positions.entry(key.clone()).or_insert(new);
+
         self.order.remove(position);
         *position = new.min(*position);
         self.order.insert(*position, key);
@@ -80,9 +81,9 @@ impl DueKeys {
 #[derive(Debug, Clone)]
 pub(crate) struct Queue(mpsc::UnboundedSender<ScheduleRequest<Key>>);
 
-pub(crate) type Requests = mpsc::UnboundedReceiver<ScheduleRequest<Key>>;
+pub(crate) type ScheduleRequests = mpsc::UnboundedReceiver<ScheduleRequest<Key>>;
 
-pub(crate) fn channel() -> (Queue, Requests) {
+pub(crate) fn channel() -> (Queue, ScheduleRequests) {
     let (sender, receiver) = mpsc::unbounded_channel();
     (Queue(sender), receiver)
 }
@@ -139,7 +140,7 @@ impl Heartbeat {
 /// Reconciles the queued keys, at most `concurrency` at a time, until `stop`. Then waits for the
 /// reconciles that have started.
 pub(crate) async fn run<F, P>(
-    requests: Requests,
+    requests: ScheduleRequests,
     concurrency: usize,
     heartbeat: &Heartbeat,
     stop: impl Future<Output = ()>,
@@ -154,8 +155,10 @@ pub(crate) async fn run<F, P>(
     });
     let mut scheduled = std::pin::pin!(scheduler(requests));
     let mut stop = std::pin::pin!(stop);
+
     let mut running: JoinSet<Key> = JoinSet::new();
     let mut busy: HashMap<Key, Instant> = HashMap::new();
+
     let mut beats = tokio::time::interval(HEARTBEAT_INTERVAL);
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut due_keys = DueKeys::default();

@@ -13,7 +13,7 @@ use belay_engine::{
 };
 use tokio::time::Instant;
 
-use crate::memory::wait_until;
+use crate::time::time_between;
 
 /// The delay between two rounds.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -24,7 +24,7 @@ const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The options of `release-pauses`.
 #[derive(Debug, Clone)]
-pub(crate) struct Task {
+pub(crate) struct ReleaseOptions {
     /// `None` means all namespaces.
     pub(crate) namespace: Option<String>,
     /// Identifies Belay's pauses.
@@ -43,40 +43,44 @@ pub(crate) struct Task {
 pub(crate) async fn release_pauses(
     client: kube::Client,
     clock: ServerClock,
-    task: &Task,
+    options: &ReleaseOptions,
     out: &mut (dyn Write + Send),
 ) -> Result<()> {
-    let deadline = Instant::now() + task.timeout;
-    if let Some((namespace, name)) = &task.stop {
+    let deadline = Instant::now() + options.timeout;
+    if let Some((namespace, name)) = &options.stop {
         let stopper = Stopper::new(client.clone(), clock.clock());
         stop(&stopper, namespace, name, deadline).await?;
     }
 
-    let scalers = Scalers::new(client.clone(), clock.clock(), task.writer.pause.clone());
-    let writer = Writer::new(client, clock.clock(), task.writer.clone());
+    let scalers = Scalers::new(client.clone(), clock.clock(), options.writer.pause.clone());
+    let writer = Writer::new(client, clock.clock(), options.writer.clone());
 
     loop {
-        let round = release_all(&scalers, &writer, task, out).await?;
-        let is_clear = round.left.is_empty() && round.list_error.is_none();
+        let round = release_all(&scalers, &writer, options, out).await?;
+        let is_clear = round.remaining.is_empty() && round.list_error.is_none();
         if is_clear && round.released == 0 {
             return Ok(());
         }
-        // Only a round that finds nothing proves that no pause remains.
-        let wait = match round.throttled_until {
-            _ if is_clear => Duration::ZERO,
-            Some(until) => wait_until(clock.now(), until).max(RETRY_DELAY),
-            None => RETRY_DELAY,
+
+        // Only a round that finds nothing proves that no pause remains, so one more always follows.
+        let wait = if is_clear {
+            Duration::ZERO
+        } else if let Some(until) = round.throttled_until {
+            time_between(clock.now(), until).max(RETRY_DELAY)
+        } else {
+            RETRY_DELAY
         };
 
         if Instant::now() + wait >= deadline {
             return Err(failure(&round));
         }
-        #[expect(
-            clippy::disallowed_methods,
-            reason = "the wait between two rounds over all claims"
-        )]
-        tokio::time::sleep_until(Instant::now() + wait).await;
+        wait_before_retry(wait).await;
     }
+}
+
+#[expect(clippy::disallowed_methods, reason = "this command polls, and has no watch to wait for")]
+async fn wait_before_retry(delay: Duration) {
+    tokio::time::sleep(delay).await;
 }
 
 /// The result of one pass over all ScaledObjects.
@@ -84,7 +88,7 @@ pub(crate) async fn release_pauses(
 struct Round {
     released: usize,
     /// The pauses that could not be removed, with the reasons.
-    left: BTreeMap<String, String>,
+    remaining: BTreeMap<String, String>,
     /// Why the ScaledObjects could not be listed.
     list_error: Option<String>,
     /// The end of a delay that the API server asked for.
@@ -103,11 +107,11 @@ impl Round {
 async fn release_all(
     scalers: &Scalers,
     writer: &Writer,
-    task: &Task,
+    options: &ReleaseOptions,
     out: &mut (dyn Write + Send),
 ) -> Result<Round> {
     let mut round = Round::default();
-    let pauses = match scalers.claimed(task.namespace.as_deref()).await {
+    let pauses = match scalers.claimed(options.namespace.as_deref()).await {
         Ok(pauses) => pauses,
         Err(error) => {
             round.note_throttling(&error);
@@ -125,7 +129,7 @@ async fn release_all(
             }
             Err(error) => {
                 round.note_throttling(&error);
-                round.left.insert(name, error_chain(&error));
+                round.remaining.insert(name, error_chain(&error));
             }
         }
     }
@@ -134,33 +138,34 @@ async fn release_all(
 
 /// Removes one part of a pause per call: first the fields that Belay's field manager owns, then an
 /// earlier operator's marks, then Belay's annotations that another manager owns.
-async fn release(writer: &Writer, found: &Found) -> Result<(), WriteError> {
-    let claim = &found.claim;
-    let place = Place { namespace: &found.namespace, target: "", workload: None };
+async fn release(writer: &Writer, pause: &Found) -> Result<(), WriteError> {
+    let claim = &pause.claim;
+    let destination = Place { namespace: &pause.namespace, target: "", workload: None };
     let scaled_object = claim.scaled_object.clone();
     let from =
         Precondition { uid: claim.uid.clone(), resource_version: claim.resource_version.clone() };
 
-    if found.is_owned {
-        writer.act(place, &Step::DropPause { scaled_object, from }).await?;
+    if pause.is_owned {
+        writer.act(destination, &Step::DropPause { scaled_object, from }).await?;
     } else if !claim.marks.is_empty() {
         let marks = claim.marks.clone();
-        writer.act(place, &Step::RemovePause { scaled_object, from, marks }).await?;
+        writer.act(destination, &Step::RemovePause { scaled_object, from, marks }).await?;
     } else {
-        writer.remove_annotations(place, &scaled_object, &from, &found.left_over).await?;
+        writer.remove_annotations(destination, &scaled_object, &from, &pause.left_over).await?;
     }
     Ok(())
 }
 
-fn describe(found: &Found) -> String {
-    if !found.is_owned {
-        return if found.claim.marks.is_empty() {
+fn describe(pause: &Found) -> String {
+    if !pause.is_owned {
+        return if pause.claim.marks.is_empty() {
             "removed what was left of a claim".to_owned()
         } else {
             "removed the pause of an earlier operator".to_owned()
         };
     }
-    match &found.claim.claim {
+
+    match &pause.claim.claim {
         Some(claim) => {
             format!("dropped the pause of Release {}, target {}", claim.release, claim.target)
         }
@@ -175,17 +180,20 @@ fn failure(round: &Round) -> anyhow::Error {
              {list_error}"
         );
     }
-    if round.left.is_empty() {
+
+    if round.remaining.is_empty() {
         return anyhow::anyhow!(
             "pauses are claimed again as soon as they are dropped: stop the operator first with \
              --stop"
         );
     }
-    let left: Vec<_> = round.left.iter().map(|(name, why)| format!("{name} ({why})")).collect();
+
+    let remaining: Vec<_> =
+        round.remaining.iter().map(|(name, why)| format!("{name} ({why})")).collect();
     anyhow::anyhow!(
         "pauses are left on these ScaledObjects: {}; run it again, or remove their annotations \
          autoscaling.keda.sh/paused and autoscaling.keda.sh/paused-scale-in",
-        left.join(", ")
+        remaining.join(", ")
     )
 }
 
@@ -199,11 +207,7 @@ async fn stop(stopper: &Stopper, namespace: &str, name: &str, deadline: Instant)
             }
             Err(error) => {
                 tracing::warn!(error = error_chain(&error), "stop the operator; it is tried again");
-                #[expect(
-                    clippy::disallowed_methods,
-                    reason = "the wait between two rounds over all claims"
-                )]
-                tokio::time::sleep_until(Instant::now() + RETRY_DELAY).await;
+                wait_before_retry(RETRY_DELAY).await;
             }
         }
     };
@@ -213,6 +217,7 @@ async fn stop(stopper: &Stopper, namespace: &str, name: &str, deadline: Instant)
     let grace = if pods > 1 { 2 * belay_adapters::cluster::LEASE_RETRY } else { Duration::ZERO };
     let mut last_held = Instant::now();
     let give_up_at = (Instant::now() + STOP_TIMEOUT).min(deadline - RETRY_DELAY);
+
     loop {
         let state = match stopper.is_held(namespace, name).await {
             Ok(false) if last_held.elapsed() >= grace => return Ok(()),
@@ -230,10 +235,6 @@ async fn stop(stopper: &Stopper, namespace: &str, name: &str, deadline: Instant)
             tracing::warn!(said = state, "the operator has not said that it stopped; going on");
             return Ok(());
         }
-        #[expect(
-            clippy::disallowed_methods,
-            reason = "the wait between two rounds over all claims"
-        )]
-        tokio::time::sleep_until(Instant::now() + STOP_POLL_INTERVAL).await;
+        wait_before_retry(STOP_POLL_INTERVAL).await;
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{
     fmt::Debug,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, Weak},
     time::Duration,
 };
 
@@ -19,7 +19,7 @@ use belay_adapters::{
 use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback, annotations::AnnotationKey};
 use belay_connect::error_chain;
 use belay_engine::{
-    analysis::activation_label, plan::plan, settings::Settings, slim::Node, workload::WorkloadKind,
+    analysis::activation_label, settings::Settings, slim::Node, workload::WorkloadKind,
 };
 use k8s_openapi::api::{
     apps::v1::{Deployment, StatefulSet},
@@ -31,22 +31,20 @@ use tokio::{
     task::JoinSet,
 };
 
+pub use crate::handle::Handle;
 use crate::{
-    admin::{Hint, Inspect},
     config::Options,
-    images::Images,
-    key::{Key, NamespacedName, TargetId},
+    images::ImageChecker,
+    key::{Key, TargetId},
     memory::Memory,
     metrics::Metrics,
     namespaces::Namespaces,
     operator::Operator,
     queue,
-    reconcile::observe::{Observation, Prefetched},
-    replay::DebugFile,
-    slots::Slots,
+    slots::RolloutSlots,
     stores::{Stores, WatchedRelease, WatchedWorkload},
-    tags::TagLists,
-    turns::Turns,
+    tags::TagPoller,
+    turns::BackupTurns,
     watch::Watches,
 };
 
@@ -69,91 +67,6 @@ pub struct Parts {
     pub metrics: Arc<Metrics>,
 }
 
-/// Gives the health and debug endpoints access to the operator.
-#[derive(Clone)]
-pub struct Handle(Arc<Shared>);
-
-struct Shared {
-    operator: Mutex<Option<Arc<Operator>>>,
-    /// Why the operator is not ready. It is `None` once it is.
-    unready: Mutex<Option<String>>,
-    heartbeat: queue::Heartbeat,
-}
-
-impl Default for Handle {
-    fn default() -> Self {
-        let unready = Mutex::new(Some("starting".to_owned()));
-        Self(Arc::new(Shared {
-            operator: Mutex::new(None),
-            unready,
-            heartbeat: queue::Heartbeat::default(),
-        }))
-    }
-}
-
-impl Handle {
-    fn set_unready(&self, why: String) {
-        *self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
-    }
-
-    fn set_ready(&self) {
-        *self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) = None;
-    }
-
-    fn set_operator(&self, operator: Option<Arc<Operator>>) {
-        *self.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = operator;
-    }
-
-    /// Polls the repository that a webhook has named.
-    pub fn hint(&self, hint: &Hint) {
-        let Some(operator) = self.operator() else { return };
-        match hint {
-            Hint::Github(repo) => operator.poller.hint(repo),
-            Hint::Registry(repository) => operator.tags.hint(repository.as_ref()),
-        }
-    }
-
-    pub(crate) fn operator(&self) -> Option<Arc<Operator>> {
-        self.0.operator.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-}
-
-impl Debug for Handle {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Handle").field("ready", &self.ready()).finish_non_exhaustive()
-    }
-}
-
-impl Inspect for Handle {
-    fn alive(&self) -> Result<(), String> {
-        self.0.heartbeat.check()
-    }
-
-    fn ready(&self) -> Result<(), String> {
-        match &*self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) {
-            Some(why) => Err(why.clone()),
-            None => Ok(()),
-        }
-    }
-
-    fn debug(&self, namespace: &str, name: &str) -> Option<serde_json::Value> {
-        let operator = self.operator()?;
-        let key = operator.stores.find(&NamespacedName::new(namespace, name))?;
-        let mut snapshot = operator.stores.snapshot(&key);
-        let request = operator.source_request(&key, &snapshot);
-        let observation = operator.observe(&key, &mut snapshot, &Prefetched::default(), &request);
-        let observed = match observation {
-            Observation::Workload { observed, .. } => *observed,
-            Observation::Pipeline(..) | Observation::Nothing => return None,
-        };
-
-        let now = operator.clock.now();
-        let plan = plan(&observed, &operator.settings, now);
-        let settings = operator.settings.clone();
-        serde_json::to_value(DebugFile { observed, settings, now, plan: Some(plan) }).ok()
-    }
-}
-
 /// Follows all targets until `stop`; then finishes the running reconciles and releases the Lease.
 ///
 /// Dropping the future ends everything at once, as a crash would.
@@ -174,25 +87,20 @@ pub async fn operate(
     let instance = parts.settings.instance.clone();
     let election =
         Election::start(parts.client.clone(), parts.clock.clock(), lease_settings(&parts));
-    let lead = election.lead();
+    let leadership = election.lead();
     handle.set_unready(format!("reading the Lease {instance}"));
 
     let work = async {
         tokio::select! {
             () = &mut stop => Ok(()),
-            Some(_) = stand_by(&lead, &handle) => follow(parts, lead.clone(), &handle, stop).await,
+            Some(_) = stand_by(&leadership, &handle) => {
+                run_as_leader(parts, leadership.clone(), &handle, stop).await
+            }
         }
     };
     let outcome = tokio::select! {
         outcome = work => outcome,
-        role = lead.until(|role| matches!(role, Role::Replaced { .. })) => Err(match role {
-            Some(Role::Replaced { by }) => {
-                anyhow!(
-                    "{by} has taken the Lease {instance}; after a restart this replica stands by"
-                )
-            }
-            _ => anyhow!("the leader election ended, which it never should"),
-        }),
+        error = lost_leadership(&leadership, &instance) => Err(error),
     };
 
     handle.set_unready("shutting down".to_owned());
@@ -201,6 +109,16 @@ pub async fn operate(
         tracing::warn!(error = error_chain(&error), "give the Lease back; it expires by itself");
     }
     outcome
+}
+
+/// Waits until another replica has taken the Lease, and returns the error that ends this one.
+async fn lost_leadership(leadership: &Leadership, instance: &str) -> anyhow::Error {
+    match leadership.until(|role| matches!(role, Role::Replaced { .. })).await {
+        Some(Role::Replaced { by }) => {
+            anyhow!("{by} has taken the Lease {instance}; after a restart this replica stands by")
+        }
+        _ => anyhow!("the leader election ended, which it never should"),
+    }
 }
 
 fn lease_settings(parts: &Parts) -> LeaseSettings {
@@ -222,92 +140,49 @@ fn lease_settings(parts: &Parts) -> LeaseSettings {
 
 /// Waits until this replica leads. A standby watches and polls nothing, but reports that it is
 /// ready, because otherwise a rolling update of the operator would never complete.
-async fn stand_by(lead: &Leadership, handle: &Handle) -> Option<Role> {
-    if lead.until(|role| *role != Role::Unknown).await? == Role::Standby {
+async fn stand_by(leadership: &Leadership, handle: &Handle) -> Option<Role> {
+    let role = leadership.until(|role| *role != Role::Unknown).await?;
+    if role == Role::Standby {
         tracing::info!("another replica leads; standing by");
         handle.set_ready();
     }
-    lead.until(|role| matches!(role, Role::Leader { .. })).await
+    leadership.until(|role| matches!(role, Role::Leader { .. })).await
 }
 
 /// Does the leader's work until `stop`: it builds the [`Operator`], starts the watches and the
 /// pollers, and reconciles.
-async fn follow(
-    parts: Parts,
-    lead: Leadership,
+async fn run_as_leader(
+    mut parts: Parts,
+    leadership: Leadership,
     handle: &Handle,
     mut stop: impl Future<Output = ()> + Unpin,
 ) -> anyhow::Result<()> {
-    let Parts { client, clock, forge, poll, registry, settings, options, metrics } = parts;
-    let client = lead.fence(client);
+    let namespace = parts.options.only.take();
+    let concurrency = parts.options.concurrency;
     let (queue, requests) = queue::channel();
-    let stores = stores(&settings, &queue);
-
-    let poller = Arc::new(poller(forge, poll, queue.clone()));
-    let writer = Writer::new(client.clone(), clock.clock(), writer_settings(&settings));
-    let images = Arc::new(Images {
-        client: client.clone(),
-        registry,
-        config: options.registry,
-        locks: Mutex::default(),
-        allow: options.allow.clone(),
-    });
-    let tags = Arc::new(TagLists::new(images.clone(), clock.clone(), queue.clone(), poll.interval));
-
     let background = Arc::default();
-    let notifier = options.notify.map(|settings| {
-        let metrics = metrics.clone();
-        Notifier::start(&settings, move |webhook, outcome, events| {
-            metrics.notified(webhook, outcome, events);
-        })
-    });
-    let notifier = notifier.transpose().context("set up the client for notifications")?;
-    let (events, publish) =
-        Events::new(client.clone(), &settings.field_manager, &settings.instance);
-    let namespaces =
-        Namespaces::new(client.clone(), settings.prefix.clone(), stores.clone(), queue.clone());
 
-    let operator = Arc::new(Operator {
-        events,
-        leases: LeaseObserver::new(client.clone()).at_least(options.absence),
-        lead,
-        reader: Reader::new(client.clone(), clock.clock()),
-        scalers: Scalers::new(client.clone(), clock.clock(), PauseKeys::of(&settings)),
-        pause: PauseKeys::of(&settings),
-        settings,
-        clock,
-        memory: Memory::default(),
-        slots: Slots::default(),
-        backups: Turns::default(),
-        poller: poller.clone(),
-        tags,
-        images,
-        writer,
-        metrics,
-        allow: options.allow,
-        namespaces,
-        analysis: options.analysis,
-        argocd: options.argocd,
-        notifier,
-        lists: Semaphore::new(MAX_LISTS),
-        deciding: Mutex::default(),
-        early_starts: Mutex::default(),
-        background: Arc::downgrade(&background),
-        queue: queue.clone(),
-        stores: stores.clone(),
-        client: client.clone(),
-    });
-
-    wake_waiting_targets_when_freed(&operator);
+    let (operator, publish_events) =
+        build_operator(parts, leadership, queue, Arc::downgrade(&background))?;
+    wake_waiting_targets_after_rollouts(&operator);
     handle.set_operator(Some(operator.clone()));
 
     let mut tasks = JoinSet::new();
+    // Nothing is sent on these channels. Each closes when all watches have dropped its sender.
     let (starting, mut started) = mpsc::channel(1);
     let (listing, mut listed) = mpsc::channel(1);
-    tasks.spawn(sweep(stores.clone(), queue));
-    let watches =
-        Watches { client, only: options.only, stores, tasks: &mut tasks, starting, listing };
+
+    tasks.spawn(requeue_claims_hourly(operator.stores.clone(), operator.queue.clone()));
+    let watches = Watches {
+        client: operator.client.clone(),
+        namespace,
+        stores: operator.stores.clone(),
+        tasks: &mut tasks,
+        starting,
+        listing,
+    };
     start_watches(watches, &operator);
+    let poller = operator.github_poller.clone();
     tasks.spawn(async move { poller.run(std::future::pending()).await });
 
     handle.set_unready("reading the cluster".to_owned());
@@ -323,17 +198,16 @@ async fn follow(
             _ = started.recv() => {}
         }
         let priority = |key: &Key| operator.stores.queue_priority(key);
-        queue::run(requests, options.concurrency, &handle.0.heartbeat, stop, priority, |key| {
-            operator.clone().reconcile(key)
-        })
-        .await;
+        let reconcile = |key| operator.clone().reconcile(key);
+        queue::run(requests, concurrency, handle.heartbeat(), stop, priority, reconcile).await;
     };
 
+    // Of these futures, only `reconciles` is meant to end.
     tokio::select! {
         biased;
         () = ready => Ok(()),
         () = reconciles => Ok(()),
-        () = publish => Ok(()),
+        () = publish_events => Ok(()),
         () = operator.namespaces.poll() => Ok(()),
         Some(ended) = tasks.join_next() => {
             Err(anyhow!("a watch ended, which it never should: {ended:?}"))
@@ -341,8 +215,81 @@ async fn follow(
     }
 }
 
+/// Builds the operator, and the future that sends its Kubernetes events. The caller must poll it.
+fn build_operator(
+    parts: Parts,
+    leadership: Leadership,
+    queue: queue::Queue,
+    background: Weak<Mutex<JoinSet<()>>>,
+) -> anyhow::Result<(Arc<Operator>, impl Future<Output = ()>)> {
+    let Parts { client, clock, forge, poll, registry, settings, options, metrics } = parts;
+    let client = leadership.fence(client);
+    let stores = build_stores(&settings, &queue);
+
+    let github_poller = Arc::new(build_github_poller(forge, poll, queue.clone()));
+    let writer = Writer::new(client.clone(), clock.clock(), writer_settings(&settings));
+    let image_checker = Arc::new(ImageChecker {
+        client: client.clone(),
+        registry,
+        config: options.registry,
+        locks: Mutex::default(),
+        allow: options.allow.clone(),
+    });
+    let tag_poller = Arc::new(TagPoller::new(
+        image_checker.clone(),
+        clock.clone(),
+        queue.clone(),
+        poll.interval,
+    ));
+
+    let notifier = options.notify.map(|settings| {
+        let metrics = metrics.clone();
+        Notifier::start(&settings, move |webhook, outcome, events| {
+            metrics.record_notifications(webhook, outcome, events);
+        })
+    });
+    let notifier = notifier.transpose().context("set up the client for notifications")?;
+
+    let (events, publish_events) =
+        Events::new(client.clone(), &settings.field_manager, &settings.instance);
+    let namespaces =
+        Namespaces::new(client.clone(), settings.prefix.clone(), stores.clone(), queue.clone());
+
+    let operator = Arc::new(Operator {
+        events,
+        leases: LeaseObserver::new(client.clone()).at_least(options.absence),
+        leadership,
+        reader: Reader::new(client.clone(), clock.clock()),
+        scalers: Scalers::new(client.clone(), clock.clock(), PauseKeys::of(&settings)),
+        pause_keys: PauseKeys::of(&settings),
+        settings,
+        clock,
+        memory: Memory::default(),
+        slots: RolloutSlots::default(),
+        backup_turns: BackupTurns::default(),
+        github_poller,
+        tag_poller,
+        image_checker,
+        writer,
+        metrics,
+        allow: options.allow,
+        namespaces,
+        analysis: options.analysis,
+        argocd: options.argocd,
+        notifier,
+        list_permits: Semaphore::new(MAX_LISTS),
+        planning_lock: Mutex::default(),
+        early_starts: Mutex::default(),
+        background,
+        queue,
+        stores,
+        client,
+    });
+    Ok((operator, publish_events))
+}
+
 /// Builds a poller that queues each target whose repository has changed.
-fn poller(forge: Forge, settings: PollerSettings, queue: queue::Queue) -> Poller {
+fn build_github_poller(forge: Forge, settings: PollerSettings, queue: queue::Queue) -> Poller {
     Poller::new(forge, settings, move |_, followers| {
         for target in followers.iter().filter_map(|follower| TargetId::parse(follower)) {
             queue.enqueue(&Key::Target(target));
@@ -360,11 +307,11 @@ fn writer_settings(settings: &Settings) -> WriterSettings {
 }
 
 /// Makes the stores queue the targets that wait for others whenever a rollout ends.
-fn wake_waiting_targets_when_freed(operator: &Arc<Operator>) {
+fn wake_waiting_targets_after_rollouts(operator: &Arc<Operator>) {
     // The operator owns the stores, so a strong reference would keep both alive forever.
     let weak = Arc::downgrade(operator);
     let queue = operator.queue.clone();
-    operator.stores.when_freed(move || {
+    operator.stores.set_wake_waiting(move || {
         let Some(operator) = weak.upgrade() else { return };
         for target in operator.slots.waiting() {
             queue.enqueue(&Key::Target(target));
@@ -372,7 +319,7 @@ fn wake_waiting_targets_when_freed(operator: &Arc<Operator>) {
     });
 }
 
-fn stores(settings: &Settings, queue: &queue::Queue) -> Arc<Stores> {
+fn build_stores(settings: &Settings, queue: &queue::Queue) -> Arc<Stores> {
     let queue = queue.clone();
     let enqueue = Box::new(move |key: &Key, delay| queue.enqueue_after(key, delay));
     Arc::new(Stores::new(settings.prefix.clone(), PauseKeys::of(settings), enqueue))
@@ -386,6 +333,7 @@ async fn wait_for_crds(client: &kube::Client, settings: &Settings, handle: &Hand
     loop {
         ticks.tick().await;
         let Err(problem) = check_crds(client, &settings.prefix).await else { return };
+
         let why = error_chain(&problem);
         if logged.as_ref() != Some(&why) {
             tracing::error!(problem = why, "the CRDs do not match; nothing is written");
@@ -416,7 +364,7 @@ fn start_watches(mut watches: Watches<'_>, operator: &Operator) {
         let label = activation_label(&operator.settings.prefix);
         watches.start(watches.api::<AnalysisRun>(), Some(label));
     }
-    if operator.images.config.check_platforms {
+    if operator.image_checker.config.check_platforms {
         watches.start(Api::<Node>::all(watches.client.clone()), None);
     }
 }
@@ -430,10 +378,10 @@ where
 
 /// Once an hour, queues every key that has a pause claim. The claim of an operator that is gone
 /// causes no watch event when it expires.
-async fn sweep(stores: Arc<Stores>, queue: queue::Queue) {
-    let mut sweeps = tokio::time::interval(Duration::from_hours(1));
+async fn requeue_claims_hourly(stores: Arc<Stores>, queue: queue::Queue) {
+    let mut ticks = tokio::time::interval(Duration::from_hours(1));
     loop {
-        sweeps.tick().await;
+        ticks.tick().await;
         for key in stores.keys_with_claims() {
             queue.enqueue(&key);
         }
@@ -484,7 +432,7 @@ mod tests {
         };
         let priority = |_: &Key| queue::Priority::Routine;
         let mut work =
-            Box::pin(queue::run(requests, 2, &handle.0.heartbeat, pending(), priority, reconcile));
+            Box::pin(queue::run(requests, 2, handle.heartbeat(), pending(), priority, reconcile));
         assert_eq!(health_after(&mut work, &handle).await, "200 ok", "it is idle");
 
         queue.enqueue(&Key::Target(TargetId::new("shop", "web")));

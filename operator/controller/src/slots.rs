@@ -13,7 +13,7 @@ use belay_engine::plan::{Demand, Slot};
 use crate::key::TargetId;
 
 #[derive(Default)]
-pub(crate) struct Slots(Mutex<SlotState>);
+pub(crate) struct RolloutSlots(Mutex<SlotState>);
 
 #[derive(Default)]
 struct SlotState {
@@ -29,7 +29,7 @@ struct SlotState {
     waiting_for_success: HashSet<TargetId>,
 }
 
-impl Slots {
+impl RolloutSlots {
     fn state(&self) -> MutexGuard<'_, SlotState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -38,9 +38,13 @@ impl Slots {
     /// wake, if a slot may have become free for it.
     pub(crate) fn update(&self, target: &TargetId, demand: Demand) -> Option<TargetId> {
         let mut state = self.state();
-        let held = state.starting.remove(target);
-        let holds = demand.slot == Slot::Hold || (demand.slot == Slot::Keep && held);
-        if holds {
+        let held_before = state.starting.remove(target);
+        let holds_now = match demand.slot {
+            Slot::Hold => true,
+            Slot::Keep => held_before,
+            Slot::Free => false,
+        };
+        if holds_now {
             state.starting.insert(target.clone());
         }
 
@@ -57,7 +61,7 @@ impl Slots {
             state.waiting_order.push_back(target.clone());
         }
 
-        let frees_slot = held && !holds;
+        let frees_slot = held_before && !holds_now;
         if frees_slot || stops_waiting { state.waiting_order.front().cloned() } else { None }
     }
 
@@ -82,7 +86,7 @@ mod tests {
 
     #[test]
     fn a_slot_is_held_until_it_is_freed() {
-        let slots = Slots::default();
+        let slots = RolloutSlots::default();
         for (slot, held) in [(Slot::Keep, 0), (Slot::Hold, 1), (Slot::Keep, 1), (Slot::Free, 0)] {
             slots.update(&target("web"), Demand { slot, ..Demand::default() });
             assert_eq!(slots.starting(), vec![target("web"); held], "{slot:?}");
@@ -91,7 +95,7 @@ mod tests {
 
     #[test]
     fn waiting_targets_are_woken_one_by_one_in_order() {
-        let slots = Slots::default();
+        let slots = RolloutSlots::default();
         let idle = Demand::default();
         let waits = Demand { waits_for_slot: true, ..idle };
         for (name, demand, woken, after_a_rollout) in [

@@ -16,8 +16,8 @@ use crate::{
     cli::ReleasePauses,
     config::Config,
     listen::listen,
-    metrics::{ForgeSample, Metrics, Sample},
-    release_pauses::{self, Task},
+    metrics::Metrics,
+    release_pauses::{self, ReleaseOptions},
     run::{Handle, Parts, operate},
 };
 
@@ -26,7 +26,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     let health = bind("--health-bind", config.health_bind).await?;
     let admin = bind("--admin-bind", config.admin_bind).await?;
     let webhook = match config.webhook.clone() {
-        Some((address, secrets)) => Some((bind("--webhook-bind", address).await?, secrets)),
+        Some(webhook) => Some((bind("--webhook-bind", webhook.bind).await?, webhook.secret_file)),
         None => None,
     };
     tracing::info!(
@@ -38,23 +38,18 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     let handle = Handle::default();
     let sampled = handle.clone();
     metrics.sample_with(move || sampled.sample());
+
     let admin_access = config.admin_access();
-    let parts = parts(config, metrics.clone())?;
+    let parts = build_parts(config, metrics.clone())?;
 
     // The servers stop when `running` is dropped, which happens once the operator has stopped.
     let (running, stopped) = watch::channel(());
-    let when_stopped = |mut stopped: watch::Receiver<()>| async move {
-        let _ = stopped.changed().await;
-    };
-    let webhook = OptionFuture::from(webhook.map(|(listener, secrets)| {
+    let webhook = OptionFuture::from(webhook.map(|(listener, secret_file)| {
         let handle = handle.clone();
-        serve_webhook(
-            listener,
-            secrets,
-            move |hint| handle.hint(&hint),
-            when_stopped(stopped.clone()),
-        )
+        let on_hint = move |hint| handle.hint(&hint);
+        serve_webhook(listener, secret_file, on_hint, when_stopped(stopped.clone()))
     }));
+
     let inspect = Arc::new(handle.clone());
     let health = serve_health(
         health,
@@ -74,6 +69,11 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     outcome
 }
 
+/// Completes when the channel's sender is dropped.
+async fn when_stopped(mut stopped: watch::Receiver<()>) {
+    let _ = stopped.changed().await;
+}
+
 /// Connects to the cluster and runs [`crate::release_pauses`].
 pub(crate) async fn release_pauses(
     arguments: &ReleasePauses,
@@ -84,7 +84,7 @@ pub(crate) async fn release_pauses(
         pause_marks: arguments.migrate_pause_mark.clone(),
         ..Settings::default()
     };
-    let task = Task {
+    let options = ReleaseOptions {
         namespace: arguments.namespace.clone(),
         writer: WriterSettings {
             prefix: settings.prefix.clone(),
@@ -97,16 +97,14 @@ pub(crate) async fn release_pauses(
 
     let clock = ServerClock::new();
     let client = connect(&clock)?;
-    release_pauses::release_pauses(client, clock, &task, out).await
+    release_pauses::release_pauses(client, clock, &options, out).await
 }
 
 fn connect(clock: &ServerClock) -> anyhow::Result<kube::Client> {
-    let endpoint =
-        belay_connect::resolve(&belay_connect::Overrides::default(), &belay_connect::environment());
-    let config = endpoint
-        .context("find the API server in KUBECONFIG, or by this pod's ServiceAccount")?
-        .config;
-    cluster::client(&config, clock).context("set up the client of the API server")
+    let overrides = belay_connect::Overrides::default();
+    let endpoint = belay_connect::resolve(&overrides, &belay_connect::environment())
+        .context("find the API server in KUBECONFIG, or by this pod's ServiceAccount")?;
+    cluster::client(&endpoint.config, clock).context("set up the client of the API server")
 }
 
 async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
@@ -114,12 +112,13 @@ async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> 
     bound.with_context(|| format!("listen on {address}; another address is set with {option}"))
 }
 
-fn parts(config: Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
+fn build_parts(config: Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
     let clock = ServerClock::new();
     let client = connect(&clock)?;
     let forge = config.forge.client(clock.clock())?;
     let registry = config.options.registry.client(clock.clock())?;
     let seed = u64::from(std::process::id());
+
     Ok(Parts {
         client,
         forge: Forge::new(forge),
@@ -134,29 +133,4 @@ fn parts(config: Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
         metrics,
         clock,
     })
-}
-
-impl Handle {
-    /// Samples the operator's state for the metrics.
-    fn sample(&self) -> Sample {
-        let Some(operator) = self.operator() else { return Sample::default() };
-        let mut sample = Sample {
-            leads: operator.lead.holds(),
-            targets: u64::try_from(operator.stores.workload_count()).unwrap_or(u64::MAX),
-            statuses: operator.stores.all_targets(),
-            rollbacks: operator.stores.all_rollbacks(),
-            forge: ForgeSample::of(&operator.poller, operator.clock.now()),
-            ..Sample::default()
-        };
-
-        let now = operator.clock.now();
-        for pause in operator.stores.claims() {
-            let claim = pause.claim.as_ref();
-            let is_ours = claim.is_some_and(|claim| claim.instance == operator.settings.instance);
-            sample.pauses += u64::from(is_ours);
-            let is_overdue = pause.expires.is_some_and(|expires| expires <= now);
-            sample.pauses_overdue += u64::from(is_overdue);
-        }
-        sample
-    }
 }

@@ -10,13 +10,14 @@ use std::{
 
 use crate::key::Key;
 
+/// How many keys may save backups at a time.
 const TURNS: usize = 2;
 
 /// Keys in the order in which they asked. The first [`TURNS`] may write.
 #[derive(Default)]
-pub(crate) struct Turns(Mutex<VecDeque<Key>>);
+pub(crate) struct BackupTurns(Mutex<VecDeque<Key>>);
 
-impl Turns {
+impl BackupTurns {
     fn waiting(&self) -> MutexGuard<'_, VecDeque<Key>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -24,11 +25,12 @@ impl Turns {
     /// Adds the key to those that wait, and returns whether it is its turn.
     pub(crate) fn ask(&self, key: &Key) -> bool {
         let mut waiting = self.waiting();
-        let position = waiting.iter().position(|other| other == key).unwrap_or_else(|| {
-            waiting.push_back(key.clone());
-            waiting.len() - 1
-        });
-        position < TURNS
+        if let Some(position) = waiting.iter().position(|other| other == key) {
+            return position < TURNS;
+        }
+
+        waiting.push_back(key.clone());
+        waiting.len() <= TURNS
     }
 
     /// Ends the key's turn, if it has one, and returns the key whose turn begins.
@@ -47,7 +49,7 @@ mod tests {
 
     #[test]
     fn a_turn_passes_to_the_key_that_has_waited_longest() {
-        let turns = Turns::default();
+        let turns = BackupTurns::default();
         let [a, b, c, d] =
             ["a", "b", "c", "d"].map(|name| Key::Target(TargetId::new("shop", name)));
         assert_eq!(

@@ -10,11 +10,11 @@ use kube::{
     runtime::watcher::{self, Error},
 };
 use serde::de::DeserializeOwned;
-use tokio::{sync::mpsc, task::JoinSet, time::Instant};
+use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::{
     key::NamespacedName,
-    stores::{Cached, Stores},
+    stores::{CachedKind, Stores},
 };
 
 /// Retry delay for an optional kind that is missing or forbidden.
@@ -25,7 +25,7 @@ const MAX_FAILURES: u32 = 3;
 pub(crate) struct Watches<'a> {
     pub(crate) client: kube::Client,
     /// The only namespace that is followed, or `None` for all.
-    pub(crate) only: Option<String>,
+    pub(crate) namespace: Option<String>,
     pub(crate) stores: Arc<Stores>,
     pub(crate) tasks: &'a mut JoinSet<()>,
     /// Each watch holds a clone of this sender until it has read enough for reconciles to start.
@@ -37,38 +37,38 @@ pub(crate) struct Watches<'a> {
 
 impl Watches<'_> {
     /// Returns the API of a kind in the namespaces that are followed.
-    pub(crate) fn api<K: Cached<Scope = NamespaceResourceScope>>(&self) -> Api<K> {
-        match &self.only {
+    pub(crate) fn api<K: CachedKind<Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+        match &self.namespace {
             Some(namespace) => Api::namespaced(self.client.clone(), namespace),
             None => Api::all(self.client.clone()),
         }
     }
 
     /// Spawns a watch. `labels` is a label selector.
-    pub(crate) fn start<K: Cached + Clone + DeserializeOwned + Debug + Send + 'static>(
+    pub(crate) fn start<K: CachedKind + Clone + DeserializeOwned + Debug + Send + 'static>(
         &mut self,
         api: Api<K>,
         labels: Option<String>,
     ) {
-        let feed = Feed {
+        let feeder = StoreFeeder {
             stores: self.stores.clone(),
             starting: Some(self.starting.clone()),
             listing: Some(self.listing.clone()),
             before_list: Vec::new(),
             received: 0,
             failures: 0,
-            refused: None,
+            logged_status: None,
         };
         let config = watcher::Config {
             label_selector: labels,
             ..watcher::Config::default().page_size(K::PAGE_SIZE)
         };
-        self.tasks.spawn(watch(api, config, feed));
+        self.tasks.spawn(watch(api, config, feeder));
     }
 }
 
 /// Feeds the events of one kind into the stores.
-struct Feed {
+struct StoreFeeder {
     stores: Arc<Stores>,
     starting: Option<mpsc::Sender<()>>,
     listing: Option<mpsc::Sender<()>>,
@@ -78,24 +78,46 @@ struct Feed {
     received: u32,
     failures: u32,
     /// The HTTP status of the last refusal that was logged.
-    refused: Option<u16>,
+    logged_status: Option<u16>,
 }
 
-impl Feed {
+impl StoreFeeder {
     /// Lets reconciles start and the operator become ready, as far as this kind is concerned.
     fn stop_delaying_startup(&mut self) {
         self.starting = None;
         self.listing = None;
     }
+
+    /// Handles an optional kind that is forbidden (403) or missing (404). The log says once what
+    /// `effect` that has.
+    fn continue_without<K: CachedKind>(&mut self, code: u16, effect: &str) {
+        if self.logged_status != Some(code) {
+            let resource = format!("{}.{}", K::plural(&()), K::group(&()));
+            if code == 404 {
+                tracing::info!("the cluster has no {resource}: {effect}");
+            } else {
+                tracing::warn!("{effect}: grant list and watch of {resource}, as the chart does");
+            }
+        }
+
+        if code == 404 {
+            // Its objects went with its CRD, so treat this as an empty list.
+            Cache::<K>::list_started(self);
+            Cache::<K>::retain(self, &Names::new());
+        }
+
+        self.stop_delaying_startup();
+        self.logged_status = Some(code);
+    }
 }
 
-impl<K: Cached> Cache<K> for Feed {
+impl<K: CachedKind> Cache<K> for StoreFeeder {
     fn put(&mut self, object: K) {
         object.put(&self.stores);
         self.received = self.received.saturating_add(1);
         // Let reconciles start early only once a full page has arrived. A shorter list is about to
         // end anyway.
-        if K::WARMS_UP && self.received >= K::PAGE_SIZE {
+        if K::ALLOWS_EARLY_START && self.received >= K::PAGE_SIZE {
             self.starting = None;
         }
     }
@@ -105,7 +127,7 @@ impl<K: Cached> Cache<K> for Feed {
     }
 
     fn remove(&mut self, object: &K) {
-        K::remove(&self.stores, &NamespacedName::of(object.meta()));
+        K::remove(&self.stores, &NamespacedName::from_metadata(object.meta()));
     }
 
     fn retain(&mut self, listed: &Names) {
@@ -117,50 +139,38 @@ impl<K: Cached> Cache<K> for Feed {
         K::listed(&self.stores);
 
         self.stop_delaying_startup();
-        self.refused = None;
+        self.logged_status = None;
     }
 
     async fn failed(&mut self, error: Error) -> Recovery {
-        let (Some(effect), Some(code @ (403 | 404))) = (K::IF_MISSING, status(&error)) else {
-            tracing::warn!(
-                kind = %K::kind(&()),
-                error = error_chain(&error),
-                "watch; it is tried again"
-            );
-            self.failures = self.failures.saturating_add(1);
-            if K::IF_MISSING.is_some() && self.failures >= MAX_FAILURES {
-                self.stop_delaying_startup();
-            }
-            return Recovery::Resume;
-        };
+        if let Some(effect) = K::EFFECT_IF_MISSING
+            && let Some(code @ (403 | 404)) = http_status(&error)
+        {
+            self.continue_without::<K>(code, effect);
 
-        // An optional kind is missing or forbidden.
-        if self.refused != Some(code) {
-            let resource = format!("{}.{}", K::plural(&()), K::group(&()));
-            if code == 404 {
-                tracing::info!("the cluster has no {resource}: {effect}");
-            } else {
-                tracing::warn!("{effect}: grant list and watch of {resource}, as the chart does");
-            }
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "the wait for a kind that the cluster does not have"
+            )]
+            tokio::time::sleep(RETRY_DELAY).await;
+            return Recovery::Relist;
         }
-        if code == 404 {
-            // Its objects went with its CRD, so treat this as an empty list.
-            Cache::<K>::list_started(self);
-            Cache::<K>::retain(self, &Names::new());
-        }
-        self.stop_delaying_startup();
-        self.refused = Some(code);
 
-        #[expect(
-            clippy::disallowed_methods,
-            reason = "the wait for a kind that the cluster does not have"
-        )]
-        tokio::time::sleep_until(Instant::now() + RETRY_DELAY).await;
-        Recovery::Relist
+        tracing::warn!(
+            kind = %K::kind(&()),
+            error = error_chain(&error),
+            "watch; it is tried again"
+        );
+
+        self.failures = self.failures.saturating_add(1);
+        if K::EFFECT_IF_MISSING.is_some() && self.failures >= MAX_FAILURES {
+            self.stop_delaying_startup();
+        }
+        Recovery::Resume
     }
 }
 
-fn status(error: &Error) -> Option<u16> {
+fn http_status(error: &Error) -> Option<u16> {
     match error {
         Error::InitialListFailed(kube::Error::Api(status))
         | Error::WatchStartFailed(kube::Error::Api(status))

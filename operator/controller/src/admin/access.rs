@@ -21,7 +21,7 @@ pub enum Access {
 
 /// Why a request is denied.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Denied {
+pub(super) enum AccessDenied {
     /// The token is missing or wrong.
     Token,
     /// The token file is unreadable, empty or too long.
@@ -29,35 +29,35 @@ pub(super) enum Denied {
 }
 
 impl Access {
-    pub(super) async fn check(&self, headers: &HeaderMap) -> Result<(), Denied> {
+    pub(super) async fn check(&self, headers: &HeaderMap) -> Result<(), AccessDenied> {
         let path = match self {
             Self::Loopback => return Ok(()),
             Self::Token(path) => path,
         };
 
-        let sent = bearer(headers).ok_or(Denied::Token)?;
+        let sent = bearer_token(headers).ok_or(AccessDenied::Token)?;
         let expected = credential_file::read(path).await.map_err(|error| {
             tracing::error!(?path, %error, "read the token of the debug pages");
-            Denied::Unreadable
+            AccessDenied::Unreadable
         })?;
         if expected.is_empty() || expected.len() > MAX_TOKEN_BYTES {
             tracing::error!(?path, "read the token of the debug pages: it is empty or too long");
-            return Err(Denied::Unreadable);
+            return Err(AccessDenied::Unreadable);
         }
 
-        verify_slices_are_equal(sent, expected.as_bytes()).map_err(|_| Denied::Token)
+        verify_slices_are_equal(sent, expected.as_bytes()).map_err(|_| AccessDenied::Token)
     }
 }
 
 /// Returns the bearer token, if there is exactly one `Authorization` header.
-fn bearer(headers: &HeaderMap) -> Option<&[u8]> {
+fn bearer_token(headers: &HeaderMap) -> Option<&[u8]> {
     let mut values = headers.get_all(header::AUTHORIZATION).iter();
-    let only = values.next()?;
+    let value = values.next()?;
     if values.next().is_some() {
         return None;
     }
 
-    let (scheme, token) = only.as_bytes().split_at_checked("Bearer ".len())?;
+    let (scheme, token) = value.as_bytes().split_at_checked("Bearer ".len())?;
     if scheme.eq_ignore_ascii_case(b"Bearer ") { Some(token.trim_ascii()) } else { None }
 }
 
@@ -76,19 +76,19 @@ mod tests {
     #[rstest]
     #[case(&["Bearer s3cret"], Ok(()))]
     #[case(&["bearer  s3cret "], Ok(()))]
-    #[case(&[], Err(Denied::Token))]
-    #[case(&["Bearer "], Err(Denied::Token))]
-    #[case(&["Bearer"], Err(Denied::Token))]
-    #[case(&["Bearer s3cre"], Err(Denied::Token))]
-    #[case(&["Bearer s3cret2"], Err(Denied::Token))]
-    #[case(&["Bearer S3CRET"], Err(Denied::Token))]
-    #[case(&["Basic s3cret"], Err(Denied::Token))]
-    #[case(&["s3cret"], Err(Denied::Token))]
-    #[case::two(&["Bearer wrong", "Bearer s3cret"], Err(Denied::Token))]
+    #[case(&[], Err(AccessDenied::Token))]
+    #[case(&["Bearer "], Err(AccessDenied::Token))]
+    #[case(&["Bearer"], Err(AccessDenied::Token))]
+    #[case(&["Bearer s3cre"], Err(AccessDenied::Token))]
+    #[case(&["Bearer s3cret2"], Err(AccessDenied::Token))]
+    #[case(&["Bearer S3CRET"], Err(AccessDenied::Token))]
+    #[case(&["Basic s3cret"], Err(AccessDenied::Token))]
+    #[case(&["s3cret"], Err(AccessDenied::Token))]
+    #[case::two(&["Bearer wrong", "Bearer s3cret"], Err(AccessDenied::Token))]
     #[tokio::test]
     async fn only_the_token_in_the_file_is_accepted(
         #[case] sent: &[&str],
-        #[case] expected: Result<(), Denied>,
+        #[case] expected: Result<(), AccessDenied>,
     ) {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "s3cret\n").unwrap();
@@ -107,7 +107,7 @@ mod tests {
             std::fs::write(&path, content).unwrap();
         }
         let access = Access::Token(path);
-        assert_eq!(access.check(&headers(&["Bearer "])).await, Err(Denied::Unreadable));
+        assert_eq!(access.check(&headers(&["Bearer "])).await, Err(AccessDenied::Unreadable));
     }
 
     #[tokio::test]
@@ -119,6 +119,6 @@ mod tests {
             let sent = headers(&[&format!("Bearer {token}")]);
             assert_eq!(access.check(&sent).await, Ok(()));
         }
-        assert_eq!(access.check(&headers(&["Bearer one"])).await, Err(Denied::Token));
+        assert_eq!(access.check(&headers(&["Bearer one"])).await, Err(AccessDenied::Token));
     }
 }

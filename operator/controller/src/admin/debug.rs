@@ -5,17 +5,25 @@ use std::sync::Arc;
 use http::{StatusCode, header, request::Parts};
 
 use super::{
-    Inspect,
-    access::{Access, Denied},
-    answer::{self, HttpResponse},
+    access::{Access, AccessDenied},
+    inspect::Inspect,
+    response::{self, HttpResponse},
     server,
 };
 
-const TARGETS: &str = "/debug/targets/";
+const TARGETS_PATH: &str = "/debug/targets/";
 
 pub(super) struct DebugPages {
     pub(super) inspect: Arc<dyn Inspect>,
     pub(super) access: Access,
+}
+
+impl DebugPages {
+    /// Returns the page at `/debug/targets/NAMESPACE/NAME`, if that target is followed.
+    fn target_page(&self, path: &str) -> Option<serde_json::Value> {
+        let (namespace, name) = path.strip_prefix(TARGETS_PATH)?.split_once('/')?;
+        self.inspect.debug(namespace, name)
+    }
 }
 
 impl server::Pages for DebugPages {
@@ -23,28 +31,26 @@ impl server::Pages for DebugPages {
         // Authenticate first, so that a stranger cannot learn which pages exist.
         match self.access.check(&request.headers).await {
             Ok(()) => {}
-            Err(Denied::Token) => {
-                let refused = answer::text(StatusCode::UNAUTHORIZED, "a valid token is needed");
-                return answer::with_header(refused, header::WWW_AUTHENTICATE, "Bearer");
+            Err(AccessDenied::Token) => {
+                let refused = response::text(StatusCode::UNAUTHORIZED, "a valid token is needed");
+                return response::with_header(refused, header::WWW_AUTHENTICATE, "Bearer");
             }
-            Err(Denied::Unreadable) => {
+            Err(AccessDenied::Unreadable) => {
                 let why = "the file of --admin-token-file cannot be used; the log says why";
-                return answer::text(StatusCode::SERVICE_UNAVAILABLE, why);
+                return response::text(StatusCode::SERVICE_UNAVAILABLE, why);
             }
         }
 
-        let target = request.uri.path().strip_prefix(TARGETS).and_then(|rest| rest.split_once('/'));
-        let page = target.and_then(|(namespace, name)| self.inspect.debug(namespace, name));
-        match page.map(|value| serde_json::to_vec_pretty(&value)) {
-            Some(Ok(mut json)) => {
+        let Some(page) = self.target_page(request.uri.path()) else { return response::not_found() };
+        match serde_json::to_vec_pretty(&page) {
+            Ok(mut json) => {
                 json.push(b'\n');
-                answer::body(StatusCode::OK, "application/json", json)
+                response::body(StatusCode::OK, "application/json", json)
             }
-            Some(Err(error)) => {
+            Err(error) => {
                 tracing::error!(%error, "print a debug page");
-                answer::text(StatusCode::INTERNAL_SERVER_ERROR, "the page cannot be printed")
+                response::text(StatusCode::INTERNAL_SERVER_ERROR, "the page cannot be printed")
             }
-            None => answer::missing(),
         }
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use http::{StatusCode, request::Parts};
 
 use super::{
-    Inspect,
-    answer::{self, HttpResponse},
+    inspect::Inspect,
+    response::{self, HttpResponse},
     server,
 };
 use crate::metrics::Metrics;
@@ -21,15 +21,17 @@ impl server::Pages for HealthPages {
         match request.uri.path() {
             "/healthz" => probe_response(self.inspect.alive()),
             "/readyz" => probe_response(self.inspect.ready()),
-            "/metrics" => answer::body(StatusCode::OK, Metrics::CONTENT_TYPE, self.metrics.text()),
-            _ => answer::missing(),
+            "/metrics" => {
+                response::body(StatusCode::OK, Metrics::CONTENT_TYPE, self.metrics.text())
+            }
+            _ => response::not_found(),
         }
     }
 }
 
 fn probe_response(check: Result<(), String>) -> HttpResponse {
     match check {
-        Ok(()) => answer::text(StatusCode::OK, "ok"),
-        Err(why) => answer::text(StatusCode::SERVICE_UNAVAILABLE, &why),
+        Ok(()) => response::text(StatusCode::OK, "ok"),
+        Err(why) => response::text(StatusCode::SERVICE_UNAVAILABLE, &why),
     }
 }

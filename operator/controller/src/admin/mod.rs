@@ -4,32 +4,19 @@
 //! At that limit, the oldest connection is closed.
 
 mod access;
-mod answer;
 mod debug;
 mod health;
+mod inspect;
+mod response;
 mod server;
 mod webhook;
 
 use std::{future::Future, path::PathBuf, sync::Arc};
 
-use serde_json::Value;
 use tokio::net::TcpListener;
 
-pub use self::{access::Access, server::Bounds, webhook::Hint};
+pub use self::{access::Access, inspect::Inspect, server::Bounds, webhook::Hint};
 use crate::metrics::Metrics;
-
-/// The operator's state, as the servers need it.
-pub trait Inspect: Send + Sync {
-    /// The liveness check. The error is one sentence that says why a restart is needed.
-    fn alive(&self) -> Result<(), String>;
-
-    /// The readiness check. The error is one sentence that says what the operator is waiting for.
-    fn ready(&self) -> Result<(), String>;
-
-    /// Returns a target's observed state and plan as a [`crate::replay::DebugFile`], without
-    /// secrets. Returns `None` if the target is not followed, for whatever reason.
-    fn debug(&self, namespace: &str, name: &str) -> Option<Value>;
-}
 
 /// Serves `/healthz`, `/readyz` and `/metrics` until `stop` completes, then closes all connections.
 pub async fn serve_health(
@@ -65,5 +52,5 @@ pub async fn serve_webhook(
 ) {
     // Each connection may hold a body of 1 MiB.
     let bounds = Bounds { connections: 16, ..Bounds::default() };
-    server::serve(listener, webhook::Receiver { secret_file, hint }, bounds, stop).await;
+    server::serve(listener, webhook::WebhookReceiver { secret_file, hint }, bounds, stop).await;
 }

@@ -13,7 +13,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::answer::{self, HttpResponse};
+use super::response::{self, HttpResponse};
 
 /// The size limit of a request's head, in bytes.
 const MAX_HEAD_BYTES: usize = 16 << 10;
@@ -42,7 +42,7 @@ impl Default for Bounds {
 
 /// Produces the response to any request.
 pub(super) trait Handler: Send + Sync + 'static {
-    fn answer(&self, request: Request<Incoming>) -> impl Future<Output = HttpResponse> + Send;
+    fn handle(&self, request: Request<Incoming>) -> impl Future<Output = HttpResponse> + Send;
 }
 
 /// A handler that serves only `GET` and `HEAD`, and reads no body.
@@ -93,10 +93,12 @@ pub(super) async fn serve<H: Handler>(
 async fn serve_connection<H: Handler>(stream: TcpStream, handler: Arc<H>, bounds: Bounds) {
     // Turn off Nagle's algorithm, which would delay small responses.
     let _ = stream.set_nodelay(true);
+
     let service = service_fn(move |request: Request<Incoming>| {
         let handler = Arc::clone(&handler);
-        async move { Ok::<_, Infallible>(handler.answer(request).await) }
+        async move { Ok::<_, Infallible>(handler.handle(request).await) }
     });
+
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(bounds.head)
@@ -113,12 +115,13 @@ async fn serve_connection<H: Handler>(stream: TcpStream, handler: Arc<H>, bounds
 }
 
 impl<P: Pages> Handler for P {
-    async fn answer(&self, request: Request<Incoming>) -> HttpResponse {
+    async fn handle(&self, request: Request<Incoming>) -> HttpResponse {
         let (head, _) = request.into_parts();
         if head.method == Method::GET || head.method == Method::HEAD {
             return self.get(&head).await;
         }
-        let refused = answer::text(StatusCode::METHOD_NOT_ALLOWED, "only GET is served here");
-        answer::with_header(refused, header::ALLOW, "GET, HEAD")
+
+        let refused = response::text(StatusCode::METHOD_NOT_ALLOWED, "only GET is served here");
+        response::with_header(refused, header::ALLOW, "GET, HEAD")
     }
 }

@@ -15,11 +15,11 @@ use hyper::body::{Body as _, Incoming};
 use serde::Deserialize;
 
 use super::{
-    answer::{self, HttpResponse},
+    response::{self, HttpResponse},
     server::Handler,
 };
 
-const MAX_BYTES: usize = 1 << 20;
+const MAX_BODY_BYTES: usize = 1 << 20;
 const SIGNATURE: &str = "x-hub-signature-256";
 /// The path continues with the secret, because many registries can neither sign a request nor set a
 /// header. It may then name a repository, because Harbor removes the query string from a webhook's
@@ -37,63 +37,63 @@ pub enum Hint {
 /// Why a request is refused. GitHub shows the response next to each delivery, so the message
 /// explains what is wrong.
 #[derive(Debug, Clone, Copy)]
-struct Refusal {
+struct Rejection {
     status: StatusCode,
     why: &'static str,
 }
 
-const UNSIGNED: Refusal = Refusal {
+const UNSIGNED: Rejection = Rejection {
     status: StatusCode::UNAUTHORIZED,
     why: "the signature does not match the operator's webhook secret",
 };
-const TOO_LARGE: Refusal = Refusal {
+const TOO_LARGE: Rejection = Rejection {
     status: StatusCode::PAYLOAD_TOO_LARGE,
     why: "the body is incomplete or larger than 1 MiB",
 };
-const NO_SECRET: Refusal = Refusal {
+const NO_SECRET: Rejection = Rejection {
     status: StatusCode::SERVICE_UNAVAILABLE,
     why: "the operator's webhook secret is empty or cannot be read",
 };
-const WRONG_PATH: Refusal = Refusal {
+const WRONG_PATH: Rejection = Rejection {
     status: StatusCode::UNAUTHORIZED,
     why: "the path after /registry/ is not a webhook secret",
 };
-const NO_REPOSITORY: Refusal = Refusal {
+const NO_REPOSITORY: Rejection = Rejection {
     status: StatusCode::BAD_REQUEST,
     why: "name the repository as /HOST/PATH after the secret, or as repository=HOST/PATH",
 };
 
-pub(super) struct Receiver<F> {
+pub(super) struct WebhookReceiver<F> {
     pub(super) secret_file: PathBuf,
     pub(super) hint: F,
 }
 
-impl<F: Fn(Hint) + Send + Sync + 'static> Handler for Receiver<F> {
-    async fn answer(&self, request: Request<Incoming>) -> HttpResponse {
+impl<F: Fn(Hint) + Send + Sync + 'static> Handler for WebhookReceiver<F> {
+    async fn handle(&self, request: Request<Incoming>) -> HttpResponse {
         match (request.method(), request.uri().path()) {
             (&Method::POST, _) => {}
             // This is a health check. Load balancers, such as GKE's, send no traffic to a port that
             // fails it.
-            (&Method::GET | &Method::HEAD, "/") => return answer::text(StatusCode::OK, "ok"),
-            _ => return answer::missing(),
+            (&Method::GET | &Method::HEAD, "/") => return response::text(StatusCode::OK, "ok"),
+            _ => return response::not_found(),
         }
 
         let is_delivery = request.headers().contains_key("x-github-delivery");
         match self.receive(request).await {
             // The response does not reveal whether the repository is followed.
-            Ok(()) => answer::text(StatusCode::ACCEPTED, "accepted"),
-            Err(Refusal { status, why }) => {
+            Ok(()) => response::text(StatusCode::ACCEPTED, "accepted"),
+            Err(Rejection { status, why }) => {
                 if is_delivery {
                     tracing::warn!(why, "a webhook delivery was refused");
                 }
-                answer::text(status, why)
+                response::text(status, why)
             }
         }
     }
 }
 
-impl<F: Fn(Hint) + Sync> Receiver<F> {
-    async fn receive(&self, request: Request<Incoming>) -> Result<(), Refusal> {
+impl<F: Fn(Hint) + Sync> WebhookReceiver<F> {
+    async fn receive(&self, request: Request<Incoming>) -> Result<(), Rejection> {
         let (head, body) = request.into_parts();
         if let Some(rest) = head.uri.path().strip_prefix(REGISTRY_PATH) {
             if let Some(path) = self.after_secret(rest).await? {
@@ -115,23 +115,26 @@ impl<F: Fn(Hint) + Sync> Receiver<F> {
         path: &str,
         query: Option<&str>,
         body: Incoming,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         let repository = image_repository(path, query)?;
-        let body = Limited::new(body, MAX_BYTES).collect().await;
-        if !body.is_ok_and(|body| moves_no_tag(&body.to_bytes())) {
+
+        // A body that cannot be read may have reported a push.
+        let body = Limited::new(body, MAX_BODY_BYTES).collect().await;
+        let is_irrelevant = body.is_ok_and(|body| moves_no_tag(&body.to_bytes()));
+        if !is_irrelevant {
             (self.hint)(Hint::Registry(repository));
         }
         Ok(())
     }
 
-    async fn receive_from_github(&self, head: &Parts, body: Incoming) -> Result<(), Refusal> {
-        let digits =
-            head.headers.get(SIGNATURE).and_then(|value| value.as_bytes().strip_prefix(b"sha256="));
-        let signature = digits.and_then(|digits| HEXLOWER.decode(digits).ok()).ok_or(UNSIGNED)?;
-        if body.size_hint().lower() > MAX_BYTES as u64 {
+    async fn receive_from_github(&self, head: &Parts, body: Incoming) -> Result<(), Rejection> {
+        let signature = github_signature(head).ok_or(UNSIGNED)?;
+        if body.size_hint().lower() > MAX_BODY_BYTES as u64 {
             return Err(TOO_LARGE);
         }
-        let body = Limited::new(body, MAX_BYTES).collect().await.map_err(|_| TOO_LARGE)?.to_bytes();
+
+        let body =
+            Limited::new(body, MAX_BODY_BYTES).collect().await.map_err(|_| TOO_LARGE)?.to_bytes();
         if !self.is_signed(&body, &signature).await? {
             return Err(UNSIGNED);
         }
@@ -146,23 +149,29 @@ impl<F: Fn(Hint) + Sync> Receiver<F> {
 
     /// If `path` starts with one of the secrets, returns the rest of the path. A secret may contain
     /// slashes.
-    async fn after_secret<'p>(&self, path: &'p str) -> Result<Option<&'p str>, Refusal> {
+    async fn after_secret<'p>(&self, path: &'p str) -> Result<Option<&'p str>, Rejection> {
         let secrets = self.secrets().await?;
         Ok(secrets.iter().find_map(|secret| strip_secret(path, secret)))
     }
 
-    async fn is_signed(&self, message: &[u8], signature: &[u8]) -> Result<bool, Refusal> {
+    async fn is_signed(&self, message: &[u8], signature: &[u8]) -> Result<bool, Rejection> {
         let secrets = self.secrets().await?;
-        Ok(secrets.iter().any(|secret| hmac::verify(&key(secret), message, signature).is_ok()))
+        Ok(secrets.iter().any(|secret| hmac::verify(&hmac_key(secret), message, signature).is_ok()))
     }
 
     /// The file may hold several secrets, one per line, so that they can be rotated without a gap.
-    async fn secrets(&self) -> Result<Vec<String>, Refusal> {
+    async fn secrets(&self) -> Result<Vec<String>, Rejection> {
         let text = credential_file::read(&self.secret_file).await.map_err(|_| NO_SECRET)?;
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         let secrets: Vec<_> = lines.map(str::to_owned).collect();
         if secrets.is_empty() { Err(NO_SECRET) } else { Ok(secrets) }
     }
+}
+
+/// Decodes the header in which GitHub sends the HMAC of the body, as `sha256=HEX`.
+fn github_signature(head: &Parts) -> Option<Vec<u8>> {
+    let digits = head.headers.get(SIGNATURE)?.as_bytes().strip_prefix(b"sha256=")?;
+    HEXLOWER.decode(digits).ok()
 }
 
 /// Returns what follows `secret` in `path`, if the path starts with it.
@@ -171,19 +180,19 @@ fn strip_secret<'p>(path: &'p str, secret: &str) -> Option<&'p str> {
 
     // Compare signatures instead of the texts, so that the time taken does not reveal how much of a
     // guess is right.
-    let guess = hmac::sign(&key(guess), REGISTRY_PATH.as_bytes());
-    hmac::verify(&key(secret), REGISTRY_PATH.as_bytes(), guess.as_ref()).ok()?;
+    let guess = hmac::sign(&hmac_key(guess), REGISTRY_PATH.as_bytes());
+    hmac::verify(&hmac_key(secret), REGISTRY_PATH.as_bytes(), guess.as_ref()).ok()?;
 
     if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
 }
 
-fn key(secret: &str) -> hmac::Key {
+fn hmac_key(secret: &str) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes())
 }
 
 /// Reads the repository from the parameter `repository`, or else from the path after the secret. It
 /// may be spelled as an image or as the annotation `repo`.
-fn image_repository(path: &str, query: Option<&str>) -> Result<Option<Repository>, Refusal> {
+fn image_repository(path: &str, query: Option<&str>) -> Result<Option<Repository>, Rejection> {
     let text = match form_urlencoded::parse(query.unwrap_or_default().as_bytes()).next() {
         Some((name, value)) if name == "repository" => value,
         Some(_) => return Err(NO_REPOSITORY),
@@ -201,44 +210,57 @@ fn image_repository(path: &str, query: Option<&str>) -> Result<Option<Repository
 /// Distribution registry reports each of Belay's polls as a pull, so polling again in response
 /// would loop forever. A body in an unknown format is treated as a push.
 fn moves_no_tag(body: &[u8]) -> bool {
-    #[derive(Deserialize)]
-    struct Delivery {
-        /// Sent by the Distribution registry and by GitLab.
-        events: Option<Vec<Event>>,
-        /// Sent by Harbor.
-        #[serde(rename = "type")]
-        kind: Option<String>,
-    }
-    #[derive(Deserialize)]
-    struct Event {
-        action: String,
-        #[serde(default)]
-        target: Target,
-    }
-    #[derive(Deserialize, Default)]
-    struct Target {
-        digest: Option<String>,
-        tag: Option<String>,
+    let Ok(delivery) = serde_json::from_slice::<RegistryDelivery>(body) else { return false };
+    if matches!(delivery.kind.as_deref(), Some("PULL_ARTIFACT" | "harbor.artifact.pulled")) {
+        return true;
     }
 
-    let Ok(Delivery { events, kind }) = serde_json::from_slice(body) else { return false };
-    let is_without_new_tag = |Event { action, target }: &Event| {
-        action == "pull" || (target.digest.is_some() && target.tag.is_none())
-    };
-    events.is_some_and(|events| !events.is_empty() && events.iter().all(is_without_new_tag))
-        || matches!(kind.as_deref(), Some("PULL_ARTIFACT" | "harbor.artifact.pulled"))
+    let events = delivery.events.unwrap_or_default();
+    !events.is_empty() && events.iter().all(RegistryEvent::moves_no_tag)
+}
+
+/// The body of a registry's webhook.
+#[derive(Deserialize)]
+struct RegistryDelivery {
+    /// Sent by the Distribution registry and by GitLab.
+    events: Option<Vec<RegistryEvent>>,
+    /// Sent by Harbor.
+    #[serde(rename = "type")]
+    kind: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct RegistryEvent {
+    action: String,
+    #[serde(default)]
+    target: Artifact,
+}
+
+/// What was pulled or pushed.
+#[derive(Deserialize, Default)]
+struct Artifact {
+    digest: Option<String>,
+    tag: Option<String>,
+}
+
+impl RegistryEvent {
+    fn moves_no_tag(&self) -> bool {
+        let is_untagged = self.target.digest.is_some() && self.target.tag.is_none();
+        self.action == "pull" || is_untagged
+    }
 }
 
 /// Extracts the repository from a JSON body, or from the form encoding that GitHub uses by default.
 fn github_repository(body: &[u8]) -> Option<RepoSlug> {
     #[derive(Deserialize)]
     struct Payload {
-        repository: Named,
+        repository: PayloadRepository,
     }
     #[derive(Deserialize)]
-    struct Named {
+    struct PayloadRepository {
         full_name: String,
     }
+
     let payload: Payload = if body.starts_with(b"payload=") {
         serde_json::from_str(&form_urlencoded::parse(body).next()?.1).ok()?
     } else {

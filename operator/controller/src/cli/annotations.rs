@@ -15,24 +15,31 @@ impl AnnotationFlags {
     }
 
     /// Returns the values as annotations with this prefix.
-    pub fn under(&self, prefix: &AnnotationPrefix) -> BTreeMap<String, String> {
-        options().filter_map(|key| Some((prefix.key(key), self.get(key)?.to_owned()))).collect()
+    pub fn with_prefix(&self, prefix: &AnnotationPrefix) -> BTreeMap<String, String> {
+        let mut annotations = BTreeMap::new();
+        for key in offered_annotations() {
+            if let Some(value) = self.get(key) {
+                annotations.insert(prefix.key(key), value.to_owned());
+            }
+        }
+        annotations
     }
 }
 
 /// The annotations that are offered as options. `repo` is left out because it is the command's
 /// positional argument, and the others that are left out need a cluster.
-fn options() -> impl Iterator<Item = AnnotationKey> {
+fn offered_annotations() -> impl Iterator<Item = AnnotationKey> {
     use AnnotationKey::{Approval, Before, FailFast, Group, Repo, Window};
     AnnotationKey::of_workloads()
         .filter(|key| ![Repo, Approval, Window, FailFast, Group, Before].contains(key))
 }
 
-fn option(annotation: AnnotationKey) -> Arg {
+fn option_for(annotation: AnnotationKey) -> Arg {
     let name = annotation.as_str();
     let help = annotation.describe().trim_end_matches('.');
     let arg =
         Arg::new(name).long(name).help(help).help_heading("Annotations").action(ArgAction::Set);
+
     match annotation {
         // A bare `--prereleases` means `true`, and does not consume the next argument.
         AnnotationKey::Prereleases | AnnotationKey::Digest => arg
@@ -46,7 +53,7 @@ fn option(annotation: AnnotationKey) -> Arg {
 
 impl Args for AnnotationFlags {
     fn augment_args(command: Command) -> Command {
-        options().map(option).fold(command, Command::arg)
+        command.args(offered_annotations().map(option_for))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -62,7 +69,7 @@ impl FromArgMatches for AnnotationFlags {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
-        for name in options().map(AnnotationKey::as_str) {
+        for name in offered_annotations().map(AnnotationKey::as_str) {
             if let Some(value) = matches.get_one::<String>(name) {
                 self.0.insert(name, value.clone());
             }

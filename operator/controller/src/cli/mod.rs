@@ -5,27 +5,25 @@
 
 mod annotations;
 mod explain;
+mod github;
 mod release_pauses;
+mod rules;
 mod run;
 mod values;
 
-use std::{
-    env,
-    ffi::{OsStr, OsString},
-    path::PathBuf,
-};
+use std::{env, ffi::OsString, path::PathBuf};
 
 use clap::{
-    Arg, Command as Clap, CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
+    Arg, Command as ClapCommand, CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
     builder::Resettable,
 };
-use reqwest::Url;
 
-pub(crate) use self::values::registry_host;
 pub use self::{
     annotations::AnnotationFlags,
     explain::{Explain, Output},
+    github::GithubArguments,
     release_pauses::ReleasePauses,
+    rules::{CredentialRule, RegistryRule, RepoRule},
     run::{IdentityKind, LogArguments, LogFormat, Run, ScopeKind},
     values::InvalidValue,
 };
@@ -72,58 +70,6 @@ pub struct Replay {
     pub file: PathBuf,
 }
 
-/// The GitHub options that `run` and `explain` share.
-#[derive(Debug, Clone, clap::Args)]
-pub struct GithubArguments {
-    /// The base URL of GitHub's API. For GitHub Enterprise Server, use https://HOST/api/v3
-    #[arg(
-        long,
-        value_name = "URL",
-        default_value = "https://api.github.com",
-        value_parser = values::api,
-        env = "BELAY_GITHUB_URL"
-    )]
-    pub github_url: Url,
-
-    /// A file with a GitHub token, read again before each use. Without a token, GitHub allows 60
-    /// requests an hour, and only for public repositories
-    #[arg(long, value_name = "FILE", env = "BELAY_GITHUB_TOKEN_FILE")]
-    pub github_token_file: Option<PathBuf>,
-
-    /// The id of a GitHub App to authenticate as, instead of a token
-    #[arg(
-        long,
-        value_name = "ID",
-        requires = "github_app_key_file",
-        conflicts_with = "github_token_file",
-        env = "BELAY_GITHUB_APP_ID"
-    )]
-    pub github_app_id: Option<u64>,
-
-    /// A file with the App's private key (PEM), read again before each use
-    #[arg(
-        long,
-        value_name = "FILE",
-        requires = "github_app_id",
-        env = "BELAY_GITHUB_APP_KEY_FILE"
-    )]
-    pub github_app_key_file: Option<PathBuf>,
-
-    /// Use only this installation of the App. By default, Belay uses the installation of each
-    /// repository's owner
-    #[arg(
-        long,
-        value_name = "ID",
-        requires = "github_app_id",
-        env = "BELAY_GITHUB_APP_INSTALLATION_ID"
-    )]
-    pub github_app_installation_id: Option<u64>,
-
-    /// CA certificates (PEM) to trust for GitHub, in addition to the system's
-    #[arg(long, value_name = "FILE", env = "BELAY_GITHUB_CA_FILE")]
-    pub github_ca_file: Option<PathBuf>,
-}
-
 impl Cli {
     /// Parses the command line and the environment. As usual with clap, `--help` and `--version`
     /// are returned as errors.
@@ -140,24 +86,24 @@ impl Cli {
     pub fn usage_error(subcommand: &str, message: impl std::fmt::Display) -> clap::Error {
         let mut command = Self::definition();
         command.build();
-        let command = command.find_subcommand_mut(subcommand);
+
         let kind = clap::error::ErrorKind::ValueValidation;
-        match command {
+        match command.find_subcommand_mut(subcommand) {
             Some(command) => command.error(kind, message),
             None => clap::Error::raw(kind, message),
         }
     }
 
-    fn definition() -> Clap {
+    fn definition() -> ClapCommand {
         Self::command().mut_subcommands(|command| command.mut_args(without_empty_variable))
     }
 }
 
 /// Treats an empty environment variable as unset, because manifests often contain them.
 fn without_empty_variable(argument: Arg) -> Arg {
-    let is_empty = |name: &OsStr| env::var_os(name).is_some_and(|value| value.is_empty());
-    let is_unset = argument.get_env().is_some_and(is_empty);
-    if is_unset { argument.env(Resettable::Reset) } else { argument }
+    let Some(variable) = argument.get_env() else { return argument };
+    let is_empty = env::var_os(variable).is_some_and(|value| value.is_empty());
+    if is_empty { argument.env(Resettable::Reset) } else { argument }
 }
 
 #[cfg(test)]

@@ -10,8 +10,7 @@ use belay_api::{AnnotationPrefix, Duration, names};
 use belay_engine::workload::WorkloadKind;
 use clap::{ArgAction, Args, ValueEnum};
 
-use super::{GithubArguments, values};
-use crate::config::{CredentialRule, RegistryRule, RepoRule};
+use super::{CredentialRule, GithubArguments, RegistryRule, RepoRule, values};
 
 #[derive(Debug, Args)]
 pub struct Run {
@@ -57,7 +56,7 @@ pub struct Run {
         long,
         value_name = "NAME",
         default_value = names::IMAGE_FIELD_MANAGER,
-        value_parser = values::own_manager,
+        value_parser = values::belay_field_manager,
         env = "BELAY_FIELD_MANAGER"
     )]
     pub field_manager: String,
@@ -76,7 +75,7 @@ pub struct Run {
     #[arg(
         long,
         value_name = "NAME",
-        value_parser = values::manager,
+        value_parser = values::field_manager,
         env = "BELAY_MIGRATE_FROM_FIELD_MANAGER"
     )]
     pub migrate_from_field_manager: Option<String>,

@@ -1,9 +1,10 @@
 //! Parsers for the values of single options.
 
-use std::collections::BTreeSet;
-
 use belay_adapters::registry::Image;
-use belay_api::{Duration, limits, names::is_dns1123_subdomain};
+use belay_api::{
+    Duration, limits,
+    names::{self, is_dns1123_subdomain},
+};
 use belay_engine::{
     annotations::{is_gitops, is_kubectl},
     workload::WorkloadKind,
@@ -24,7 +25,9 @@ impl InvalidValue {
 type Parsed<T> = Result<T, InvalidValue>;
 
 /// The range of the poll interval, in seconds.
-const INTERVALS: std::ops::RangeInclusive<u64> = 1..=86_400;
+const POLL_INTERVAL_SECONDS: std::ops::RangeInclusive<u64> = 1..=86_400;
+/// Kubernetes' limit on a DNS label, and on the name in an annotation's key.
+const MAX_LABEL_LENGTH: usize = 63;
 
 pub(super) fn workload_kind(text: &str) -> Parsed<WorkloadKind> {
     match text.parse() {
@@ -35,7 +38,7 @@ pub(super) fn workload_kind(text: &str) -> Parsed<WorkloadKind> {
 
 pub(super) fn namespace(text: &str) -> Parsed<String> {
     // A namespace is a single DNS label.
-    if text.len() <= 63 && is_dns1123_subdomain(text) && !text.contains('.') {
+    if text.len() <= MAX_LABEL_LENGTH && is_dns1123_subdomain(text) && !text.contains('.') {
         return Ok(text.to_owned());
     }
     let rule = "expected the name of a namespace: at most 63 lower-case letters, digits and '-'";
@@ -58,15 +61,12 @@ pub(super) fn object_name(text: &str) -> Parsed<String> {
 }
 
 /// Parses the name of Belay's own field manager.
-pub(super) fn own_manager(text: &str) -> Parsed<String> {
-    use belay_api::names;
+pub(super) fn belay_field_manager(text: &str) -> Parsed<String> {
+    let reserved =
+        [names::PAUSE_FIELD_MANAGER, names::STATUS_FIELD_MANAGER, names::PLUGIN_FIELD_MANAGER];
 
-    let reserved: BTreeSet<_> =
-        [names::PAUSE_FIELD_MANAGER, names::STATUS_FIELD_MANAGER, names::PLUGIN_FIELD_MANAGER]
-            .into();
-
-    let name = manager(text)?;
-    if reserved.contains(name.as_str()) {
+    let name = field_manager(text)?;
+    if reserved.contains(&name.as_str()) {
         return Err(InvalidValue::new("another part of Belay writes under this name"));
     }
     if name == "helm" {
@@ -76,9 +76,9 @@ pub(super) fn own_manager(text: &str) -> Parsed<String> {
 }
 
 /// Parses the name of a field manager, which must not be kubectl's or a GitOps controller's.
-pub(super) fn manager(text: &str) -> Parsed<String> {
-    let is_printable = |c: char| c.is_ascii_graphic();
-    if text.is_empty() || text.len() > limits::FIELD_MANAGER || !text.chars().all(is_printable) {
+pub(super) fn field_manager(text: &str) -> Parsed<String> {
+    let is_printable = text.chars().all(|c| c.is_ascii_graphic());
+    if text.is_empty() || text.len() > limits::FIELD_MANAGER || !is_printable {
         let rule =
             "expected the name of a field manager: at most 128 visible characters without spaces";
         return Err(InvalidValue::new(rule));
@@ -95,17 +95,9 @@ pub(super) fn manager(text: &str) -> Parsed<String> {
 
 /// Parses a full annotation key that belongs to neither KEDA nor Kubernetes.
 pub(super) fn annotation_key(text: &str) -> Parsed<String> {
-    let rule = || InvalidValue::new("expected the whole key of an annotation: PREFIX/NAME");
-    let (prefix, name) = text.split_once('/').ok_or_else(rule)?;
-
-    let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    let is_alphanumeric = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
-    let is_name = name.len() <= 63
-        && name.chars().all(is_word)
-        && is_alphanumeric(name.chars().next())
-        && is_alphanumeric(name.chars().next_back());
-    if !is_name || !is_dns1123_subdomain(prefix) {
-        return Err(rule());
+    let (prefix, name) = text.split_once('/').unwrap_or_default();
+    if !is_annotation_name(name) || !is_dns1123_subdomain(prefix) {
+        return Err(InvalidValue::new("expected the whole key of an annotation: PREFIX/NAME"));
     }
 
     let is_reserved = ["keda.sh", "kubernetes.io", "k8s.io"]
@@ -119,11 +111,20 @@ pub(super) fn annotation_key(text: &str) -> Parsed<String> {
     Ok(text.to_owned())
 }
 
+/// Whether Kubernetes accepts this as the part of an annotation's key after the slash.
+fn is_annotation_name(name: &str) -> bool {
+    name.len() <= MAX_LABEL_LENGTH
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
+        && name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.ends_with(|c: char| c.is_ascii_alphanumeric())
+}
+
 /// Parses the base URL of an API.
-pub(super) fn api(text: &str) -> Parsed<Url> {
+pub(super) fn api_url(text: &str) -> Parsed<Url> {
     let url: Url = text
         .parse()
         .map_err(|_| InvalidValue::new("expected a URL such as https://api.github.com"))?;
+
     let is_http = matches!(url.scheme(), "https" | "http") && url.host_str().is_some();
     let is_plain = url.query().is_none() && url.fragment().is_none();
     if !is_http || !is_plain {
@@ -142,18 +143,22 @@ pub(super) fn duration(text: &str) -> Parsed<Duration> {
 
 pub(super) fn interval(text: &str) -> Parsed<Duration> {
     let interval = duration(text)?;
-    if INTERVALS.contains(&interval.as_secs()) {
+    if POLL_INTERVAL_SECONDS.contains(&interval.as_secs()) {
         return Ok(interval);
     }
     Err(InvalidValue::new("expected a duration from 1s to 24h"))
 }
 
 /// Normalizes a registry host as image references do: `docker.io` for Docker Hub.
-pub(crate) fn registry_host(text: &str) -> Option<String> {
+pub(super) fn registry_host(text: &str) -> Option<String> {
     let text = text.to_ascii_lowercase();
     let image = Image::parse(&format!("{text}/a/b")).ok()?;
+
     // A name without a dot or a port parses as a path on Docker Hub, not as a host.
-    (image.repository() == "a/b").then(|| image.registry().to_owned())
+    if image.repository() != "a/b" {
+        return None;
+    }
+    Some(image.registry().to_owned())
 }
 
 /// Parses `HOST=HOST[/PATH]`.
@@ -226,7 +231,7 @@ mod tests {
         #[case] name: &str,
         #[case] is_valid: bool,
     ) {
-        assert_eq!(own_manager(name).is_ok(), is_valid);
+        assert_eq!(belay_field_manager(name).is_ok(), is_valid);
     }
 
     #[rstest]

@@ -3,18 +3,15 @@
 //! The operator's credentials can read more than any one team should. Without these rules, whoever
 //! may annotate a workload could use them to read another team's private repository or images.
 
-use std::{fmt, str::FromStr};
-
 use belay_adapters::registry::Image;
-use glob::{MatchOptions, Pattern};
 
-use crate::cli::{InvalidValue, registry_host};
+use crate::cli::{CredentialRule, RegistryRule, RepoRule};
 
 /// Which repositories, registries and credentials each namespace may use.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Allow {
     /// Whether a private repository needs a matching rule.
-    private_by_rule: bool,
+    private_repos_need_rule: bool,
     repos: Vec<RepoRule>,
     registries: Vec<RegistryRule>,
     deployments: Vec<RepoRule>,
@@ -32,7 +29,7 @@ impl Allow {
         registries: Vec<RegistryRule>,
     ) -> Self {
         Self {
-            private_by_rule: shared_credential || !repos.is_empty(),
+            private_repos_need_rule: shared_credential || !repos.is_empty(),
             repos,
             registries,
             deployments: Vec::new(),
@@ -54,15 +51,12 @@ impl Allow {
 
     /// Whether the operator's own registry credentials may be used for this namespace and image.
     pub(crate) fn shares_credentials(&self, namespace: &str, image: &Image) -> bool {
-        let covers = |rule: &CredentialRule| {
-            rule.namespace.matches(namespace)
-                && rule.images.covers(image.registry(), image.repository())
-        };
-        self.credentials.as_ref().is_none_or(|rules| rules.iter().any(covers))
+        let Some(rules) = &self.credentials else { return true };
+        rules.iter().any(|rule| rule.covers(namespace, image))
     }
 
     /// Returns the `repos` that a namespace may deploy, or `None` if there are no deployment rules.
-    pub(crate) fn deployable<'r>(
+    pub(crate) fn deployable_repos<'r>(
         &self,
         namespace: &str,
         repos: impl Iterator<Item = &'r str>,
@@ -78,14 +72,14 @@ impl Allow {
     /// Whether a namespace's workloads may follow the repository `OWNER/NAME`. A public one is
     /// always allowed, because anyone can read it.
     pub fn may_follow(&self, namespace: &str, repo: &str, private: bool) -> bool {
-        let needs_rule = private && self.private_by_rule;
+        let needs_rule = private && self.private_repos_need_rule;
         !needs_rule || self.repos.iter().any(|rule| rule.covers(namespace, repo))
     }
 
     /// Whether Belay may query `repository` on `registry`, both spelled as in [`Image`]. Without
     /// rules, only the `live` registries are allowed: the kubelet already pulls the workload's
     /// images from them.
-    pub fn may_ask<'a>(
+    pub fn may_query<'a>(
         &self,
         registry: &str,
         repository: &str,
@@ -106,149 +100,23 @@ impl Allow {
     /// Whether an image may be applied to a workload. The registry rules also bind Rollbacks, which
     /// skip the image check, and images that anyone wrote into a Release.
     pub fn may_run(&self, image: &str) -> bool {
-        self.registries.is_empty()
-            || Image::parse(image).is_ok_and(|image| {
-                self.registries.iter().any(|rule| rule.covers(image.registry(), image.repository()))
-            })
-    }
-}
-
-/// A rule of `--allow-repo`: `NS=OWNER/NAME`. In each part, `*` matches any text and `?` any
-/// character, but neither matches a slash.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RepoRule {
-    namespace: Pattern,
-    owner: Pattern,
-    name: Pattern,
-}
-
-impl RepoRule {
-    fn covers(&self, namespace: &str, repo: &str) -> bool {
-        // GitHub's names are case-insensitive, and namespaces are always lower case.
-        let options = MatchOptions { case_sensitive: false, ..MatchOptions::default() };
-        let matches = |pattern: &Pattern, text| pattern.matches_with(text, options);
-        repo.split_once('/').is_some_and(|(owner, name)| {
-            matches(&self.namespace, namespace)
-                && matches(&self.owner, owner)
-                && matches(&self.name, name)
-        })
-    }
-}
-
-impl FromStr for RepoRule {
-    type Err = InvalidValue;
-
-    fn from_str(text: &str) -> Result<Self, InvalidValue> {
-        let invalid = || {
-            InvalidValue::new(
-                "expected NAMESPACE=OWNER/NAME, each of them with * for any text and ? for any \
-                 character",
-            )
-        };
-        let part = |text| pattern(text).ok_or_else(invalid);
-        let (namespace, repo) = text.split_once('=').ok_or_else(invalid)?;
-        let (owner, name) = repo.split_once('/').ok_or_else(invalid)?;
-        Ok(Self { namespace: part(namespace)?, owner: part(owner)?, name: part(name)? })
-    }
-}
-
-impl fmt::Display for RepoRule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}/{}", self.namespace, self.owner, self.name)
-    }
-}
-
-/// Parses a pattern in which `*` matches any text and `?` any character.
-fn pattern(text: &str) -> Option<Pattern> {
-    let is_known = |c: char| c.is_ascii_alphanumeric() || "-_.*?".contains(c);
-    // Reject `**`, which the glob library treats as a recursive match.
-    let is_valid = !text.is_empty() && text.chars().all(is_known) && !text.contains("**");
-    if is_valid { Pattern::new(text).ok() } else { None }
-}
-
-/// A rule of `--registry-credentials-for`. The host has no wildcards, because anyone can create a
-/// registry in a cloud's domain.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CredentialRule {
-    namespace: Pattern,
-    pub(super) images: RegistryRule,
-}
-
-impl FromStr for CredentialRule {
-    type Err = InvalidValue;
-
-    fn from_str(text: &str) -> Result<Self, InvalidValue> {
-        let invalid = || {
-            InvalidValue::new("expected NAMESPACE=HOST[/PATH]; only the namespace may have * and ?")
-        };
-        let (namespace, images) = text.split_once('=').ok_or_else(invalid)?;
-        let images = images.strip_suffix("/*").unwrap_or(images);
-        Ok(Self {
-            namespace: pattern(namespace).ok_or_else(invalid)?,
-            images: images.parse().map_err(|_| invalid())?,
-        })
-    }
-}
-
-/// A rule of `--allow-registry`: a whole registry, or the repositories under a path.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RegistryRule {
-    pub(super) registry: String,
-    path: Option<String>,
-}
-
-impl RegistryRule {
-    fn covers(&self, registry: &str, repository: &str) -> bool {
-        let is_below = |path: &String| {
-            let rest = repository.strip_prefix(path.as_str());
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
-        self.registry == registry && self.path.as_ref().is_none_or(is_below)
-    }
-}
-
-impl FromStr for RegistryRule {
-    type Err = InvalidValue;
-
-    fn from_str(text: &str) -> Result<Self, InvalidValue> {
-        let invalid = || {
-            InvalidValue::new(
-                "expected HOST[:PORT][/PATH], the registry and a path as images name them",
-            )
-        };
-
-        let (host, path) = match text.split_once('/') {
-            Some((host, path)) => (host, Some(path)),
-            None => (text, None),
-        };
-        let registry = registry_host(host).ok_or_else(invalid)?;
-        if let Some(path) = path {
-            // Append a segment, because a single one on Docker Hub would gain the prefix
-            // `library/`.
-            let image = Image::parse(&format!("{registry}/{path}/x")).map_err(|_| invalid())?;
-            let is_path = image.repository().strip_suffix("/x") == Some(path);
-            if !is_path || image.digest().is_some() {
-                return Err(invalid());
-            }
+        if self.registries.is_empty() {
+            return true;
         }
-        Ok(Self { registry, path: path.map(str::to_owned) })
-    }
-}
 
-impl fmt::Display for RegistryRule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.path {
-            Some(path) => write!(f, "{}/{path}", self.registry),
-            None => f.write_str(&self.registry),
-        }
+        let Ok(image) = Image::parse(image) else { return false };
+        self.registries.iter().any(|rule| rule.covers(image.registry(), image.repository()))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::str::FromStr;
+
     use rstest::rstest;
 
     use super::*;
+    use crate::cli::InvalidValue;
 
     fn rules<T: FromStr<Err = InvalidValue>>(texts: &[&str]) -> Vec<T> {
         texts.iter().map(|text| text.parse().unwrap()).collect()
@@ -314,7 +182,7 @@ mod tests {
         let allow = Allow::new(true, Vec::new(), rules(listed));
         let image = Image::parse(image).unwrap();
         let live = live.iter().copied();
-        assert_eq!(allow.may_ask(image.registry(), image.repository(), live), expected);
+        assert_eq!(allow.may_query(image.registry(), image.repository(), live), expected);
     }
 
     #[rstest]
@@ -331,50 +199,5 @@ mod tests {
     ) {
         let allow = Allow::new(true, Vec::new(), rules(listed));
         assert_eq!(allow.may_run(image), expected);
-    }
-
-    #[rstest]
-    #[case("acme/web")]
-    #[case("shop=acme")]
-    #[case("shop=acme/web/x")]
-    #[case("=acme/web")]
-    #[case("shop=/web")]
-    #[case("shop=acme/")]
-    #[case("shop=acme/**")]
-    #[case("shop=acme/[a-z]")]
-    #[case("shop=acme/web ")]
-    #[case("")]
-    fn an_invalid_repository_rule_is_refused(#[case] text: &str) {
-        text.parse::<RepoRule>().unwrap_err();
-    }
-
-    #[rstest]
-    #[case("")]
-    #[case("registry")]
-    #[case("https://ghcr.io")]
-    #[case("ghcr.io/")]
-    #[case("ghcr.io/acme/")]
-    #[case("ghcr.io//acme")]
-    #[case("ghcr.io/Acme")]
-    #[case("ghcr.io/acme:1")]
-    #[case("ghcr.io/*")]
-    fn an_invalid_registry_rule_is_refused(#[case] text: &str) {
-        text.parse::<RegistryRule>().unwrap_err();
-    }
-
-    #[rstest]
-    #[case("team-*=acme/web", "team-*=acme/web")]
-    fn a_rule_about_repositories_prints_as_it_is_written(
-        #[case] text: &str,
-        #[case] printed: &str,
-    ) {
-        assert_eq!(text.parse::<RepoRule>().unwrap().to_string(), printed);
-    }
-
-    #[rstest]
-    #[case("GHCR.io/acme", "ghcr.io/acme")]
-    #[case("index.docker.io", "docker.io")]
-    fn a_rule_about_registries_prints_in_one_spelling(#[case] text: &str, #[case] printed: &str) {
-        assert_eq!(text.parse::<RegistryRule>().unwrap().to_string(), printed);
     }
 }

@@ -1,15 +1,8 @@
 //! The configuration of Argo Rollouts and Argo CD.
 
-use belay_adapters::{
-    argocd::ArgoCd,
-    egress::{self, Proxy},
-    registry::HostPolicy,
-};
+use belay_adapters::{argocd::ArgoCd, egress::Proxy, registry::HostPolicy};
 
-use super::{
-    ConfigError,
-    forge::{certificates, is_loopback},
-};
+use super::{ConfigError, tls};
 use crate::cli::Run;
 
 #[derive(Debug, Clone, Default)]
@@ -27,14 +20,12 @@ pub(super) fn argocd(
     let (Some(url), Some(token_file)) = (&run.argocd_url, run.argocd_token_file.clone()) else {
         return Ok(None);
     };
-    if url.scheme() != "https" && !is_loopback(url) && hosts.check(url).is_err() {
-        return Err(ConfigError::PlainArgoCd);
+    if !tls::may_send_token(url, hosts) {
+        return Err(ConfigError::ArgoCdWithoutTls);
     }
 
-    let tls_error = |source| ConfigError::Tls { what: "Argo CD", source };
-    let ca = certificates("--argocd-ca-file", run.argocd_ca_file.as_deref())?;
-    let http = egress::builder(&ca, proxy).map_err(|error| tls_error(error.into()))?;
-    let http = http.build().map_err(|error| tls_error(error.into()))?;
+    let ca = tls::certificates("--argocd-ca-file", run.argocd_ca_file.as_deref())?;
+    let http = tls::http_client("Argo CD", &ca, proxy)?;
 
     // Strip any password, because the URL appears in the status of Rollbacks.
     let url = url.origin().ascii_serialization() + url.path().trim_end_matches('/');

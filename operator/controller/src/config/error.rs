@@ -1,49 +1,69 @@
 //! Errors in the operator's configuration.
 
-use std::{net::SocketAddr, path::PathBuf};
+use std::{error::Error, net::SocketAddr, path::PathBuf};
 
 /// Options contradict each other, or name files that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// Argo CD's token would be sent without TLS.
     #[error("--argocd-url has no TLS: use https, or name it in --allow-host as http://HOST:PORT")]
-    PlainArgoCd,
+    ArgoCdWithoutTls,
+
     #[error(
-        "--proxy: expected http://HOST:PORT or https://HOST:PORT; a user and password belong in --proxy-credentials-file"
+        "--proxy: expected http://HOST:PORT or https://HOST:PORT; a user and password belong in \
+         --proxy-credentials-file"
     )]
     ProxyUrl,
+
     #[error("read --proxy-credentials-file: {0}")]
     ProxyLogin(String),
+
     #[error(
-        "--proxy: only named registries are asked through a proxy; name them with --allow-registry"
+        "--proxy: only named registries are asked through a proxy; name them with \
+         --allow-registry"
     )]
     ProxyWithoutHosts,
+
     #[error(
         "--admin-bind {bind}: the debug pages would be open to everybody who reaches it; \
          use a loopback address, or give --admin-token-file"
     )]
-    OpenAdmin { bind: SocketAddr },
+    UnprotectedDebugPages { bind: SocketAddr },
+
     #[error("--admin-bind {bind}: --health-bind is the same; use another port")]
-    SameBind { bind: SocketAddr },
+    SameListenAddress { bind: SocketAddr },
+
     #[error(
         "--migrate-from-field-manager {manager}: --field-manager is the same; \
          leave one of them out"
     )]
     MigratesFromItself { manager: String },
+
     /// GitHub's token would be sent without TLS.
     #[error(
         "--github-url {url}: it would be contacted without TLS; \
          use https, or name it with --allow-host http://HOST:PORT"
     )]
-    PlainForge { url: String },
+    GithubWithoutTls { url: String },
+
     #[error("--registry-mirror {registry}={second}: {first} is already its mirror; choose one")]
     TwoMirrors { registry: String, first: String, second: String },
+
     #[error("read the certificates of {option} from {path:?}")]
     Certificates { option: &'static str, path: PathBuf, source: std::io::Error },
+
     #[error("read the certificates of {option} from {path:?}: expected PEM CERTIFICATE blocks")]
     NoCertificate { option: &'static str, path: PathBuf },
+
     #[error("{option} {text}: {problem}")]
     Subscription { option: &'static str, text: String, problem: String },
-    #[error("set up TLS for {what}")]
-    Tls { what: &'static str, source: Box<dyn std::error::Error + Send + Sync> },
+
+    #[error("set up TLS for {server}")]
+    Tls { server: &'static str, source: Box<dyn Error + Send + Sync> },
+}
+
+impl ConfigError {
+    pub(super) fn tls(server: &'static str, source: impl Error + Send + Sync + 'static) -> Self {
+        Self::Tls { server, source: Box::new(source) }
+    }
 }

@@ -1,21 +1,17 @@
 //! The configuration of the GitHub client.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::path::PathBuf;
 
 use belay_adapters::{
     Clock,
-    egress::{self, Proxy},
+    egress::Proxy,
     forge::{AppKey, Client, Credential, Settings},
     registry::HostPolicy,
 };
 use belay_api::Duration;
 use reqwest::Url;
-use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
-use super::ConfigError;
+use super::{ConfigError, tls};
 use crate::cli::GithubArguments;
 
 #[derive(Debug, Clone)]
@@ -35,16 +31,15 @@ impl ForgeConfig {
     /// Validates the GitHub options.
     ///
     /// # Errors
-    /// [`ConfigError::PlainForge`] if the URL has no TLS, is not loopback, and is not allowed by
-    /// `hosts`.
-    pub fn of(
+    /// Fails if the token would be sent without TLS.
+    pub fn from_arguments(
         github: &GithubArguments,
         interval: Duration,
         hosts: &HostPolicy,
     ) -> Result<Self, ConfigError> {
         let base = github.github_url.clone();
-        if base.scheme() != "https" && !is_loopback(&base) && hosts.check(&base).is_err() {
-            return Err(ConfigError::PlainForge { url: base.to_string() });
+        if !tls::may_send_token(&base, hosts) {
+            return Err(ConfigError::GithubWithoutTls { url: base.to_string() });
         }
 
         let credential = credential(github);
@@ -53,14 +48,12 @@ impl ForgeConfig {
 
     /// Builds the client. It fails if the certificates cannot be used.
     pub fn client(&self, clock: Clock) -> Result<Client, ConfigError> {
-        let tls_error = |source| ConfigError::Tls { what: "GitHub", source };
-        let ca = certificates("--github-ca-file", self.ca_file.as_deref())?;
-        let http =
-            egress::builder(&ca, self.proxy.as_ref()).map_err(|error| tls_error(error.into()))?;
-        let http = http.build().map_err(|error| tls_error(error.into()))?;
+        let ca = tls::certificates("--github-ca-file", self.ca_file.as_deref())?;
+        let http = tls::http_client("GitHub", &ca, self.proxy.as_ref())?;
 
         let settings = Settings::new(self.base.clone(), self.credential.clone(), http);
-        Client::new(Settings { clock, ..settings }).map_err(|error| tls_error(error.into()))
+        Client::new(Settings { clock, ..settings })
+            .map_err(|error| ConfigError::tls("GitHub", error))
     }
 }
 
@@ -75,33 +68,5 @@ fn credential(github: &GithubArguments) -> Credential {
     match &github.github_token_file {
         Some(file) => Credential::TokenFile(file.clone()),
         None => Credential::Anonymous,
-    }
-}
-
-/// Whether the URL points to this machine.
-pub(super) fn is_loopback(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default();
-    let ipv6 = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    let address = ipv6.unwrap_or(host).parse::<std::net::IpAddr>();
-    host == "localhost" || address.is_ok_and(|address| address.is_loopback())
-}
-
-/// Reads the certificates in a PEM file, if one is given.
-pub(super) fn certificates(
-    option: &'static str,
-    file: Option<&Path>,
-) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
-    let Some(path) = file else { return Ok(Vec::new()) };
-    let path = path.to_owned();
-    let pem = match fs::read(&path) {
-        Ok(pem) => pem,
-        Err(source) => return Err(ConfigError::Certificates { option, path, source }),
-    };
-
-    match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
-        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
-        // The usual cause is that the wrong key of a Secret was mounted, so the error must not
-        // quote the file.
-        Ok(_) | Err(_) => Err(ConfigError::NoCertificate { option, path }),
     }
 }

@@ -8,6 +8,7 @@ mod notifications;
 mod options;
 mod proxy;
 mod registry;
+mod tls;
 
 use std::{net::SocketAddr, path::PathBuf};
 
@@ -16,11 +17,7 @@ use belay_api::Duration;
 use belay_engine::settings::{Settings, Windows};
 
 pub use self::{
-    allow::{Allow, CredentialRule, RegistryRule, RepoRule},
-    argo::AnalysisConfig,
-    error::ConfigError,
-    forge::ForgeConfig,
-    options::Options,
+    allow::Allow, argo::AnalysisConfig, error::ConfigError, forge::ForgeConfig, options::Options,
     registry::RegistryConfig,
 };
 use crate::{admin::Access, cli::Run};
@@ -38,13 +35,20 @@ pub struct Config {
     pub admin_bind: SocketAddr,
     /// The file with the token for the debug pages.
     pub admin_token_file: Option<PathBuf>,
-    /// The webhook's listen address, and the file with its secrets.
-    pub webhook: Option<(SocketAddr, PathBuf)>,
+    /// `None` if the webhook is off.
+    pub webhook: Option<WebhookConfig>,
+}
+
+/// The server through which GitHub and registries announce new versions.
+#[derive(Debug, Clone)]
+pub struct WebhookConfig {
+    pub bind: SocketAddr,
+    pub secret_file: PathBuf,
 }
 
 impl Config {
     /// Builds the configuration, and checks that the options are consistent.
-    pub fn of(run: &Run) -> Result<Self, ConfigError> {
+    pub fn from_arguments(run: &Run) -> Result<Self, ConfigError> {
         if run.migrate_from_field_manager.as_ref() == Some(&run.field_manager) {
             return Err(ConfigError::MigratesFromItself { manager: run.field_manager.clone() });
         }
@@ -52,17 +56,21 @@ impl Config {
 
         let hosts = HostPolicy::new(run.allow_host.iter().cloned());
         let proxy = proxy::proxy(run)?;
-        let mut forge = ForgeConfig::of(&run.github, run.poll_interval, &hosts)?;
+        let mut forge = ForgeConfig::from_arguments(&run.github, run.poll_interval, &hosts)?;
         forge.proxy.clone_from(&proxy);
+
+        let secret_file = run.webhook_secret_file.clone();
+        let webhook =
+            secret_file.map(|secret_file| WebhookConfig { bind: run.webhook_bind, secret_file });
 
         Ok(Self {
             engine: engine_settings(run),
-            options: Options::of(run, &forge.credential, &hosts, proxy)?,
+            options: Options::from_arguments(run, &forge.credential, &hosts, proxy)?,
             forge,
             health_bind: run.health_bind,
             admin_bind: run.admin_bind,
             admin_token_file: run.admin_token_file.clone(),
-            webhook: run.webhook_secret_file.clone().map(|file| (run.webhook_bind, file)),
+            webhook,
         })
     }
 
@@ -79,12 +87,12 @@ impl Config {
 fn check_admin_bind(run: &Run) -> Result<(), ConfigError> {
     let bind = run.admin_bind;
     if !bind.ip().is_loopback() && run.admin_token_file.is_none() {
-        return Err(ConfigError::OpenAdmin { bind });
+        return Err(ConfigError::UnprotectedDebugPages { bind });
     }
 
     // For port 0, the system gives each server a different free port.
     if bind == run.health_bind && bind.port() != 0 {
-        return Err(ConfigError::SameBind { bind });
+        return Err(ConfigError::SameListenAddress { bind });
     }
     Ok(())
 }

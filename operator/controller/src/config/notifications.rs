@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt::Display, str::FromStr};
 use belay_adapters::{egress::Proxy, notify::Settings, registry::HostPolicy};
 use belay_engine::notification::{GithubSite, Subscription};
 
-use super::{ConfigError, forge::certificates};
+use super::{ConfigError, tls::certificates};
 use crate::cli::Run;
 
 /// The subscription of each webhook, by the webhook's name.
@@ -39,37 +39,34 @@ fn subscriptions(run: &Run) -> Result<Subscriptions, ConfigError> {
     }
 
     for text in &run.notify_namespace {
-        let (subscription, namespace) = parse("--notify-namespace", text, &mut subscriptions)?;
+        let (subscription, namespace) =
+            parse_option("--notify-namespace", text, &mut subscriptions)?;
         subscription.namespaces.push(namespace);
     }
     for text in &run.notify_type {
-        let (subscription, kind) = parse("--notify-type", text, &mut subscriptions)?;
+        let (subscription, kind) = parse_option("--notify-type", text, &mut subscriptions)?;
         subscription.types.push(kind);
     }
     for text in &run.notify_format {
-        let (subscription, format) = parse("--notify-format", text, &mut subscriptions)?;
+        let (subscription, format) = parse_option("--notify-format", text, &mut subscriptions)?;
         subscription.format = format;
     }
     Ok(subscriptions)
 }
 
 /// Reads `NAME=VALUE`, and returns the subscription of that name with the value.
-fn parse<'s, Value: FromStr<Err: Display>>(
+fn parse_option<'s, Value: FromStr<Err: Display>>(
     option: &'static str,
     text: &str,
     subscriptions: &'s mut Subscriptions,
 ) -> Result<(&'s mut Subscription, Value), ConfigError> {
-    let invalid =
-        |problem: String| ConfigError::Subscription { option, text: text.to_owned(), problem };
-
     let (name, value) = text.split_once('=').unwrap_or_default();
-    match subscriptions.get_mut(name) {
-        Some(subscription) if !value.is_empty() => {
-            let value = value.parse::<Value>().map_err(|error| invalid(error.to_string()))?;
-            Ok((subscription, value))
-        }
-        _ => Err(invalid(
-            "expected NAME=VALUE, where NAME is the last part of a --notify-dir".to_owned(),
-        )),
-    }
+    let problem = match subscriptions.get_mut(name) {
+        Some(subscription) if !value.is_empty() => match value.parse::<Value>() {
+            Ok(value) => return Ok((subscription, value)),
+            Err(error) => error.to_string(),
+        },
+        _ => "expected NAME=VALUE, where NAME is the last part of a --notify-dir".to_owned(),
+    };
+    Err(ConfigError::Subscription { option, text: text.to_owned(), problem })
 }

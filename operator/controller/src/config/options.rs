@@ -43,7 +43,7 @@ pub struct Options {
 }
 
 impl Options {
-    pub(super) fn of(
+    pub(super) fn from_arguments(
         run: &Run,
         github: &Credential,
         hosts: &HostPolicy,
@@ -53,8 +53,11 @@ impl Options {
             ScopeKind::Cluster => None,
             ScopeKind::Namespace => Some(run.namespace.clone()),
         };
-        let analysis =
-            run.analysis.then(|| AnalysisConfig { instance_id: run.analysis_instance_id.clone() });
+        let analysis = if run.analysis {
+            Some(AnalysisConfig { instance_id: run.analysis_instance_id.clone() })
+        } else {
+            None
+        };
 
         Ok(Self {
             only,
@@ -62,7 +65,7 @@ impl Options {
             analysis,
             notify: notifications::settings(run, hosts, proxy.as_ref())?,
             argocd: argo::argocd(run, hosts, proxy.as_ref())?,
-            registry: RegistryConfig::of(run, proxy)?,
+            registry: RegistryConfig::from_arguments(run, proxy)?,
             // In a pod, the host name is the pod's name.
             holder: std::env::var("HOSTNAME").unwrap_or_else(|_| "belay-operator".to_owned()),
             lease: LEASE_DURATION,

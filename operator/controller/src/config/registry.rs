@@ -8,7 +8,7 @@ use belay_adapters::{
     registry::{Cloud, HostPolicy, Identity, Image, Registry, Settings},
 };
 
-use super::{ConfigError, forge::certificates};
+use super::{ConfigError, tls::certificates};
 use crate::cli::{IdentityKind, Run};
 
 #[derive(Debug, Clone, Default)]
@@ -31,7 +31,7 @@ pub struct RegistryConfig {
 }
 
 impl RegistryConfig {
-    pub(super) fn of(run: &Run, proxy: Option<Proxy>) -> Result<Self, ConfigError> {
+    pub(super) fn from_arguments(run: &Run, proxy: Option<Proxy>) -> Result<Self, ConfigError> {
         let mirrors = mirrors(run)?;
 
         let cloud = match run.registry_identity {
@@ -40,21 +40,23 @@ impl RegistryConfig {
             IdentityKind::Google => Some(Cloud::Google),
             IdentityKind::Azure => Some(Cloud::Azure),
         };
+        let identity =
+            cloud.map(|cloud| Identity { cloud, environment: belay_connect::environment() });
+
         Ok(Self {
             ca_file: run.registry_ca_file.clone(),
             mirrors,
             read_pull_secrets: run.read_pull_secrets,
             check_platforms: run.check_platforms,
-            hosts: hosts(run)?,
+            hosts: host_policy(run)?,
             proxy,
             credentials_file: run.registry_credentials_file.clone(),
-            identity: cloud
-                .map(|cloud| Identity { cloud, environment: belay_connect::environment() }),
+            identity,
         })
     }
 
     /// Returns the image to check: the one on the mirror, if its registry has one.
-    pub fn asked(&self, image: &Image) -> Image {
+    pub fn mirrored(&self, image: &Image) -> Image {
         match self.mirrors.get(image.registry()) {
             Some(mirror) => image.on(mirror),
             None => image.clone(),
@@ -67,8 +69,7 @@ impl RegistryConfig {
         let Self { hosts, proxy, credentials_file, identity, .. } = self.clone();
         let settings =
             Settings { ca, clock, proxy, credentials_file, identity, ..Settings::new(hosts) };
-        Registry::new(settings)
-            .map_err(|source| ConfigError::Tls { what: "registries", source: source.into() })
+        Registry::new(settings).map_err(|error| ConfigError::tls("registries", error))
     }
 }
 
@@ -91,15 +92,15 @@ fn mirrors(run: &Run) -> Result<BTreeMap<String, String>, ConfigError> {
 
 /// Builds the host policy. A registry that the administrator gives credentials for is trusted, so
 /// it may have a private address, as it does behind a private endpoint.
-fn hosts(run: &Run) -> Result<HostPolicy, ConfigError> {
+fn host_policy(run: &Run) -> Result<HostPolicy, ConfigError> {
     let trusted = run.registry_credentials_for.iter().map(|rule| rule.images.registry.as_str());
     let trusted_hosts = trusted.clone().filter_map(|host| host.parse().ok());
     let mut hosts = HostPolicy::new(run.allow_host.iter().cloned().chain(trusted_hosts));
 
     let mirrors = run.registry_mirror.iter().filter_map(|(_, mirror)| mirror.split('/').next());
-    let registries = run.allow_registry.iter().map(|rule| rule.registry.as_str()).chain(mirrors);
+    let allowed = run.allow_registry.iter().map(|rule| rule.registry.as_str());
     let registries: Vec<_> =
-        registries.chain(trusted).filter_map(|host| host.parse().ok()).collect();
+        allowed.chain(mirrors).chain(trusted).filter_map(|host| host.parse().ok()).collect();
 
     // A proxy resolves names itself, so Belay cannot check their addresses. It therefore contacts
     // only the hosts that the options name.

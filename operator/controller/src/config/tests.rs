@@ -9,7 +9,7 @@ fn config(words: &str) -> Result<Config, ConfigError> {
     let start = ["belay-operator", "run", "--namespace", "belay"];
     let cli = Cli::parse_from(start.into_iter().chain(words.split_whitespace())).unwrap();
     match cli.command {
-        Command::Run(run) => Config::of(&run),
+        Command::Run(run) => Config::from_arguments(&run),
         other => panic!("{other:?}"),
     }
 }
@@ -114,7 +114,7 @@ fn an_image_is_asked_for_on_the_mirror(
     #[case] repository: &str,
 ) {
     let registry = config("--registry-mirror docker.io=mirror.corp/hub").unwrap().options.registry;
-    let asked = registry.asked(&belay_adapters::registry::Image::parse(image).unwrap());
+    let asked = registry.mirrored(&belay_adapters::registry::Image::parse(image).unwrap());
     assert_eq!((asked.registry(), asked.repository()), (host, repository));
 }
 

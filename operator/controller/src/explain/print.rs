@@ -6,12 +6,12 @@ use belay_api::target::Gate;
 use belay_engine::{Timestamp, annotations::TargetSettings};
 use serde::Serialize;
 
-use super::Selected;
+use super::selection::SelectionResult;
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
-    pub repository: Repository,
+    pub repository: ExplainedRepository,
     /// The value of `--running`.
     pub running: Option<String>,
     /// A description of which releases are followed.
@@ -21,7 +21,7 @@ pub struct Explanation {
     /// Whether the repository has more releases than were read.
     pub truncated: bool,
     /// The candidates, best first. There are at most as many as in a target's status.
-    pub candidates: Vec<Explained>,
+    pub candidates: Vec<ExplainedCandidate>,
     /// The tag of the chosen candidate.
     pub chosen: Option<String>,
     /// When a waiting candidate becomes eligible.
@@ -33,7 +33,7 @@ pub struct Explanation {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Repository {
+pub struct ExplainedRepository {
     /// The current `owner/name`.
     pub name: String,
     pub id: u64,
@@ -49,7 +49,7 @@ pub struct Repository {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Explained {
+pub struct ExplainedCandidate {
     pub tag: String,
     pub published: Option<Timestamp>,
     /// The image tag for this release, or empty if there is none.
@@ -65,17 +65,18 @@ pub struct Explained {
 const HEADER: [&str; 6] = ["", "TAG", "PUBLISHED", "IMAGE TAG", "GATE", "WHY"];
 
 impl Explanation {
-    pub(super) fn of(
-        repository: Repository,
+    pub(super) fn new(
+        repository: ExplainedRepository,
         settings: &TargetSettings,
         running: Option<&str>,
-        selected: Selected,
+        selected: SelectionResult,
     ) -> Self {
-        let Selected { candidates, choice, eligible_at, read, truncated, unclear } = selected;
+        let SelectionResult { candidates, choice, eligible_at, read, truncated, unclear } =
+            selected;
         let candidates: Vec<_> = candidates
             .into_iter()
             .enumerate()
-            .map(|(index, candidate)| Explained {
+            .map(|(index, candidate)| ExplainedCandidate {
                 tag: candidate.tag.to_string(),
                 published: candidate.rank.published,
                 image_tag: candidate.image_tag,
@@ -84,16 +85,15 @@ impl Explanation {
                 chosen: choice == Some(index),
             })
             .collect();
+
+        let chosen = choice.and_then(|index| candidates.get(index));
         Self {
             repository,
             running: running.map(str::to_owned),
             follows: follows(settings),
             read,
             truncated,
-            chosen: candidates
-                .iter()
-                .find(|candidate| candidate.chosen)
-                .map(|candidate| candidate.tag.clone()),
+            chosen: chosen.map(|candidate| candidate.tag.clone()),
             candidates,
             again: eligible_at,
             unclear,
@@ -102,44 +102,33 @@ impl Explanation {
 
     /// Formats the inputs, a table of candidates, and the outcome.
     pub fn table(&self) -> String {
-        let mut text = String::new();
-        let Repository { name, id, private, renamed, anonymous, registry } = &self.repository;
-        let kind = if *private { "private" } else { "public" };
-        let renamed = if *renamed { ", asked for under an old name" } else { "" };
-        let without_token = if *anonymous { ", read without a token" } else { "" };
         let running =
             self.running.as_deref().unwrap_or("not given, so every release counts as newer");
 
         // Writing to a String cannot fail.
-        let _ = match (registry, anonymous) {
-            (true, true) => {
-                writeln!(text, "repository  {name} (tags, listed without a credential)")
-            }
-            (true, false) => writeln!(text, "repository  {name} (tags)"),
-            (false, _) => {
-                writeln!(text, "repository  {name} ({kind}, id {id}{renamed}{without_token})")
-            }
-        };
+        let mut text = String::new();
+        let _ = writeln!(text, "repository  {}", self.repository.describe());
         let _ = writeln!(text, "follows     {}", self.follows);
         let _ = writeln!(text, "running     {running}");
 
         if !self.candidates.is_empty() {
             text.push('\n');
-            self.rows(&mut text);
+            self.write_rows(&mut text);
         }
         let _ = writeln!(text, "\n{}", self.outcome());
         without_control_characters(&text)
     }
 
-    fn rows(&self, text: &mut String) {
+    fn write_rows(&self, text: &mut String) {
         let mut rows = vec![HEADER.map(str::to_owned)];
-        rows.extend(self.candidates.iter().map(Explained::row));
+        rows.extend(self.candidates.iter().map(ExplainedCandidate::row));
 
-        let width = |column: usize| {
-            let cells = rows.iter().filter_map(|row| row.get(column));
-            cells.map(|cell| cell.chars().count()).max().unwrap_or_default()
-        };
-        let widths = [width(0), width(1), width(2), width(3), width(4), 0];
+        let mut widths = [0; HEADER.len()];
+        for row in &rows {
+            for (width, cell) in widths.iter_mut().zip(row) {
+                *width = cell.chars().count().max(*width);
+            }
+        }
 
         for row in &rows {
             let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}"));
@@ -150,24 +139,26 @@ impl Explanation {
     }
 
     fn outcome(&self) -> String {
-        let mut text = match (&self.chosen, self.candidates.is_empty()) {
-            (Some(tag), _) => format!("{tag} would be rolled out, once its image is there."),
-            (None, true) if self.repository.registry => {
+        let mut text = match &self.chosen {
+            Some(tag) => format!("{tag} would be rolled out, once its image is there."),
+            None if !self.candidates.is_empty() => "Nothing would be rolled out.".to_owned(),
+            None if self.repository.registry => {
                 format!("There is no candidate: {}.", self.unclear.as_deref().unwrap_or("no tags"))
             }
-            (None, true) => "There is no candidate: the repository has no such release.".to_owned(),
-            (None, false) => "Nothing would be rolled out.".to_owned(),
+            None => "There is no candidate: the repository has no such release.".to_owned(),
         };
 
         if let Some(time) = self.again {
             let _ = write!(text, " That changes by itself at {time}.");
         }
+
         let shown = self.candidates.len();
         if self.repository.registry {
             text.push_str(" Only the highest tags of the running form are shown.");
         } else if shown < self.read {
             let _ = write!(text, " Of {} releases that were read, {shown} are shown.", self.read);
         }
+
         if self.truncated {
             text.push_str(" The repository has more, which are not read.");
         }
@@ -175,7 +166,22 @@ impl Explanation {
     }
 }
 
-impl Explained {
+impl ExplainedRepository {
+    fn describe(&self) -> String {
+        let Self { name, id, .. } = self;
+        if self.registry {
+            let access = if self.anonymous { ", listed without a credential" } else { "" };
+            return format!("{name} (tags{access})");
+        }
+
+        let visibility = if self.private { "private" } else { "public" };
+        let renamed = if self.renamed { ", asked for under an old name" } else { "" };
+        let access = if self.anonymous { ", read without a token" } else { "" };
+        format!("{name} ({visibility}, id {id}{renamed}{access})")
+    }
+}
+
+impl ExplainedCandidate {
     /// The cells of this candidate, in the order of [`HEADER`].
     fn row(&self) -> [String; 6] {
         let mark = if self.chosen { "*" } else { "" };
@@ -183,6 +189,7 @@ impl Explained {
         let image_tag = if self.image_tag.is_empty() { "-" } else { &self.image_tag };
         let gate = self.gate.map_or("free".to_owned(), |gate| gate.to_string());
         let message = if self.chosen { "the operator would take it" } else { &self.message };
+
         [
             mark.to_owned(),
             self.tag.clone(),

@@ -1,6 +1,6 @@
 //! Reads the source once, with the operator's own conversions.
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow, bail};
 use belay_adapters::{
     Clock,
     forge::{Forge, PollResult, View},
@@ -11,7 +11,7 @@ use belay_engine::{
     selection::{Pin, Query, ReleaseQuery, TagQuery, Versions},
 };
 
-use super::print::Repository;
+use super::print::ExplainedRepository;
 use crate::{
     cli,
     config::{ForgeConfig, RegistryConfig},
@@ -25,11 +25,12 @@ pub(super) async fn releases(
     first: ReleaseQuery,
     query_after: impl Fn(&PollResult) -> Option<Query>,
     clock: Clock,
-) -> Result<(Repository, Versions)> {
-    let client =
-        ForgeConfig::of(&arguments.github, belay_api::Duration::default(), &HostPolicy::default())
-            .and_then(|config| config.client(clock))
-            .context("prepare to ask GitHub")?;
+) -> Result<(ExplainedRepository, Versions)> {
+    // The poll interval does not matter for a single read.
+    let interval = belay_api::Duration::default();
+    let client = ForgeConfig::from_arguments(&arguments.github, interval, &HostPolicy::default())
+        .and_then(|config| config.client(clock))
+        .context("prepare to ask GitHub")?;
     let is_anonymous = client.is_anonymous();
 
     let github = Forge::new(client);
@@ -45,9 +46,17 @@ pub(super) async fn releases(
     let repo = &query.repo;
     let access = RepoAccess { may_be_private: true, is_anonymous };
     let view = View { next: reading.at, reading, is_low: false };
-    match (source_fact(&view, &query, access), view.reading.identity) {
-        (Some(Fact::Known { value: SourceAnswer::Found { releases, .. }, .. }), Ok(identity)) => {
-            let repository = Repository {
+    let fact = source_fact(&view, &query, access);
+    let answer = match fact {
+        Some(Fact::Known { value, .. }) => value,
+        Some(Fact::Unknown { why, .. }) => bail!("read {repo}: {why}"),
+        // GitHub has not given all that the query asks for.
+        None => SourceAnswer::NotFound,
+    };
+
+    match (answer, view.reading.identity) {
+        (SourceAnswer::Found { releases, .. }, Ok(identity)) => {
+            let repository = ExplainedRepository {
                 name: identity.full_name,
                 id: identity.id,
                 private: identity.private,
@@ -57,14 +66,13 @@ pub(super) async fn releases(
             };
             Ok((repository, releases))
         }
-        (Some(Fact::Known { value: SourceAnswer::Throttled { until }, .. }), _) => {
+        (SourceAnswer::Throttled { until }, _) => {
             bail!("read {repo}: GitHub asks not to be called before {until}")
         }
-        (Some(Fact::Known { value: SourceAnswer::Denied { status, .. }, .. }), _) => bail!(
+        (SourceAnswer::Denied { status, .. }, _) => bail!(
             "read {repo}: GitHub refuses the credential for {repo} ({status}); check the token or \
              App"
         ),
-        (Some(Fact::Unknown { why, .. }), _) => bail!("read {repo}: {why}"),
         _ => {
             let audience = if is_anonymous {
                 "to those without a token; a private one needs --github-token-file"
@@ -81,7 +89,7 @@ pub(super) async fn tags(
     arguments: &cli::Explain,
     TagQuery { repository, filter, fixed_tag }: TagQuery,
     clock: Clock,
-) -> Result<(Repository, Versions)> {
+) -> Result<(ExplainedRepository, Versions)> {
     // The user has named this host on their own machine, so it may have a private address.
     let hosts = arguments.allow_host.iter().cloned().chain(repository.host().parse().ok());
     let config = RegistryConfig {
@@ -97,8 +105,8 @@ pub(super) async fn tags(
     let (found, secret) = if let Some(tag) = &fixed_tag {
         let tried = registry.poll_digest(&image.with_tag(tag), credentials).await;
         let Tried { found, secret } = tried.map_err(anyhow::Error::msg)?;
-        let versions = |digest| Versions::of_fixed_tag(tag, Pin { digest, since: clock.now() });
-        (found.map(|digest| digest.map(versions)), secret)
+        let to_versions = |digest| Versions::of_fixed_tag(tag, Pin { digest, since: clock.now() });
+        (found.map(|digest| digest.map(to_versions)), secret)
     } else {
         let tried = registry.tags(&image, credentials, &[filter]).await;
         let Tried { found, secret } = tried.map_err(anyhow::Error::msg)?;
@@ -107,11 +115,19 @@ pub(super) async fn tags(
 
     let anonymous = secret.is_none();
     let hint = if anonymous { " without --registry-credentials-file" } else { "" };
-    let attempt = || format!("list {repository}{hint}");
     let missing = if fixed_tag.is_some() { "tag" } else { "repository" };
-    let versions = found.with_context(attempt)?;
-    let versions =
-        versions.context(format!("the registry has no such {missing}")).with_context(attempt)?;
-    let name = repository.to_string();
-    Ok((Repository { name, anonymous, registry: true, ..Repository::default() }, versions))
+    let versions = match found {
+        Ok(Some(versions)) => Ok(versions),
+        Ok(None) => Err(anyhow!("the registry has no such {missing}")),
+        Err(error) => Err(error.into()),
+    };
+    let versions = versions.with_context(|| format!("list {repository}{hint}"))?;
+
+    let explained = ExplainedRepository {
+        name: repository.to_string(),
+        anonymous,
+        registry: true,
+        ..ExplainedRepository::default()
+    };
+    Ok((explained, versions))
 }

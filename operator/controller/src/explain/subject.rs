@@ -9,7 +9,7 @@ use belay_engine::{
     workload::{WorkloadKind, WorkloadObject},
 };
 use kube::api::ObjectMeta;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cli;
 
@@ -23,7 +23,7 @@ pub(super) fn settings() -> Settings {
 
 pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> WorkloadFacts {
     let prefix = &settings.prefix;
-    let mut annotations = arguments.annotations.under(prefix);
+    let mut annotations = arguments.annotations.with_prefix(prefix);
     let repo = arguments.repository.to_string();
     annotations.insert(prefix.key(AnnotationKey::Repo), repo);
 
@@ -33,15 +33,8 @@ pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> Workloa
         None => image.to_owned(),
     };
 
-    let container = |name: &str| json!({ "name": name, "image": image });
-    // Create every named container. The annotation parser reports invalid names.
     let names = arguments.annotations.get(AnnotationKey::Container).unwrap_or("app");
-    let (init, ordinary): (Vec<_>, Vec<_>) =
-        names.split(',').map(str::trim).partition(|name| name.starts_with("init:"));
-    let init = init.iter().filter_map(|name| name.strip_prefix("init:"));
-    let init: Vec<_> = init.map(container).collect();
-    let ordinary: Vec<_> = ordinary.into_iter().map(container).collect();
-    let pod = json!({ "initContainers": init, "containers": ordinary });
+    let pod = pod_spec(names, &image);
 
     let metadata = ObjectMeta {
         name: Some("explained".to_owned()),
@@ -54,12 +47,26 @@ pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> Workloa
     WorkloadFacts::of(&deployment, &release)
 }
 
+/// Builds a pod with every container that the annotation `container` names, such as
+/// `app,init:migrate`. The annotation parser reports invalid names later.
+fn pod_spec(container_names: &str, image: &str) -> Value {
+    let mut init_containers = Vec::new();
+    let mut containers = Vec::new();
+    for name in container_names.split(',').map(str::trim) {
+        match name.strip_prefix("init:") {
+            Some(name) => init_containers.push(json!({ "name": name, "image": image })),
+            None => containers.push(json!({ "name": name, "image": image })),
+        }
+    }
+    json!({ "initContainers": init_containers, "containers": containers })
+}
+
 /// Formats problems with the names of options instead of annotation keys.
 pub(super) fn describe_problems(problems: &[Problem], settings: &Settings) -> String {
-    let option = |problem: &Problem| {
+    let mut messages = Vec::new();
+    for problem in problems {
         let name = settings.prefix.strip(&problem.key).unwrap_or(&problem.key);
-        let option = format!("--{name}");
-        Problem { key: option, ..problem.clone() }.to_string()
-    };
-    problems.iter().map(option).collect::<Vec<_>>().join("; ")
+        messages.push(Problem { key: format!("--{name}"), ..problem.clone() }.to_string());
+    }
+    messages.join("; ")
 }

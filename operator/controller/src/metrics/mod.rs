@@ -81,7 +81,7 @@ impl MetricConstructor<Histogram> for Buckets {
     }
 }
 
-fn add(registry: &mut Registry, definition: &Definition, metric: impl Metric) {
+fn register(registry: &mut Registry, definition: &Definition, metric: impl Metric) {
     registry.register(definition.stem(), definition.help, metric);
 }
 
@@ -104,26 +104,26 @@ impl Metrics {
             namespaces: NamespaceLabels::default(),
             sampler: Arc::default(),
         };
-        metrics.register();
+        metrics.register_all();
         metrics
     }
 
-    fn register(&mut self) {
+    fn register_all(&mut self) {
         let registry = &mut self.registry;
-        add(registry, &definitions::RECONCILES, self.reconciles.clone());
-        add(registry, &definitions::RECONCILE_DURATION, self.reconcile_duration.clone());
-        add(registry, &definitions::WRITES, self.writes.clone());
-        add(registry, &definitions::RELEASES, self.releases.clone());
-        add(registry, &definitions::ROLLBACKS, self.rollbacks.clone());
-        add(registry, &definitions::ROLLBACK_DURATION, self.rollback_durations.clone());
-        add(registry, &definitions::ROLLBACK_RETRIES, self.rollback_retries.clone());
-        add(registry, &definitions::REGISTRY_REQUESTS, self.registry_requests.clone());
-        add(registry, &definitions::NOTIFICATIONS, self.notifications.clone());
-        add(registry, &definitions::TUGS_OF_WAR, self.tugs_of_war.clone());
-        add(registry, &definitions::PAUSE_PROOFS, self.pause_proofs.clone());
-        add(registry, &definitions::PAUSE_PROOF_SECONDS, self.pause_proof_duration.clone());
+        register(registry, &definitions::RECONCILES, self.reconciles.clone());
+        register(registry, &definitions::RECONCILE_DURATION, self.reconcile_duration.clone());
+        register(registry, &definitions::WRITES, self.writes.clone());
+        register(registry, &definitions::RELEASES, self.releases.clone());
+        register(registry, &definitions::ROLLBACKS, self.rollbacks.clone());
+        register(registry, &definitions::ROLLBACK_DURATION, self.rollback_durations.clone());
+        register(registry, &definitions::ROLLBACK_RETRIES, self.rollback_retries.clone());
+        register(registry, &definitions::REGISTRY_REQUESTS, self.registry_requests.clone());
+        register(registry, &definitions::NOTIFICATIONS, self.notifications.clone());
+        register(registry, &definitions::TUGS_OF_WAR, self.tugs_of_war.clone());
+        register(registry, &definitions::PAUSE_PROOFS, self.pause_proofs.clone());
+        register(registry, &definitions::PAUSE_PROOF_SECONDS, self.pause_proof_duration.clone());
         let version = [("version", env!("CARGO_PKG_VERSION"))];
-        add(registry, &definitions::BUILD, Info::new(version));
+        register(registry, &definitions::BUILD, Info::new(version));
         registry.register_collector(Box::new(sample::SampleCollector(Arc::clone(&self.sampler))));
     }
 
@@ -133,38 +133,39 @@ impl Metrics {
         let _ = self.sampler.set(Sampler(Box::new(sample)));
     }
 
-    /// Records a reconcile. `outcome` is `settled` or the category of its error.
-    pub fn reconciled(&self, outcome: &'static str, took: Duration) {
+    /// Records a reconcile, with the label of its outcome.
+    pub fn record_reconcile(&self, outcome: &'static str, duration: Duration) {
         self.reconciles.get_or_create(&[("outcome", outcome)]).inc();
-        self.reconcile_duration.observe(took.as_secs_f64());
+        self.reconcile_duration.observe(duration.as_secs_f64());
     }
 
     /// Records a write, successful or not.
-    pub fn wrote(&self, kind: &'static str, outcome: &'static str) {
+    pub fn record_write(&self, kind: &'static str, outcome: &'static str) {
         self.writes.get_or_create(&[("kind", kind), ("outcome", outcome)]).inc();
     }
 
     /// Records that a Release's activation ended or got its verdict.
-    pub fn release_ended(&self, verdict: Verdict) {
+    pub fn record_verdict(&self, verdict: Verdict) {
         self.releases.get_or_create(&[("verdict", verdict.as_str())]).inc();
     }
 
     /// Records a finished Rollback.
-    pub fn rollback_ended(&self, ended: &RollbackEnded<'_>) {
+    pub fn record_rollback(&self, rollback: &FinishedRollback<'_>) {
         let labels = RollbackLabels {
-            status: ended.status.as_str(),
-            namespace: self.namespaces.label(ended.namespace),
-            driver: ended.driver.as_str(),
-            initiator_type: ended.initiator.as_str(),
+            status: rollback.status.as_str(),
+            namespace: self.namespaces.label(rollback.namespace),
+            driver: rollback.driver.as_str(),
+            initiator_type: rollback.initiator.as_str(),
         };
+
         self.rollbacks.get_or_create(&labels).inc();
         let duration = self.rollback_durations.get_or_create(&labels);
-        duration.observe(ended.completion.as_secs_f64());
-        self.rollback_retries.get_or_create(&labels).observe(f64::from(ended.retries));
+        duration.observe(rollback.completion.as_secs_f64());
+        self.rollback_retries.get_or_create(&labels).observe(f64::from(rollback.retries));
     }
 
     /// Records an image check and the category of its result.
-    pub fn registry_asked(&self, category: &'static str) {
+    pub fn record_image_check(&self, category: &'static str) {
         self.registry_requests.get_or_create(&[("category", category)]).inc();
     }
 
@@ -174,20 +175,20 @@ impl Metrics {
     }
 
     /// Records that events for a webhook were delivered or dropped.
-    pub fn notified(&self, webhook: &str, outcome: notify::Outcome, events: usize) {
+    pub fn record_notifications(&self, webhook: &str, outcome: notify::Outcome, events: usize) {
         let labels = [("webhook", webhook.to_owned()), ("outcome", outcome.as_str().to_owned())];
         self.notifications.get_or_create(&labels).inc_by(events as u64);
     }
 
     /// Records whether a pause or a resume was confirmed in time.
-    pub fn pause_proof(&self, outcome: PauseProof) {
+    pub fn record_pause_proof(&self, outcome: PauseProof) {
         let outcome = outcome.as_str();
         self.pause_proofs.get_or_create(&[("outcome", outcome)]).inc();
     }
 
     /// Records the time from claiming a pause to applying the image.
-    pub fn pause_proven_after(&self, took: Duration) {
-        self.pause_proof_duration.observe(took.as_secs_f64());
+    pub fn record_pause_proof_duration(&self, duration: Duration) {
+        self.pause_proof_duration.observe(duration.as_secs_f64());
     }
 
     /// Encodes the metrics in the Prometheus text format, [`Metrics::CONTENT_TYPE`].
@@ -228,7 +229,7 @@ impl PauseProof {
 
 /// A finished Rollback.
 #[derive(Debug, Clone, Copy)]
-pub struct RollbackEnded<'a> {
+pub struct FinishedRollback<'a> {
     /// The reason of its `Succeeded` condition.
     pub status: SucceededReason,
     pub namespace: &'a str,

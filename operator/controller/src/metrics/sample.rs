@@ -24,7 +24,7 @@ use super::{
 #[derive(Debug, Clone, Default)]
 pub struct Sample {
     /// Whether this replica may write.
-    pub leads: bool,
+    pub is_leader: bool,
     pub targets: u64,
     pub statuses: Vec<Arc<ReleaseTarget>>,
     pub rollbacks: Vec<Arc<Rollback>>,
@@ -45,7 +45,7 @@ pub struct ForgeSample {
 }
 
 impl ForgeSample {
-    pub fn of(poller: &Poller, now: Timestamp) -> Self {
+    pub fn from_poller(poller: &Poller, now: Timestamp) -> Self {
         Self { totals: poller.totals(), quota: poller.forge().lowest_quota(now) }
     }
 }
@@ -65,16 +65,16 @@ pub(super) struct SampleCollector(pub(super) Arc<OnceLock<Sampler>>);
 impl Collector for SampleCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let Some(Sampler(sample)) = self.0.get() else { return Ok(()) };
-        let Sample { leads, targets, statuses, rollbacks, pauses, pauses_overdue, forge } =
+        let Sample { is_leader, targets, statuses, rollbacks, pauses, pauses_overdue, forge } =
             sample();
 
         let mut series: Vec<_> =
-            statuses.iter().map(Arc::as_ref).filter_map(TargetSeries::of).collect();
+            statuses.iter().map(Arc::as_ref).filter_map(TargetSeries::from_status).collect();
         series.sort_unstable();
         let reverted = series.iter().map(|target| u64::from(target.is_reverted)).sum();
 
         let mut writer = MetricWriter(&mut encoder);
-        writer.gauge(&definitions::LEADER, leads.into())?;
+        writer.gauge(&definitions::LEADER, is_leader.into())?;
         writer.gauge(&definitions::TARGETS, targets)?;
         writer.family(&definitions::TARGET, series.iter().map(|target| (target.labels(), 1)))?;
         writer.stalled(&series)?;
@@ -83,23 +83,11 @@ impl Collector for SampleCollector {
         writer.gauge(&definitions::PAUSES, pauses)?;
         writer.gauge(&definitions::PAUSES_OVERDUE, pauses_overdue)?;
 
-        let Totals { readings, requests, not_modified, last_success } = forge.totals;
-        writer.counter(&definitions::FORGE_POLLS, readings)?;
-        writer.counter(&definitions::FORGE_REQUESTS, requests)?;
-        writer.counter(&definitions::FORGE_NOT_MODIFIED, not_modified)?;
-        if let Some(quota) = forge.quota {
-            writer.gauge(&definitions::FORGE_LIMIT, quota.limit)?;
-            writer.gauge(&definitions::FORGE_REMAINING, quota.remaining)?;
-            writer.gauge(&definitions::FORGE_RESET, seconds(quota.reset))?;
-        }
-        if let Some(time) = last_success {
-            writer.gauge(&definitions::FORGE_SUCCESS, seconds(time))?;
-        }
-        Ok(())
+        writer.github(&forge)
     }
 }
 
-fn seconds(time: Timestamp) -> u64 {
+fn unix_seconds(time: Timestamp) -> u64 {
     u64::try_from(time.as_second()).unwrap_or_default()
 }
 
@@ -154,11 +142,28 @@ impl MetricWriter<'_, '_> {
         self.family(&definitions::STALLED_BY_NAMESPACE, by_namespace)
     }
 
+    fn github(&mut self, sample: &ForgeSample) -> fmt::Result {
+        let totals = &sample.totals;
+        self.counter(&definitions::FORGE_POLLS, totals.readings)?;
+        self.counter(&definitions::FORGE_REQUESTS, totals.requests)?;
+        self.counter(&definitions::FORGE_NOT_MODIFIED, totals.not_modified)?;
+
+        if let Some(quota) = &sample.quota {
+            self.gauge(&definitions::FORGE_LIMIT, quota.limit)?;
+            self.gauge(&definitions::FORGE_REMAINING, quota.remaining)?;
+            self.gauge(&definitions::FORGE_RESET, unix_seconds(quota.reset))?;
+        }
+        if let Some(time) = totals.last_success {
+            self.gauge(&definitions::FORGE_SUCCESS, unix_seconds(time))?;
+        }
+        Ok(())
+    }
+
     fn rollback_failures(&mut self, rollbacks: &[Arc<Rollback>]) -> fmt::Result {
         let series = last_failures(rollbacks).into_iter().map(|((namespace, target), time)| {
             let labels =
                 [("namespace", namespace), ("workload_namespace", namespace), ("target", target)];
-            (labels, seconds(time))
+            (labels, unix_seconds(time))
         });
         self.family(&definitions::ROLLBACK_FAILURE, series)
     }

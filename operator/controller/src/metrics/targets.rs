@@ -29,12 +29,13 @@ pub(super) struct TargetSeries<'a> {
 
 impl<'a> TargetSeries<'a> {
     /// Returns `None` until the target has a status.
-    pub(super) fn of(target: &'a ReleaseTarget) -> Option<Self> {
+    pub(super) fn from_status(target: &'a ReleaseTarget) -> Option<Self> {
         let status = target.status.as_ref()?;
         let name = target.metadata.name.as_deref()?;
         let version = status.current.as_ref().and_then(|current| current.tag.as_deref());
         let stalled = find(&status.conditions, "Stalled").filter(|stall| stall.status == "True");
         let next = next_candidate(status);
+
         Some(Self {
             namespace: target.metadata.namespace.as_deref()?,
             target: name,
@@ -65,14 +66,19 @@ impl<'a> TargetSeries<'a> {
 /// Returns the version that waits for a person, or else the best one that the target's settings
 /// select.
 fn next_candidate(status: &TargetStatus) -> Option<&CandidateStatus> {
-    let needs_person = |candidate: &&CandidateStatus| {
-        candidate.known_gate().is_some_and(|gate| gate.attention() == Attention::Requested)
-    };
-    let is_selected = |candidate: &&CandidateStatus| {
-        candidate.known_gate().is_none_or(|gate| gate.step() > Some(UpdateStep::Policy))
-    };
     let candidates = &status.candidates;
-    candidates.iter().find(needs_person).or_else(|| candidates.iter().find(is_selected))
+    let waiting_for_person = candidates.iter().find(|candidate| needs_person(candidate));
+    waiting_for_person.or_else(|| candidates.iter().find(|candidate| is_selected(candidate)))
+}
+
+fn needs_person(candidate: &CandidateStatus) -> bool {
+    candidate.known_gate().is_some_and(|gate| gate.attention() == Attention::Requested)
+}
+
+/// Whether the candidate has passed the gates by which a target's settings select versions, such as
+/// its range.
+fn is_selected(candidate: &CandidateStatus) -> bool {
+    candidate.known_gate().is_none_or(|gate| gate.step() > Some(UpdateStep::Policy))
 }
 
 /// When a Rollback last failed, by namespace and target. The time comes from the stored object, so
@@ -101,5 +107,7 @@ fn failure_time(rollback: &Rollback) -> Option<Timestamp> {
     if !has_failed {
         return None;
     }
-    Some(status.completion_time.as_ref().unwrap_or(&result.last_transition_time).0)
+
+    let time = status.completion_time.as_ref().unwrap_or(&result.last_transition_time);
+    Some(time.0)
 }

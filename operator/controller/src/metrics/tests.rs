@@ -65,10 +65,10 @@ fn rollback(initiator: &str, result: &str, day: u8) -> Arc<Rollback> {
 /// Returns metrics in which every metric has at least one series.
 fn all_metrics() -> Metrics {
     let metrics = Metrics::new();
-    metrics.reconciled("settled", Duration::from_millis(2));
-    metrics.wrote("Release", "conflict");
-    metrics.release_ended(Verdict::Healthy);
-    metrics.rollback_ended(&RollbackEnded {
+    metrics.record_reconcile("settled", Duration::from_millis(2));
+    metrics.record_write("Release", "conflict");
+    metrics.record_verdict(Verdict::Healthy);
+    metrics.record_rollback(&FinishedRollback {
         status: SucceededReason::DeploymentSucceeded,
         namespace: "shop",
         driver: Driver::Native,
@@ -76,13 +76,13 @@ fn all_metrics() -> Metrics {
         completion: Duration::from_secs(42),
         retries: 1,
     });
-    metrics.registry_asked("throttled");
+    metrics.record_image_check("throttled");
     metrics.tug_of_war();
-    metrics.notified("chat", notify::Outcome::Dropped, 2);
-    metrics.pause_proof(PauseProof::Resumed);
-    metrics.pause_proven_after(Duration::from_millis(200));
+    metrics.record_notifications("chat", notify::Outcome::Dropped, 2);
+    metrics.record_pause_proof(PauseProof::Resumed);
+    metrics.record_pause_proof_duration(Duration::from_millis(200));
     metrics.sample_with(|| Sample {
-        leads: true,
+        is_leader: true,
         targets: 7,
         statuses: statuses(),
         rollbacks: vec![

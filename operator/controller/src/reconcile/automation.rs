@@ -17,21 +17,17 @@ use crate::{key::Key, memory::AnalysisError, operator::Operator, stores::Snapsho
 const RETRY_DELAY: SignedDuration = SignedDuration::from_mins(1);
 
 impl Operator {
-    pub(super) fn automation(
+    pub(super) fn observe_automation(
         &self,
         key: &Key,
         snapshot: &Snapshot,
         prefetched: &Prefetched,
     ) -> Automation {
-        let Some(target) = &snapshot.id else { return Automation::default() };
-        let (policies, runs) = self.stores.automation(target);
+        let Some(target) = &snapshot.target else { return Automation::default() };
+        let (policies, runs) = self.stores.policies_and_runs(target);
 
         let analysis = self.analysis.as_ref().map(|config| {
-            let error = self.memory.with(key, |state| {
-                state.analysis_error.take_if(|error| error.retry_at <= self.clock.now());
-                state.analysis_error.clone()
-            });
-            let error = error.flatten();
+            let error = self.analysis_error(key);
             AnalysisFacts {
                 runs,
                 instance_id: config.instance_id.clone(),
@@ -41,26 +37,45 @@ impl Operator {
             }
         });
 
-        let migration = self.memory.with(key, |state| MigrationFacts {
+        let migration = self.memory.if_present(key, |state| MigrationFacts {
             answer: state.migration.answers().last().cloned(),
             refused: state.job_refused.as_deref().cloned(),
         });
-        let migration = migration.unwrap_or_default();
-        let dry_runs = self.dry_runs(target);
-        let denied = self.memory.with(key, |state| state.denied.clone()).unwrap_or_default();
-        Automation { policies, analysis, migration, dry_runs, denied }
+        let denied = self.memory.if_present(key, |state| state.denied.clone());
+
+        Automation {
+            policies,
+            analysis,
+            migration: migration.unwrap_or_default(),
+            dry_runs: self.accepted_dry_runs(target),
+            denied: denied.unwrap_or_default(),
+        }
+    }
+
+    /// Returns why analysis could not be started, until it is time to try again.
+    fn analysis_error(&self, key: &Key) -> Option<AnalysisError> {
+        let error = self.memory.if_present(key, |state| {
+            state.analysis_error.take_if(|error| error.retry_at <= self.clock.now());
+            state.analysis_error.clone()
+        });
+        error.flatten()
     }
 
     pub(super) fn look_up_migration(self: &Arc<Self>, key: &Key, query: &Query) {
-        self.memory.of(key, |state| state.migration.cancel_others(query));
+        self.memory.with(key, |state| state.migration.cancel_others(query));
 
         let namespace = key.namespace().to_owned();
-        let own_query = query.clone();
-        let read = move |this: Arc<Self>, _| async move {
-            let _permit = this.lists.acquire().await;
-            let result =
-                read_migration(&this.client, &namespace, &own_query, &this.settings.prefix).await;
-            let read = this.clock.now();
+        let owned_query = query.clone();
+        let read = move |operator: Arc<Self>, _| async move {
+            let _permit = operator.list_permits.acquire().await;
+            let result = read_migration(
+                &operator.client,
+                &namespace,
+                &owned_query,
+                &operator.settings.prefix,
+            )
+            .await;
+            let read = operator.clock.now();
             match result {
                 Ok(found) => Fact::known(found, read),
                 Err(why) => Fact::Unknown { why, read },
@@ -71,10 +86,10 @@ impl Operator {
 
     pub(super) fn look_up_templates(self: &Arc<Self>, key: &Key, queries: &[TemplateQuery]) {
         let namespace = key.namespace().to_owned();
-        let own_queries = queries.to_vec();
-        let read = move |this: Arc<Self>, _| async move {
-            let _permit = this.lists.acquire().await;
-            analysis_templates(&this.client, &namespace, own_queries).await
+        let owned_queries = queries.to_vec();
+        let read = move |operator: Arc<Self>, _| async move {
+            let _permit = operator.list_permits.acquire().await;
+            analysis_templates(&operator.client, &namespace, owned_queries).await
         };
         self.look_up(key, |state| &mut state.templates, queries.to_vec(), read);
     }
@@ -82,18 +97,20 @@ impl Operator {
     /// Takes the listed templates out of the memory. They are not watched, so each list serves only
     /// one reconcile.
     pub(super) fn take_templates(&self, key: &Key) -> Option<Templates> {
-        match self.memory.with(key, |state| state.templates.take())?? {
+        let answer = self.memory.if_present(key, |state| state.templates.take()).flatten()?;
+        match answer {
             Ok(templates) => Some(templates),
-            Err(TemplatesUnknown { why, is_not_installed }) => {
-                self.analysis_failed(key, why, is_not_installed);
+            Err(cause) => {
+                self.analysis_failed(key, cause);
                 None
             }
         }
     }
 
-    pub(super) fn analysis_failed(&self, key: &Key, why: String, is_not_installed: bool) {
+    pub(super) fn analysis_failed(&self, key: &Key, cause: TemplatesUnknown) {
+        let TemplatesUnknown { why, is_not_installed } = cause;
         let retry_at = self.clock.now().checked_add(RETRY_DELAY).ok();
         let error = retry_at.map(|retry_at| AnalysisError { why, retry_at, is_not_installed });
-        self.memory.of(key, |state| state.analysis_error = error);
+        self.memory.with(key, |state| state.analysis_error = error);
     }
 }

@@ -21,41 +21,42 @@ use belay_engine::{
 };
 use kube::ResourceExt as _;
 
-use super::stalls::transitions;
+use super::stalls::stall_events;
 use crate::{
     key::{Key, TargetId},
-    memory::Unreported,
-    metrics::{PauseProof, RollbackEnded},
+    memory::UnreportedWrites,
+    metrics::{FinishedRollback, PauseProof},
     operator::Operator,
     stores::Snapshot,
+    time::time_between,
 };
 
 impl Operator {
     /// Gives `work` the remembered copies of the objects whose writes are not reported yet.
-    fn with_unreported<T>(&self, key: &Key, work: impl FnOnce(&mut Unreported) -> T) -> T {
-        self.memory.of(key, |state| {
+    fn with_unreported<T>(&self, key: &Key, work: impl FnOnce(&mut UnreportedWrites) -> T) -> T {
+        self.memory.with(key, |state| {
             let result = work(&mut state.unreported);
             if state.unreported.is_empty() {
                 // An emptied `BTreeMap` keeps its root node, so replace it to free the memory.
-                state.unreported = Unreported::default();
+                state.unreported = UnreportedWrites::default();
             }
             result
         })
     }
 
     /// Remembers the object whose status a step writes.
-    pub(crate) fn before_write(&self, key: &Key, step: &Step) {
+    pub(super) fn remember_before_write(&self, key: &Key, step: &Step) {
         match step {
             Step::ReleaseStatus { name, .. } => {
                 let Some(release) = self.stores.release(key.namespace(), name) else { return };
-                self.with_unreported(key, |before| {
-                    before.releases.entry(name.clone()).or_insert(release);
+                self.with_unreported(key, |unreported| {
+                    unreported.releases.entry(name.clone()).or_insert(release);
                 });
             }
             Step::RollbackStatus { name, .. } => {
                 let Some(rollback) = self.stores.rollback(key.namespace(), name) else { return };
-                self.with_unreported(key, |before| {
-                    before.rollbacks.entry(name.clone()).or_insert(rollback);
+                self.with_unreported(key, |unreported| {
+                    unreported.rollbacks.entry(name.clone()).or_insert(rollback);
                 });
             }
             _ => {}
@@ -63,13 +64,14 @@ impl Operator {
     }
 
     /// Reports writes whose response was lost, once the watch shows their result.
-    pub(crate) fn report_unanswered(&self, key: &Key) {
-        let Unreported { releases, rollbacks } = self.with_unreported(key, |before| before.clone());
+    pub(super) fn report_unanswered(&self, key: &Key) {
+        let UnreportedWrites { releases, rollbacks } =
+            self.with_unreported(key, |unreported| unreported.clone());
 
         for (name, before) in releases {
             match self.stores.release(key.namespace(), &name) {
                 Some(current) if current.status == before.status => {}
-                Some(current) => self.release_written(key, &current),
+                Some(current) => self.report_release_write(key, &current),
                 None => {
                     self.with_unreported(key, |unreported| unreported.releases.remove(&name));
                 }
@@ -79,7 +81,7 @@ impl Operator {
         for (name, before) in rollbacks {
             match self.stores.rollback(key.namespace(), &name) {
                 Some(current) if current.status == before.status => {}
-                Some(current) => self.rollback_written(key, &current),
+                Some(current) => self.report_rollback_write(key, &current),
                 None => {
                     self.with_unreported(key, |unreported| unreported.rollbacks.remove(&name));
                 }
@@ -87,9 +89,9 @@ impl Operator {
         }
     }
 
-    pub(crate) fn release_written(&self, key: &Key, written: &Release) {
+    pub(super) fn report_release_write(&self, key: &Key, written: &Release) {
         let before =
-            self.with_unreported(key, |before| before.releases.remove(&written.name_any()));
+            self.with_unreported(key, |unreported| unreported.releases.remove(&written.name_any()));
         let Some(before) = before else { return };
 
         let target = &written.config().target_name;
@@ -100,13 +102,13 @@ impl Operator {
             && let Some((ordinal, verdict)) = last_verdict(written)
             && last_verdict(&before) != Some((ordinal, verdict))
         {
-            self.metrics.release_ended(verdict);
+            self.metrics.record_verdict(verdict);
         }
     }
 
-    pub(crate) fn rollback_written(&self, key: &Key, written: &Rollback) {
-        let before =
-            self.with_unreported(key, |before| before.rollbacks.remove(&written.name_any()));
+    pub(super) fn report_rollback_write(&self, key: &Key, written: &Rollback) {
+        let before = self
+            .with_unreported(key, |unreported| unreported.rollbacks.remove(&written.name_any()));
         let Some(before) = before else { return };
         if has_ended(&before) || !has_ended(written) {
             return;
@@ -135,7 +137,7 @@ impl Operator {
         }
 
         let retries = status.attempt_count.unwrap_or_default().saturating_sub(1);
-        self.metrics.rollback_ended(&RollbackEnded {
+        self.metrics.record_rollback(&FinishedRollback {
             status: reason,
             namespace: key.namespace(),
             driver: ended.spec.driver,
@@ -147,32 +149,33 @@ impl Operator {
 
     /// Counts a KEDA pause as proven if it was in effect when an image was applied. Each pause is
     /// counted once.
-    pub(crate) fn count_proof(&self, key: &Key, snapshot: &Snapshot, notices: &[Notice]) {
+    pub(super) fn count_proven_pause(&self, key: &Key, snapshot: &Snapshot, notices: &[Notice]) {
         let mut claims = snapshot.claims.iter().filter_map(|facts| facts.claim.as_ref());
         let Some(own_claim) = claims.find(|claim| claim.instance == self.settings.instance) else {
             return;
         };
 
         let since = own_claim.since;
-        let is_new = self.memory.of(key, |state| state.proven.replace(since) != Some(since));
+        let is_new =
+            self.memory.with(key, |state| state.counted_pause.replace(since) != Some(since));
         let was_paused =
             notices.iter().all(|notice| notice.reason != Note::RolledUnpaused.as_str());
         if is_new && was_paused {
-            self.metrics.pause_proof(PauseProof::Proven);
-            let duration = self.clock.now().duration_since(since);
-            self.metrics.pause_proven_after(Duration::try_from(duration).unwrap_or_default());
+            self.metrics.record_pause_proof(PauseProof::Proven);
+            let duration = time_between(since, self.clock.now());
+            self.metrics.record_pause_proof_duration(duration);
         }
     }
 
     /// Returns the policy whose status the step is about to write. It is read before the write,
     /// because afterwards the watch may already have replaced it in the store.
-    pub(crate) fn policy_before(&self, key: &Key, step: &Step) -> Option<AutomatedRollbackPolicy> {
+    pub(super) fn policy_before(&self, key: &Key, step: &Step) -> Option<AutomatedRollbackPolicy> {
         let Step::PolicyStatus { name, .. } = step else { return None };
-        let (policies, _) = self.stores.automation(key.target()?);
+        let (policies, _) = self.stores.policies_and_runs(key.target()?);
         policies.into_iter().find(|policy| policy.metadata.name.as_ref() == Some(name))
     }
 
-    pub(crate) fn policy_written(
+    pub(super) fn report_policy_write(
         &self,
         key: &Key,
         before: &AutomatedRollbackPolicy,
@@ -183,7 +186,7 @@ impl Operator {
 
     /// Reports a target's new status. Returns the Kubernetes events to publish if the target has
     /// stalled or resumed.
-    pub(crate) fn target_written(
+    pub(super) fn report_target_write(
         &self,
         key: &Key,
         target: &str,
@@ -194,7 +197,7 @@ impl Operator {
         self.count_pause(old, new);
         self.notify(key, target, |subject| subject.target_written(old, new, messages));
 
-        let events = transitions(old, new);
+        let events = stall_events(old, new);
         if events.iter().any(|event| event.reason == StalledReason::TugOfWar.as_str()) {
             self.metrics.tug_of_war();
         }
@@ -210,9 +213,12 @@ impl Operator {
         find_events: impl FnOnce(&Subject<'_>) -> E,
     ) {
         let Some(notifier) = &self.notifier else { return };
+
         let namespace = key.namespace();
         let id = TargetId::new(namespace, target);
-        let Snapshot { workload, record, .. } = self.stores.outline(key);
+        let snapshot = self.stores.partial_snapshot(key);
+        let workload = snapshot.workload.as_deref();
+
         let releases = self.stores.releases_of(&id);
         let releases: Vec<_> = releases.iter().map(Arc::as_ref).collect();
         let rollbacks = self.stores.rollbacks_of(&id);
@@ -221,9 +227,9 @@ impl Operator {
         let subject = Subject {
             namespace,
             target,
-            workload: workload.as_ref().map(|workload| &workload.facts),
-            is_from_helm: workload.as_ref().is_some_and(|workload| workload.is_from_helm),
-            status: record.as_ref().and_then(|record| record.status.as_ref()),
+            workload: workload.map(|workload| &workload.facts),
+            is_from_helm: workload.is_some_and(|workload| workload.is_from_helm),
+            status: snapshot.stored_status(),
             releases: &releases,
             rollbacks: &rollbacks,
             prefix: &self.settings.prefix,
@@ -240,22 +246,22 @@ impl Operator {
         match (old.and_then(progressing_reason), progressing_reason(new)) {
             (Some(ProgressingReason::CouldNotFreeze), _) => {}
             (_, Some(ProgressingReason::CouldNotFreeze)) => {
-                self.metrics.pause_proof(PauseProof::Unproven);
+                self.metrics.record_pause_proof(PauseProof::Unproven);
             }
             (Some(ProgressingReason::Resuming), Some(ProgressingReason::Baking)) => {
-                self.metrics.pause_proof(PauseProof::Resumed);
+                self.metrics.record_pause_proof(PauseProof::Resumed);
             }
             _ => {}
         }
     }
 
     /// Counts the pauses and resumes that the new events report as unproven.
-    pub(crate) fn count_events(&self, new_events: &[Notice]) {
+    pub(super) fn count_events(&self, new_events: &[Notice]) {
         for notice in new_events {
             if notice.reason == Note::RolledUnpaused.as_str() {
-                self.metrics.pause_proof(PauseProof::Unproven);
+                self.metrics.record_pause_proof(PauseProof::Unproven);
             } else if notice.reason == Note::ResumeUnproven.as_str() {
-                self.metrics.pause_proof(PauseProof::ResumeUnproven);
+                self.metrics.record_pause_proof(PauseProof::ResumeUnproven);
             }
         }
     }

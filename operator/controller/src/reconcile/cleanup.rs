@@ -12,8 +12,8 @@ use belay_engine::{
 use kube::api::ListParams;
 
 use super::{
-    act::Outcome,
-    observe::{Prefetched, record_of},
+    observe::{Prefetched, target_record},
+    outcome::ReconcileOutcome,
 };
 use crate::{
     key::{Key, WorkloadId},
@@ -35,36 +35,43 @@ impl Operator {
     ) -> Option<Step> {
         if let Some(live) = &prefetched.live_workload {
             let current = if live.is_followed { live.target.as_ref() } else { None };
+            let current = current.map(TargetName::as_str);
             return snapshot
-                .former
+                .former_targets
                 .iter()
-                .filter(|record| record.metadata.name.as_deref() != current.map(TargetName::as_str))
-                .find_map(|record| self.unfollow(record, live));
+                .filter(|former| former.metadata.name.as_deref() != current)
+                .find_map(|former| self.unfollow(former, live));
         }
 
-        if let Some(record) = snapshot.former.iter().find(|record| self.is_of_dropped_kind(record))
-        {
-            return Some(Step::DeleteTarget { uid: record_of(record, &self.settings.prefix).uid });
+        let dropped = snapshot.former_targets.iter().find(|former| self.is_of_dropped_kind(former));
+        if let Some(dropped) = dropped {
+            return Some(Step::DeleteTarget {
+                uid: dropped.metadata.uid.clone().unwrap_or_default(),
+            });
         }
 
         if snapshot.workload.is_some() {
             return None;
         }
-        let mut abandoned = snapshot.claims.iter();
-        abandoned.find_map(|claim| end_unfollowed_claim(claim, &self.settings, self.clock.now()))
+        snapshot
+            .claims
+            .iter()
+            .find_map(|claim| end_unfollowed_claim(claim, &self.settings, self.clock.now()))
     }
 
-    fn unfollow(&self, record: &ReleaseTarget, live: &Workload) -> Option<Step> {
-        let releases = self.stores.releases_of(&live.id.sibling(record.metadata.name.as_deref()?));
+    fn unfollow(&self, release_target: &ReleaseTarget, live: &Workload) -> Option<Step> {
+        let name = release_target.metadata.name.as_deref()?;
+        let releases = self.stores.releases_of(&live.id.sibling(name));
         let releases: Vec<_> = releases.iter().map(AsRef::as_ref).collect();
-        let record = record_of(record, &self.settings.prefix);
+
+        let record = target_record(release_target, &self.settings.prefix);
         unfollow(&record, &live.facts, &releases, &self.settings, self.clock.now())
     }
 
     /// Whether this operator kept the ReleaseTarget for a kind that it no longer follows. Its
     /// status would otherwise stay Ready forever.
-    fn is_of_dropped_kind(&self, record: &ReleaseTarget) -> bool {
-        let Some(status) = &record.status else { return false };
+    fn is_of_dropped_kind(&self, release_target: &ReleaseTarget) -> bool {
+        let Some(status) = &release_target.status else { return false };
         let kind = status.workload.as_ref().and_then(|workload| workload.kind.parse().ok());
         status.instance.as_ref() == Some(&self.settings.instance)
             && kind.is_some_and(|kind: WorkloadKind| !self.settings.kinds.contains(&kind))
@@ -76,8 +83,9 @@ impl Operator {
         // The operator has no permission for other kinds.
         let kind = *self.settings.kinds.get(&id.kind)?;
         match self.reader.workload(kind, &id.namespace, &id.name).await {
-            Ok(object) => {
-                let workload = Workload::any(&object?, &self.settings.prefix);
+            Ok(None) => None,
+            Ok(Some(object)) => {
+                let workload = Workload::from_object(&object, &self.settings.prefix);
                 if workload.facts.deleting { None } else { Some(workload) }
             }
             Err(error) => {
@@ -89,13 +97,13 @@ impl Operator {
     }
 
     /// Asks the API server whether the key really has no workload, because the stores may lag.
-    pub(super) async fn confirm_no_workload(&self, key: &Key) -> Result<(), Outcome> {
+    pub(super) async fn confirm_no_workload(&self, key: &Key) -> Result<(), ReconcileOutcome> {
         let outcome = match self.has_workload(key).await {
             Ok(false) => return Ok(()),
-            Ok(true) => Outcome::Nothing,
+            Ok(true) => ReconcileOutcome::Nothing,
             Err(error) => {
                 tracing::warn!(error = error_chain(&error), "look for the workload of {key}");
-                Outcome::Failed
+                ReconcileOutcome::Failed
             }
         };
         self.queue.enqueue_after(key, RETRY_DELAY);
@@ -103,26 +111,33 @@ impl Operator {
     }
 
     async fn has_workload(&self, key: &Key) -> Result<bool, WriteError> {
-        let belongs_to_key = |workload: Workload| match key {
-            Key::Target(id) => workload.target.is_some_and(|name| *name.as_str() == *id.name),
-            Key::ScaledObject(id) => workload.scaled_object.as_deref() == Some(&*id.name),
-            Key::Workload(id) => workload.id == *id,
-        };
-
         for &kind in &self.settings.kinds {
             let mut page = ListParams::default().limit(PAGE_SIZE);
             loop {
                 let list = self.reader.workloads(kind, key.namespace(), &page).await?;
-                let followed = |object| Workload::of(&object, &self.settings.prefix);
-                if list.items.into_iter().filter_map(followed).any(belongs_to_key) {
+                let is_found = list
+                    .items
+                    .into_iter()
+                    .filter_map(|object| Workload::if_followed(&object, &self.settings.prefix))
+                    .any(|workload| belongs_to(&workload, key));
+                if is_found {
                     return Ok(true);
                 }
-                match list.metadata.continue_.filter(|token| !token.is_empty()) {
-                    Some(token) => page = page.continue_token(&token),
-                    None => break,
+
+                match list.metadata.continue_ {
+                    Some(token) if !token.is_empty() => page = page.continue_token(&token),
+                    _ => break,
                 }
             }
         }
         Ok(false)
+    }
+}
+
+fn belongs_to(workload: &Workload, key: &Key) -> bool {
+    match key {
+        Key::Target(id) => workload.target.as_ref().is_some_and(|name| *name.as_str() == *id.name),
+        Key::ScaledObject(id) => workload.scaled_object.as_deref() == Some(&*id.name),
+        Key::Workload(id) => workload.id == *id,
     }
 }

@@ -43,39 +43,37 @@ pub(crate) struct Prefetched {
     pub(super) templates: Option<Templates>,
 }
 
-pub(super) fn record_of(target: &ReleaseTarget, prefix: &AnnotationPrefix) -> TargetRecord {
+pub(super) fn target_record(target: &ReleaseTarget, prefix: &AnnotationPrefix) -> TargetRecord {
     let key = prefix.key(AnnotationKey::Sightings);
+    let sightings =
+        target.metadata.annotations.as_ref().and_then(|annotations| annotations.get(&key));
     TargetRecord {
         uid: target.metadata.uid.clone().unwrap_or_default(),
         status: target.status.clone().unwrap_or_default(),
-        sightings: target
-            .metadata
-            .annotations
-            .as_ref()
-            .and_then(|annotations| annotations.get(&key))
-            .cloned(),
+        sightings: sightings.cloned(),
     }
 }
 
 impl Operator {
     /// Makes the few reads from the API server that a plan cannot do without.
     pub(super) async fn prefetch(&self, key: &Key, is_warming_up: bool) -> Prefetched {
-        let outline = self.stores.outline(key);
+        let snapshot = self.stores.partial_snapshot(key);
         let mut prefetched =
             Prefetched { templates: self.take_templates(key), ..Prefetched::default() };
 
         if let Key::Workload(id) = key
-            && !outline.former.is_empty()
+            && !snapshot.former_targets.is_empty()
         {
             prefetched.live_workload = self.read_workload(id).await;
         }
 
         // A pipeline's target with only one Release does not need the namespace's release limit,
         // because that Release is never deleted.
-        let has_releases = outline.id.as_ref().is_some_and(|id| self.stores.release_count(id) > 1);
+        let has_releases =
+            snapshot.target.as_ref().is_some_and(|id| self.stores.release_count(id) > 1);
         match self.namespaces.cached(key.namespace()) {
             Some(cached) => prefetched.namespace = cached,
-            None if !is_warming_up && (has_releases || outline.workload.is_some()) => {
+            None if !is_warming_up && (has_releases || snapshot.workload.is_some()) => {
                 prefetched.namespace = self.namespaces.read(key.namespace()).await;
             }
             None => {}
@@ -84,9 +82,8 @@ impl Operator {
             prefetched.namespace.release_limit = warmup::release_limit();
         }
 
-        let instance =
-            outline.record.as_ref().and_then(|record| record.status.as_ref()?.instance.as_ref());
-        if outline.workload.is_some()
+        let instance = snapshot.stored_status().and_then(|status| status.instance.as_ref());
+        if snapshot.workload.is_some()
             && let Some(other) = instance
             && *other != self.settings.instance
             && self.leases.state(other).await.is_held()
@@ -110,7 +107,7 @@ impl Operator {
             let source = self.source_answer(request);
             let is_source_pending = source.is_none();
             let observed = Observed {
-                source_read: self.source_read(request),
+                source_read: self.source_read_at(request),
                 ..self.observe_workload(key, snapshot, workload, prefetched, neighbours, source)
             };
             return Observation::Workload { observed: Box::new(observed), is_source_pending };
@@ -119,7 +116,7 @@ impl Operator {
         // A target that has a ReleaseTarget is not deployed by a pipeline. Either its workload was
         // just deleted and the ReleaseTarget will follow, or it belongs to an operator with another
         // annotation prefix.
-        if snapshot.record.is_some() {
+        if snapshot.release_target.is_some() {
             return Observation::Nothing;
         }
         let Some(name) = key.target().and_then(|id| id.name.parse().ok()) else {
@@ -142,29 +139,26 @@ impl Operator {
             why: "the repository has not answered yet".to_owned(),
             read: now,
         });
-        let scaler = self.scaler(key, workload);
-        let automation = self.automation(key, snapshot, prefetched);
+
+        let scaler = self.last_scaler_read(key, workload);
+        let release_target = snapshot.release_target.as_deref();
+        let target = release_target.map(|target| target_record(target, &self.settings.prefix));
+        let automation = self.observe_automation(key, snapshot, prefetched);
         let releases = snapshot.releases.clone();
         let rollbacks = snapshot.rollbacks.iter().map(|rollback| (**rollback).clone()).collect();
 
-        self.memory.of(key, |state| {
+        self.memory.with(key, |state| {
             let watch = state.pods.as_ref().map(|pods| &pods.watch);
             Observed {
                 namespace: key.namespace().to_owned(),
                 workload: Fact::known(Some(workload.facts.clone()), now),
-                target: Fact::known(
-                    snapshot
-                        .record
-                        .as_deref()
-                        .map(|record| record_of(record, &self.settings.prefix)),
-                    now,
-                ),
+                target: Fact::known(target, now),
                 releases: Fact::known(releases, now),
                 rollbacks: Fact::known(rollbacks, now),
                 source,
                 source_read: None,
-                images: state.images.answers().iter().cloned().collect(),
-                heads: state.heads.answers().iter().cloned().collect(),
+                images: state.image_checks.answers().iter().cloned().collect(),
+                heads: state.digest_checks.answers().iter().cloned().collect(),
                 pods: match watch {
                     Some(watch) => watch.facts(&workload.facts),
                     None => Fact::Unknown { why: "the pods are not watched".to_owned(), read: now },
@@ -177,7 +171,7 @@ impl Operator {
                 limitations: Limitations {
                     pods_listed: watch.and_then(PodWatch::limitation),
                     pods_pending: workload.pods.is_some() && watch.is_none_or(PodWatch::is_pending),
-                    no_platforms: !self.images.config.check_platforms,
+                    no_platforms: !self.image_checker.config.check_platforms,
                 },
                 automation,
             }
@@ -186,12 +180,11 @@ impl Operator {
 
     fn neighbours(&self, snapshot: &mut Snapshot, prefetched: &Prefetched) -> Neighbours {
         let mut rolling = take(&mut snapshot.rolling_elsewhere);
-        let starting = self.slots.starting().into_iter();
-        rolling.extend(
-            starting.filter(|other| {
-                Some(other) != snapshot.id.as_ref() && self.stores.is_followed(other)
-            }),
-        );
+        for other in self.slots.starting() {
+            if Some(&other) != snapshot.target.as_ref() && self.stores.is_followed(&other) {
+                rolling.insert(other);
+            }
+        }
 
         Neighbours {
             duplicate_of: snapshot.duplicate_of.clone(),
@@ -214,6 +207,7 @@ impl Operator {
         if !self.allow.lists_registries() {
             return Registries::OfLiveImages;
         }
+
         let statuses = snapshot.releases.iter().filter_map(|release| release.status.as_ref());
         let images = statuses.flat_map(|status| &status.images).map(|image| &image.asked);
         let mut refused: Vec<String> =

@@ -18,22 +18,26 @@ impl Operator {
         snapshot: &Snapshot,
         prefetched: &Prefetched,
     ) -> PipelineFacts {
-        let automation = self.automation(key, snapshot, prefetched);
+        let automation = self.observe_automation(key, snapshot, prefetched);
 
         let revisions = snapshot.releases.iter().flat_map(|release| &release.config().revisions);
         let sources = revisions.filter_map(|revision| revision.source.as_deref());
-        let github = self.allow.deployable(key.namespace(), sources);
+        let github = self.allow.deployable_repos(key.namespace(), sources);
 
         let all_ended = snapshot
             .rollbacks
             .iter()
             .all(|rollback| rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal));
-        let [deployment, probe] = self.memory.of(key, |state| {
-            state.driver.retain_answers(|call, _| match call {
+        let (deployment, probe) = self.memory.with(key, |state| {
+            let calls = &mut state.driver_calls;
+            calls.retain_answers(|call, _| match call {
                 DriverCall::Deploy => !all_ended,
                 DriverCall::Probe => !automation.policies.is_empty(),
             });
-            [DriverCall::Deploy, DriverCall::Probe].map(|call| state.driver.get(&call)?.clone())
+
+            let deployment = calls.get(&DriverCall::Deploy).cloned().flatten();
+            let probe = calls.get(&DriverCall::Probe).cloned().flatten();
+            (deployment, probe)
         });
 
         PipelineFacts {
@@ -51,29 +55,32 @@ impl Operator {
     pub(super) fn call_driver(self: &Arc<Self>, key: &Key, request: Request) {
         let is_configured =
             self.argocd.is_some() || !matches!(request.deployment, Deployment::Argocd(_));
-        if !is_configured || self.memory.of(key, |state| state.driver.is_busy()) {
+        if !is_configured || self.memory.with(key, |state| state.driver_calls.is_busy()) {
             return;
         }
 
         let call = if request.is_probe() { DriverCall::Probe } else { DriverCall::Deploy };
         let namespace = key.namespace().to_owned();
-        let read = move |this: Arc<Self>, _| async move {
+        let read = move |operator: Arc<Self>, _| async move {
             let may_deploy = |repo: &str| {
-                let allowed = this.allow.deployable(&namespace, [repo].into_iter());
+                let allowed = operator.allow.deployable_repos(&namespace, [repo].into_iter());
                 allowed.is_some_and(|repos| !repos.is_empty())
             };
             let answer = match &request.deployment {
                 Deployment::Github(deployment) => {
-                    this.lead
-                        .during(this.poller.forge().deploy(deployment, &request, may_deploy))
-                        .await
+                    let github = operator.github_poller.forge();
+                    operator
+                        .leadership
+                        .during(github.deploy(deployment, &request, may_deploy))
+                        .await?
                 }
                 Deployment::Argocd(deployment) => {
-                    this.lead.during(this.argocd.as_ref()?.deploy(deployment, &request)).await
+                    let argocd = operator.argocd.as_ref()?;
+                    operator.leadership.during(argocd.deploy(deployment, &request)).await?
                 }
             };
-            Some((request, answer?, this.clock.now()))
+            Some((request, answer, operator.clock.now()))
         };
-        self.look_up(key, |state| &mut state.driver, call, read);
+        self.look_up(key, |state| &mut state.driver_calls, call, read);
     }
 }

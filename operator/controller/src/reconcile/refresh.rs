@@ -21,15 +21,15 @@ use belay_engine::{
 };
 
 use super::{
-    Planned,
-    act::Outcome,
     observe::{Observation, Prefetched},
+    outcome::ReconcileOutcome,
+    planning::Planned,
 };
 use crate::{
     key::{Key, WorkloadId},
-    memory::wait_until,
     operator::Operator,
     stores::{Snapshot, Workload},
+    time::time_between,
 };
 
 const RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -44,15 +44,16 @@ struct RequiredReads<'s> {
 }
 
 impl<'s> RequiredReads<'s> {
+    const FOR_VERDICT: Self = Self { workload: true, release: None, rollbacks: false };
+
     /// Returns `None` if the plan's step may rest on the stores.
-    fn of(plan: &'s Plan, snapshot: &Snapshot) -> Option<Self> {
-        let for_verdict = Self { workload: true, release: None, rollbacks: false };
+    fn for_plan(plan: &'s Plan, snapshot: &Snapshot) -> Option<Self> {
         match plan.step.as_ref()? {
             Step::ReleaseStatus { name, status, .. } => {
                 let stored = release_in(snapshot, name)?.status.as_ref()?;
-                is_verdict(stored, status).then_some(for_verdict)
+                if is_new_verdict(stored, status) { Some(Self::FOR_VERDICT) } else { None }
             }
-            Step::RollbackStatus { status, .. } => status.is_terminal().then_some(for_verdict),
+            Step::RollbackStatus { status, .. } if status.is_terminal() => Some(Self::FOR_VERDICT),
             // The apply's own precondition covers the workload.
             Step::Apply(intent) => {
                 Some(Self { workload: false, release: Some(&intent.release), rollbacks: true })
@@ -71,12 +72,19 @@ impl<'s> RequiredReads<'s> {
 
 /// Whether the planned status gives a new verdict. A change of `Available` counts too, because a
 /// policy may roll back on it.
-fn is_verdict(stored: &ReleaseStatus, planned: &ReleaseStatus) -> bool {
-    let verdict = |status: &ReleaseStatus| status.activations.last()?.verdict.clone();
-    let available =
-        |status: &ReleaseStatus| Some(find(&status.conditions, AVAILABLE)?.status == "True");
-    verdict(planned).is_some()
-        && (verdict(planned) != verdict(stored) || available(planned) != available(stored))
+fn is_new_verdict(stored: &ReleaseStatus, planned: &ReleaseStatus) -> bool {
+    let planned_verdict = planned.activations.last().and_then(|last| last.verdict.as_ref());
+    if planned_verdict.is_none() {
+        return false;
+    }
+
+    let stored_verdict = stored.activations.last().and_then(|last| last.verdict.as_ref());
+    planned_verdict != stored_verdict || is_available(planned) != is_available(stored)
+}
+
+/// Returns `None` if the status has no condition `Available`.
+fn is_available(status: &ReleaseStatus) -> Option<bool> {
+    find(&status.conditions, AVAILABLE).map(|condition| condition.status == "True")
 }
 
 fn release_in<'s>(snapshot: &'s Snapshot, name: &str) -> Option<&'s Arc<Release>> {
@@ -85,9 +93,9 @@ fn release_in<'s>(snapshot: &'s Snapshot, name: &str) -> Option<&'s Arc<Release>
 
 /// Why the facts behind a step could not be confirmed.
 #[derive(Debug, thiserror::Error)]
-enum Unconfirmed {
+enum RefreshError {
     #[error(transparent)]
-    Unread(#[from] WriteError),
+    Read(#[from] WriteError),
     #[error("{0} is gone, which its watch has not reported yet")]
     Gone(WorkloadId),
 }
@@ -99,14 +107,11 @@ impl Operator {
         self: &Arc<Self>,
         key: &Key,
         prefetched: &Prefetched,
-    ) -> Result<Planned, Outcome> {
+    ) -> Result<Planned, ReconcileOutcome> {
         let first = self.observe_and_plan(key, prefetched)?;
-        let Planned { snapshot, observation: Observation::Workload { observed, .. }, plan } =
-            &first
-        else {
-            return Ok(first);
-        };
-        let Some(reads) = RequiredReads::of(plan, snapshot) else { return Ok(first) };
+        let Planned { snapshot, observation, plan } = &first;
+        let Observation::Workload { observed, .. } = observation else { return Ok(first) };
+        let Some(reads) = RequiredReads::for_plan(plan, snapshot) else { return Ok(first) };
 
         // The future is boxed, so that the many reconciles without such a step stay small.
         let refreshed = Box::pin(self.refresh(key, snapshot, observed, &reads)).await;
@@ -116,25 +121,26 @@ impl Operator {
         }
 
         let second = self.observe_and_plan(key, prefetched)?;
-        let second_reads = RequiredReads::of(&second.plan, &second.snapshot);
+        let second_reads = RequiredReads::for_plan(&second.plan, &second.snapshot);
         if second_reads.is_some_and(|needed| needed != reads) {
             // The new step rests on facts that were not read again.
             self.queue.enqueue(key);
-            return Err(Outcome::Nothing);
+            return Err(ReconcileOutcome::Nothing);
         }
         Ok(second)
     }
 
-    fn postpone(&self, key: &Key, error: &Unconfirmed) -> Outcome {
+    fn postpone(&self, key: &Key, error: &RefreshError) -> ReconcileOutcome {
         tracing::warn!(error = error_chain(error), "confirm the next step; it is tried again");
+
         let mut wait = RETRY_DELAY;
-        if let Unconfirmed::Unread(error) = error
+        if let RefreshError::Read(error) = error
             && let Class::Throttled { until } = error.class()
         {
-            wait = wait.max(wait_until(self.clock.now(), until));
+            wait = wait.max(time_between(self.clock.now(), until));
         }
         self.queue.enqueue_after(key, wait);
-        Outcome::Failed
+        ReconcileOutcome::Failed
     }
 
     /// Reads the facts into the caches. Returns whether the plan saw other facts.
@@ -144,8 +150,9 @@ impl Operator {
         snapshot: &Snapshot,
         observed: &Observed,
         reads: &RequiredReads<'_>,
-    ) -> Result<bool, Unconfirmed> {
+    ) -> Result<bool, RefreshError> {
         let Some(workload) = &snapshot.workload else { return Ok(false) };
+
         let mut was_stale = self.refresh_pods(key, workload, observed).await?;
         if reads.workload {
             was_stale |= self.refresh_workload(key, workload).await?;
@@ -165,10 +172,10 @@ impl Operator {
         workload: &Workload,
         observed: &Observed,
     ) -> Result<bool, WriteError> {
-        let Some(seen) = observed.pods.value() else { return Ok(false) };
-        let refresh = self.memory.of(key, |state| {
+        let Some(cached) = observed.pods.value() else { return Ok(false) };
+        let refresh = self.memory.with(key, |state| {
             let pods = state.pods.as_ref()?;
-            Some(pods.watch.refresh(&self.reader, &pods.pods_of))
+            Some(pods.watch.refresh(&self.reader, &pods.selector))
         });
         if let Some(refresh) = refresh {
             refresh.await?;
@@ -176,37 +183,37 @@ impl Operator {
 
         let live = self
             .memory
-            .of(key, |state| state.pods.as_ref().map(|pods| pods.watch.facts(&workload.facts)));
-        Ok(live.is_none_or(|live| live.value() != Some(seen)))
+            .with(key, |state| state.pods.as_ref().map(|pods| pods.watch.facts(&workload.facts)));
+        Ok(live.is_none_or(|live| live.value() != Some(cached)))
     }
 
-    async fn refresh_workload(&self, key: &Key, seen: &Workload) -> Result<bool, Unconfirmed> {
-        let id = &seen.id;
+    async fn refresh_workload(&self, key: &Key, cached: &Workload) -> Result<bool, RefreshError> {
+        let id = &cached.id;
         let live = self.reader.workload(id.kind, &id.namespace, &id.name).await?;
-        let live = live.ok_or_else(|| Unconfirmed::Gone(id.clone()))?;
+        let live = live.ok_or_else(|| RefreshError::Gone(id.clone()))?;
 
-        if live.metadata.resource_version.as_ref() == Some(&seen.facts.resource_version) {
+        if live.metadata.resource_version.as_ref() == Some(&cached.facts.resource_version) {
             return Ok(false);
         }
 
         // The watch may have reported a deletion in the meantime.
-        let cached = self.stores.outline(key).workload;
-        if cached.is_some_and(|cached| cached.facts.uid == seen.facts.uid) {
-            self.stores.put_object(&live);
+        let stored = self.stores.partial_snapshot(key).workload;
+        if stored.is_some_and(|stored| stored.facts.uid == cached.facts.uid) {
+            self.stores.put_workload_object(&live);
         }
         Ok(true)
     }
 
-    async fn refresh_release(&self, namespace: &str, seen: &Release) -> Result<bool, WriteError> {
-        let name = history::name(seen);
+    async fn refresh_release(&self, namespace: &str, cached: &Release) -> Result<bool, WriteError> {
+        let name = history::name(cached);
         let live = self.reader.release(namespace, name).await?;
-        let version = &seen.metadata.resource_version;
+        let version = &cached.metadata.resource_version;
         if live.as_ref().is_some_and(|live| live.metadata.resource_version == *version) {
             return Ok(false);
         }
 
-        let cached = self.stores.release(namespace, name);
-        if cached.is_some_and(|cached| cached.metadata.uid == seen.metadata.uid) {
+        let stored = self.stores.release(namespace, name);
+        if stored.is_some_and(|stored| stored.metadata.uid == cached.metadata.uid) {
             match live {
                 Some(live) => self.stores.put(live),
                 None => self.stores.remove::<Release>(namespace, name),
@@ -216,20 +223,21 @@ impl Operator {
     }
 
     async fn refresh_rollbacks(&self, snapshot: &Snapshot) -> Result<bool, WriteError> {
-        let Some(target) = &snapshot.id else { return Ok(false) };
+        let Some(target) = &snapshot.target else { return Ok(false) };
         let live = self.reader.rollbacks(&target.namespace, &target.name).await?;
 
         let mut was_stale = false;
-        for seen in &snapshot.rollbacks {
-            if live.iter().all(|rollback| rollback.metadata.name != seen.metadata.name) {
-                let name = seen.metadata.name.as_deref().unwrap_or_default();
+        for cached in &snapshot.rollbacks {
+            if live.iter().all(|rollback| rollback.metadata.name != cached.metadata.name) {
+                let name = cached.metadata.name.as_deref().unwrap_or_default();
                 self.stores.remove::<Rollback>(&target.namespace, name);
                 was_stale = true;
             }
         }
         for rollback in live {
             let version = &rollback.metadata.resource_version;
-            if snapshot.rollbacks.iter().all(|seen| seen.metadata.resource_version != *version) {
+            if snapshot.rollbacks.iter().all(|cached| cached.metadata.resource_version != *version)
+            {
                 self.stores.put(rollback);
                 was_stale = true;
             }

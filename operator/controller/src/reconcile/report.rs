@@ -9,7 +9,7 @@ use belay_api::{
     target::{EventReason, TargetStatus},
 };
 use belay_engine::{
-    observed::WorkloadFacts,
+    observed::{PipelineFacts, WorkloadFacts},
     plan::{Messages, Notice, Plan, Step},
 };
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -17,97 +17,106 @@ use kube::Resource;
 use tokio::time::Instant;
 
 use super::{
-    act::{Outcome, Retry, place},
+    act::{Retry, write_destination},
     observe::Observation,
-    stalls::transitions,
+    outcome::ReconcileOutcome,
+    stalls::stall_events,
 };
 use crate::{key::Key, operator::Operator, stores::Snapshot};
 
 /// How long a status write waits for the source's first answer. When the operator starts, every
 /// source is briefly unknown, and reporting that would cost two writes for each target.
-const PENDING_GRACE: Duration = Duration::from_secs(10);
+const MAX_STATUS_DELAY: Duration = Duration::from_secs(10);
 
 impl Operator {
-    /// Reports the result of a reconcile. `acted` is the outcome of the plan's step. Only a plan
-    /// without a step writes the status.
+    /// Reports the result of a reconcile. Only a plan without a step writes the status.
     pub(super) async fn report(
         &self,
         key: &Key,
         snapshot: &Snapshot,
         observation: &Observation,
         plan: Plan,
-        acted: Outcome,
-    ) -> Outcome {
+        step_outcome: ReconcileOutcome,
+    ) -> ReconcileOutcome {
         if let Observation::Pipeline(_, facts) = observation {
-            // There is no workload and no ReleaseTarget, so events go to the object that was
-            // written.
-            let regarding = match &plan.step {
-                Some(Step::RollbackStatus { name, .. }) => reference(&facts.rollbacks, name),
-                Some(Step::ReleaseStatus { name, .. }) => reference(&facts.releases, name),
-                _ => None,
-            };
-            if acted == Outcome::Written
-                && let Some(regarding) = regarding
-            {
-                log_events(&plan.notices);
-                self.events.queue(regarding, plan.notices);
+            if step_outcome == ReconcileOutcome::Written {
+                self.record_pipeline_events(facts, plan);
             }
-            return acted;
+            return step_outcome;
         }
 
-        let place = place(key, snapshot);
-        self.record_limitation(key, place.workload);
-        let record = snapshot.record.as_deref();
-        let stored = record.and_then(|record| record.status.as_ref());
-        let is_in_grace = self.is_in_grace(key, observation);
+        let destination = write_destination(key, snapshot);
+        self.record_limitation(key, destination.workload);
+        let release_target = snapshot.release_target.as_deref();
+        let stored = snapshot.stored_status();
+        let may_delay_status = self.may_delay_status(key, observation);
 
         match (&plan.step, &plan.status) {
-            (Some(step), _) if acted == Outcome::Written => {
+            (Some(step), _) if step_outcome == ReconcileOutcome::Written => {
                 if matches!(step, Step::Apply(_)) {
-                    self.count_proof(key, snapshot, &plan.notices);
+                    self.count_proven_pause(key, snapshot, &plan.notices);
                 }
-                self.record_events(key, place.workload, plan.notices);
+                self.record_events(key, destination.workload, plan.notices);
             }
             // The status can wait for the source's first answer.
             (None, Some(new))
-                if is_in_grace && stored.is_some_and(|old| !cannot_wait(old, new)) => {}
+                if may_delay_status && stored.is_some_and(|old| !is_urgent(old, new)) => {}
             (None, Some(status)) => {
                 return self
-                    .write_status(key, place, record, status, plan.notices, &plan.messages)
+                    .write_status(
+                        key,
+                        destination,
+                        release_target,
+                        status,
+                        plan.notices,
+                        &plan.messages,
+                    )
                     .await;
             }
             // The ReleaseTarget belongs to another workload, so only an event can report this.
             (None, None) if plan.lookups.is_empty() => {
-                self.record_events(key, place.workload, plan.notices);
+                self.record_events(key, destination.workload, plan.notices);
             }
             _ => {}
         }
-        acted
+        step_outcome
     }
 
-    /// Whether the target is still within `PENDING_GRACE` of waiting for its source's first answer.
-    /// If so, queues the key for the end of that time.
-    fn is_in_grace(&self, key: &Key, observation: &Observation) -> bool {
+    /// Sends the events of a target that a pipeline deploys. It has no workload and no
+    /// ReleaseTarget, so they go to the object that was written.
+    fn record_pipeline_events(&self, facts: &PipelineFacts, plan: Plan) {
+        let regarding = match &plan.step {
+            Some(Step::RollbackStatus { name, .. }) => reference(&facts.rollbacks, name),
+            Some(Step::ReleaseStatus { name, .. }) => reference(&facts.releases, name),
+            _ => None,
+        };
+        let Some(regarding) = regarding else { return };
+
+        log_events(&plan.notices);
+        self.events.queue(regarding, plan.notices);
+    }
+
+    /// Whether the target has waited for its source's first answer for less than
+    /// `MAX_STATUS_DELAY`. If so, queues the key for the end of that time.
+    fn may_delay_status(&self, key: &Key, observation: &Observation) -> bool {
         let is_pending =
             matches!(observation, Observation::Workload { is_source_pending: true, .. });
-        let since = self.memory.of(key, |state| {
-            if is_pending {
-                Some(*state.source_pending_since.get_or_insert_with(Instant::now))
-            } else {
-                state.source_pending_since = None;
-                None
-            }
-        });
-        let Some(left) = since.and_then(|since| PENDING_GRACE.checked_sub(since.elapsed())) else {
+        if !is_pending {
+            self.memory.with(key, |state| state.source_pending_since = None);
             return false;
-        };
-        self.queue.enqueue_after(key, left);
+        }
+
+        let since = self
+            .memory
+            .with(key, |state| *state.source_pending_since.get_or_insert_with(Instant::now));
+        let Some(remaining) = MAX_STATUS_DELAY.checked_sub(since.elapsed()) else { return false };
+        self.queue.enqueue_after(key, remaining);
         true
     }
 
     /// Reports once that the pods are polled because they cannot be watched.
     fn record_limitation(&self, key: &Key, workload: Option<&WorkloadFacts>) {
-        let limitation = self.memory.of(key, |state| {
+        let limitation = self.memory.with(key, |state| {
             let limitation = state.pods.as_ref()?.watch.limitation()?;
             if state.limitation_recorded {
                 return None;
@@ -115,6 +124,7 @@ impl Operator {
             state.limitation_recorded = true;
             Some(limitation)
         });
+
         if let (Some(message), Some(workload)) = (limitation, workload) {
             let notice = Notice::of(EventReason::PodsNotWatched, message);
             self.events.queue(regarding(key.namespace(), workload), vec![notice]);
@@ -125,60 +135,68 @@ impl Operator {
     async fn write_status(
         &self,
         key: &Key,
-        place: Place<'_>,
-        record: Option<&ReleaseTarget>,
+        destination: Place<'_>,
+        release_target: Option<&ReleaseTarget>,
         status: &TargetStatus,
         mut notices: Vec<Notice>,
         messages: &Messages,
-    ) -> Outcome {
-        let old = record.and_then(|record| record.status.as_ref());
+    ) -> ReconcileOutcome {
+        let old = release_target.and_then(|release_target| release_target.status.as_ref());
         let owner = old.and_then(|old| old.workload.as_ref());
-        let own_uid = place.workload.map(|workload| &workload.uid);
-        let has_other_owner = owner.is_some_and(|owner| Some(&owner.uid) != own_uid);
+        let workload_uid = destination.workload.map(|workload| &workload.uid);
+        let has_other_owner = owner.is_some_and(|owner| Some(&owner.uid) != workload_uid);
+
         if old == Some(status) && !has_other_owner {
-            self.memory.of(key, |state| {
-                state.succeeded();
-                state.recorded = notices;
+            self.memory.with(key, |state| {
+                state.reset_backoff();
+                state.last_notices = notices;
             });
-            return Outcome::Nothing;
-        }
-        if self.memory.of(key, |state| state.altered_status.as_deref() == Some(status)) {
-            // The API server would alter it again.
-            return Outcome::Nothing;
-        }
-        if place.target.is_empty() {
-            // The target annotation is invalid, and the default name is taken.
-            self.record_events(key, place.workload, transitions(None, status));
-            return Outcome::Nothing;
+            return ReconcileOutcome::Nothing;
         }
 
-        match self.writer.write_target(place, record, status).await {
+        if self.memory.with(key, |state| state.altered_status.as_deref() == Some(status)) {
+            // The API server would alter it again.
+            return ReconcileOutcome::Nothing;
+        }
+
+        if destination.target.is_empty() {
+            // The target annotation is invalid, and the default name is taken.
+            self.record_events(key, destination.workload, stall_events(None, status));
+            return ReconcileOutcome::Nothing;
+        }
+
+        match self.writer.write_target(destination, release_target, status).await {
             Ok(written) => {
-                self.metrics.wrote("target", "ok");
+                self.metrics.record_write("target", "ok");
                 let differs = written.status.as_ref() != Some(status);
-                self.memory.of(key, |state| {
-                    state.succeeded();
-                    state.altered_status = differs.then(|| Box::new(status.clone()));
+                self.memory.with(key, |state| {
+                    state.reset_backoff();
+                    state.altered_status =
+                        if differs { Some(Box::new(status.clone())) } else { None };
                 });
+
                 self.stores.put(*written);
-                notices.extend(self.target_written(key, place.target, old, status, messages));
-                self.record_events(key, place.workload, notices);
-                Outcome::Reported
+                let stalls =
+                    self.report_target_write(key, destination.target, old, status, messages);
+                notices.extend(stalls);
+                self.record_events(key, destination.workload, notices);
+                ReconcileOutcome::Reported
             }
-            Err(error) => self.failed(key, "target", &error, Retry::Backoff),
+            Err(error) => self.retry_write(key, "target", &error, Retry::Backoff),
         }
     }
 
     /// Sends the events that the last reconcile has not sent.
-    pub(crate) fn record_events(
+    pub(super) fn record_events(
         &self,
         key: &Key,
         workload: Option<&WorkloadFacts>,
         notices: Vec<Notice>,
     ) {
-        let new_events = self.memory.of(key, |state| state.new_events(notices));
+        let new_events = self.memory.with(key, |state| state.replace_notices(notices));
         self.count_events(&new_events);
         log_events(&new_events);
+
         let Some(workload) = workload else { return };
         self.events.queue(regarding(key.namespace(), workload), new_events);
     }
@@ -199,8 +217,10 @@ fn reference<K: Resource<DynamicType = ()>>(objects: &[K], name: &str) -> Option
 
 /// Whether the status must be written without waiting for the source: it has a new stall, another
 /// operator instance or another running version.
-fn cannot_wait(old: &TargetStatus, new: &TargetStatus) -> bool {
-    let stall = |status: &TargetStatus| Some(find(&status.conditions, "Stalled")?.reason.clone());
-    let is_newly_stalled = stall(new).is_some_and(|reason| Some(reason) != stall(old));
-    is_newly_stalled || (&old.instance, &old.current) != (&new.instance, &new.current)
+fn is_urgent(old: &TargetStatus, new: &TargetStatus) -> bool {
+    let old_stall = find(&old.conditions, "Stalled").map(|stall| &stall.reason);
+    let new_stall = find(&new.conditions, "Stalled").map(|stall| &stall.reason);
+    let is_newly_stalled = new_stall.is_some() && new_stall != old_stall;
+
+    is_newly_stalled || old.instance != new.instance || old.current != new.current
 }

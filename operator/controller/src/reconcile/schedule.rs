@@ -17,9 +17,10 @@ use crate::{
     images,
     key::{Key, TargetId},
     lookups::Lookups,
-    memory::{WatchedPods, wait_until},
+    memory::WatchedPods,
     operator::Operator,
     stores::Snapshot,
+    time::time_between,
 };
 
 /// The shortest delay that a plan can ask for.
@@ -45,7 +46,7 @@ impl Operator {
         for lookup in &plan.lookups {
             match lookup {
                 Lookup::Image(image) => self.look_up_image(key, snapshot, image),
-                Lookup::Head(image) => self.look_up_head(key, snapshot, image),
+                Lookup::Head(image) => self.look_up_digest(key, snapshot, image),
                 Lookup::Scaler => {
                     if let Some(workload) = &snapshot.workload {
                         self.look_up_scaler(key, workload);
@@ -53,7 +54,7 @@ impl Operator {
                 }
                 Lookup::Migration(query) => self.look_up_migration(key, query),
                 Lookup::DryRun { target, intent } => {
-                    self.dry_run(TargetId::new(key.namespace(), target), intent);
+                    self.start_dry_run(TargetId::new(key.namespace(), target), intent);
                 }
                 Lookup::Templates(queries) => self.look_up_templates(key, queries),
                 Lookup::Deployment(request) => self.call_driver(key, (**request).clone()),
@@ -61,65 +62,70 @@ impl Operator {
         }
 
         if let Some(wake) = plan.wake {
-            self.queue.enqueue_after(key, wait_until(self.clock.now(), wake).max(MIN_REQUEUE));
+            self.queue.enqueue_after(key, time_between(self.clock.now(), wake).max(MIN_REQUEUE));
         }
     }
 
     /// Updates the key's memory for its current workload, and tells the pollers which source to
     /// read for it.
-    pub(super) fn follow(
+    pub(super) fn follow_source(
         self: &Arc<Self>,
         key: &Key,
         snapshot: &Snapshot,
         request: &SourceRequest,
     ) {
-        self.memory.of(key, |state| state.set_workload(snapshot.workload.as_deref()));
+        self.memory.with(key, |state| state.set_workload(snapshot.workload.as_deref()));
 
         let Some(target) = key.target() else { return };
-        let (followed, tags) = match request {
-            SourceRequest::Releases(query, _) => (Some(query.clone()), None),
-            SourceRequest::Tags(request) => (None, Some((**request).clone())),
-            SourceRequest::NotAllowed | SourceRequest::None => (None, None),
+        let tag_request = match request {
+            SourceRequest::Tags(request) => Some((**request).clone()),
+            _ => None,
         };
-        if let Some(poll) = self.tags.follow(target, tags) {
+        if let Some(poll) = self.tag_poller.follow(target, tag_request) {
             self.spawn(poll);
         }
 
-        let has_changed = self.memory.of(key, |state| {
-            let has_changed = state.followed != followed;
-            state.followed.clone_from(&followed);
+        let release_query = match request {
+            SourceRequest::Releases { query, .. } => Some(query.clone()),
+            _ => None,
+        };
+        let has_changed = self.memory.with(key, |state| {
+            let has_changed = state.release_query != release_query;
+            state.release_query.clone_from(&release_query);
             has_changed
         });
         if !has_changed {
             return;
         }
-        match followed {
-            Some(followed) => self.poller.follow(&target.to_string(), followed),
-            None => self.poller.unfollow(&target.to_string()),
+
+        match release_query {
+            Some(query) => self.github_poller.follow(&target.to_string(), query),
+            None => self.github_poller.unfollow(&target.to_string()),
         }
     }
 
     /// Opens or closes the watch of the workload's pods.
     fn watch_pods(&self, key: &Key, snapshot: &Snapshot, wanted: bool) {
-        let pods_of = snapshot.workload.as_ref().and_then(|workload| workload.pods.as_ref());
-        let pods_of = match pods_of {
-            Some(pods_of) if wanted => pods_of,
+        let selector = snapshot.workload.as_ref().and_then(|workload| workload.pods.as_ref());
+        let selector = match selector {
+            Some(selector) if wanted => selector,
             _ => {
-                self.memory.with(key, |state| state.pods = None);
+                self.memory.if_present(key, |state| state.pods = None);
                 return;
             }
         };
 
-        self.memory.of(key, |state| {
-            if state.pods.as_ref().is_some_and(|watched| watched.pods_of == *pods_of) {
+        self.memory.with(key, |state| {
+            if state.pods.as_ref().is_some_and(|watched| watched.selector == *selector) {
                 return;
             }
+
             let queue = self.queue.clone();
-            let own_key = key.clone();
-            let enqueue = move || queue.enqueue(&own_key);
-            let watch = PodWatch::open(&self.client, self.clock.clock(), pods_of, enqueue);
+            let owned_key = key.clone();
+            let on_change = move || queue.enqueue(&owned_key);
+            let watch = PodWatch::open(&self.client, self.clock.clock(), selector, on_change);
             state.pods = Some(WatchedPods {
-                pods_of: pods_of.clone(),
+                selector: selector.clone(),
                 watch,
                 _jump_guard: self.clock.steady(),
             });
@@ -129,29 +135,30 @@ impl Operator {
     fn look_up_image(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
         let Some(mut check) = image_check(snapshot, image) else { return };
         check.platforms = self.stores.platforms(&check.workload.placement);
-        check.with_date = key.target().is_some_and(|target| self.tags.is_followed_by(target));
-        self.memory.of(key, |state| self.drop_old_answers(&mut state.images, image));
+        check.needs_details =
+            key.target().is_some_and(|target| self.tag_poller.is_followed_by(target));
+        self.memory.with(key, |state| self.drop_old_answers(&mut state.image_checks, image));
 
-        let read = move |this: Arc<Self>, _| async move {
-            let answer = this.images.check(&check, &this.clock).await;
-            this.metrics.registry_asked(images::category(&answer));
+        let read = move |operator: Arc<Self>, _| async move {
+            let answer = operator.image_checker.check(&check, &operator.clock).await;
+            operator.metrics.record_image_check(images::metric_label(&answer));
             answer
         };
-        self.look_up(key, |state| &mut state.images, image.to_owned(), read);
+        self.look_up(key, |state| &mut state.image_checks, image.to_owned(), read);
     }
 
-    fn look_up_head(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
+    fn look_up_digest(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
         let Some(check) = image_check(snapshot, image) else { return };
-        self.memory.of(key, |state| self.drop_old_answers(&mut state.heads, image));
+        self.memory.with(key, |state| self.drop_old_answers(&mut state.digest_checks, image));
 
-        let read = move |this: Arc<Self>, _| async move {
-            let _turn = this.images.lock_for(&check.image).lock_owned().await;
+        let read = move |operator: Arc<Self>, _| async move {
+            let _turn = operator.image_checker.lock_for(&check.image).lock_owned().await;
             // The future is boxed, so that the many tasks that wait for their turn stay small.
-            let answer = Box::pin(this.images.check(&check, &this.clock)).await;
-            this.metrics.registry_asked(images::category(&answer));
+            let answer = Box::pin(operator.image_checker.check(&check, &operator.clock)).await;
+            operator.metrics.record_image_check(images::metric_label(&answer));
             answer
         };
-        self.look_up(key, |state| &mut state.heads, image.to_owned(), read);
+        self.look_up(key, |state| &mut state.digest_checks, image.to_owned(), read);
     }
 
     fn drop_old_answers(&self, lookups: &mut Lookups<String, Fact<ImageAnswer>>, renewed: &str) {

@@ -14,7 +14,7 @@ use crate::{
     images::{ImageCheck, PullIdentity},
     key::Key,
     operator::Operator,
-    stores::Snapshot,
+    stores::{Snapshot, Workload},
     tags::TagRequest,
 };
 
@@ -24,33 +24,43 @@ pub(crate) enum SourceRequest {
     None,
     /// The administrator's rules do not allow the target to use its registry.
     NotAllowed,
-    /// The query, and the namespace of the target that makes it.
-    Releases(ReleaseQuery, String),
+    /// The releases of a GitHub repository, for a target in this namespace.
+    Releases { query: ReleaseQuery, namespace: String },
+    /// The tags of an image repository.
     Tags(Box<TagRequest>),
 }
 
 impl Operator {
     pub(crate) fn source_request(&self, key: &Key, snapshot: &Snapshot) -> SourceRequest {
         let Some(workload) = &snapshot.workload else { return SourceRequest::None };
+
         let releases = snapshot.releases.iter().map(|release| &**release);
-        let latest = |repo: &_| self.poller.view(repo)?.reading.latest_version();
+        let latest = |repo: &_| self.github_poller.view(repo)?.reading.latest_version();
+
         match Query::of(&workload.facts, releases, &self.settings, latest, self.clock.now()) {
             None => SourceRequest::None,
             Some(Query::Releases(query)) => {
                 let query = query.with_group(&snapshot.group);
-                SourceRequest::Releases(query, key.namespace().to_owned())
+                SourceRequest::Releases { query, namespace: key.namespace().to_owned() }
             }
             Some(Query::Tags(mut query)) => {
-                let checked = self.memory.with(key, |state| state.images.answers().len());
-                let checked =
-                    if query.fixed_tag.is_some() { 0 } else { checked.unwrap_or_default() };
-                query.filter = query.filter.after_checks(checked);
+                // The highest tags may have no usable image, so the filter keeps more tags as
+                // more images are checked.
+                let checked_images = if query.fixed_tag.is_some() {
+                    0
+                } else {
+                    self.memory
+                        .if_present(key, |state| state.image_checks.answers().len())
+                        .unwrap_or(0)
+                };
+                query.filter = query.filter.after_checks(checked_images);
 
                 let check = image_check(snapshot, query.repository.spelled());
-                if !check.is_some_and(|check| self.images.permits(&check)) {
+                if !check.is_some_and(|check| self.image_checker.permits(&check)) {
                     return SourceRequest::NotAllowed;
                 }
-                let identity = PullIdentity::of(workload);
+
+                let identity = PullIdentity::from_workload(workload);
                 SourceRequest::Tags(Box::new(TagRequest { query, identity }))
             }
         }
@@ -59,44 +69,45 @@ impl Operator {
     /// Returns what a namespace may learn about a repository. GitHub redirects a repository's old
     /// name, even after a transfer to another team, so a rule must cover both the annotated name
     /// and the present one.
-    fn access(&self, namespace: &str, query: &ReleaseQuery, view: &View) -> RepoAccess {
+    fn repo_access(&self, namespace: &str, query: &ReleaseQuery, view: &View) -> RepoAccess {
         let present = view.reading.identity.iter().map(|identity| &*identity.full_name);
         let mut names = present.chain([query.repo.as_str()]);
         RepoAccess {
             may_be_private: names.all(|name| self.allow.may_follow(namespace, name, true)),
-            is_anonymous: self.poller.forge().client().is_anonymous(),
+            is_anonymous: self.github_poller.forge().client().is_anonymous(),
         }
     }
 
     /// When the source last gave a complete list.
-    pub(crate) fn source_read(&self, request: &SourceRequest) -> Option<Timestamp> {
+    pub(super) fn source_read_at(&self, request: &SourceRequest) -> Option<Timestamp> {
         match request {
             SourceRequest::None | SourceRequest::NotAllowed => None,
             // Hide the time from a namespace that may not follow the repository, because it would
             // reveal that a private repository exists.
-            SourceRequest::Releases(query, namespace) => {
-                let (read, is_private) = self.poller.last_read(&query.repo)?;
-                let access = self.access(namespace, query, &*self.poller.view(&query.repo)?);
+            SourceRequest::Releases { query, namespace } => {
+                let (read, is_private) = self.github_poller.last_read(&query.repo)?;
+                let view = self.github_poller.view(&query.repo)?;
+                let access = self.repo_access(namespace, query, &view);
                 if is_private && !access.may_be_private { None } else { Some(read) }
             }
-            SourceRequest::Tags(request) => self.tags.last_read(request),
+            SourceRequest::Tags(request) => self.tag_poller.last_read(request),
         }
     }
 
     /// Returns the source's answer, or `None` while it is pending. The poller queues the target
     /// when it arrives.
-    pub(crate) fn source_answer(&self, request: &SourceRequest) -> Option<Fact<SourceAnswer>> {
+    pub(super) fn source_answer(&self, request: &SourceRequest) -> Option<Fact<SourceAnswer>> {
         let read = self.clock.now();
         match request {
             SourceRequest::None => {
                 Some(Fact::Unknown { why: "no repository is followed".to_owned(), read })
             }
             SourceRequest::NotAllowed => Some(Fact::known(SourceAnswer::NotAllowed, read)),
-            SourceRequest::Releases(query, namespace) => {
-                let view = self.poller.view(&query.repo)?;
-                forge::source_fact(&view, query, self.access(namespace, query, &view))
+            SourceRequest::Releases { query, namespace } => {
+                let view = self.github_poller.view(&query.repo)?;
+                forge::source_fact(&view, query, self.repo_access(namespace, query, &view))
             }
-            SourceRequest::Tags(request) => self.tags.answer(request),
+            SourceRequest::Tags(request) => self.tag_poller.answer(request),
         }
     }
 }
@@ -104,23 +115,29 @@ impl Operator {
 /// Builds a check without platforms, which needs only a HEAD request.
 pub(super) fn image_check(snapshot: &Snapshot, image: &str) -> Option<ImageCheck> {
     let workload = snapshot.workload.clone()?;
-    // An admission webhook may have rewritten Belay's images to another registry. The registry that
-    // Belay wrote must stay allowed.
-    let is_live = |stored: &String| {
-        workload.facts.containers.iter().any(|container| container.live.image == *stored)
-    };
-
-    let statuses = snapshot.releases.iter().filter_map(|release| release.status.as_ref());
-    let applied_images = statuses
-        .flat_map(|status| &status.images)
-        .filter(|image| image.stored.as_ref().is_some_and(is_live))
-        .map(|image| image.asked.clone())
-        .collect();
+    let applied_images = rewritten_images(snapshot, &workload);
     Some(ImageCheck {
         workload,
         image: image.to_owned(),
         applied_images,
         platforms: BTreeSet::new(),
-        with_date: false,
+        needs_details: false,
     })
+}
+
+/// Returns the images that Belay applied, and that an admission webhook rewrote to the workload's
+/// live images. The registry that Belay wrote must stay allowed, although no container names it.
+fn rewritten_images(snapshot: &Snapshot, workload: &Workload) -> Vec<String> {
+    let containers = &workload.facts.containers;
+    let statuses = snapshot.releases.iter().filter_map(|release| release.status.as_ref());
+
+    let mut applied = Vec::new();
+    for image in statuses.flat_map(|status| &status.images) {
+        if let Some(stored) = &image.stored
+            && containers.iter().any(|container| container.live.image == *stored)
+        {
+            applied.push(image.asked.clone());
+        }
+    }
+    applied
 }

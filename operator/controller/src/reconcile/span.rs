@@ -4,7 +4,7 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::plan::{Plan, RecordKind, Step};
 use tracing::{Span, field::Empty};
 
-use super::act::step_name;
+use super::steps::step_name;
 use crate::{key::Key, stores::Snapshot};
 
 pub(super) fn open(key: &Key) -> Span {
@@ -21,15 +21,18 @@ pub(super) fn open(key: &Key) -> Span {
 
 /// Adds the workload, the step, and the Release that the step is about or else the one that runs.
 pub(super) fn record_subject(snapshot: &Snapshot, plan: &Plan, prefix: &AnnotationPrefix) {
-    let workload = snapshot.workload.as_ref().map(|workload| &workload.facts);
     let step = plan.step.as_ref().or(plan.idle_step.as_ref());
-    let running = || Some(workload?.annotations.get(&prefix.key(AnnotationKey::Release))?.as_str());
     tracing::record_all!(
         Span::current(),
         workload = snapshot.workload.as_ref().map(|workload| workload.kind_and_name()),
-        release = step.and_then(release_of).or_else(running),
+        release = step.and_then(release_of).or_else(|| active_release(snapshot, prefix)),
         step = step.map(step_name),
     );
+}
+
+fn active_release<'s>(snapshot: &'s Snapshot, prefix: &AnnotationPrefix) -> Option<&'s str> {
+    let annotations = &snapshot.workload.as_ref()?.facts.annotations;
+    annotations.get(&prefix.key(AnnotationKey::Release)).map(String::as_str)
 }
 
 fn release_of(step: &Step) -> Option<&str> {

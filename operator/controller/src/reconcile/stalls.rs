@@ -8,7 +8,7 @@ use belay_engine::plan::Notice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 /// Returns the event for a change of the condition `Stalled`, if it has changed.
-pub(super) fn transitions(old: Option<&TargetStatus>, new: &TargetStatus) -> Vec<Notice> {
+pub(super) fn stall_events(old: Option<&TargetStatus>, new: &TargetStatus) -> Vec<Notice> {
     match (old.and_then(stall), stall(new)) {
         (Some(before), Some(after)) if before.reason == after.reason => Vec::new(),
         (_, Some(after)) => match after.reason.parse::<StalledReason>() {
@@ -60,7 +60,7 @@ mod tests {
         #[case] new: Option<(&str, &str)>,
         #[case] expected: Option<(bool, &str)>,
     ) {
-        let notices = transitions(Some(&status(old)), &status(new));
+        let notices = stall_events(Some(&status(old)), &status(new));
         let recorded = notices.first().map(|notice| (notice.is_warning, notice.reason.as_str()));
         assert_eq!(recorded, expected);
     }

@@ -48,17 +48,25 @@ impl Operator {
 
         // The response to the previous step has already updated the store. Listing again before
         // each step would take seconds while the API server is busy, and a rollback has six steps.
-        let continues = self.memory.with(key, |state| std::mem::take(&mut state.continues_warm_up));
+        let continues =
+            self.memory.if_present(key, |state| std::mem::take(&mut state.continues_warm_up));
         if continues == Some(true) {
             return true;
         }
 
-        let group = self.stores.with_peers(target);
+        let group = self.stores.target_and_peers(target);
         let lists = group.iter().map(|member| self.list_releases(member));
-        let Err(error) = futures::future::try_join_all(lists).await else { return true };
-        tracing::warn!(error = error.to_string(), "list the Releases of {key}; it is tried again");
-        self.queue.enqueue_after(key, RETRY_DELAY);
-        false
+        match futures::future::try_join_all(lists).await {
+            Ok(_) => true,
+            Err(error) => {
+                tracing::warn!(
+                    error = error.to_string(),
+                    "list the Releases of {key}; it is tried again"
+                );
+                self.queue.enqueue_after(key, RETRY_DELAY);
+                false
+            }
+        }
     }
 
     /// Whether the target has an update and may start it before all Releases are listed. Only as
@@ -76,19 +84,19 @@ impl Operator {
     /// Whether the source probably has an update for the target. This also starts polling the
     /// source, and the answer queues the key again.
     fn has_update(self: &Arc<Self>, key: &Key) -> bool {
-        let outline = self.stores.outline(key);
-        let stored = outline.record.as_ref().and_then(|record| record.status.as_ref());
-        let (Some(workload), Some(stored)) = (&outline.workload, stored) else { return false };
+        let snapshot = self.stores.partial_snapshot(key);
+        let Some(workload) = &snapshot.workload else { return false };
+        let Some(stored) = snapshot.stored_status() else { return false };
 
-        let mut request = self.source_request(key, &outline);
-        if let SourceRequest::Releases(query, _) = &mut request {
+        let mut request = self.source_request(key, &snapshot);
+        if let SourceRequest::Releases { query, .. } = &mut request {
             // Without the target's Releases, these parts of the query are guesses, and each costs a
             // request to GitHub.
             query.wants.tags.clear();
             query.wants.recent = false;
         }
 
-        self.follow(key, &outline, &request);
+        self.follow_source(key, &snapshot, &request);
         match self.source_answer(&request).as_ref().and_then(Fact::value) {
             Some(SourceAnswer::Found { releases, .. }) => {
                 has_update(&workload.facts, stored, releases, &self.settings, self.clock.now())
@@ -101,6 +109,7 @@ impl Operator {
         let api: Api<WatchedRelease> = Api::namespaced(self.client.clone(), &target.namespace);
         // Without a page size the API server answers from its cache, and still consistently.
         let by_target = ListParams::default().fields(&format!("config.targetName={}", target.name));
+
         let known = self.stores.releases_of(target);
         let list = tokio::time::timeout(TIMEOUT, api.list(&by_target)).await??;
         self.stores.replace_releases(&known, list.items);

@@ -39,7 +39,7 @@ struct KnownObject {
     version: Option<String>,
     fingerprint: u64,
     /// When the fingerprint last changed.
-    since: Instant,
+    changed_at: Instant,
 }
 
 #[derive(Default)]
@@ -67,19 +67,19 @@ impl Claims {
 
         let fingerprint = fingerprint(object, keys);
         let affects_rollout = before.is_none_or(|before| before.fingerprint != fingerprint);
-        let since = match before {
-            Some(before) if !affects_rollout => before.since,
+        let changed_at = match before {
+            Some(before) if !affects_rollout => before.changed_at,
             _ => Instant::now(),
         };
         let known = KnownObject {
             uid: metadata.uid.clone(),
             version: metadata.resource_version.clone(),
             fingerprint,
-            since,
+            changed_at,
         };
         self.objects.insert(id.clone(), known);
 
-        let mut owners: Vec<ClaimOwner> = self.take(&id).into_iter().collect();
+        let mut owners: Vec<ClaimOwner> = self.remove_claim(&id).into_iter().collect();
         if let Some(claim) = keys.claim(metadata) {
             let owner = owner(&id, &claim);
             if let ClaimOwner::Target(target) = &owner {
@@ -93,12 +93,13 @@ impl Claims {
 
     pub(super) fn remove(&mut self, id: &NamespacedName) -> ClaimChange {
         let affects_rollout = self.objects.remove(id).is_some();
-        ClaimChange { owners: self.take(id).into_iter().collect(), affects_rollout }
+        ClaimChange { owners: self.remove_claim(id).into_iter().collect(), affects_rollout }
     }
 
     /// Removes the claim on a ScaledObject, and returns who was responsible for it.
-    fn take(&mut self, id: &NamespacedName) -> Option<ClaimOwner> {
-        let owner = owner(id, &*self.by_object.remove(id)?);
+    fn remove_claim(&mut self, id: &NamespacedName) -> Option<ClaimOwner> {
+        let claim = self.by_object.remove(id)?;
+        let owner = owner(id, &claim);
         if let ClaimOwner::Target(target) = &owner {
             self.by_target.remove(target, id);
         }
@@ -106,7 +107,7 @@ impl Claims {
     }
 
     /// Returns the claims of a target, sorted by the name of the ScaledObject.
-    pub(super) fn of(&self, target: &TargetId) -> impl Iterator<Item = &Arc<ClaimFacts>> {
+    pub(super) fn of_target(&self, target: &TargetId) -> impl Iterator<Item = &Arc<ClaimFacts>> {
         self.by_target.get(target).filter_map(|id| self.by_object.get(id))
     }
 
@@ -120,8 +121,8 @@ impl Claims {
     }
 
     /// When the fingerprint of a ScaledObject last changed.
-    pub(super) fn changed(&self, id: &NamespacedName) -> Option<Instant> {
-        self.objects.get(id).map(|object| object.since)
+    pub(super) fn changed_at(&self, id: &NamespacedName) -> Option<Instant> {
+        self.objects.get(id).map(|object| object.changed_at)
     }
 
     pub(super) fn names(&self) -> Vec<NamespacedName> {

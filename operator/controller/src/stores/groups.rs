@@ -28,7 +28,7 @@ pub(super) struct Groups {
     /// The targets of each group's members.
     targets: HashMap<NamespacedName, Vec<TargetId>>,
     /// What each group looked like when its members were last queued.
-    announced: HashMap<NamespacedName, Fingerprint>,
+    fingerprints: HashMap<NamespacedName, Fingerprint>,
 }
 
 impl Contents {
@@ -49,50 +49,56 @@ impl Contents {
             return group.clone();
         }
 
+        // Take the cache out, so that it can be changed while `self` is borrowed.
         let mut cache = std::mem::take(&mut self.groups);
         if cache.members.len() > CACHED_MEMBERS {
             cache.members.clear();
             cache.by_name.clear();
         }
 
-        let peer_of = |member: &Workload| {
+        let peers = self.members(workload).map(|member| {
             let entry = cache.members.entry(member.id.clone());
             entry.or_insert_with(|| self.peer(member).into()).clone()
-        };
-        let group = Arc::new(Group::new(self.members(workload).map(peer_of).collect()));
+        });
+        let group = Arc::new(Group::new(peers.collect()));
         cache.by_name.insert(id, group.clone());
         self.groups = cache;
         group
     }
 
     fn peer(&self, workload: &Workload) -> Peer {
-        // A workload that shares its target name with an older one has no objects of its own.
         let key = self.key_of(&workload.id);
-        let id = key.target();
-        let status = id.and_then(|id| self.targets.get(id)?.status.clone());
-        let wanted = status.as_ref().and_then(|status| status.wanted.as_ref()?.release.as_deref());
-        let releases = id.map(|id| self.releases.for_peers(id, wanted)).unwrap_or_default();
-        let rollbacks = id.into_iter().flat_map(|id| self.rollbacks.of(id)).cloned();
+        let Some(target) = key.target() else {
+            // A workload that shares its target name with an older one has no objects of its own.
+            return Peer::new(workload.facts.clone(), None, Vec::new(), std::iter::empty());
+        };
+
+        let status = self.targets.get(target).and_then(|stored| stored.status.clone());
+        let wanted = status.as_ref().and_then(|status| status.wanted.as_ref());
+        let wanted_release = wanted.and_then(|wanted| wanted.release.as_deref());
+        let releases = self.releases.for_peers(target, wanted_release);
+        let rollbacks = self.rollbacks.of_target(target).cloned();
         Peer::new(workload.facts.clone(), status, releases, rollbacks)
     }
 
     /// Drops what was derived from the objects of a target.
     pub(super) fn forget_target(&mut self, target: &TargetId) {
-        for workload in self.workloads.naming(target).filter_map(|id| self.workloads.get(id)) {
+        for workload in self.workloads.with_target(target).filter_map(|id| self.workloads.get(id)) {
             self.groups.forget(workload);
         }
     }
 
     /// A target and the other members of its group.
-    pub(super) fn with_peers(&self, target: &TargetId) -> Vec<TargetId> {
+    pub(super) fn target_and_peers(&self, target: &TargetId) -> Vec<TargetId> {
         let group = self.workloads.owner(target).and_then(|owner| owner.group_id());
         let members = group.and_then(|id| self.groups.targets.get(&id)).into_iter().flatten();
-        [target].into_iter().chain(members.filter(|other| *other != target)).cloned().collect()
+        let peers = members.filter(|other| *other != target);
+        std::iter::once(target).chain(peers).cloned().collect()
     }
 
     /// Updates the targets of the workload's group, after a member has joined, left or changed its
     /// target.
-    pub(super) fn list_targets(&mut self, workload: &Workload) {
+    pub(super) fn update_group_targets(&mut self, workload: &Workload) {
         let Some(id) = workload.group_id() else { return };
         let targets: Vec<_> = self.members(workload).filter_map(Workload::target_id).collect();
         if targets.is_empty() {
@@ -115,7 +121,7 @@ impl Groups {
     /// joined or left.
     pub(super) fn forget_fingerprint(&mut self, workload: &Workload) {
         if let Some(group) = workload.group_id() {
-            self.announced.remove(&group);
+            self.fingerprints.remove(&group);
         }
     }
 }
@@ -123,11 +129,12 @@ impl Groups {
 impl Stores {
     /// Queues the other members if the group's fingerprint has changed. No change is missed,
     /// because every change to a member causes a reconcile of that member, which calls this.
-    pub(crate) fn announce_group(&self, snapshot: &Snapshot, settings: &Settings) {
+    pub(crate) fn wake_peers_if_changed(&self, snapshot: &Snapshot, settings: &Settings) {
         let Some(workload) = &snapshot.workload else { return };
         let Some(id) = workload.group_id() else { return };
+
         let current = snapshot.group.fingerprint(settings);
-        let before = self.contents().groups.announced.insert(id, current).unwrap_or(current);
+        let before = self.contents().groups.fingerprints.insert(id, current).unwrap_or(current);
         if before.facts != current.facts {
             self.queue_peers(workload, DELAY_PER_MEMBER);
         } else if before.wording != current.wording {

@@ -5,12 +5,14 @@
 
 mod claims;
 mod groups;
-mod index;
+mod keys;
 mod multimap;
 mod packed;
+mod priority;
 mod records;
 mod releases;
 mod runs;
+mod snapshot;
 mod version;
 mod watched_release;
 mod watched_workload;
@@ -39,7 +41,7 @@ use self::{
     workloads::Workloads,
 };
 pub(crate) use self::{
-    index::Snapshot, watched_release::WatchedRelease, watched_workload::WatchedWorkload,
+    snapshot::Snapshot, watched_release::WatchedRelease, watched_workload::WatchedWorkload,
     workloads::Workload,
 };
 use crate::{
@@ -48,17 +50,17 @@ use crate::{
 };
 
 /// Queues a key that a change affects, after a delay.
-pub(crate) type Enqueue = Box<dyn Fn(&Key, Duration) + Send + Sync>;
+pub(crate) type EnqueueFn = Box<dyn Fn(&Key, Duration) + Send + Sync>;
 
 /// A kind that is watched, and how its events reach the stores.
-pub(crate) trait Cached: kube::Resource<DynamicType = ()> + Sized {
+pub(crate) trait CachedKind: kube::Resource<DynamicType = ()> + Sized {
     /// For an optional kind, this says in the log what happens if it cannot be listed.
-    const IF_MISSING: Option<&str> = None;
+    const EFFECT_IF_MISSING: Option<&str> = None;
     /// The page size of a list. It is small, because each page is held in memory as a whole,
     /// although the stores keep little of it.
     const PAGE_SIZE: u32 = 25;
     /// Whether reconciles may start before the first list of this kind has ended.
-    const WARMS_UP: bool = false;
+    const ALLOWS_EARLY_START: bool = false;
 
     /// Stores an object from the watch or from the response to a write, unless a newer one is
     /// known.
@@ -72,13 +74,13 @@ pub(crate) trait Cached: kube::Resource<DynamicType = ()> + Sized {
 
 pub(crate) struct Stores {
     prefix: AnnotationPrefix,
-    pause: PauseKeys,
+    pause_keys: PauseKeys,
     contents: Mutex<Contents>,
-    enqueue: Enqueue,
+    enqueue: EnqueueFn,
     /// The keys to queue when the first list of Releases ends. `None` afterwards.
-    until_listed: Mutex<Option<BTreeSet<Key>>>,
+    waiting_for_releases: Mutex<Option<BTreeSet<Key>>>,
     /// Called when a rollout ends or a Release becomes healthy, which other targets may wait for.
-    freed: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    wake_waiting: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
 /// Everything that the stores hold, behind one lock.
@@ -96,21 +98,21 @@ struct Contents {
 }
 
 impl Stores {
-    pub(crate) fn new(prefix: AnnotationPrefix, pause: PauseKeys, enqueue: Enqueue) -> Self {
-        let until_listed = Mutex::new(Some(BTreeSet::new()));
+    pub(crate) fn new(prefix: AnnotationPrefix, pause_keys: PauseKeys, enqueue: EnqueueFn) -> Self {
+        let waiting_for_releases = Mutex::new(Some(BTreeSet::new()));
         Self {
             prefix,
-            pause,
+            pause_keys,
             contents: Mutex::default(),
             enqueue,
-            until_listed,
-            freed: OnceLock::new(),
+            waiting_for_releases,
+            wake_waiting: OnceLock::new(),
         }
     }
 
     /// Sets, once, the callback that wakes targets which wait for others.
-    pub(crate) fn when_freed(&self, freed: impl Fn() + Send + Sync + 'static) {
-        let _ = self.freed.set(Box::new(freed));
+    pub(crate) fn set_wake_waiting(&self, wake_waiting: impl Fn() + Send + Sync + 'static) {
+        let _ = self.wake_waiting.set(Box::new(wake_waiting));
     }
 
     fn contents(&self) -> MutexGuard<'_, Contents> {
@@ -130,25 +132,28 @@ impl Stores {
         contents.forget_target(&target);
         let keys = contents.keys_of_target(&target);
         drop(contents);
+
         self.enqueue_all(&keys);
     }
 
     fn wake_waiting(&self) {
-        if let Some(freed) = self.freed.get() {
-            freed();
+        if let Some(wake_waiting) = self.wake_waiting.get() {
+            wake_waiting();
         }
     }
 
     /// Stores a workload from the watch or from the response to an apply.
-    pub(crate) fn put_object(&self, object: &WorkloadObject) {
-        let id = WorkloadId::new(object.kind, NamespacedName::of(&object.metadata));
-        self.put_workload(&id, Workload::of(object, &self.prefix));
+    pub(crate) fn put_workload_object(&self, object: &WorkloadObject) {
+        let id = WorkloadId::new(object.kind, NamespacedName::from_metadata(&object.metadata));
+        self.put_workload(&id, Workload::if_followed(object, &self.prefix));
     }
 
     fn put_workload(&self, id: &WorkloadId, workload: Option<Workload>) {
         let is_removed = workload.is_none();
         let keys = self.contents().put_workload(id, workload);
         self.enqueue_all(&keys);
+
+        // A rollout ends with its workload, which frees its slot.
         if is_removed && !keys.is_empty() {
             self.wake_waiting();
         }
@@ -156,24 +161,24 @@ impl Stores {
 
     /// Returns whether the first list of Releases is still running. If so, its end queues the key.
     pub(crate) fn requeue_when_listed(&self, key: &Key) -> bool {
-        let mut keys = self.until_listed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.waiting_for_releases.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(keys) = keys.as_mut() else { return false };
         keys.insert(key.clone());
         true
     }
 
     fn is_listing(&self) -> bool {
-        self.until_listed.lock().unwrap_or_else(PoisonError::into_inner).is_some()
+        self.waiting_for_releases.lock().unwrap_or_else(PoisonError::into_inner).is_some()
     }
 
     fn releases_listed(&self) {
-        let keys = self.until_listed.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let keys = self.waiting_for_releases.lock().unwrap_or_else(PoisonError::into_inner).take();
         self.enqueue_all(&keys.unwrap_or_default());
     }
 
     /// A target and the other members of its group.
-    pub(crate) fn with_peers(&self, target: &TargetId) -> Vec<TargetId> {
-        self.contents().with_peers(target)
+    pub(crate) fn target_and_peers(&self, target: &TargetId) -> Vec<TargetId> {
+        self.contents().target_and_peers(target)
     }
 
     /// The namespaces that have followed workloads.
@@ -211,8 +216,8 @@ impl Stores {
     }
 
     /// The cheap part of a snapshot: no Releases, Rollbacks or neighbours.
-    pub(crate) fn outline(&self, key: &Key) -> Snapshot {
-        self.contents().outline(key, &self.prefix)
+    pub(crate) fn partial_snapshot(&self, key: &Key) -> Snapshot {
+        self.contents().partial_snapshot(key, &self.prefix)
     }
 
     pub(crate) fn release_count(&self, target: &TargetId) -> usize {
@@ -220,15 +225,15 @@ impl Stores {
     }
 
     pub(crate) fn rollbacks_of(&self, target: &TargetId) -> Vec<Arc<Rollback>> {
-        self.contents().rollbacks.of(target).cloned().collect()
+        self.contents().rollbacks.of_target(target).cloned().collect()
     }
 
     /// The key of the followed workload with this name, or else of the followed target with it.
-    pub(crate) fn find(&self, name: &NamespacedName) -> Option<Key> {
+    pub(crate) fn find_key(&self, name: &NamespacedName) -> Option<Key> {
         let contents = self.contents();
-        let mut ids = WorkloadKind::ALL.into_iter().map(|kind| WorkloadId::new(kind, name.clone()));
-        let workload = ids
-            .find_map(|id| contents.workloads.get(&id))
+        let workload = WorkloadKind::ALL
+            .into_iter()
+            .find_map(|kind| contents.workloads.get(&WorkloadId::new(kind, name.clone())))
             .or_else(|| contents.workloads.owner(name))?;
         Some(contents.key_of(&workload.id))
     }
@@ -244,15 +249,19 @@ impl Stores {
     }
 
     /// The policies and AnalysisRuns of a target.
-    pub(crate) fn automation(&self, target: &TargetId) -> (Vec<AutomatedRollbackPolicy>, Vec<Run>) {
+    pub(crate) fn policies_and_runs(
+        &self,
+        target: &TargetId,
+    ) -> (Vec<AutomatedRollbackPolicy>, Vec<Run>) {
         let contents = self.contents();
-        let policies = contents.policies.of(target).map(|policy| (**policy).clone()).collect();
-        (policies, contents.runs.of(target))
+        let policies =
+            contents.policies.of_target(target).map(|policy| (**policy).clone()).collect();
+        (policies, contents.runs.of_target(target))
     }
 
     /// When a ScaledObject last changed in a way that affects a rollout. Earlier reads are stale.
-    pub(crate) fn scaler_changed(&self, id: &NamespacedName) -> Option<Instant> {
-        self.contents().claims.changed(id)
+    pub(crate) fn scaler_changed_at(&self, id: &NamespacedName) -> Option<Instant> {
+        self.contents().claims.changed_at(id)
     }
 
     pub(crate) fn claims(&self) -> Vec<Arc<ClaimFacts>> {
@@ -266,12 +275,12 @@ impl Stores {
     }
 
     /// Stores the response to a write, unless the watch has shown a newer version.
-    pub(crate) fn put<K: Cached>(&self, object: K) {
+    pub(crate) fn put<K: CachedKind>(&self, object: K) {
         object.put(self);
     }
 
     /// Removes an object that the operator has deleted.
-    pub(crate) fn remove<K: Cached>(&self, namespace: &str, name: &str) {
+    pub(crate) fn remove<K: CachedKind>(&self, namespace: &str, name: &str) {
         K::remove(self, &NamespacedName::new(namespace, name));
     }
 
@@ -306,11 +315,11 @@ impl Stores {
     }
 }
 
-/// Implements [`Cached`] for a kind that is kept in the field `$records` of [`Contents`].
-macro_rules! record {
+/// Implements [`CachedKind`] for a kind that is kept in the field `$records` of [`Contents`].
+macro_rules! impl_cached_kind {
     ($kind:ty, $records:ident $(, $if_missing:literal)?) => {
-        impl Cached for $kind {
-            $(const IF_MISSING: Option<&str> = Some($if_missing);)?
+        impl CachedKind for $kind {
+            $(const EFFECT_IF_MISSING: Option<&str> = Some($if_missing);)?
             const PAGE_SIZE: u32 = 250;
 
             fn put(mut self, stores: &Stores) {
@@ -334,17 +343,17 @@ macro_rules! record {
     };
 }
 
-record!(Rollback, rollbacks);
-record!(ReleaseTarget, targets);
-record!(AutomatedRollbackPolicy, policies, "no policy acts");
+impl_cached_kind!(Rollback, rollbacks);
+impl_cached_kind!(ReleaseTarget, targets);
+impl_cached_kind!(AutomatedRollbackPolicy, policies, "no policy acts");
 
-impl Cached for ScaledObject {
-    const IF_MISSING: Option<&str> = Some("nothing is paused or resumed");
+impl CachedKind for ScaledObject {
+    const EFFECT_IF_MISSING: Option<&str> = Some("nothing is paused or resumed");
 
     fn put(self, stores: &Stores) {
-        let id = NamespacedName::of(&self.metadata);
+        let id = NamespacedName::from_metadata(&self.metadata);
         let mut contents = stores.contents();
-        let change = contents.claims.put(id.clone(), &self, &stores.pause);
+        let change = contents.claims.put(id.clone(), &self, &stores.pause_keys);
         let keys = contents.keys_of_scaled_object(&id, &change);
         drop(contents);
         stores.enqueue_all(&keys);
@@ -363,7 +372,7 @@ impl Cached for ScaledObject {
     }
 }
 
-impl Cached for Node {
+impl CachedKind for Node {
     fn put(self, stores: &Stores) {
         stores.contents().nodes.insert(self.metadata.name.clone().unwrap_or_default(), self.into());
     }

@@ -28,6 +28,6 @@ impl<K: Eq + Hash, V: Ord> MultiMap<K, V> {
     }
 
     pub(super) fn get(&self, key: &K) -> std::slice::Iter<'_, V> {
-        self.0.get(key).map_or(&[][..], Vec::as_slice).iter()
+        self.0.get(key).map(Vec::as_slice).unwrap_or_default().iter()
     }
 }

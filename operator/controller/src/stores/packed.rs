@@ -26,9 +26,11 @@ pub(super) struct Packer {
 impl Packer {
     pub(super) fn pack(&mut self, release: &Arc<Release>) -> Packed {
         let json = serde_json::to_vec(&**release).unwrap_or_default();
+
         // Every dictionary stays in memory with the Releases that use it, so change it only for one
         // that is a quarter longer.
-        if (self.dictionary.len() * 5 / 4..=MAX_DICTIONARY_BYTES).contains(&json.len()) {
+        let min_length = self.dictionary.len() * 5 / 4;
+        if (min_length..=MAX_DICTIONARY_BYTES).contains(&json.len()) {
             self.dictionary = json.as_slice().into();
         }
 
@@ -50,7 +52,8 @@ impl Packed {
         match self {
             Self::Compressed { bytes, dictionary } => {
                 let json = decompress_size_prepended_with_dict(bytes, dictionary).ok()?;
-                serde_json::from_str(str::from_utf8(&json).ok()?).ok().map(Arc::new)
+                let json = str::from_utf8(&json).ok()?;
+                serde_json::from_str(json).ok().map(Arc::new)
             }
             Self::Whole(release) => Some(release.clone()),
         }

@@ -70,7 +70,7 @@ impl<T: Record> Records<T> {
     /// Stores an object and returns its target, unless the store already has this version or a
     /// newer one.
     pub(super) fn put(&mut self, object: T) -> Option<TargetId> {
-        let id = NamespacedName::of(object.meta());
+        let id = NamespacedName::from_metadata(object.meta());
         if self.all.get(&id).is_some_and(|old| is_outdated(object.meta(), old.meta())) {
             return None;
         }
@@ -101,7 +101,7 @@ impl<T: Record> Records<T> {
     }
 
     /// The objects of a target, sorted by name.
-    pub(super) fn of(&self, target: &TargetId) -> impl Iterator<Item = &Arc<T>> {
+    pub(super) fn of_target(&self, target: &TargetId) -> impl Iterator<Item = &Arc<T>> {
         self.by_target.get(target).filter_map(|id| self.all.get(id))
     }
 

@@ -18,7 +18,7 @@ use belay_engine::{
 };
 
 use super::{
-    Cached, Contents, Stores,
+    CachedKind, Contents, Stores,
     multimap::MultiMap,
     packed::{Packed, Packer},
     version::is_outdated,
@@ -28,10 +28,13 @@ use crate::key::{Key, NamespacedName, TargetId};
 /// How many targets keep their Releases unpacked, because reconciles come in bursts.
 const UNPACKED_TARGETS: usize = 24;
 
-/// The unpacked Releases of one target, by name.
-type Unpacked = BTreeMap<Arc<str>, Arc<Release>>;
+/// The unpacked Releases of one target.
+struct UnpackedTarget {
+    id: TargetId,
+    by_name: BTreeMap<Arc<str>, Arc<Release>>,
+}
 
-/// For each tag, how it did on each target that tried it, with the name of that target's Release.
+/// For each tag, the name of each Release that has tried it, and how that went.
 type Trials = BTreeMap<String, Vec<(Arc<str>, Trial)>>;
 
 /// For each tag, the names of the Releases that were rolled back.
@@ -45,7 +48,7 @@ pub(super) struct Releases {
     by_target: HashMap<TargetId, BTreeMap<Arc<str>, Packed>>,
     packer: Packer,
     /// The targets whose Releases are unpacked, most recently used first.
-    recent: RefCell<VecDeque<(TargetId, Unpacked)>>,
+    recent: RefCell<VecDeque<UnpackedTarget>>,
     /// The target and the name of each Release that is rolling out.
     rolling: BTreeSet<(TargetId, Arc<str>)>,
     trials: HashMap<RepositoryKey, Trials>,
@@ -59,6 +62,10 @@ fn target_of(name: &str) -> &str {
     name.rsplit_once('-').map_or(name, |(target, _)| target)
 }
 
+fn belongs_to_any(release_name: &str, targets: &[TargetId]) -> bool {
+    targets.iter().any(|target| *target_of(release_name) == *target.name)
+}
+
 fn target_id(release: &NamespacedName) -> TargetId {
     release.sibling(target_of(&release.name))
 }
@@ -66,44 +73,38 @@ fn target_id(release: &NamespacedName) -> TargetId {
 impl Releases {
     pub(super) fn get(&self, id: &NamespacedName) -> Option<Arc<Release>> {
         let target = target_id(id);
-        match self.recent.borrow().iter().find(|(cached_id, _)| *cached_id == target) {
-            Some((_, unpacked)) => unpacked.get(&id.name).cloned(),
+        match self.recent.borrow().iter().find(|unpacked| unpacked.id == target) {
+            Some(unpacked) => unpacked.by_name.get(&id.name).cloned(),
             None => self.by_target.get(&target)?.get(&id.name)?.unpack(),
         }
     }
 
     /// A target's Releases, sorted by name. The members of a group are reconciled in turn, so the
     /// cache gets extra room to keep all of them unpacked.
-    pub(super) fn of(&self, id: &TargetId, group: &Group) -> Vec<Arc<Release>> {
+    pub(super) fn of_target(&self, id: &TargetId, group: &Group) -> Vec<Arc<Release>> {
         let Some(packed) = self.by_target.get(id) else { return Vec::new() };
         let mut recent = self.recent.borrow_mut();
-        let cached = recent
-            .iter()
-            .position(|(cached_id, _)| cached_id == id)
-            .and_then(|index| recent.remove(index));
-        let entry = cached.unwrap_or_else(|| {
-            let unpacked =
+
+        let position = recent.iter().position(|unpacked| unpacked.id == *id);
+        let cached = position.and_then(|position| recent.remove(position));
+        let unpacked = cached.unwrap_or_else(|| {
+            let releases =
                 packed.iter().filter_map(|(name, release)| Some((name.clone(), release.unpack()?)));
-            (id.clone(), unpacked.collect())
+            UnpackedTarget { id: id.clone(), by_name: releases.collect() }
         });
 
-        let (_, unpacked) = &entry;
-        let releases = unpacked.values().cloned().collect();
-        recent.push_front(entry);
+        let releases = unpacked.by_name.values().cloned().collect();
+        recent.push_front(unpacked);
         recent.truncate(UNPACKED_TARGETS + group.members().len());
         releases
     }
 
     pub(super) fn is_unpacked(&self, id: &TargetId) -> bool {
-        self.recent.borrow().iter().any(|(cached_id, _)| cached_id == id)
+        self.recent.borrow().iter().any(|unpacked| unpacked.id == *id)
     }
 
-    fn unpacked(&mut self, id: &TargetId) -> Option<&mut Unpacked> {
-        self.recent
-            .get_mut()
-            .iter_mut()
-            .find(|(cached_id, _)| cached_id == id)
-            .map(|(_, unpacked)| unpacked)
+    fn unpacked(&mut self, id: &TargetId) -> Option<&mut UnpackedTarget> {
+        self.recent.get_mut().iter_mut().find(|unpacked| unpacked.id == *id)
     }
 
     /// The targets whose rollouts are under way.
@@ -122,29 +123,28 @@ impl Releases {
     }
 
     /// For each tag of the repository, one target in the namespace that was rolled back from that
-    /// tag. Only targets for which `counts` returns true are considered.
+    /// tag. Only targets for which `is_relevant` returns true are considered.
     pub(super) fn rolled_back(
         &self,
         target: &TargetId,
         repo: &Source,
-        counts: impl Fn(&TargetId) -> bool,
+        is_relevant: impl Fn(&TargetId) -> bool,
     ) -> BTreeMap<String, String> {
         let tags = self.rolled_back.get(&(target.namespace.clone(), repo.clone()));
         let mut by_tag = BTreeMap::new();
         for (tag, names) in tags.into_iter().flatten() {
             let mut targets = names.iter().map(|name| target.sibling(target_of(name)));
-            if let Some(other) = targets.find(&counts) {
+            if let Some(other) = targets.find(&is_relevant) {
                 by_tag.insert(tag.clone(), other.name.to_string());
             }
         }
         by_tag
     }
 
-    /// The tags of a repository that fail on targets of the namespace other than `ours`.
-    pub(super) fn failed_elsewhere(&self, ours: &[TargetId], repo: &Source) -> Vec<String> {
-        let Some(target) = ours.first() else { return Vec::new() };
+    /// The tags of a repository that fail on targets of the namespace outside of `group`.
+    pub(super) fn failed_elsewhere(&self, group: &[TargetId], repo: &Source) -> Vec<String> {
+        let Some(target) = group.first() else { return Vec::new() };
         let tags = self.trials.get(&(target.namespace.clone(), repo.clone()));
-        let is_ours = |release: &str| ours.iter().any(|target| *target_of(release) == *target.name);
 
         let mut failed = Vec::new();
         for (tag, trials) in tags.into_iter().flatten() {
@@ -152,7 +152,7 @@ impl Releases {
             if !matches!(trials.first(), Some((_, Trial::Failed(_)))) {
                 continue;
             }
-            let elsewhere = trials.iter().filter(|(release, _)| !is_ours(release));
+            let elsewhere = trials.iter().filter(|(release, _)| !belongs_to_any(release, group));
             if still_fails(elsewhere.map(|(_, trial)| *trial)) {
                 failed.push(tag.clone());
             }
@@ -168,7 +168,7 @@ impl Releases {
         prefix: &AnnotationPrefix,
     ) {
         if let Some(unpacked) = self.unpacked(id) {
-            unpacked.insert(name.clone(), release.clone());
+            unpacked.by_name.insert(name.clone(), release.clone());
         }
         if is_rolling(release) {
             self.rolling.insert((id.clone(), name.clone()));
@@ -176,10 +176,12 @@ impl Releases {
         if Peer::needs(release, prefix) {
             self.for_peers.insert(id.clone(), name.clone());
         }
+
         if let Some((repo, tag)) = rolled_back(release, prefix) {
             let tags = self.rolled_back.entry((id.namespace.clone(), repo)).or_default();
             tags.entry(tag.to_owned()).or_default().insert(name.clone());
         }
+
         if let Some((repo, tag, trial)) = Trial::of(release, prefix) {
             let tags = self.trials.entry((id.namespace.clone(), repo)).or_default();
             let trials = tags.entry(tag.to_owned()).or_insert_with(|| Vec::with_capacity(1));
@@ -191,44 +193,47 @@ impl Releases {
     }
 
     /// Removes `release`, which is what [`Self::get`] has returned for this name.
-    fn remove(
-        &mut self,
-        id: &TargetId,
-        name: &str,
-        release: &Release,
-        prefix: &AnnotationPrefix,
-    ) -> Option<()> {
-        let of_target = self.by_target.get_mut(id)?;
+    fn remove(&mut self, id: &TargetId, name: &str, release: &Release, prefix: &AnnotationPrefix) {
+        let Some(of_target) = self.by_target.get_mut(id) else { return };
         of_target.remove(name);
         if of_target.is_empty() {
             self.by_target.remove(id);
         }
 
         if let Some(unpacked) = self.unpacked(id) {
-            unpacked.remove(name);
+            unpacked.by_name.remove(name);
         }
         self.rolling.remove(&(id.clone(), name.into()));
         self.for_peers.remove(id, &name.into());
 
         if let Some((repo, tag)) = rolled_back(release, prefix) {
-            let key = (id.namespace.clone(), repo);
-            let tags = self.rolled_back.get_mut(&key)?;
-            tags.get_mut(tag)?.remove(name);
-            tags.retain(|_, names| !names.is_empty());
-            if tags.is_empty() {
-                self.rolled_back.remove(&key);
-            }
+            self.remove_rolled_back(&(id.namespace.clone(), repo), tag, name);
         }
         if let Some((repo, tag, _)) = Trial::of(release, prefix) {
-            let key = (id.namespace.clone(), repo);
-            let tags = self.trials.get_mut(&key)?;
-            tags.get_mut(tag)?.retain(|(other, _)| **other != *name);
-            tags.retain(|_, trials| !trials.is_empty());
-            if tags.is_empty() {
-                self.trials.remove(&key);
-            }
+            self.remove_trial(&(id.namespace.clone(), repo), tag, name);
         }
-        Some(())
+    }
+
+    fn remove_rolled_back(&mut self, key: &RepositoryKey, tag: &str, release_name: &str) {
+        let Some(tags) = self.rolled_back.get_mut(key) else { return };
+        let Some(names) = tags.get_mut(tag) else { return };
+        names.remove(release_name);
+
+        tags.retain(|_, names| !names.is_empty());
+        if tags.is_empty() {
+            self.rolled_back.remove(key);
+        }
+    }
+
+    fn remove_trial(&mut self, key: &RepositoryKey, tag: &str, release_name: &str) {
+        let Some(tags) = self.trials.get_mut(key) else { return };
+        let Some(trials) = tags.get_mut(tag) else { return };
+        trials.retain(|(name, _)| **name != *release_name);
+
+        tags.retain(|_, trials| !trials.is_empty());
+        if tags.is_empty() {
+            self.trials.remove(key);
+        }
     }
 }
 
@@ -267,7 +272,7 @@ impl Stores {
     /// Stores a Release and returns its target, unless the store already has this version or a
     /// newer one.
     pub(super) fn put_release(&self, mut release: Release) -> Option<TargetId> {
-        let id = NamespacedName::of(&release.metadata);
+        let id = NamespacedName::from_metadata(&release.metadata);
         let target = target_id(&id);
         let mut contents = self.contents();
         let old = contents.releases.get(&id);
@@ -298,7 +303,7 @@ impl Stores {
     }
 }
 
-impl Cached for Release {
+impl CachedKind for Release {
     fn put(self, stores: &Stores) {
         stores.target_changed(stores.put_release(self));
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belay_adapters::cluster::AnalysisRun;
 use belay_engine::analysis::Run;
 
-use super::{Cached, Stores, version::replaces};
+use super::{CachedKind, Stores, version::replaces};
 use crate::key::{NamespacedName, TargetId};
 
 #[derive(Default)]
@@ -20,7 +20,7 @@ struct KnownRun {
 }
 
 impl Runs {
-    pub(super) fn of(&self, target: &TargetId) -> Vec<Run> {
+    pub(super) fn of_target(&self, target: &TargetId) -> Vec<Run> {
         self.by_target.get(target).cloned().unwrap_or_default()
     }
 
@@ -35,12 +35,12 @@ impl Runs {
     }
 }
 
-impl Cached for AnalysisRun {
-    const IF_MISSING: Option<&str> = Some("no release is analysed");
+impl CachedKind for AnalysisRun {
+    const EFFECT_IF_MISSING: Option<&str> = Some("no release is analysed");
 
     fn put(self, stores: &Stores) {
         let Some((target, run)) = self.facts(&stores.prefix) else { return };
-        let id = NamespacedName::of(&self.metadata);
+        let id = NamespacedName::from_metadata(&self.metadata);
         let resource_version = self.metadata.resource_version.clone();
 
         let mut contents = stores.contents();

@@ -17,18 +17,18 @@ pub(super) struct TestStores {
 pub(super) fn test_stores() -> TestStores {
     let enqueued: Arc<Mutex<Vec<String>>> = Arc::default();
     let recorded = enqueued.clone();
-    let enqueue: Enqueue =
+    let enqueue: EnqueueFn =
         Box::new(move |key: &Key, _| recorded.lock().unwrap().push(key.to_string()));
     TestStores { stores: stores(enqueue), enqueued }
 }
 
-fn stores(enqueue: Enqueue) -> Stores {
+fn stores(enqueue: EnqueueFn) -> Stores {
     let stores = listing_stores(enqueue);
     stores.releases_listed();
     stores
 }
 
-fn listing_stores(enqueue: Enqueue) -> Stores {
+fn listing_stores(enqueue: EnqueueFn) -> Stores {
     let settings = belay_engine::settings::Settings {
         pause_marks: vec!["old.example/paused".to_owned()],
         ..belay_engine::settings::Settings::default()
@@ -48,7 +48,7 @@ impl TestStores {
     }
 
     fn former(&self, name: &str) -> Vec<String> {
-        let former = self.stores.snapshot(&Key::Workload(workload(name))).former;
+        let former = self.stores.snapshot(&Key::Workload(workload(name))).former_targets;
         former.iter().map(|record| record.metadata.name.clone().unwrap()).collect()
     }
 }
@@ -199,29 +199,29 @@ fn workloads_of_different_kinds_may_share_a_name() {
     let web = deployment("web", 1, "01", FOLLOWED);
     let metadata = kube::Resource::meta(&web).clone();
     let set = WorkloadObject::from_parts(WorkloadKind::StatefulSet, metadata, &json!({}));
-    test.stores.put_object(&set);
+    test.stores.put_workload_object(&set);
     assert_eq!(Deployment::names(&test.stores), [], "a list of Deployments does not remove it");
     web.put(&test.stores);
     assert_eq!(test.enqueued(), ["target shop/statefulset.web", "target shop/web"]);
     for name in ["web", "statefulset.web"] {
-        assert_eq!(test.stores.find(&id(name)), Some(Key::Target(id(name))));
+        assert_eq!(test.stores.find_key(&id(name)), Some(Key::Target(id(name))));
     }
 
     Deployment::remove(&test.stores, &id("web"));
-    assert_eq!(test.stores.find(&id("web")), Some(Key::Target(id("statefulset.web"))));
+    assert_eq!(test.stores.find_key(&id("web")), Some(Key::Target(id("statefulset.web"))));
 }
 
 #[test]
 fn an_invalid_target_reports_under_the_default_name_while_that_is_free() {
     let test = test_stores();
     deployment("web", 1, "01", &[("repo", "acme/web"), ("target", "No!")]).put(&test.stores);
-    assert_eq!(test.snapshot_of("web").record_name.as_deref(), Some("web"));
+    assert_eq!(test.snapshot_of("web").release_target_name.as_deref(), Some("web"));
     test.enqueued();
 
     deployment("other", 2, "02", AS_WEB).put(&test.stores);
     assert_eq!(test.enqueued(), ["target shop/web", "Deployment shop/web"]);
     assert_eq!(
-        (test.snapshot_of("web").record_name, test.snapshot_of("other").duplicate_of),
+        (test.snapshot_of("web").release_target_name, test.snapshot_of("other").duplicate_of),
         (None, None)
     );
 }
@@ -249,7 +249,7 @@ fn a_record_under_another_name_is_a_former_one() {
     deployment("web", 1, "01", FOLLOWED).put(&test.stores);
     assert_eq!(test.enqueued(), ["target shop/old", "target shop/web", "Deployment shop/web"]);
     let snapshot = test.snapshot_of("web");
-    assert_eq!(snapshot.record.unwrap().metadata.name.as_deref(), Some("web"));
+    assert_eq!(snapshot.release_target.unwrap().metadata.name.as_deref(), Some("web"));
     let former = |workload: &str| test.former(workload);
     assert_eq!(former("web"), ["old"]);
 
@@ -282,7 +282,7 @@ fn rollouts_and_failures_elsewhere_are_those_of_other_targets() {
 fn count_wake_ups(test: &TestStores) -> Arc<Mutex<u32>> {
     let freed: Arc<Mutex<u32>> = Arc::default();
     let count = freed.clone();
-    test.stores.when_freed(move || *count.lock().unwrap() += 1);
+    test.stores.set_wake_waiting(move || *count.lock().unwrap() += 1);
     freed
 }
 
@@ -341,7 +341,7 @@ fn rollback(target: &str, name: &str, version: u32, status: &Value) -> Rollback 
 impl TestStores {
     fn unfollowed(&self, target: &str) -> Vec<String> {
         let snapshot = self.stores.snapshot(&Key::Target(id(target)));
-        if snapshot.workload.is_some() || snapshot.record.is_some() {
+        if snapshot.workload.is_some() || snapshot.release_target.is_some() {
             return Vec::new();
         }
         snapshot.rollbacks.iter().map(|rollback| rollback.metadata.name.clone().unwrap()).collect()

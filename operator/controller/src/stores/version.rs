@@ -12,11 +12,14 @@ pub(super) fn is_outdated(arrived: &ObjectMeta, stored: &ObjectMeta) -> bool {
 /// events. The resourceVersions of one resource are increasing decimal numbers (KEP-5504). If one
 /// is not a number, the later arrival wins.
 pub(super) fn replaces(old: Option<&str>, new: Option<&str>) -> bool {
-    let number = |text: Option<&str>| text?.parse::<u128>().ok();
-    match (number(old), number(new)) {
+    match (parse_version(old), parse_version(new)) {
         (Some(old), Some(new)) => new > old,
         _ => old != new,
     }
+}
+
+fn parse_version(text: Option<&str>) -> Option<u128> {
+    text?.parse().ok()
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use belay_engine::{group::Group, slim::without_managed_fields};
 use kube::api::ObjectMeta;
 use serde::Deserialize;
 
-use super::{Cached, Stores};
+use super::{CachedKind, Stores};
 use crate::key::{Key, NamespacedName, TargetId};
 
 #[derive(Debug, Clone, Deserialize, kube::Resource)]
@@ -22,11 +22,11 @@ pub(crate) struct WatchedRelease {
     status: Option<ReleaseStatus>,
 }
 
-impl Cached for WatchedRelease {
+impl CachedKind for WatchedRelease {
     /// Large pages, because Releases are small and many, and etcd counts all remaining objects for
     /// every page.
     const PAGE_SIZE: u32 = 250;
-    const WARMS_UP: bool = true;
+    const ALLOWS_EARLY_START: bool = true;
 
     fn put(self, stores: &Stores) {
         let Some(target) = stores.put_release(self.into()) else { return };
@@ -57,7 +57,7 @@ impl From<WatchedRelease> for Release {
 
 impl Stores {
     pub(crate) fn releases_of(&self, target: &TargetId) -> Vec<Arc<Release>> {
-        self.contents().releases.of(target, &Group::default())
+        self.contents().releases.of_target(target, &Group::default())
     }
 
     /// Stores a complete list of one target's Releases. `known` are the Releases that the store had
@@ -66,7 +66,7 @@ impl Stores {
     pub(crate) fn replace_releases(&self, known: &[Arc<Release>], listed: Vec<WatchedRelease>) {
         for stored in known {
             if listed.iter().all(|release| release.metadata.name != stored.metadata.name) {
-                Release::remove(self, &NamespacedName::of(&stored.metadata));
+                Release::remove(self, &NamespacedName::from_metadata(&stored.metadata));
             }
         }
         for release in listed {

@@ -7,7 +7,7 @@ use k8s_openapi::NamespaceResourceScope;
 use kube::{Resource, api::ObjectMeta};
 use serde::{Deserialize, Deserializer, de::Error as _};
 
-use super::{Cached, Stores};
+use super::{CachedKind, Stores};
 use crate::key::{NamespacedName, WorkloadId};
 
 /// A workload of the Kubernetes type `K`, which only provides the URL and the kind.
@@ -19,9 +19,9 @@ fn kind<K: k8s_openapi::Resource>() -> Option<WorkloadKind> {
 }
 
 impl<'de, K: k8s_openapi::Resource> Deserialize<'de> for WatchedWorkload<K> {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let kind = kind::<K>().ok_or_else(|| D::Error::custom("not a kind of workload"))?;
-        Ok(Self(WorkloadObject { kind, ..WorkloadObject::deserialize(from)? }, PhantomData))
+        Ok(Self(WorkloadObject { kind, ..WorkloadObject::deserialize(deserializer)? }, PhantomData))
     }
 }
 
@@ -54,9 +54,9 @@ impl<K: k8s_openapi::Resource> Resource for WatchedWorkload<K> {
     }
 }
 
-impl<K: k8s_openapi::Resource> Cached for WatchedWorkload<K> {
+impl<K: k8s_openapi::Resource> CachedKind for WatchedWorkload<K> {
     fn put(self, stores: &Stores) {
-        stores.put_object(&self.0);
+        stores.put_workload_object(&self.0);
     }
 
     fn remove(stores: &Stores, id: &NamespacedName) {
@@ -66,6 +66,7 @@ impl<K: k8s_openapi::Resource> Cached for WatchedWorkload<K> {
     }
 
     fn names(stores: &Stores) -> Vec<NamespacedName> {
-        kind::<K>().map(|kind| stores.contents().workloads.names(kind)).unwrap_or_default()
+        let Some(kind) = kind::<K>() else { return Vec::new() };
+        stores.contents().workloads.names(kind)
     }
 }

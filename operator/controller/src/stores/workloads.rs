@@ -42,19 +42,20 @@ pub(crate) struct Workload {
 
 impl Workload {
     /// Returns `None` for a workload that is not followed.
-    pub(crate) fn of(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Option<Self> {
+    pub(crate) fn if_followed(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Option<Self> {
         let annotations = object.metadata.annotations.as_ref()?;
-        let has = |key| annotations.contains_key(&prefix.key(key));
-        if !has(AnnotationKey::Repo) && !has(AnnotationKey::Copies) {
+        // Most workloads of a cluster are not followed, so skip them before their facts are built.
+        let has_annotation = |key| annotations.contains_key(&prefix.key(key));
+        if !has_annotation(AnnotationKey::Repo) && !has_annotation(AnnotationKey::Copies) {
             return None;
         }
 
-        let workload = Self::any(object, prefix);
+        let workload = Self::from_object(object, prefix);
         if workload.is_followed { Some(workload) } else { None }
     }
 
     /// Reads a workload, whether it is followed or not.
-    pub(crate) fn any(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Self {
+    pub(crate) fn from_object(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Self {
         let mut facts = WorkloadFacts::of(object, &prefix.key(AnnotationKey::Release));
         let is_from_helm = facts.annotations.contains_key(HELM_RELEASE);
         // Other annotations may be large or secret: `last-applied-configuration` holds a whole
@@ -68,8 +69,13 @@ impl Workload {
 
         let pod = object.spec.pod();
         let secrets = pod.and_then(|pod| pod.image_pull_secrets.as_deref()).unwrap_or_default();
+        let service_account = match pod.and_then(|pod| pod.service_account_name.as_deref()) {
+            None | Some("") => "default",
+            Some(name) => name,
+        };
+
         Self {
-            id: WorkloadId::new(object.kind, NamespacedName::of(&object.metadata)),
+            id: WorkloadId::new(object.kind, NamespacedName::from_metadata(&object.metadata)),
             is_followed: repo.is_some(),
             is_from_helm,
             repo: repo.and_then(|text| text.parse().ok()),
@@ -79,10 +85,7 @@ impl Workload {
             pods: PodSelector::of(object).ok(),
             placement: pod.map(PodSpec::placement).unwrap_or_default(),
             pull_secrets: secrets.iter().map(|secret| secret.name.clone()).collect(),
-            service_account: pod
-                .and_then(|pod| pod.service_account_name.clone())
-                .filter(|name| !name.is_empty())
-                .unwrap_or_else(|| "default".to_owned()),
+            service_account: service_account.to_owned(),
             facts,
         }
     }
@@ -94,10 +97,12 @@ impl Workload {
     /// Returns the target whose status describes this workload. If the annotated name is invalid,
     /// that is the target with the default name.
     pub(super) fn reports_to(&self) -> Option<TargetId> {
-        self.target_id().or_else(|| {
-            let name = TargetName::default_for(self.id.kind.as_str(), &self.id.name).ok()?;
-            Some(self.id.sibling(name.as_str()))
-        })
+        if self.target.is_some() {
+            return self.target_id();
+        }
+
+        let name = TargetName::default_for(self.id.kind.as_str(), &self.id.name).ok()?;
+        Some(self.id.sibling(name.as_str()))
     }
 
     pub(super) fn scaled_object_id(&self) -> Option<NamespacedName> {
@@ -137,7 +142,7 @@ impl Workloads {
     }
 
     /// The workloads that name this target, or that fall back to it from an invalid name.
-    pub(super) fn naming(&self, target: &TargetId) -> std::slice::Iter<'_, WorkloadId> {
+    pub(super) fn with_target(&self, target: &TargetId) -> std::slice::Iter<'_, WorkloadId> {
         self.by_target.get(target)
     }
 
@@ -148,7 +153,7 @@ impl Workloads {
     /// The members of a workload's group, including itself.
     pub(super) fn group_of(&self, workload: &Workload) -> impl Iterator<Item = &Workload> {
         let ids = workload.group_id().map(|group| self.by_group.get(&group));
-        ids.into_iter().flatten().filter_map(|id| Some(&**self.get(id)?))
+        ids.into_iter().flatten().filter_map(|id| self.get(id)).map(Arc::as_ref)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Workload> {
@@ -157,8 +162,8 @@ impl Workloads {
 
     /// The oldest workload that names this target.
     pub(super) fn owner(&self, target: &TargetId) -> Option<&Arc<Workload>> {
-        let workloads = self.naming(target).filter_map(|id| self.get(id));
-        workloads
+        self.with_target(target)
+            .filter_map(|id| self.get(id))
             .filter(|workload| workload.target.is_some())
             .min_by_key(|workload| oldest_first(workload))
     }
@@ -172,13 +177,12 @@ impl Workloads {
 
     /// Stores a workload, or removes it if it is `None`. Returns whether anything changed.
     pub(super) fn put(&mut self, id: &WorkloadId, new: Option<Workload>) -> bool {
-        if let (Some(old), Some(new)) = (self.all.get(id), &new) {
-            let (old, new) = (&old.facts, &new.facts);
-            if old.uid == new.uid
-                && !replaces(Some(&old.resource_version), Some(&new.resource_version))
-            {
-                return false;
-            }
+        if let Some(old) = self.all.get(id)
+            && let Some(new) = &new
+            && old.facts.uid == new.facts.uid
+            && !replaces(Some(&old.facts.resource_version), Some(&new.facts.resource_version))
+        {
+            return false;
         }
 
         let old = self.all.remove(id);

@@ -7,17 +7,15 @@
 use std::{sync::Arc, time::Duration};
 
 use belay_adapters::cluster::Class;
+use belay_api::limits::{ITEM_MESSAGE, clip};
 use belay_connect::error_chain;
 use belay_engine::observed::{Fact, Scaler};
 use jiff::SignedDuration;
 use tokio::time::Instant;
 
 use crate::{
-    key::Key,
-    lookups::Ticket,
-    memory::{ScalerRead, wait_until},
-    operator::Operator,
-    stores::Workload,
+    key::Key, lookups::Ticket, memory::ScalerRead, operator::Operator, stores::Workload,
+    time::time_between,
 };
 
 /// The poll interval starts at this step and grows by it.
@@ -29,29 +27,34 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const TIMEOUT_WITHOUT_GENERATION: Duration = Duration::from_secs(1);
 /// If the plan asks again although it has a result younger than this, it is waiting for a change,
 /// so the poll goes on until one occurs. An older result is simply read again.
-const FRESH: SignedDuration = SignedDuration::from_secs(5);
+const RECENT: SignedDuration = SignedDuration::from_secs(5);
 
 impl Operator {
     /// The last read of the workload's ScaledObject, unless it is out of date.
-    pub(crate) fn scaler(&self, key: &Key, workload: &Workload) -> Option<Fact<Scaler>> {
+    pub(super) fn last_scaler_read(&self, key: &Key, workload: &Workload) -> Option<Fact<Scaler>> {
         let name = workload.scaled_object.as_ref()?;
-        let changed = self.stores.scaler_changed(&workload.id.sibling(name));
-        self.memory.with(key, |state| state.scaler.get(name)?.unless_changed(changed).cloned())?
+        let changed_at = self.stores.scaler_changed_at(&workload.id.sibling(name));
+        let result = self.memory.if_present(key, |state| {
+            let read = state.scaler_reads.get(name)?;
+            read.unless_changed(changed_at).cloned()
+        });
+        result.flatten()
     }
 
-    pub(crate) fn look_up_scaler(self: &Arc<Self>, key: &Key, workload: &Workload) {
+    pub(super) fn look_up_scaler(self: &Arc<Self>, key: &Key, workload: &Workload) {
         let Some(name) = workload.scaled_object.clone() else { return };
         let now = self.clock.now();
-        let known =
-            self.scaler(key, workload).filter(|known| now.duration_since(known.read()) < FRESH);
-        self.memory.of(key, |state| state.scaler.cancel_others(&name));
+        let known = self
+            .last_scaler_read(key, workload)
+            .filter(|known| now.duration_since(known.read()) < RECENT);
+        self.memory.with(key, |state| state.scaler_reads.cancel_others(&name));
 
-        let own_key = key.clone();
-        let own_name = name.clone();
-        let read = move |this: Arc<Self>, ticket| async move {
-            this.poll_scaler(&own_key, &own_name, known, ticket).await
+        let owned_key = key.clone();
+        let owned_name = name.clone();
+        let read = move |operator: Arc<Self>, ticket| async move {
+            operator.poll_scaler(&owned_key, &owned_name, known, ticket).await
         };
-        self.look_up(key, |state| &mut state.scaler, name, read);
+        self.look_up(key, |state| &mut state.scaler_reads, name, read);
     }
 
     /// Returns the first result that differs from `known`, or the last one at the timeout.
@@ -66,12 +69,12 @@ impl Operator {
         let mut interval = Duration::ZERO;
         loop {
             let started = Instant::now();
-            let (found, min_delay) = self.read_scaler(key.namespace(), name).await;
-            if known.as_ref().is_none_or(|known| known.get() != found.get())
-                || first_started.elapsed() >= timeout(&found)
-                || self.memory.with(key, |state| state.scaler.is_pending(ticket)) != Some(true)
-            {
-                return ScalerRead { found, started };
+            let (result, min_delay) = self.read_scaler(key.namespace(), name).await;
+
+            let has_changed = known.as_ref().is_none_or(|known| known.get() != result.get());
+            let has_timed_out = first_started.elapsed() >= timeout(&result);
+            if has_changed || has_timed_out || self.is_scaler_poll_cancelled(key, ticket) {
+                return ScalerRead { result, started };
             }
 
             interval = interval.saturating_add(INTERVAL_STEP).min(MAX_INTERVAL).max(min_delay);
@@ -83,6 +86,10 @@ impl Operator {
         }
     }
 
+    fn is_scaler_poll_cancelled(&self, key: &Key, ticket: Ticket) -> bool {
+        self.memory.if_present(key, |state| state.scaler_reads.is_pending(ticket)) != Some(true)
+    }
+
     /// Reads the ScaledObject once. Also returns the minimum delay before the next read.
     async fn read_scaler(&self, namespace: &str, name: &str) -> (Fact<Scaler>, Duration) {
         let read = self.scalers.read(namespace, name).await;
@@ -91,26 +98,24 @@ impl Operator {
             Ok(scaler) => (Fact::known(scaler, now), Duration::ZERO),
             Err(error) => {
                 let delay = match error.class() {
-                    Class::Throttled { until } => wait_until(now, until).max(MAX_INTERVAL),
+                    Class::Throttled { until } => time_between(now, until).max(MAX_INTERVAL),
                     _ => MAX_INTERVAL,
                 };
-                let why =
-                    belay_api::limits::clip(&error_chain(&error), belay_api::limits::ITEM_MESSAGE);
+                let why = clip(&error_chain(&error), ITEM_MESSAGE);
                 (Fact::Unknown { why, read: now }, delay)
             }
         }
     }
 }
 
-fn timeout(found: &Fact<Scaler>) -> Duration {
-    match found.value() {
-        Some(Scaler::Found(facts))
-            if facts.hpa.as_ref().is_some_and(|hpa| hpa.generation.is_none()) =>
-        {
-            TIMEOUT_WITHOUT_GENERATION
-        }
-        _ => TIMEOUT,
+fn timeout(result: &Fact<Scaler>) -> Duration {
+    if let Some(Scaler::Found(facts)) = result.value()
+        && let Some(hpa) = &facts.hpa
+        && hpa.generation.is_none()
+    {
+        return TIMEOUT_WITHOUT_GENERATION;
     }
+    TIMEOUT
 }
 
 #[cfg(test)]
@@ -122,7 +127,7 @@ mod tests {
     #[test]
     fn a_read_that_started_before_a_change_is_out_of_date() {
         let started = Instant::now();
-        let read = ScalerRead { found: Fact::known(Scaler::Missing, Timestamp::MIN), started };
+        let read = ScalerRead { result: Fact::known(Scaler::Missing, Timestamp::MIN), started };
         let changes = [None, Some(started - INTERVAL_STEP), Some(started + INTERVAL_STEP)];
         assert_eq!(changes.map(|at| read.unless_changed(at).is_some()), [true, true, false]);
     }

@@ -23,15 +23,17 @@ pub(super) fn body(
 ) -> HttpResponse {
     let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = status;
+
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+
     response
 }
 
 /// Builds the 404 response. It is always the same, so it does not reveal why a page is missing.
-pub(super) fn missing() -> HttpResponse {
+pub(super) fn not_found() -> HttpResponse {
     text(StatusCode::NOT_FOUND, "not found")
 }
 

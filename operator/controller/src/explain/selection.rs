@@ -1,0 +1,88 @@
+//! Selects a version as the operator would, for a target without blocks, approvals or history.
+
+use std::collections::BTreeMap;
+
+use belay_engine::{
+    Timestamp,
+    annotations::{Source, TargetSettings},
+    selection::{Candidate, Context, ListedVersion, Running, Selection, Versions, select},
+};
+
+/// The tag of the placeholder release. No real tag is empty.
+const PLACEHOLDER_TAG: &str = "";
+
+pub(super) struct SelectionResult {
+    pub(super) candidates: Vec<Candidate>,
+    /// The index of the chosen candidate.
+    pub(super) choice: Option<usize>,
+    /// When a waiting candidate becomes eligible.
+    pub(super) eligible_at: Option<Timestamp>,
+    /// The number of releases that were read.
+    pub(super) read: usize,
+    /// Whether GitHub has more releases.
+    pub(super) truncated: bool,
+    /// Why nothing is chosen although a version may be newer.
+    pub(super) unclear: Option<String>,
+}
+
+pub(super) fn select_version(
+    settings: &TargetSettings,
+    mut releases: Versions,
+    running: Option<&str>,
+    now: Timestamp,
+) -> SelectionResult {
+    let read = releases.items.len();
+
+    // Registry tags have no publication dates, so without a running version none would count as
+    // newer. With a range, every version in it counts as an update, so use the range `*`.
+    let mut settings = settings.clone();
+    let is_registry = matches!(settings.repo, Source::Registry(_));
+    if is_registry && running.is_none() && settings.range.is_none() {
+        settings.range = "*".parse().ok();
+        settings.prereleases = false;
+    }
+
+    let running = match running {
+        Some(tag) => Running { release_tag: None, image_tag: Some(tag) },
+        None => add_placeholder(&mut releases),
+    };
+    let context = Context {
+        releases: &releases,
+        running,
+        prefix: &belay_api::AnnotationPrefix::default(),
+        namespace: None,
+        blocks: &[],
+        allowed: None,
+        missing: &BTreeMap::new(),
+        flaws: &BTreeMap::new(),
+        approvals: &BTreeMap::new(),
+        seen: &BTreeMap::new(),
+        now,
+    };
+    let selection = select(&settings, &context);
+
+    let chosen = selection.chosen().map(|candidate| candidate.tag.clone());
+    let Selection { mut candidates, free, unclear, .. } = selection;
+    let eligible_at = free.map(|(_, time)| time);
+
+    candidates.retain(|candidate| candidate.tag != PLACEHOLDER_TAG);
+    let choice = candidates.iter().position(|candidate| Some(&candidate.tag) == chosen.as_ref());
+    SelectionResult {
+        candidates,
+        choice,
+        eligible_at,
+        read,
+        truncated: releases.truncated,
+        unclear,
+    }
+}
+
+/// Adds a placeholder release that is older than all others, and returns it as the running one.
+fn add_placeholder(releases: &mut Versions) -> Running<'static> {
+    releases.items.push(ListedVersion {
+        tag: PLACEHOLDER_TAG.into(),
+        published: Some(Timestamp::MIN),
+        ..ListedVersion::default()
+    });
+    Running { release_tag: Some(PLACEHOLDER_TAG), image_tag: None }
+}

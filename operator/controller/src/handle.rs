@@ -1,0 +1,129 @@
+//! Connects the HTTP servers with the operator.
+//!
+//! The servers answer probes from the start, but the [`Operator`] exists only while this replica
+//! leads. They therefore hold a [`Handle`], into which the leader puts the operator.
+
+use std::{
+    fmt,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use crate::{
+    admin::{Hint, Inspect},
+    key::NamespacedName,
+    metrics::{ForgeSample, Sample},
+    operator::Operator,
+    queue::Heartbeat,
+    reconcile::observe::{Observation, Prefetched},
+    replay::DebugFile,
+};
+
+/// Gives the health, metrics, debug and webhook endpoints access to the operator.
+#[derive(Clone)]
+pub struct Handle(Arc<HandleState>);
+
+struct HandleState {
+    /// `None` unless this replica leads.
+    operator: Mutex<Option<Arc<Operator>>>,
+    /// Why the operator is not ready. It is `None` once it is.
+    unready: Mutex<Option<String>>,
+    heartbeat: Heartbeat,
+}
+
+impl Default for Handle {
+    fn default() -> Self {
+        Self(Arc::new(HandleState {
+            operator: Mutex::new(None),
+            unready: Mutex::new(Some("starting".to_owned())),
+            heartbeat: Heartbeat::default(),
+        }))
+    }
+}
+
+impl Handle {
+    pub(crate) fn heartbeat(&self) -> &Heartbeat {
+        &self.0.heartbeat
+    }
+
+    pub(crate) fn set_unready(&self, why: String) {
+        *self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
+    }
+
+    pub(crate) fn set_ready(&self) {
+        *self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
+    pub(crate) fn set_operator(&self, operator: Option<Arc<Operator>>) {
+        *self.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = operator;
+    }
+
+    /// Polls the repository that a webhook has named.
+    pub fn hint(&self, hint: &Hint) {
+        let Some(operator) = self.operator() else { return };
+        match hint {
+            Hint::Github(repo) => operator.github_poller.hint(repo),
+            Hint::Registry(repository) => operator.tag_poller.hint(repository.as_ref()),
+        }
+    }
+
+    /// Samples the operator's state for the metrics.
+    pub(crate) fn sample(&self) -> Sample {
+        let Some(operator) = self.operator() else { return Sample::default() };
+        let now = operator.clock.now();
+        let mut sample = Sample {
+            is_leader: operator.leadership.holds(),
+            targets: u64::try_from(operator.stores.workload_count()).unwrap_or(u64::MAX),
+            statuses: operator.stores.all_targets(),
+            rollbacks: operator.stores.all_rollbacks(),
+            forge: ForgeSample::from_poller(&operator.github_poller, now),
+            ..Sample::default()
+        };
+
+        for pause in operator.stores.claims() {
+            let instance = pause.claim.as_ref().map(|claim| &claim.instance);
+            if instance == Some(&operator.settings.instance) {
+                sample.pauses += 1;
+            }
+            if pause.expires.is_some_and(|expires| expires <= now) {
+                sample.pauses_overdue += 1;
+            }
+        }
+        sample
+    }
+
+    fn operator(&self) -> Option<Arc<Operator>> {
+        self.0.operator.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+impl fmt::Debug for Handle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Handle").field("ready", &self.ready()).finish_non_exhaustive()
+    }
+}
+
+impl Inspect for Handle {
+    fn alive(&self) -> Result<(), String> {
+        self.0.heartbeat.check()
+    }
+
+    fn ready(&self) -> Result<(), String> {
+        match &*self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(why) => Err(why.clone()),
+            None => Ok(()),
+        }
+    }
+
+    fn debug(&self, namespace: &str, name: &str) -> Option<serde_json::Value> {
+        let operator = self.operator()?;
+        let key = operator.stores.find_key(&NamespacedName::new(namespace, name))?;
+
+        let mut snapshot = operator.stores.snapshot(&key);
+        let request = operator.source_request(&key, &snapshot);
+        let observation = operator.observe(&key, &mut snapshot, &Prefetched::default(), &request);
+        let Observation::Workload { observed, .. } = observation else { return None };
+
+        let file = DebugFile::of(*observed, operator.settings.clone(), operator.clock.now());
+        serde_json::to_value(file).ok()
+    }
+}

@@ -1,0 +1,81 @@
+//! Makes a key's plan, and applies the limits that all targets share.
+//!
+//! The engine plans one target at a time. It says which pod watch and which rollout slot the target
+//! needs, and this module keeps count of them across all targets.
+
+use std::{
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
+
+use belay_engine::plan::{Demand, Plan, plan, plan_pipeline};
+
+use super::{
+    observe::{Observation, Prefetched},
+    outcome::ReconcileOutcome,
+};
+use crate::{key::Key, operator::Operator, stores::Snapshot};
+
+/// How many workloads may be adopted at a time. Each needs a pod watch, which takes two connections
+/// and about 110 KiB.
+const MAX_ADOPTIONS: usize = 400;
+/// How many unhealthy workloads may have a pod watch after their verdict. The limit keeps an outage
+/// of the whole cluster from exhausting the operator's memory or stopping adoptions. The others try
+/// again after `WATCH_RETRY_DELAY`.
+const MAX_UNHEALTHY_WATCHES: usize = 300;
+const WATCH_RETRY_DELAY: Duration = Duration::from_secs(30);
+const ADOPTION_RETRY_DELAY: Duration = Duration::from_secs(10);
+
+/// A plan, and the facts that it was made from.
+pub(super) struct Planned {
+    pub(super) snapshot: Snapshot,
+    pub(super) observation: Observation,
+    pub(super) plan: Plan,
+}
+
+impl Operator {
+    /// Observes and plans. Ends the reconcile if too many workloads are being adopted.
+    pub(super) fn observe_and_plan(
+        self: &Arc<Self>,
+        key: &Key,
+        prefetched: &Prefetched,
+    ) -> Result<Planned, ReconcileOutcome> {
+        let _planning = self.planning_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut snapshot = self.stores.snapshot(key);
+        self.stores.wake_peers_if_changed(&snapshot, &self.settings);
+
+        let request = self.source_request(key, &snapshot);
+        self.follow_source(key, &snapshot, &request);
+        let observation = self.observe(key, &mut snapshot, prefetched, &request);
+
+        let now = self.clock.now();
+        let mut plan = match &observation {
+            Observation::Workload { observed, .. } => plan(observed, &self.settings, now),
+            Observation::Pipeline(name, facts) => plan_pipeline(name, facts, &self.settings, now),
+            Observation::Nothing => Plan::default(),
+        };
+
+        if let Some(step) = self.cleanup_step(&snapshot, prefetched) {
+            plan.idle_step = Some(step);
+        }
+
+        if plan.demand.is_after_verdict && !self.memory.may_watch_pods(key, MAX_UNHEALTHY_WATCHES) {
+            plan.pods = false;
+            self.queue.enqueue_after(key, WATCH_RETRY_DELAY);
+        }
+
+        let must_wait = plan.demand.is_adoption && !self.memory.may_watch_pods(key, MAX_ADOPTIONS);
+        let demand = if must_wait { Demand::default() } else { plan.demand };
+        if let Some(target) = key.target()
+            && let Some(next) = self.slots.update(target, demand)
+        {
+            self.queue.enqueue(&Key::Target(next));
+        }
+
+        if must_wait {
+            self.queue.enqueue_after(key, ADOPTION_RETRY_DELAY);
+            return Err(ReconcileOutcome::Nothing);
+        }
+        Ok(Planned { snapshot, observation, plan })
+    }
+}

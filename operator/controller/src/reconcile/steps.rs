@@ -1,0 +1,87 @@
+//! What a plan's step writes, for the log, the metrics and the handling of its result.
+
+use belay_engine::plan::{PauseIntent, Precondition, Step};
+
+/// Whether a step ends a Rollback or a pause, which would be wrong if the target had a workload
+/// after all.
+pub(super) fn ends_rollback_or_pause(step: &Step) -> bool {
+    match step {
+        Step::RollbackStatus { status, .. } => status.is_terminal(),
+        Step::DropPause { .. } | Step::RemovePause { .. } => true,
+        _ => false,
+    }
+}
+
+/// A step that writes to a ScaledObject.
+pub(super) struct PauseWrite<'a> {
+    pub(super) scaled_object: &'a str,
+    pub(super) precondition: &'a Precondition,
+    /// Whether the step ends a pause.
+    pub(super) is_drop: bool,
+}
+
+pub(super) fn pause_write(step: &Step) -> Option<PauseWrite<'_>> {
+    match step {
+        Step::ClaimPause(PauseIntent { scaled_object, from, .. }) => {
+            Some(PauseWrite { scaled_object, precondition: from, is_drop: false })
+        }
+        Step::DropPause { scaled_object, from } | Step::RemovePause { scaled_object, from, .. } => {
+            Some(PauseWrite { scaled_object, precondition: from, is_drop: true })
+        }
+        _ => None,
+    }
+}
+
+/// The label of a step in metrics and in the log.
+pub(super) fn step_name(step: &Step) -> &'static str {
+    match step {
+        Step::CreateRelease(_) => "create-release",
+        Step::ReleaseStatus { .. } => "release-status",
+        Step::BlockRelease { .. } => "block-release",
+        Step::SaveStatus { .. } => "save-status",
+        Step::Annotate { .. } | Step::AnnotateWorkload { .. } => "annotate",
+        Step::MarkActive { .. } => "mark-active",
+        Step::PolicyStatus { .. } => "policy-status",
+        Step::CreateAnalysisRun(_) => "create-analysis-run",
+        Step::WriteJob(_) => "write-job",
+        Step::RecordMigration { .. } => "record-migration",
+        Step::Apply(_) => "apply",
+        Step::ClaimPause(_) => "claim-pause",
+        Step::DropPause { .. } => "drop-pause",
+        Step::RemovePause { .. } => "remove-pause",
+        Step::CreateRollback(_) => "create-rollback",
+        Step::RollbackStatus { .. } => "rollback-status",
+        Step::DeleteRelease { .. } => "delete-release",
+        Step::DeleteRollback { .. } => "delete-rollback",
+        Step::DeletePod { .. } => "delete-pod",
+        Step::RecordSightings { .. } => "target",
+        Step::DeleteTarget { .. } => "delete-target",
+    }
+}
+
+/// Identifies the object of a step in the log.
+pub(super) fn object_name(step: &Step) -> &str {
+    match step {
+        Step::CreateRelease(release) => release.metadata.name.as_deref().unwrap_or_default(),
+        Step::CreateRollback(rollback) => rollback.metadata.name.as_deref().unwrap_or_default(),
+        Step::ReleaseStatus { name, .. }
+        | Step::SaveStatus { name, .. }
+        | Step::Annotate { name, .. }
+        | Step::AnnotateWorkload { name, .. }
+        | Step::MarkActive { name, .. }
+        | Step::RecordMigration { name, .. }
+        | Step::PolicyStatus { name, .. }
+        | Step::BlockRelease { name, .. }
+        | Step::RollbackStatus { name, .. }
+        | Step::DeletePod { name, .. }
+        | Step::DeleteRelease { name, .. }
+        | Step::DeleteRollback { name, .. } => name,
+        Step::CreateAnalysisRun(run) => run["metadata"]["name"].as_str().unwrap_or_default(),
+        Step::WriteJob(write) => write.job(),
+        Step::Apply(intent) => &intent.release,
+        Step::ClaimPause(PauseIntent { scaled_object, .. })
+        | Step::DropPause { scaled_object, .. }
+        | Step::RemovePause { scaled_object, .. } => scaled_object,
+        Step::RecordSightings { uid, .. } | Step::DeleteTarget { uid } => uid,
+    }
+}

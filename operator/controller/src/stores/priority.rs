@@ -1,0 +1,42 @@
+//! Decides how urgent a target's reconcile is, so that a rollback never waits behind routine work.
+
+use belay_api::{
+    AnnotationPrefix, annotations::AnnotationKey, conditions::find, reasons::TargetReadyReason,
+    rollback::RollbackStatus,
+};
+
+use super::Contents;
+use crate::{key::TargetId, queue::Priority};
+
+impl Contents {
+    /// How urgent a target's reconcile is. This reads no Releases, because they are costly to
+    /// unpack and may not be listed yet.
+    pub(super) fn priority(&self, target: &TargetId, prefix: &AnnotationPrefix) -> Priority {
+        let group = self.target_and_peers(target);
+        let mut rollbacks = group.iter().flat_map(|id| self.rollbacks.of_target(id));
+        if rollbacks
+            .any(|rollback| !rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal))
+        {
+            return Priority::Rollback;
+        }
+        if self.is_unsettled(target, prefix) { Priority::Rollout } else { Priority::Routine }
+    }
+
+    /// Whether a target is rolling out, has failed, or lacks available pods.
+    fn is_unsettled(&self, target: &TargetId, prefix: &AnnotationPrefix) -> bool {
+        let Some(workload) = self.workloads.owner(target) else { return false };
+        let Some(release_target) = self.targets.get(target) else { return false };
+        let Some(status) = &release_target.status else { return false };
+
+        let is_progressing = find(&status.conditions, "Progressing")
+            .is_some_and(|progressing| progressing.status == "True");
+        let has_failed = find(&status.conditions, "Ready")
+            .is_some_and(|ready| ready.reason.parse().ok() == Some(TargetReadyReason::Failed));
+        // Belay applies the image before it writes the status.
+
+        let applied = workload.facts.annotations.get(&prefix.key(AnnotationKey::Release));
+        let has_just_begun = applied.is_some() && applied != status.active.as_ref();
+        let rollout = &workload.facts.rollout;
+        is_progressing || has_failed || has_just_begun || rollout.available < rollout.wanted
+    }
+}
