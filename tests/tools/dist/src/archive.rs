@@ -57,6 +57,7 @@ impl Archive {
             header.set_uid(0);
             header.set_gid(0);
             header.set_mtime(0);
+
             archive
                 .append_data(&mut header, path, content.as_slice())
                 .with_context(|| format!("pack {}", path.display()))?;

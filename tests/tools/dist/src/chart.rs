@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use flate2::Compression;
 use glob::Pattern;
 
-use super::{Archive, Image, LOCAL_REPOSITORY, VERSION, files_below, read, root};
+use super::{Archive, Image, LOCAL_REPOSITORY, VERSION, files_below, read, read_text, root};
 
 /// Packs `charts/NAME`. `image` is the operator that the chart installs, and `repository` is where
 /// that image is pushed.
@@ -20,9 +20,8 @@ pub fn pack(
     let templates = files_below(&folder.join("templates"))?;
     ensure!(!templates.is_empty(), "cannot pack charts/{name}: it has no templates");
 
-    let text = |file: &str| anyhow::Ok(String::from_utf8(read(&folder.join(file))?)?);
-    let ignored =
-        if folder.join(".helmignore").exists() { text(".helmignore")? } else { String::new() };
+    let ignore_file = folder.join(".helmignore");
+    let ignored = if ignore_file.exists() { read_text(&ignore_file)? } else { String::new() };
     let ignored = ignored.lines().map(Pattern::new).collect::<Result<Vec<_>, _>>()?;
 
     let mut archive = Archive::default();
@@ -38,12 +37,13 @@ pub fn pack(
     }
     archive.file(top.join("LICENSE"), read(&root().join("LICENSE"))?);
 
-    let mut chart = text("Chart.yaml")?;
+    let mut chart = read_text(&folder.join("Chart.yaml"))?;
     for line in chart.lines() {
         if let Some((key @ ("version" | "appVersion"), version)) = line.split_once(": ") {
             ensure!(version == VERSION, "set {key} in charts/{name}/Chart.yaml to {VERSION}");
         }
     }
+
     if let Some(url) = url {
         writeln!(chart, "home: {url}\nsources:\n  - {url}")?;
     }
@@ -57,11 +57,12 @@ pub fn pack(
 
     if let Some(repository) = repository {
         // The file is edited as text, because `helm show values` shows its comments.
-        let values = text("values.yaml")?;
+        let values = read_text(&folder.join("values.yaml"))?;
         let default = format!("repository: {LOCAL_REPOSITORY}");
         ensure!(values.contains(&default), "charts/{name}/values.yaml lacks `{default}`");
         let values = values.replace(&default, &format!("repository: {repository}"));
         archive.file(top.join("values.yaml"), values);
     }
+
     archive.pack(Compression::default())
 }

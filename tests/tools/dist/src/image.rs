@@ -24,6 +24,9 @@ pub(super) const PROGRAM: &str = "belay-operator";
 /// The user is a number, so that the kubelet can check `runAsNonRoot`. The chart names no user.
 const USER: u32 = 65532;
 
+/// PEM has lines of 64 characters, which encode this many bytes.
+const PEM_LINE_BYTES: usize = 48;
+
 /// An image, in the order in which a registry accepts its parts.
 #[derive(Debug)]
 pub struct Image {
@@ -69,24 +72,9 @@ impl Image {
         for platform in Platform::ALL {
             let name = platform.archive(PROGRAM);
             let Some(layer) = files.get(&name).map(Vec::as_slice) else { continue };
-            let mut tar = Vec::new();
-            GzDecoder::new(layer)
-                .read_to_end(&mut tar)
-                .with_context(|| format!("unpack {name}"))?;
 
-            let config = json!({
-                "architecture": platform.arch,
-                "os": platform.os,
-                "config": {
-                    "User": format!("{USER}:{USER}"),
-                    "Env": ["PATH=/usr/local/bin"],
-                    "Entrypoint": [PROGRAM],
-                    "Cmd": ["run"],
-                    "Labels": labels,
-                },
-                "rootfs": { "type": "layers", "diff_ids": [format!("sha256:{}", sha256(&tar))] },
-            });
-            let config = Blob::new(IMAGE_CONFIG_MEDIA_TYPE, config.to_string());
+            let config =
+                image_config(platform, layer, &labels).with_context(|| format!("unpack {name}"))?;
             let layer = Blob::new(IMAGE_LAYER_GZIP_MEDIA_TYPE, layer);
             let manifest = json!({
                 "schemaVersion": 2,
@@ -119,6 +107,7 @@ impl Image {
         let manifest =
             self.manifests.get(position.unwrap_or(0)).context("the image has no manifest")?;
         let manifest: Value = serde_json::from_slice(&manifest.bytes)?;
+
         let path = |part: &Value| part["digest"].as_str().map(blob_path);
         let for_docker = json!([{
             "Config": path(&manifest["config"]),
@@ -144,6 +133,7 @@ impl Image {
     fn layout_with(&self, annotations: Value) -> Files {
         let mut tagged = self.index.descriptor();
         tagged["annotations"] = annotations;
+
         let mut files = Files::from([
             ("oci-layout".to_owned(), br#"{"imageLayoutVersion":"1.0.0"}"#.to_vec()),
             ("index.json".to_owned(), index(&[tagged]).bytes),
@@ -155,14 +145,34 @@ impl Image {
     }
 }
 
+/// Builds the configuration of an image with one layer. It fails if the layer is not gzip.
+fn image_config(platform: Platform, layer: &[u8], labels: &Value) -> Result<Blob> {
+    let mut tar = Vec::new();
+    GzDecoder::new(layer).read_to_end(&mut tar)?;
+
+    let config = json!({
+        "architecture": platform.arch,
+        "os": platform.os,
+        "config": {
+            "User": format!("{USER}:{USER}"),
+            "Env": ["PATH=/usr/local/bin"],
+            "Entrypoint": [PROGRAM],
+            "Cmd": ["run"],
+            "Labels": labels,
+        },
+        "rootfs": { "type": "layers", "diff_ids": [format!("sha256:{}", sha256(&tar))] },
+    });
+    Ok(Blob::new(IMAGE_CONFIG_MEDIA_TYPE, config.to_string()))
+}
+
 fn blob_path(digest: &str) -> String {
     format!("blobs/{}", digest.replace(':', "/"))
 }
 
 fn index(manifests: &[Value]) -> Blob {
-    let kind = OCI_IMAGE_INDEX_MEDIA_TYPE;
-    let index = json!({ "schemaVersion": 2, "mediaType": kind, "manifests": manifests });
-    Blob::new(kind, index.to_string())
+    let media_type = OCI_IMAGE_INDEX_MEDIA_TYPE;
+    let index = json!({ "schemaVersion": 2, "mediaType": media_type, "manifests": manifests });
+    Blob::new(media_type, index.to_string())
 }
 
 /// Adds what a base image would bring. It takes Mozilla's CA roots, because those of the build
@@ -171,9 +181,10 @@ pub(super) fn add_system_files(layer: &mut Archive) {
     let mut roots = String::new();
     for certificate in webpki_root_certs::TLS_SERVER_ROOT_CERTS {
         roots.push_str("-----BEGIN CERTIFICATE-----\n");
-        roots.extend(certificate.chunks(48).map(|line| BASE64.encode(line) + "\n"));
+        roots.extend(certificate.chunks(PEM_LINE_BYTES).map(|line| BASE64.encode(line) + "\n"));
         roots.push_str("-----END CERTIFICATE-----\n");
     }
+
     layer.file("etc/ssl/certs/ca-certificates.crt", roots);
     layer.file("etc/nsswitch.conf", "hosts: files dns\n");
     layer.file("etc/passwd", format!("nonroot:x:{USER}:{USER}::/:/sbin/nologin\n"));

@@ -14,22 +14,26 @@ use super::{PROGRAMS, Platform, image};
 /// that last step fails, the result is a note for the user.
 pub fn install(programs: &Path, folder: &Path) -> Result<Option<String>> {
     let platform = Platform::here()?;
-    // The operator has the command `explain`, but is built only for Linux.
-    let names =
-        PROGRAMS.into_iter().filter(|name| *name != image::PROGRAM || platform.os == "linux");
-    for name in names.map(|name| platform.program(name)) {
-        let new = folder.join(format!(".{name}.new"));
+    for name in PROGRAMS {
+        // The operator has the command `explain`, but is built only for Linux.
+        if name == image::PROGRAM && platform.os != "linux" {
+            continue;
+        }
+
+        let name = platform.program(name);
+        let temporary = folder.join(format!(".{name}.new"));
         let file = folder.join(&name);
         // A program that is running can be replaced, but not overwritten.
         fs::create_dir_all(folder)
-            .and_then(|()| fs::copy(programs.join(&name), &new))
-            .and_then(|_| fs::rename(&new, &file))
+            .and_then(|()| fs::copy(programs.join(&name), &temporary))
+            .and_then(|_| fs::rename(&temporary, &file))
             .with_context(|| format!("install {}", file.display()))?;
     }
 
     let belay = folder.join(platform.program("belay"));
     let output = Command::new(&belay).arg("install-plugin").stdout(Stdio::inherit()).output();
     let output = output.with_context(|| format!("start {}", belay.display()))?;
+
     let mut note = String::from_utf8_lossy(&output.stderr).into_owned();
     if !output.status.success() {
         note.push_str(

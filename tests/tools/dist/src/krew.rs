@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::{TAG, read, root};
+use super::{TAG, read_text, root};
 
 /// The manifest's file; krew wants it to be named after the plugin.
 pub const MANIFEST: &str = "release.yaml";
@@ -12,20 +12,22 @@ pub const MANIFEST: &str = "release.yaml";
 /// The project's address in the template. Nobody can register it (RFC 2606).
 const NO_URL: &str = "https://belay.invalid";
 
+/// How each platform's entry in the template begins.
+const PLATFORM: &str = "\n  - selector:";
+
 /// The manifest for the project at `url`, filled in as krew-release-bot does.
 /// `digest` is asked for each archive by its file name; platforms without one are left out.
 ///
 /// # Errors
 /// Fails on an unknown expression in the template, or if no platform has an archive.
 pub fn manifest(url: Option<&str>, digest: impl Fn(&str) -> Option<String>) -> Result<String> {
-    const PLATFORM: &str = "\n  - selector:";
     let file = root().join("plugins/krew").join(MANIFEST);
-    let template = String::from_utf8(read(&file)?)?;
+    let template = read_text(&file)?;
     let template = template.replace("{{ .TagName }}", TAG).replace(NO_URL, url.unwrap_or(NO_URL));
 
     let mut parts = template.trim_end().split(PLATFORM);
     let mut text = parts.next().unwrap_or_default().to_owned();
-    let head = text.len();
+    let header_length = text.len();
     for part in parts {
         let (before, rest) =
             part.split_once("{{addURIAndSha \"").context("a platform has no archive")?;
@@ -38,7 +40,7 @@ pub fn manifest(url: Option<&str>, digest: impl Fn(&str) -> Option<String>) -> R
         }
     }
 
-    ensure!(text.len() > head, "there is an archive for none of the platforms of {TAG}");
+    ensure!(text.len() > header_length, "there is an archive for none of the platforms of {TAG}");
     ensure!(!text.contains("{{"), "{} has a template of another kind", file.display());
     Ok(text + "\n")
 }

@@ -73,14 +73,11 @@ impl Packages {
         }
 
         let image = Image::of(&files, url)?;
-        for (name, image, repository) in
-            [("belay", image.as_ref(), repository), ("belay-image", None, None)]
-        {
-            files.insert(
-                format!("{name}-{VERSION}.tgz"),
-                chart::pack(name, url, image, repository)?,
-            );
-        }
+        let operator_chart = chart::pack("belay", url, image.as_ref(), repository)?;
+        files.insert(format!("belay-{VERSION}.tgz"), operator_chart);
+        let image_chart = chart::pack("belay-image", url, None, None)?;
+        files.insert(format!("belay-image-{VERSION}.tgz"), image_chart);
+
         if let Some(image) = &image {
             let archive = image.archive(repository.unwrap_or(LOCAL_REPOSITORY), here)?;
             files.insert(format!("{}-{TAG}-image.tar", image::PROGRAM), archive);
@@ -88,6 +85,7 @@ impl Packages {
 
         let manifest = krew::manifest(url, |name| Some(sha256(files.get(name)?)))?;
         files.insert(krew::MANIFEST.to_owned(), manifest.into());
+
         let mut sums = String::new();
         for (name, bytes) in &files {
             writeln!(sums, "{}  {name}", sha256(bytes))?;
@@ -112,29 +110,24 @@ impl Packages {
 /// The archives that hold a program.
 fn archives(platform: Platform, programs: &Path, url: Option<&str>) -> Result<Files> {
     let licences = Licences::find()?;
-    let with_program = |folder: &str, name: &str, licence_folder: &str| {
-        let mut archive = Archive::default();
-        let file = platform.program(name);
-        archive.program(format!("{folder}{file}"), read(&programs.join(&file))?);
-        archive.file(format!("{licence_folder}LICENSE"), read(&root().join("LICENSE"))?);
-        archive.file(format!("{licence_folder}THIRD-PARTY-LICENSES"), licences.of(name)?);
-        anyhow::Ok(archive)
-    };
+    let packer = ProgramPacker { platform, programs, licences: &licences };
 
     let mut archives = Vec::new();
     for name in ["belay", "kubectl-release"] {
-        archives.push((platform.archive(name), with_program("", name, "")?));
+        archives.push((platform.archive(name), packer.archive(name, "", "")?));
     }
 
-    let mut plugin = with_program("belay/", "belay", "belay/")?;
+    let mut plugin = packer.archive("belay", "belay/", "belay/")?;
     let source = url.map(|url| format!("sourceURL: {url}\n")).unwrap_or_default();
     plugin.file("belay/plugin.yaml", install_plugin::manifest() + &source);
     archives.push((platform.helm_plugin(), plugin));
+
     if platform.os == "linux" {
         let mut layer =
-            with_program("usr/local/bin/", image::PROGRAM, "usr/share/doc/belay-operator/")?;
+            packer.archive(image::PROGRAM, "usr/local/bin/", "usr/share/doc/belay-operator/")?;
         image::add_system_files(&mut layer);
-        layer.file("usr/share/doc/ca-certificates/LICENSE", licences.of("webpki_root_certs")?);
+        layer
+            .file("usr/share/doc/ca-certificates/LICENSE", licences.text_for("webpki_root_certs")?);
         archives.push((platform.archive(image::PROGRAM), layer));
     }
 
@@ -142,6 +135,27 @@ fn archives(platform: Platform, programs: &Path, url: Option<&str>) -> Result<Fi
         .into_iter()
         .map(|(name, archive)| Ok((name, archive.pack(Compression::default())?)))
         .collect()
+}
+
+/// Puts the programs of one platform into archives.
+struct ProgramPacker<'a> {
+    platform: Platform,
+    /// The folder of the built programs.
+    programs: &'a Path,
+    licences: &'a Licences,
+}
+
+impl ProgramPacker<'_> {
+    /// Starts an archive with a program and its licences. Each folder is empty or ends in a slash.
+    fn archive(&self, name: &str, program_folder: &str, licence_folder: &str) -> Result<Archive> {
+        let file = self.platform.program(name);
+        let mut archive = Archive::default();
+        archive.program(format!("{program_folder}{file}"), read(&self.programs.join(&file))?);
+        archive.file(format!("{licence_folder}LICENSE"), read(&root().join("LICENSE"))?);
+        archive
+            .file(format!("{licence_folder}THIRD-PARTY-LICENSES"), self.licences.text_for(name)?);
+        Ok(archive)
+    }
 }
 
 /// The SHA-256 digest in lower-case hex.
@@ -156,6 +170,10 @@ pub fn root() -> PathBuf {
 
 fn read(file: &Path) -> Result<Vec<u8>> {
     fs::read(file).with_context(|| format!("read {}", file.display()))
+}
+
+fn read_text(file: &Path) -> Result<String> {
+    Ok(String::from_utf8(read(file)?)?)
 }
 
 /// All files below a folder.
@@ -174,10 +192,11 @@ fn files_below(folder: &Path) -> Result<Vec<PathBuf>> {
 }
 
 fn write(folder: &Path, files: &Files) -> Result<()> {
-    files.iter().try_for_each(|(name, bytes)| {
+    for (name, bytes) in files {
         let file = folder.join(name);
         fs::create_dir_all(file.parent().unwrap_or(folder))
             .and_then(|()| fs::write(&file, bytes))
-            .with_context(|| format!("write {}", file.display()))
-    })
+            .with_context(|| format!("write {}", file.display()))?;
+    }
+    Ok(())
 }

@@ -76,11 +76,11 @@ struct Node {
 #[derive(Deserialize)]
 struct Dependency {
     pkg: String,
-    dep_kinds: Vec<Kind>,
+    dep_kinds: Vec<DependencyKind>,
 }
 
 #[derive(Deserialize)]
-struct Kind {
+struct DependencyKind {
     /// `None` unless it is for tests or build scripts.
     kind: Option<String>,
 }
@@ -102,6 +102,7 @@ impl Licences {
                 "warning: found no text of glibc's licence: add it if you distribute the packages"
             );
         }
+
         Ok(Self {
             glibc,
             ..serde_json::from_slice(&output.stdout).context("read cargo's metadata")?
@@ -109,26 +110,28 @@ impl Licences {
     }
 
     /// For a program or a library: the list of its parts, then each licence text once.
-    pub(super) fn of(&self, target: &str) -> Result<String> {
-        let top = self
+    pub(super) fn text_for(&self, target: &str) -> Result<String> {
+        let root_package = self
             .packages
             .iter()
             .find(|package| package.targets.iter().any(|built| built.name == target));
-        let top = top.with_context(|| format!("no crate builds {target}"))?;
+        let root_package = root_package.with_context(|| format!("no crate builds {target}"))?;
 
         let mut page = format!("{target} may contain these works of others.\n\n");
         let mut files = Vec::new();
-        if top.has("bin") {
+        if root_package.has_target_kind("bin") {
             writeln!(page, "{STANDARD_LIBRARY}")?;
             if cfg!(target_env = "gnu") {
                 writeln!(page, "{GLIBC}")?;
                 files.extend(self.glibc.iter().map(|file| ("GNU C Library", file.clone())));
             }
         }
-        for package in self.linked(top).filter(|package| package.source.is_some()) {
+
+        for package in self.linked(root_package).filter(|package| package.source.is_some()) {
             let Package { name, version, license, authors, repository, .. } = package;
-            let facts: Vec<_> = license.iter().chain(authors).chain(repository).cloned().collect();
-            writeln!(page, "{name} {version}: {}", facts.join("; "))?;
+            let details: Vec<_> =
+                license.iter().chain(authors).chain(repository).cloned().collect();
+            writeln!(page, "{name} {version}: {}", details.join("; "))?;
             // Subfolders count too, because bundled C code has its own licences there.
             let folder = package.manifest_path.parent().context("a crate has no folder")?;
             let licences = files_below(folder)?.into_iter().filter(|file| is_licence(file));
@@ -147,19 +150,21 @@ impl Licences {
     }
 
     /// A crate and its dependencies, without those that run only in the compiler.
-    fn linked<'a>(&'a self, top: &'a Package) -> impl Iterator<Item = &'a Package> {
+    fn linked<'a>(&'a self, root_package: &'a Package) -> impl Iterator<Item = &'a Package> {
         let mut linked = BTreeMap::new();
-        let mut queue = vec![top];
+        let mut queue = vec![root_package];
         while let Some(package) = queue.pop() {
-            if package.has("proc-macro") || linked.insert(&package.id, package).is_some() {
+            if package.has_target_kind("proc-macro")
+                || linked.insert(&package.id, package).is_some()
+            {
                 continue;
             }
-            let node = self.resolve.nodes.iter().filter(|node| node.id == package.id);
-            for dependency in node.flat_map(|node| &node.deps) {
-                if dependency.dep_kinds.iter().any(|usage| usage.kind.is_none()) {
-                    queue.extend(
-                        self.packages.iter().find(|candidate| candidate.id == dependency.pkg),
-                    );
+
+            let nodes = self.resolve.nodes.iter().filter(|node| node.id == package.id);
+            for dependency in nodes.flat_map(|node| &node.deps) {
+                let is_linked = dependency.dep_kinds.iter().any(|usage| usage.kind.is_none());
+                if is_linked {
+                    queue.extend(self.packages.iter().find(|other| other.id == dependency.pkg));
                 }
             }
         }
@@ -168,7 +173,7 @@ impl Licences {
 }
 
 impl Package {
-    fn has(&self, kind: &str) -> bool {
+    fn has_target_kind(&self, kind: &str) -> bool {
         self.targets.iter().flat_map(|target| &target.kind).any(|actual| actual == kind)
     }
 }

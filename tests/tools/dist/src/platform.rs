@@ -27,15 +27,16 @@ impl Platform {
     pub fn here() -> Result<Self> {
         let os = std::env::consts::OS;
         let arch = std::env::consts::ARCH;
-        let os_of_go = if os == "macos" { "darwin" } else { os };
-        let arch_of_go = match arch {
+        let go_os = if os == "macos" { "darwin" } else { os };
+        let go_arch = match arch {
             "x86_64" => "amd64",
             "aarch64" => "arm64",
             other => other,
         };
+
         Self::ALL
             .into_iter()
-            .find(|platform| platform.os == os_of_go && platform.arch == arch_of_go)
+            .find(|platform| platform.os == go_os && platform.arch == go_arch)
             .with_context(|| format!("nothing is released for {os} on {arch}"))
     }
 

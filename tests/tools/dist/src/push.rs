@@ -11,7 +11,7 @@ use oci_client::{
     secrets::RegistryAuth,
 };
 
-use super::{Image, VERSION};
+use super::{Image, VERSION, image::Blob};
 
 const USERNAME: &str = "BELAY_REGISTRY_USERNAME";
 const PASSWORD: &str = "BELAY_REGISTRY_PASSWORD";
@@ -28,20 +28,19 @@ impl Destination {
     pub fn new(repository: &str, plain_http: bool) -> Result<Self> {
         // The name of a GitHub owner may have capitals, but the name of an image may not.
         let name = format!("{}:{VERSION}", repository.to_lowercase());
+
         // A name without a host would silently mean somebody's repository on Docker Hub.
-        let has_host =
-            |reference: &Reference| name.starts_with(&format!("{}/", reference.registry()));
-        let Some(tagged) = name.parse().ok().filter(has_host) else {
-            bail!(
+        let tagged = match name.parse::<Reference>() {
+            Ok(reference) if name.starts_with(&format!("{}/", reference.registry())) => reference,
+            _ => bail!(
                 "--push takes HOST/PATH without a scheme or a tag, such as \
                  registry.example/belay-operator"
-            );
+            ),
         };
 
-        let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
-        let auth = match [USERNAME, PASSWORD].map(variable) {
-            [Some(username), Some(password)] => RegistryAuth::Basic(username, password),
-            [None, None] => RegistryAuth::Anonymous,
+        let auth = match (non_empty_variable(USERNAME), non_empty_variable(PASSWORD)) {
+            (Some(username), Some(password)) => RegistryAuth::Basic(username, password),
+            (None, None) => RegistryAuth::Anonymous,
             _ => bail!("set both {USERNAME} and {PASSWORD}, or neither"),
         };
 
@@ -78,24 +77,38 @@ impl Destination {
                 // Some registries, such as crane's, do not say where they have put it.
                 Err(OciDistributionError::RegistryNoLocationError)
                     if client.blob_exists(tagged, &blob.digest).await? => {}
-                pushed => drop(pushed?),
+                Err(error) => return Err(error),
+                Ok(_) => {}
             }
         }
 
-        let untagged = image.manifests.iter().map(|manifest| {
+        for manifest in &image.manifests {
             // With a registry that sends no location, oci-client 0.18 panics unless the URL ends in
             // the tag. So the digest is also given as the tag. Only the digest is sent.
-            let [host, path, tag, digest] =
-                [tagged.registry(), tagged.repository(), &manifest.digest, &manifest.digest]
-                    .map(str::to_owned);
-            (Reference::with_tag_and_digest(host, path, tag, digest), manifest)
-        });
-        for (name, manifest) in untagged.chain([(tagged.clone(), &image.index)]) {
-            let kind = HeaderValue::from_static(manifest.media_type);
-            client.push_manifest_raw(&name, manifest.bytes.clone(), kind).await?;
+            let by_digest = Reference::with_tag_and_digest(
+                tagged.registry().to_owned(),
+                tagged.repository().to_owned(),
+                manifest.digest.clone(),
+                manifest.digest.clone(),
+            );
+            self.push_manifest(&by_digest, manifest).await?;
         }
+        self.push_manifest(tagged, &image.index).await
+    }
+
+    async fn push_manifest(
+        &self,
+        name: &Reference,
+        manifest: &Blob,
+    ) -> Result<(), OciDistributionError> {
+        let media_type = HeaderValue::from_static(manifest.media_type);
+        self.client.push_manifest_raw(name, manifest.bytes.clone(), media_type).await?;
         Ok(())
     }
+}
+
+fn non_empty_variable(name: &str) -> Option<String> {
+    env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// The cause and the next step, without the URL of an upload, which may be signed.
@@ -111,12 +124,12 @@ fn explain(error: OciDistributionError) -> String {
             format!("the registry refused the login ({:.300}); {log_in}", message.trim())
         }
         OciDistributionError::RequestError(error) => {
-            let (what, next) = if error.is_connect() {
+            let (cause, next) = if error.is_connect() {
                 ("cannot connect", "check the address; a registry without TLS needs --plain-http")
             } else {
                 ("the connection broke off", "run the command again")
             };
-            format!("{what} ({}); {next}", anyhow!(error.without_url()).root_cause())
+            format!("{cause} ({}); {next}", anyhow!(error.without_url()).root_cause())
         }
         // The body that could not be read may hold the token.
         OciDistributionError::RegistryTokenDecodeError(_) => {

@@ -30,8 +30,9 @@ impl Packages {
                 .stdin(File::open(examples.join("rendered.yaml"))?)
                 .output()
                 .with_context(|| format!("start {name} from {archive}"))?;
-            let [stdout, stderr] =
-                [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+
+            let stdout = String::from_utf8_lossy(&output.stdout);
+            let stderr = String::from_utf8_lossy(&output.stderr);
             ensure!(
                 output.status.success() && stdout.contains(expected),
                 "{name} from {archive} should print {expected} ({}):\n{stdout}{stderr}",

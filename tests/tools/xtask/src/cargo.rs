@@ -12,7 +12,7 @@ use belay_components::{Components, KUBERNETES_VARIABLE};
 use serde::{Deserialize, de::DeserializeOwned};
 
 /// The programs that a program expects to find in its own folder.
-fn needs(program: &str) -> &'static [&'static str] {
+fn required_programs(program: &str) -> &'static [&'static str] {
     match program {
         "demo" => &["belay", "belay-operator", "kubectl-release"],
         "kills" => &["belay-operator"],
@@ -113,7 +113,7 @@ impl Cargo {
     }
 
     /// Runs cargo and fails if it does.
-    pub(crate) fn ok<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<()> {
+    pub(crate) fn run<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<()> {
         let words: Vec<_> = arguments.iter().map(|word| word.as_ref().to_string_lossy()).collect();
         let status = self.command().args(arguments).status().context("start cargo")?;
         ensure!(status.success(), "`cargo {}` failed ({status})", words.join(" "));
@@ -134,7 +134,7 @@ impl Cargo {
     /// `cargo run` would build one package with different features, and so rebuild its
     /// dependencies.
     pub(crate) fn program(&self, name: &str, profile: Profile) -> Result<Command> {
-        Ok(self.child(self.executable(name, needs(name), profile)?))
+        Ok(self.child(self.executable(name, required_programs(name), profile)?))
     }
 
     /// Builds a program together with `others`, and returns its path.
@@ -166,15 +166,15 @@ impl Cargo {
             "sha2",
         ];
 
-        let status = self
-            .command()
-            .args(["test", "--workspace", "--locked", "--test=model"])
-            .args(optimised.map(|name| format!("--config=profile.dev.package.{name}.opt-level=2")))
-            .args(
-                optimised.map(|name| {
-                    format!("--config=profile.dev.package.{name}.debug-assertions=false")
-                }),
-            )
+        let mut command = self.command();
+        command.args(["test", "--workspace", "--locked", "--test=model"]);
+        for setting in ["opt-level=2", "debug-assertions=false"] {
+            for package in optimised {
+                command.arg(format!("--config=profile.dev.package.{package}.{setting}"));
+            }
+        }
+
+        let status = command
             .env("BELAY_MODEL_FIRST", first.to_string())
             .env("BELAY_MODEL_SEQUENCES", sequences.to_string())
             .status()
@@ -192,6 +192,7 @@ impl Cargo {
             Profile::Quick => "--profile=quick",
             Profile::Fuzz => "--profile=fuzz",
         });
+
         if matches!(profile, Profile::Release | Profile::Quick) {
             // With an explicit target, the flags do not apply to procedural macros, which cannot
             // be static.

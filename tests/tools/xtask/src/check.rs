@@ -13,8 +13,8 @@ use crate::{
 };
 
 pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
-    cargo.ok(&["fmt", "--all", "--check"])?;
-    cargo.ok(&["fmt", "--manifest-path=tests/fetch/Cargo.toml", "--check"])?;
+    cargo.run(&["fmt", "--all", "--check"])?;
+    cargo.run(&["fmt", "--manifest-path=tests/fetch/Cargo.toml", "--check"])?;
 
     let findings = checks::run_all(cargo.root()).context("run the static checks")?;
     for finding in &findings {
@@ -33,14 +33,15 @@ pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
 
     // `--all-targets` leaves out the test executables that have `test = false`.
     for targets in ["--all-targets", "--test=*"] {
-        cargo.ok(&["clippy", "--workspace", targets, "--locked", "--", "-D", "warnings"])?;
+        cargo.run(&["clippy", "--workspace", targets, "--locked", "--", "-D", "warnings"])?;
     }
+
     let mut clippy = fetcher(&cargo::path(), "clippy");
     let status =
         clippy.args(["--all-targets", "--", "-D", "warnings"]).status().context("start cargo")?;
     ensure!(status.success(), "`cargo clippy` failed for tests/fetch ({status})");
 
-    generate::run(cargo, true)?;
+    generate::run(cargo, generate::Mode::Check)?;
     println!("static checks passed");
     Ok(ExitCode::SUCCESS)
 }

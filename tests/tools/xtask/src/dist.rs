@@ -66,6 +66,7 @@ pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
     let target = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
     let out = options.out.unwrap_or_else(|| cargo.root().join(target).join("dist"));
     let install = if options.install { Some(install_folder()?) } else { None };
+
     let profile = if options.install { Profile::Quick } else { Profile::Release };
     // The packer is built in the programs' profile, so that their dependencies are built only once.
     let packer_profile = if options.programs.is_some() { Profile::Debug } else { profile };
@@ -77,10 +78,18 @@ pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
     }
     packer.arg("--programs").arg(programs);
     packer.arg("--out").arg(path::absolute(out).context("find the folder of --out")?);
-    packer.args(options.push.map(|repository| format!("--push={repository}")));
-    packer.args(options.plain_http.then_some("--plain-http"));
-    packer.args(options.smoke_test.then_some("--smoke-test"));
-    packer.args(options.url.map(|url| format!("--url={url}")));
+    if let Some(repository) = options.push {
+        packer.arg(format!("--push={repository}"));
+    }
+    if options.plain_http {
+        packer.arg("--plain-http");
+    }
+    if options.smoke_test {
+        packer.arg("--smoke-test");
+    }
+    if let Some(url) = options.url {
+        packer.arg(format!("--url={url}"));
+    }
     cargo::hand_over(packer)
 }
 
@@ -103,8 +112,8 @@ fn install_folder() -> Result<PathBuf> {
 /// The advice for a machine that cannot build the operator. It is printed before the long build.
 fn without_image(repository: &str) -> String {
     format!(
-        "only Linux can build the operator's image without a container engine. To build it under the \
-         name that the chart expects, run: docker build --file operator/Dockerfile --tag \
+        "only Linux can build the operator's image without a container engine. To build it under \
+         the name that the chart expects, run: docker build --file operator/Dockerfile --tag \
          {repository}:{} .",
         env!("CARGO_PKG_VERSION")
     )
@@ -121,7 +130,10 @@ pub(crate) fn programs(cargo: &Cargo, given: Option<PathBuf>, profile: Profile) 
 
     // The operator is released only for Linux.
     let mut others = vec!["kubectl-release"];
-    others.extend(cfg!(target_os = "linux").then_some("belay-operator"));
+    if cfg!(target_os = "linux") {
+        others.push("belay-operator");
+    }
+
     let mut folder = cargo.executable("belay", &others, profile)?;
     folder.pop();
     Ok(folder)

@@ -29,8 +29,15 @@ const INDEX: &str = "README.md";
 /// The generators. Each prints one JSON object of file names and contents.
 const PROGRAMS: [&str; 2] = ["crdgen", "reference"];
 
-/// Writes the files, or compares them.
-pub(crate) fn run(cargo: &Cargo, check: bool) -> Result<ExitCode> {
+/// What to do about files that are not current.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Write,
+    /// Fail, and write nothing.
+    Check,
+}
+
+pub(crate) fn run(cargo: &Cargo, mode: Mode) -> Result<ExitCode> {
     let mut wanted = BTreeMap::new();
     for name in PROGRAMS {
         let output = cargo
@@ -39,7 +46,7 @@ pub(crate) fn run(cargo: &Cargo, check: bool) -> Result<ExitCode> {
             .output()
             .with_context(|| format!("start {name}"))?;
         ensure!(output.status.success(), "{name} failed ({})", output.status);
-        add(&mut wanted, name, &output.stdout)?;
+        merge_output(&mut wanted, name, &output.stdout)?;
     }
 
     let templates = chart_crds::templates(&wanted)?;
@@ -48,15 +55,15 @@ pub(crate) fn run(cargo: &Cargo, check: bool) -> Result<ExitCode> {
 
     let mut stale = Vec::new();
     for (folder, files) in [(FOLDER, wanted), (CHART, templates)] {
-        let names = compare(&cargo.root().join(folder), &files)?;
-        if !check {
+        let names = stale_files(&cargo.root().join(folder), &files)?;
+        if mode == Mode::Write {
             write(cargo.root(), folder, &names, &files)?;
         }
         stale.extend(names.into_iter().map(|name| format!("{folder}/{name}")));
     }
 
     ensure!(
-        stale.is_empty() || !check,
+        stale.is_empty() || mode == Mode::Write,
         "not current: {}; run `cargo xtask generate` and commit what it writes",
         stale.join(", ")
     );
@@ -66,18 +73,21 @@ pub(crate) fn run(cargo: &Cargo, check: bool) -> Result<ExitCode> {
 /// The pages of [`RULES`] as they are, so that they stay and the index lists them.
 fn written_by_hand(folder: &Path) -> Result<BTreeMap<String, String>> {
     let mut names = Vec::new();
-    list(folder, &folder.join(RULES), &mut names)?;
-    let read = |name: String| {
+    list_files(folder, &folder.join(RULES), &mut names)?;
+
+    let mut pages = BTreeMap::new();
+    for name in names {
         let text = fs::read_to_string(folder.join(&name))
             .with_context(|| format!("read {FOLDER}/{name}"))?;
-        Ok((name, text))
-    };
-    names.into_iter().map(read).collect()
+        pages.insert(name, text);
+    }
+    Ok(pages)
 }
 
 /// Lists the pages by title, the most used first, and then the schemas by file name.
 fn index(files: &BTreeMap<String, String>) -> String {
     const FIRST: [&str; 4] = ["annotations.md", "conditions.md", "kubectl-release.md", "belay.md"];
+
     let mut rows = Vec::new();
     for (name, text) in files {
         let (rank, title) = match name.rsplit_once('.') {
@@ -124,7 +134,11 @@ fn write(
 }
 
 /// Merges one generator's files into `wanted`.
-fn add(wanted: &mut BTreeMap<String, String>, program: &str, printed: &[u8]) -> Result<()> {
+fn merge_output(
+    wanted: &mut BTreeMap<String, String>,
+    program: &str,
+    printed: &[u8],
+) -> Result<()> {
     let files: BTreeMap<String, String> =
         serde_json::from_slice(printed).with_context(|| format!("read the output of {program}"))?;
     for (name, text) in files {
@@ -138,7 +152,7 @@ fn add(wanted: &mut BTreeMap<String, String>, program: &str, printed: &[u8]) -> 
 }
 
 /// Returns the files that differ, are missing, or should not exist.
-fn compare(folder: &Path, wanted: &BTreeMap<String, String>) -> Result<Vec<String>> {
+fn stale_files(folder: &Path, wanted: &BTreeMap<String, String>) -> Result<Vec<String>> {
     let mut stale = Vec::new();
     for (name, text) in wanted {
         if fs::read_to_string(folder.join(name)).ok().as_ref() != Some(text) {
@@ -147,20 +161,20 @@ fn compare(folder: &Path, wanted: &BTreeMap<String, String>) -> Result<Vec<Strin
     }
 
     let mut existing = Vec::new();
-    list(folder, folder, &mut existing)?;
+    list_files(folder, folder, &mut existing)?;
     stale.extend(existing.into_iter().filter(|name| !wanted.contains_key(name)));
     Ok(stale)
 }
 
 /// Adds the paths of all files below `folder` to `names`, relative to `top`.
-fn list(top: &Path, folder: &Path, names: &mut Vec<String>) -> Result<()> {
+fn list_files(top: &Path, folder: &Path, names: &mut Vec<String>) -> Result<()> {
     if !folder.is_dir() {
         return Ok(());
     }
     for entry in fs::read_dir(folder).with_context(|| format!("list {}", folder.display()))? {
         let path = entry?.path();
         if path.is_dir() {
-            list(top, &path, names)?;
+            list_files(top, &path, names)?;
         } else {
             names.push(path.strip_prefix(top)?.display().to_string());
         }
@@ -181,7 +195,7 @@ mod tests {
         }
         let wanted = [("same.md", "a"), ("crds/old.yaml", "b"), ("missing.md", "a")];
         let wanted = wanted.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
-        let mut stale = compare(dir.path(), &wanted).unwrap();
+        let mut stale = stale_files(dir.path(), &wanted).unwrap();
         stale.sort();
         assert_eq!(stale, ["crds/old.yaml", "missing.md", "surplus.md"]);
     }
@@ -194,7 +208,7 @@ mod tests {
             fs::write(dir.path().join(name), "a").unwrap();
         }
         let wanted = written_by_hand(dir.path()).unwrap();
-        assert_eq!(compare(dir.path(), &wanted).unwrap(), ["surplus.md"]);
+        assert_eq!(stale_files(dir.path(), &wanted).unwrap(), ["surplus.md"]);
     }
 
     #[test]
@@ -213,8 +227,8 @@ mod tests {
     #[test]
     fn files_of_several_programs_are_put_together() {
         let mut wanted = BTreeMap::new();
-        add(&mut wanted, "one", br#"{"a.md":"a"}"#).unwrap();
-        add(&mut wanted, "two", br#"{"b/c.md":"c"}"#).unwrap();
+        merge_output(&mut wanted, "one", br#"{"a.md":"a"}"#).unwrap();
+        merge_output(&mut wanted, "two", br#"{"b/c.md":"c"}"#).unwrap();
         let names: Vec<_> = wanted.keys().map(String::as_str).collect();
         assert_eq!(names, ["a.md", "b/c.md"]);
     }
@@ -222,8 +236,8 @@ mod tests {
     #[test]
     fn a_name_outside_of_the_folder_or_made_twice_is_refused() {
         let mut wanted = BTreeMap::from([("a.md".to_owned(), "a".to_owned())]);
-        add(&mut wanted, "two", br#"{"../README.md":""}"#).unwrap_err();
-        let error = add(&mut wanted, "two", br#"{"a.md":"b"}"#).unwrap_err();
+        merge_output(&mut wanted, "two", br#"{"../README.md":""}"#).unwrap_err();
+        let error = merge_output(&mut wanted, "two", br#"{"a.md":"b"}"#).unwrap_err();
         assert_eq!(error.to_string(), "two names a.md, which another program makes");
     }
 }

@@ -20,6 +20,9 @@ use clap::{Parser, Subcommand, ValueEnum as _};
 
 use crate::cargo::{Cargo, Profile};
 
+/// How many sequences `cargo xtask model` runs.
+const MODEL_SEQUENCES: u64 = 20_000;
+
 /// Tasks of this repository.
 #[derive(Debug, Parser)]
 #[command(name = "xtask", bin_name = "cargo xtask", version, about)]
@@ -164,14 +167,16 @@ fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
         Task::EmptyArchive { arguments } => cross::empty_archive(&arguments),
         Task::Model { new_seeds } => {
             let first = if new_seeds { soak::fresh_seed()? } else { 1 };
-            cargo.model(first, 20_000).map(|()| ExitCode::SUCCESS)
+            cargo.model(first, MODEL_SEQUENCES)?;
+            Ok(ExitCode::SUCCESS)
         }
         Task::Soak { kills: true, .. } => cargo.kills(),
         Task::Soak { minutes, .. } => soak::run(&cargo, minutes),
         Task::Cluster { arguments } => cargo.testbed("cluster", &arguments),
         Task::Github { arguments } => cargo.testbed("github", &arguments),
         Task::Demo { arguments } => demo(&cargo, &arguments),
-        Task::Generate { check } => generate::run(&cargo, check),
+        Task::Generate { check: true } => generate::run(&cargo, generate::Mode::Check),
+        Task::Generate { check: false } => generate::run(&cargo, generate::Mode::Write),
         Task::Bench { only, json } => cargo.bench(only.as_deref(), json),
         Task::Dist(options) => dist::run(&cargo, options),
         Task::Fuzz { name, seconds, seed } => cargo::hand_over(cargo.fuzz(&name, seconds, seed)?),

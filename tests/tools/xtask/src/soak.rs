@@ -22,6 +22,7 @@ const SEQUENCES_PER_ROUND: u64 = 200_000;
 pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
     let start = Instant::now();
     let limit = Duration::from_mins(minutes);
+    // Each target of the fuzzer gets an eighth of the time, but between 10 s and 15 min.
     let fuzz_seconds = (minutes * 60 / 8).clamp(10, 900);
     let first = fresh_seed()?;
 

@@ -42,15 +42,17 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn run(
-    Arguments { programs, out, install, url, push, plain_http, smoke_test }: Arguments,
-) -> Result<()> {
-    ensure!(
-        url.iter()
-            .all(|url| matches!(url.scheme(), "http" | "https") && !url.authority().contains('@')),
-        "--url is published in the packages: give a web address without credentials"
-    );
+async fn run(arguments: Arguments) -> Result<()> {
+    let Arguments { programs, out, install, url, push, plain_http, smoke_test } = arguments;
+
+    if let Some(url) = &url {
+        ensure!(
+            matches!(url.scheme(), "http" | "https") && !url.authority().contains('@'),
+            "--url is published in the packages: give a web address without credentials"
+        );
+    }
     let url = url.as_ref().map(|url| url.as_str().trim_end_matches('/').trim_end_matches(".git"));
+
     let destination =
         push.map(|repository| Destination::new(&repository, plain_http)).transpose()?;
     let repository = destination.as_ref().map(Destination::repository);
@@ -75,6 +77,7 @@ async fn run(
         let platforms = platforms.collect::<Vec<_>>().join(" and ");
         writeln!(io::stdout(), "the operator's image runs on {platforms} nodes")?;
     }
+
     if let Some(folder) = install {
         let note = belay_dist::install(&programs, &folder)?;
         writeln!(io::stdout(), "installed the programs in {}", folder.display())?;

@@ -14,20 +14,19 @@ pub(super) fn check(manifest: &str, decisions: &str) -> Vec<Finding> {
     let mut open_brackets = 0_usize;
 
     for line in manifest.lines().map(str::trim) {
-        if open_brackets == 0 && line.starts_with('[') {
+        // Inside brackets, the line continues the value of an earlier one.
+        let is_continuation = open_brackets > 0;
+        if !is_continuation && line.starts_with('[') {
             is_in_table = line.starts_with("[workspace.dependencies]");
             is_explained = false;
-        } else if is_in_table && open_brackets == 0 && line.is_empty() {
-            is_explained = false;
-        } else if is_in_table && open_brackets == 0 && line.starts_with('#') {
-            is_explained = line.len() > 1;
-        } else if is_in_table
-            && open_brackets == 0
-            && let Some((name, value)) = line.split_once('=')
-        {
-            let name = name.split('.').next().unwrap_or(name).trim().trim_matches('"');
-            let is_ours = value.contains("path =") || value.contains("path=");
-            if !is_explained && !is_ours && !decisions.contains(&format!("`{name}`")) {
+        } else if is_in_table && !is_continuation {
+            if line.is_empty() || line.starts_with('#') {
+                // A blank line ends a block, and an empty comment explains nothing.
+                is_explained = line.len() > 1;
+            } else if !is_explained
+                && let Some(name) = external_dependency(line)
+                && !decisions.contains(&format!("`{name}`"))
+            {
                 findings.push(Finding::new(
                     CHECK,
                     format!("no reason is given for the dependency {name}"),
@@ -44,11 +43,23 @@ pub(super) fn check(manifest: &str, decisions: &str) -> Vec<Finding> {
     findings
 }
 
+/// Returns the name that a line of the table declares, unless it is a crate of this workspace.
+fn external_dependency(line: &str) -> Option<&str> {
+    let (key, value) = line.split_once('=')?;
+    if value.contains("path =") || value.contains("path=") {
+        return None;
+    }
+
+    // The key may be dotted, as in `serde.version = "1"`.
+    let name = key.split('.').next().unwrap_or(key);
+    Some(name.trim().trim_matches('"'))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn whats(findings: &[Finding]) -> Vec<&str> {
+    fn problems(findings: &[Finding]) -> Vec<&str> {
         findings.iter().map(|finding| finding.what.as_str()).collect()
     }
 
@@ -79,7 +90,7 @@ debug = "line-tables-only"
     fn a_dependency_needs_a_reason_above_it_or_above_its_group_or_in_a_decision() {
         let names = ["bare", "after-a-blank-line", "empty-comment", "decided"];
         let all = names.map(|name| format!("no reason is given for the dependency {name}"));
-        assert_eq!(whats(&check(MANIFEST, "")), all);
-        assert_eq!(whats(&check(MANIFEST, "We take `decided`.")), all[..3]);
+        assert_eq!(problems(&check(MANIFEST, "")), all);
+        assert_eq!(problems(&check(MANIFEST, "We take `decided`.")), all[..3]);
     }
 }

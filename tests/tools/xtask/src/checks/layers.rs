@@ -72,7 +72,7 @@ const WITHOUT_IO: [&str; 6] = [
 const IO_CRATES: [&str; 3] = ["hyper", "reqwest", "tokio"];
 
 /// The allowed top-level entries, apart from dotfiles.
-const TOP: [&str; 12] = [
+const TOP_LEVEL: [&str; 12] = [
     "CHANGELOG.md",
     "Cargo.lock",
     "Cargo.toml",
@@ -89,18 +89,21 @@ const TOP: [&str; 12] = [
 
 /// Checks the workspace's crates and the paths of all files.
 pub(super) fn check(metadata: &Metadata, files: &BTreeSet<String>) -> Vec<Finding> {
+    let test_crates = test_crates(metadata);
     let mut findings = Vec::new();
     for package in &metadata.packages {
         let folder = metadata.folder(package);
         if !folder.starts_with("tests/") {
-            check_layer(package, &folder, &tests_crates(metadata), &mut findings);
+            check_layer(package, &folder, &test_crates, &mut findings);
         }
         check_io(package, &mut findings);
     }
 
     let entries: BTreeSet<&str> = files.iter().filter_map(|path| path.split('/').next()).collect();
-    for entry in entries.into_iter().filter(|entry| !entry.starts_with('.') && !TOP.contains(entry))
-    {
+    for entry in entries {
+        if entry.starts_with('.') || TOP_LEVEL.contains(&entry) {
+            continue;
+        }
         findings.push(Finding::new(
             CHECK,
             format!("{entry} stands at the top of the repository"),
@@ -110,7 +113,7 @@ pub(super) fn check(metadata: &Metadata, files: &BTreeSet<String>) -> Vec<Findin
     findings
 }
 
-fn tests_crates(metadata: &Metadata) -> BTreeSet<&str> {
+fn test_crates(metadata: &Metadata) -> BTreeSet<&str> {
     metadata
         .packages
         .iter()
@@ -122,7 +125,7 @@ fn tests_crates(metadata: &Metadata) -> BTreeSet<&str> {
 fn check_layer(
     package: &Package,
     folder: &str,
-    tests_crates: &BTreeSet<&str>,
+    test_crates: &BTreeSet<&str>,
     findings: &mut Vec<Finding>,
 ) {
     let name = &package.name;
@@ -137,13 +140,13 @@ fn check_layer(
 
     for used in package.dependencies.iter().filter(|used| used.path.is_some()) {
         let other = used.name.as_str();
-        let for_tests = used.kind == Some(Kind::Dev) && tests_crates.contains(other);
+        let is_for_tests = used.kind == Some(Kind::Dev) && test_crates.contains(other);
         // A crate may name itself, to turn a feature on for its own tests.
-        if for_tests || other == name || may_use.contains(&other) {
+        if is_for_tests || other == name || may_use.contains(&other) {
             continue;
         }
 
-        let fix = if tests_crates.contains(other) {
+        let fix = if test_crates.contains(other) {
             "make it a dev-dependency"
         } else {
             "move what is needed to a layer below both, or hand it in from above"
@@ -176,7 +179,7 @@ mod tests {
     };
 
     /// Checks one crate in a workspace that also has the test crates.
-    fn whats(folder: &str, name: &str, uses: &[(&str, &str)]) -> Vec<String> {
+    fn problems(folder: &str, name: &str, uses: &[(&str, &str)]) -> Vec<String> {
         let packages = vec![
             member(folder, name, uses),
             member("tests/testkit", "belay-testkit", &[("normal", "belay-operator")]),
@@ -199,7 +202,7 @@ mod tests {
         #[case] kind: &str,
         #[case] used: &str,
     ) {
-        assert_eq!(whats("operator/a", name, &[(kind, used)]), Vec::<String>::new());
+        assert_eq!(problems("operator/a", name, &[(kind, used)]), Vec::<String>::new());
     }
 
     #[rstest]
@@ -212,7 +215,7 @@ mod tests {
     #[case("belay-operator", "normal", "belay-testkit")]
     #[case("belay-api", "build", "belay-testkit")]
     fn every_other_use_is_a_finding(#[case] name: &str, #[case] kind: &str, #[case] used: &str) {
-        let found = whats("operator/a", name, &[(kind, used)]);
+        let found = problems("operator/a", name, &[(kind, used)]);
         assert_eq!(found, [format!("{name} may not depend on {used}")]);
     }
 
@@ -221,13 +224,13 @@ mod tests {
     #[case("belay-engine", "reqwest")]
     #[case("belay-ownership", "hyper")]
     fn a_crate_without_io_may_not_depend_on_it(#[case] name: &str, #[case] used: &str) {
-        let found = whats("operator/a", name, &[("normal", used)]);
+        let found = problems("operator/a", name, &[("normal", used)]);
         assert_eq!(found, [format!("{name} does no I/O and may not depend on {used}")]);
     }
 
     #[test]
     fn a_crate_that_no_layer_names_is_a_finding() {
-        let found = whats("operator/new", "belay-new", &[]);
+        let found = problems("operator/new", "belay-new", &[]);
         assert_eq!(found, ["belay-new in operator/new has no place among the layers"]);
     }
 

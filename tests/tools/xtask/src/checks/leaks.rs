@@ -31,21 +31,22 @@ pub(super) fn check(path: &str, bytes: &[u8]) -> Vec<Finding> {
     let Ok(text) = std::str::from_utf8(bytes) else { return Vec::new() };
     let mut findings = Vec::new();
     for folder in FOLDERS {
-        let matches = text.match_indices(folder).filter(|(at, _)| is_absolute(text, *at, folder));
-        for (at, _) in matches {
+        let matches =
+            text.match_indices(folder).filter(|(offset, _)| is_absolute(text, *offset, folder));
+        for (offset, _) in matches {
             findings.push(Finding::new(
                 CHECK,
-                format!("{path}:{}: {folder} is a path of one machine", line_number(text, at)),
+                format!("{path}:{}: {folder} is a path of one machine", line_number(text, offset)),
                 "name it relative to the repository, or by the variable that leads there",
             ));
         }
     }
 
     for host in HOSTS {
-        for (at, _) in text.match_indices(host) {
+        for (offset, _) in text.match_indices(host) {
             findings.push(Finding::new(
                 CHECK,
-                format!("{path}:{}: {host} is a package registry", line_number(text, at)),
+                format!("{path}:{}: {host} is a package registry", line_number(text, offset)),
                 "leave it to the configuration of the package manager \
                  (npm: `npm install --omit-lockfile-registry-resolved`)",
             ));
@@ -55,12 +56,17 @@ pub(super) fn check(path: &str, bytes: &[u8]) -> Vec<Finding> {
 }
 
 /// Whether the match is the start of an absolute path, and a whole path component.
-fn is_absolute(text: &str, at: usize, folder: &str) -> bool {
-    let part_of_a_name = |next: char| next.is_alphanumeric() || "_-".contains(next);
-    let before = text[..at].chars().next_back();
-    let continued = before.is_some_and(|last| part_of_a_name(last) || ".~/>})]*$".contains(last));
-    let after = text[at + folder.len()..].chars().next();
-    !continued && (folder.ends_with('/') || !after.is_some_and(part_of_a_name))
+fn is_absolute(text: &str, offset: usize, folder: &str) -> bool {
+    let before = text[..offset].chars().next_back();
+    let continues_a_path = before.is_some_and(|c| is_name_character(c) || ".~/>})]*$".contains(c));
+
+    let after = text[offset + folder.len()..].chars().next();
+    let is_whole_component = folder.ends_with('/') || !after.is_some_and(is_name_character);
+    !continues_a_path && is_whole_component
+}
+
+fn is_name_character(c: char) -> bool {
+    c.is_alphanumeric() || "_-".contains(c)
 }
 
 fn line_number(text: &str, offset: usize) -> usize {

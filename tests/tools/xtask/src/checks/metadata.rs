@@ -107,7 +107,8 @@ mod tests {
     fn kinds_of_dependencies_are_told_apart() {
         let text = r#"{"packages": [{"name": "a",
             "manifest_path": "/clone/operator/a/Cargo.toml", "dependencies": [
-                {"name": "b", "kind": null}, {"name": "c", "kind": "dev"}, {"name": "d", "kind": "build"}]}],
+                {"name": "b", "kind": null}, {"name": "c", "kind": "dev"},
+                {"name": "d", "kind": "build"}]}],
             "workspace_root": "/clone"}"#;
         let metadata: Metadata = serde_json::from_str(text).unwrap();
         let member = &metadata.packages[0];

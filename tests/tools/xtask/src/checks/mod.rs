@@ -59,13 +59,15 @@ pub fn run_all(root: &Path) -> Result<Vec<Finding>> {
 
     let mut findings = dependencies::check(&repository.text("Cargo.toml")?, &decisions);
     findings.extend(layers::check(&metadata, repository.files()));
-    findings.extend(paths::check(repository.files(), &repository.text(paths::MAP)?));
+    findings.extend(paths::check(repository.files(), &repository.text(paths::PAGE)?));
+
     for path in repository.files().iter().filter(|path| leaks::is_checked(path)) {
         findings.extend(leaks::check(path, &repository.bytes(path)?));
     }
     for path in repository.files().iter().filter(|path| path.starts_with(outside::WORKFLOWS)) {
         findings.extend(outside::workflow(path, &repository.text(path)?));
     }
+
     findings.extend(outside::dockerfile(
         &repository.text("operator/Dockerfile")?,
         &repository.text("rust-toolchain.toml")?,

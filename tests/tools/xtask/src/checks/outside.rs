@@ -21,8 +21,12 @@ pub(super) fn workflow(path: &str, text: &str) -> Vec<Finding> {
         let Some(command) = line.strip_prefix("run:").map(str::trim) else { continue };
         let is_task = command.starts_with(TASK) && !command.contains([';', '&', '|']);
         if !is_task && command != ALLOW_NAMESPACES {
-            let what = format!("{path}:{number} runs `{command}`");
-            findings.push(Finding::new(CHECK, what, "make it a task, and run `cargo xtask TASK`"));
+            let problem = format!("{path}:{number} runs `{command}`");
+            findings.push(Finding::new(
+                CHECK,
+                problem,
+                "make it a task, and run `cargo xtask TASK`",
+            ));
         }
     }
     findings
@@ -36,14 +40,15 @@ pub(super) fn dockerfile(dockerfile: &str, toolchain: &str) -> Vec<Finding> {
     let rust = value_of(dockerfile, "FROM docker.io/library/rust:");
     let rust = rust.and_then(|rest| rest.split('-').next());
     if rust.is_none() || rust != channel {
-        let what = format!("operator/Dockerfile has Rust {rust:?}, and it should be {channel:?}");
-        findings.push(Finding::new(CHECK, what, "write what rust-toolchain.toml says"));
+        let problem =
+            format!("operator/Dockerfile has Rust {rust:?}, and it should be {channel:?}");
+        findings.push(Finding::new(CHECK, problem, "write what rust-toolchain.toml says"));
     }
 
     let user = value_of(dockerfile, "USER ").and_then(|rest| rest.split(':').next());
     if user.is_none_or(|user| user.parse::<std::num::NonZeroU32>().is_err()) {
-        let what = format!("operator/Dockerfile has user {user:?}");
-        findings.push(Finding::new(CHECK, what, "give it a numeric user other than 0"));
+        let problem = format!("operator/Dockerfile has user {user:?}");
+        findings.push(Finding::new(CHECK, problem, "give it a numeric user other than 0"));
     }
     findings
 }
