@@ -36,6 +36,7 @@ pub(super) fn admit<'a>(
 ) -> ControlFlow<Plan, Target<'a>> {
     let Some(Some(workload)) = observed.workload.value() else { return Break(Plan::default()) };
     let Some(record) = observed.target.value() else { return Break(Plan::default()) };
+
     // The garbage collector removes the ReleaseTarget of a deleted workload.
     if workload.deleting {
         return Break(Plan::default());
@@ -55,8 +56,9 @@ pub(super) fn admit<'a>(
         Err(NoTarget::Unknown(why)) => return Break(admission.report_unknown(why)),
         Err(NoTarget::Invalid(problems)) => return Break(admission.report_invalid(problems)),
     };
+
     claim(&target)?;
-    if let Some(message) = awaits_opt_in(&target) {
+    if let Some(message) = opt_in_message(&target) {
         return Break(report::invalid(message, workload, settings, target.stored, now));
     }
     Continue(target)
@@ -80,19 +82,23 @@ impl Admission<'_> {
     fn is_our_record(&self) -> bool {
         self.record.is_none_or(|record| {
             record.status.instance.as_ref() == Some(&self.settings.instance)
-                && is_about(record, self.workload)
+                && belongs_to(record, self.workload)
         })
     }
 
     /// Puts back the settings that an accident has changed. Nothing may be decided from those, not
     /// even that they are invalid.
     fn correct_settings(&self, target: Option<&Target<'_>>) -> Option<Plan> {
-        if !self.is_our_record() || self.observed.neighbours.value()?.duplicate_of.is_some() {
+        let neighbours = self.observed.neighbours.value()?;
+        if !self.is_our_record() || neighbours.duplicate_of.is_some() {
             return None;
         }
-        let correction = match target {
-            Some(target) => self.correction(&target.saved_settings)?,
-            None => self.correction(&self.saved_settings()?)?,
+
+        let correction = if let Some(target) = target {
+            self.correction(&target.saved_settings)?
+        } else {
+            let saved_settings = self.saved_settings()?;
+            self.correction(&saved_settings)?
         };
 
         // The status comes first, so that it shows why nothing moves if the write is refused.
@@ -127,8 +133,8 @@ impl Admission<'_> {
     }
 
     fn unfollow(&self) -> Option<Step> {
-        let releases: Vec<&Release> =
-            self.observed.releases.value()?.iter().map(AsRef::as_ref).collect();
+        let observed_releases = self.observed.releases.value()?;
+        let releases: Vec<&Release> = observed_releases.iter().map(AsRef::as_ref).collect();
         unfollow(self.record?, self.workload, &releases, self.settings, self.now)
     }
 
@@ -160,10 +166,12 @@ impl Admission<'_> {
     }
 }
 
+/// The message of a stall if the user has yet to agree to updates.
+///
 /// An earlier version of Belay refused to follow containers from several image repositories.
 /// Upgrading Belay must not start an update of such a workload, so it stays stalled until the user
 /// opts in by holding and then resuming it.
-fn awaits_opt_in(target: &Target<'_>) -> Option<Message> {
+fn opt_in_message(target: &Target<'_>) -> Option<Message> {
     let (_, message) = target.stored_conditions.stalled_by(&[Stall::InvalidConfig])?;
     let was_refused = message.contains(ONE_REPOSITORY);
     if !was_refused || target.has_one_image() || target.config.hold.is_some() {
@@ -195,6 +203,7 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
         );
         return Break(event_only(StalledReason::AnotherOperator, message));
     }
+
     if let Some(older) = &neighbours.duplicate_of {
         let key = settings.prefix.key(AnnotationKey::Target);
         let message = format!(
@@ -202,6 +211,7 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
         );
         return Break(event_only(StalledReason::DuplicateTarget, message));
     }
+
     if instance == Some(&settings.instance) {
         return Continue(());
     }
@@ -226,9 +236,9 @@ fn other_operator<'a>(
     neighbours: &Neighbours,
     settings: &Settings,
 ) -> Option<&'a str> {
-    instance.filter(|other| {
-        *other != settings.instance && neighbours.held_leases.iter().any(|lease| lease == other)
-    })
+    let instance = instance?;
+    let holds_lease = neighbours.held_leases.iter().any(|lease| lease == instance);
+    if instance != settings.instance && holds_lease { Some(instance) } else { None }
 }
 
 /// The message of a stall if an older target has the same ScaledObject. If both paused it, each
@@ -258,12 +268,12 @@ pub fn unfollow(
     settings: &Settings,
     now: Timestamp,
 ) -> Option<Step> {
-    if !is_about(record, workload) {
+    if !belongs_to(record, workload) {
         return None;
     }
-    if let Some(step) =
-        SavedSettings::new(workload, releases.to_vec(), settings, now).before_unfollowing()
-    {
+
+    let saved_settings = SavedSettings::new(workload, releases.to_vec(), settings, now);
+    if let Some(step) = saved_settings.before_unfollowing() {
         return Some(step);
     }
 
@@ -283,6 +293,6 @@ pub(super) fn forget_lost_copies(target: &Target<'_>) -> Option<Step> {
     is_stale.then(|| Step::annotate(target.workload, target.settings, &[(key, None)]))
 }
 
-fn is_about(record: &TargetRecord, workload: &WorkloadFacts) -> bool {
+fn belongs_to(record: &TargetRecord, workload: &WorkloadFacts) -> bool {
     record.status.workload.as_ref().is_none_or(|stored| stored.uid == workload.uid)
 }

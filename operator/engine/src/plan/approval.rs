@@ -28,31 +28,28 @@ pub(super) fn of(target: &Target<'_>) -> BTreeMap<String, ApprovalState> {
         let approved_in_group = target.group.approvals.keys().map(String::as_str);
         let pinned = target.pinned_version().map(|(version, _)| version.tag.as_str());
         for version in approved_in_group.chain(pinned) {
-            by_version.insert(version.to_owned(), of_version(target, version, None));
+            by_version.insert(version.to_owned(), version_state(target, version, None));
         }
         // A version's own Release says more, so it replaces the entry from above.
         for release in target.releases() {
             let version = tag(release);
-            by_version.insert(version.to_owned(), of_version(target, version, Some(release)));
+            by_version.insert(version.to_owned(), version_state(target, version, Some(release)));
         }
     }
 
-    let of_group = target.group.rejections.iter().map(|(tag, by)| Rejected { tag, by });
-    for rejected in of_group.chain(target.rejections()) {
+    let rejected_in_group = target.group.rejections.iter().map(|(tag, by)| Rejected { tag, by });
+    for rejected in rejected_in_group.chain(target.rejections()) {
         let by = text::one_line(rejected.by, limits::PRINCIPAL).unwrap_or_default();
         by_version.entry(rejected.tag.to_owned()).or_default().rejected_by = Some(by);
     }
     by_version
 }
 
-fn of_version(target: &Target<'_>, version: &str, release: Option<&Release>) -> ApprovalState {
+fn version_state(target: &Target<'_>, version: &str, release: Option<&Release>) -> ApprovalState {
     let prefix = &target.settings.prefix;
-    let own = release.and_then(|release| Approved::valid(release, prefix));
-    let approved = own.or_else(|| {
-        let member = target.config.target.as_str();
-        let of_group = target.group.approvals.get(version)?;
-        of_group.iter().find(|approved| approved.covers(member, release, prefix)).cloned()
-    });
+    let approved = release
+        .and_then(|release| Approved::valid(release, prefix))
+        .or_else(|| group_approval(target, version, release));
 
     ApprovalState {
         is_requested: release.is_some_and(is_requested),
@@ -64,15 +61,27 @@ fn of_version(target: &Target<'_>, version: &str, release: Option<&Release>) -> 
     }
 }
 
+/// An approval that another member's Release holds, and that covers this target too.
+fn group_approval(
+    target: &Target<'_>,
+    version: &str,
+    release: Option<&Release>,
+) -> Option<Approved> {
+    let member = target.config.target.as_str();
+    let prefix = &target.settings.prefix;
+    let approvals = target.group.approvals.get(version)?;
+    approvals.iter().find(|approved| approved.covers(member, release, prefix)).cloned()
+}
+
 /// Why an approval that somebody has given does not count for a version.
 fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Option<String> {
     let prefix = &target.settings.prefix;
     if target.version(version).is_some()
-        && let Some((left, Approved { by, .. })) = overtaken(target)
+        && let Some((earlier, Approved { by, .. })) = overtaken(target)
     {
         return Some(format!(
             "the approval by {by} was for {}, but the tag has moved on",
-            tag(left)
+            tag(earlier)
         ));
     }
 
@@ -83,25 +92,25 @@ fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Op
         return Some(format!("its Release's {} cannot be read", prefix.key(key)));
     };
 
-    let what =
+    let subject =
         if approved.is_used(release, prefix) { "an earlier attempt" } else { "other images" };
-    Some(format!("the approval by {} was for {what}", approved.by))
+    Some(format!("the approval by {} was for {subject}", approved.by))
 }
 
 /// The newest approved Release of a fixed tag that never started, because a later push moved the
 /// tag to another digest first.
 fn overtaken<'a>(target: &Target<'a>) -> Option<(&'a Release, Approved)> {
     let (current, _) = target.pinned_version()?;
-    let last_move = open_activation(target.active?)?.start_time.0;
+    let active_since = open_activation(target.active?)?.start_time.0;
 
-    let offered = target.releases().filter(|release| {
-        tag(release) != current.tag
-            && last_activation(release).is_none()
-            && created(&release.metadata) >= Some(last_move)
-    });
-    let approved = offered
-        .filter_map(|release| Some((release, Approved::valid(release, &target.settings.prefix)?)));
-    approved
+    target
+        .releases()
+        .filter(|release| {
+            tag(release) != current.tag
+                && last_activation(release).is_none()
+                && created(&release.metadata) >= Some(active_since)
+        })
+        .filter_map(|release| Some((release, Approved::valid(release, &target.settings.prefix)?)))
         .filter(|(release, _)| !has_begun(target, release))
         .max_by_key(|(release, _)| created(&release.metadata))
 }

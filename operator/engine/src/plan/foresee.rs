@@ -31,6 +31,24 @@ pub struct Foreseen {
     pub ways: Vec<String>,
 }
 
+impl Foreseen {
+    pub(super) fn new(
+        from: Option<&Release>,
+        to: Result<&Release, Rejection>,
+        destinations: &[&Release],
+    ) -> Self {
+        Self {
+            from: from.map(|release| name(release).to_owned()),
+            to: to.map(|release| name(release).to_owned()),
+            ways: destinations.iter().map(|release| name(release).to_owned()).collect(),
+        }
+    }
+
+    fn rejected(from: Option<&Release>, rejection: Rejection) -> Self {
+        Self::new(from, Err(rejection), &[])
+    }
+}
+
 /// Predicts a Rollback to the Release `named`, or else to the latest one that was healthy.
 ///
 /// # Errors
@@ -48,19 +66,15 @@ pub fn foresee_rollback(
         NoTarget::Invalid(problems) => problems,
     })?;
 
-    let from = target.active_or_last();
-    let (to, ways) = match from {
-        None => (Err(Rejection::NoReleaseToGoTo), Vec::new()),
-        Some(_) if target.gitops().is_some() => (Err(Rejection::ManagedByGitOps), Vec::new()),
-        Some(from) => (target.resolve_destination(from, named, force), target.destinations(from)),
+    let Some(from) = target.active_or_last() else {
+        return Ok(Foreseen::rejected(None, Rejection::NoReleaseToGoTo));
     };
+    if target.gitops().is_some() {
+        return Ok(Foreseen::rejected(Some(from), Rejection::ManagedByGitOps));
+    }
 
-    let owned_name = |release: &Release| name(release).to_owned();
-    Ok(Foreseen {
-        from: from.map(owned_name),
-        to: to.map(owned_name),
-        ways: ways.into_iter().map(owned_name).collect(),
-    })
+    let to = target.resolve_destination(from, named, force);
+    Ok(Foreseen::new(Some(from), to, &target.destinations(from)))
 }
 
 /// The gate at which a version would still wait after its approval, and why. `None` if there is

@@ -24,6 +24,7 @@ mod pipeline;
 mod prepare;
 mod record;
 mod report;
+mod retention;
 mod rollout;
 mod saved_settings;
 mod source;
@@ -51,7 +52,7 @@ pub use self::{
 };
 use self::{
     findings::{Findings, Stall},
-    output::Outcome,
+    output::StageOutcome,
     rollout::Rollout,
     source::rebuild,
     target::Target,
@@ -74,7 +75,7 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
     let mut findings = Findings::default();
     let (rollout, outcome) = run_stages(&target, &mut findings);
     let outcome = match outcome {
-        Outcome::Idle => pause::drop_unused(&target, &rollout, &mut findings),
+        StageOutcome::Idle => pause::drop_unused(&target, &rollout, &mut findings),
         busy => busy,
     };
     let delete_pod = stateful_set::check(&target, &rollout, &mut findings);
@@ -85,8 +86,10 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
     }
 
     // These are idle steps, so that their failure delays neither the status nor a Rollback.
-    let idle_step = delete_pod.or_else(|| update_annotations(&target, &plan)).or(plan.idle_step);
-    let idle_step = idle_step.or_else(|| hold_log::next_write(&target));
+    let idle_step = delete_pod
+        .or_else(|| update_annotations(&target, &plan))
+        .or(plan.idle_step)
+        .or_else(|| hold_log::next_write(&target));
     Plan { idle_step, ..plan }
 }
 
@@ -102,29 +105,29 @@ fn update_annotations(target: &Target<'_>, plan: &Plan) -> Option<Step> {
 }
 
 /// Runs `record`, `decide`, `prepare` and `maintain`, until one of them asks for a write.
-fn run_stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Outcome) {
+fn run_stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, StageOutcome) {
     if let Some(message) = admit::shared_scaled_object(target) {
         findings.stall(Stall::ScaledObjectShared, message);
-        return (Rollout::default(), Outcome::Idle);
+        return (Rollout::default(), StageOutcome::Idle);
     }
     if target.config.mode == Mode::Observe {
         decide::preview(target, findings);
-        return (Rollout::default(), Outcome::Idle);
+        return (Rollout::default(), StageOutcome::Idle);
     }
 
     // This comes before the verdict, which ends the watch of the pods.
     if let Some(step) = way_back::record(target, findings) {
-        return (Rollout::default(), Outcome::Write(step));
+        return (Rollout::default(), StageOutcome::Write(step));
     }
     let (rollout, step) = record::record(target, findings);
     if let Some(step) = step {
-        return (rollout, Outcome::Write(step));
+        return (rollout, StageOutcome::Write(step));
     }
 
     let decision = decide::decide(target, &rollout, findings);
     let wanted = decision.release_names(target);
     let outcome = match prepare::prepare(target, decision, findings) {
-        Outcome::Idle => maintain::maintain(target, &rollout, &wanted, findings),
+        StageOutcome::Idle => maintain::maintain(target, &rollout, &wanted, findings),
         busy => busy,
     };
     (rollout, outcome)

@@ -107,15 +107,16 @@ fn annotations(target: &Target<'_>, tag: &str) -> BTreeMap<String, String> {
     } else {
         Cause::new(Began::Other)
     };
-    annotations
-        .insert(prefix.key(AnnotationKey::RunCauses), causes_annotation(&[(1, cause)].into()));
+    let causes = BTreeMap::from([(1, cause)]);
+    annotations.insert(prefix.key(AnnotationKey::RunCauses), causes_annotation(&causes));
     annotations
 }
 
 /// Belay accepts a live image from another host as a mirror, and says so with each new Release.
 fn report_mirror(target: &Target<'_>, findings: &mut Findings) {
     let live = target.live_image();
-    if let (Ok(parsed), Ok(wanted)) = (live.parse::<ImageRef>(), target.repository())
+    if let Ok(parsed) = live.parse::<ImageRef>()
+        && let Ok(wanted) = target.repository()
         && wanted.host() != parsed.repository().host()
     {
         let message =

@@ -11,15 +11,21 @@ use super::{Intent, Step};
 use crate::{analysis::TemplateQuery, driver::Request, message::Message, migration::Query};
 
 /// How the stages before `report` ended.
-pub(super) enum Outcome {
+pub(super) enum StageOutcome {
     /// The plan ends with this write.
     Write(Step),
     /// A lookup must answer first. The stored status stays as it is until then.
     Undecided,
-    /// A move waits for its KEDA pause, or for the retry of its apply.
+    /// An apply waits for its KEDA pause, or for its retry.
     Preparing,
-    /// There is nothing to write, and no move is being prepared.
+    /// There is nothing to write, and no apply is being prepared.
     Idle,
+}
+
+impl StageOutcome {
+    pub(super) fn is_write(&self) -> bool {
+        matches!(self, Self::Write(_))
+    }
 }
 
 /// What the controller does in one reconcile.
@@ -76,13 +82,13 @@ pub struct Demand {
     pub is_after_verdict: bool,
 }
 
-/// The target's place among the limited number of concurrent rollouts. A move holds a slot from its
-/// first step. Once its Release says that it is rolling, the Release counts instead.
+/// The target's place among the limited number of concurrent rollouts. An image change holds a
+/// slot from its first step. Once its Release says that it is rolling, the Release counts instead.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Slot {
     #[default]
     Free,
-    /// A move is starting.
+    /// An image change is starting.
     Hold,
     /// No change since the last plan.
     Keep,

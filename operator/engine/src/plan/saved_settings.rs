@@ -31,23 +31,23 @@ use crate::{
 };
 
 /// No valid setting is longer, and a copy of a longer one might not fit on a Release.
-const MAX_VALUE: usize = 4_096;
+const MAX_VALUE_LENGTH: usize = 4_096;
 
 const HOLD: &str = "hold";
 const HELD_BY: &str = "held-by";
 const REPO: &str = "repo";
 
 /// A workload's settings and its `held-by`, by their names without the prefix.
-type Values = BTreeMap<String, String>;
+type SettingValues = BTreeMap<String, String>;
 /// New values for some annotations, by their names without the prefix. `None` removes one.
-type Changes = BTreeMap<String, Option<String>>;
+type SettingChanges = BTreeMap<String, Option<String>>;
 
 /// The annotation `held`, which is a stored format.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct SettingsCopy {
     #[serde(default)]
-    settings: Values,
+    settings: SettingValues,
     /// The workload's uid.
     #[serde(alias = "workload")]
     uid: String,
@@ -74,8 +74,13 @@ struct SettingsCopy {
 impl SettingsCopy {
     fn parse(text: &str) -> Option<Self> {
         let mut saved: Self = serde_json::from_str(text).ok()?;
-        saved.settings.extend(saved.hold.take().map(|hold| (HOLD.to_owned(), hold)));
-        saved.settings.extend(saved.by.take().map(|by| (HELD_BY.to_owned(), by)));
+        if let Some(hold) = saved.hold.take() {
+            saved.settings.insert(HOLD.to_owned(), hold);
+        }
+        if let Some(by) = saved.by.take() {
+            saved.settings.insert(HELD_BY.to_owned(), by);
+        }
+
         saved.settings.retain(|name, _| is_saved(name));
         text.clone_into(&mut saved.text);
         Some(saved)
@@ -96,11 +101,11 @@ fn is_saved(name: &str) -> bool {
     }
 }
 
-fn is_held(settings: &Values) -> bool {
+fn is_held(settings: &SettingValues) -> bool {
     settings.get(HOLD).is_some_and(|hold| hold != "false")
 }
 
-fn is_observed(settings: &Values) -> bool {
+fn is_in_observe_mode(settings: &SettingValues) -> bool {
     let mode = settings.get(AnnotationKey::Mode.as_str());
     mode.is_some_and(|mode| mode == Mode::Observe.as_str())
 }
@@ -109,8 +114,15 @@ fn copy_on<'r>(release: &'r Release, prefix: &AnnotationPrefix) -> Option<&'r st
     annotation(&release.metadata, prefix, AnnotationKey::Held).filter(|text| !text.is_empty())
 }
 
-fn write_on(release: &Release, text: &str) -> Step {
+fn write_copy_on(release: &Release, text: &str) -> Step {
     annotate_release(release, AnnotationKey::Held, text.to_owned())
+}
+
+/// Where a copy is stored.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Placement {
+    ReleaseOnly,
+    WorkloadAndRelease,
 }
 
 /// A write that must come before anything else, because the annotations cannot be trusted.
@@ -127,7 +139,7 @@ pub(super) struct SavedSettings<'a> {
     prefix: &'a AnnotationPrefix,
     now: Timestamp,
     /// The settings that the workload has now.
-    live: Values,
+    live: SettingValues,
     /// The newest copy, on the workload or on any Release.
     newest: Option<SettingsCopy>,
 }
@@ -141,11 +153,11 @@ impl<'a> SavedSettings<'a> {
         now: Timestamp,
     ) -> Self {
         let prefix = &settings.prefix;
-        let mut live = Values::new();
+        let mut live = SettingValues::new();
         for (key, value) in &workload.annotations {
             if let Some(name) = prefix.strip(key)
                 && is_saved(name)
-                && value.len() <= MAX_VALUE
+                && value.len() <= MAX_VALUE_LENGTH
             {
                 live.insert(name.to_owned(), value.clone());
             }
@@ -163,14 +175,15 @@ impl<'a> SavedSettings<'a> {
     }
 
     /// The newest copy, unless it is from a deleted workload.
-    fn own(&self) -> Option<&SettingsCopy> {
+    fn own_copy(&self) -> Option<&SettingsCopy> {
         self.newest.as_ref().filter(|saved| saved.uid == self.workload.uid)
     }
 
     /// An undo since the settings were saved.
     fn new_undo(&self) -> Option<&'a Undo> {
-        let known = self.own().and_then(|saved| saved.undo.as_ref()).map(|undo| undo.time);
-        self.workload.undo.as_deref().filter(|undo| Some(undo.time) > known)
+        let saved_undo = self.own_copy().and_then(|saved| saved.undo.as_ref());
+        let saved_time = saved_undo.map(|undo| undo.time);
+        self.workload.undo.as_deref().filter(|undo| Some(undo.time) > saved_time)
     }
 
     /// Whether the workload should have this copy, but has another one or none.
@@ -183,13 +196,12 @@ impl<'a> SavedSettings<'a> {
     /// If the workload had left Belay, an undo must not bring it back. If a person brings it back,
     /// it starts without its earlier settings.
     pub(super) fn before_following(&self) -> Option<Correction> {
-        let mut runs = self.releases.iter().flat_map(|release| activations(release));
-        let was_followed =
-            runs.any(|run| run.workload.as_ref().is_some_and(|ran| ran.uid == self.workload.uid));
-        let is_enrolment = |name: &String| name == REPO || name == AnnotationKey::Copies.as_str();
         if let Some(undo) = self.new_undo()
-            && was_followed
-            && undo.written.iter().any(is_enrolment)
+            && self.was_followed()
+            && undo
+                .written
+                .iter()
+                .any(|name| name == REPO || name == AnnotationKey::Copies.as_str())
         {
             let changes = undo.written.iter().map(|name| (name.clone(), None)).collect();
             let message = "the workload had left Belay; removed the annotations that `rollout \
@@ -200,12 +212,23 @@ impl<'a> SavedSettings<'a> {
             });
         }
 
-        if self.own().is_none() {
+        if self.own_copy().is_none() {
             return self.restore();
         }
-        let keeper =
+
+        // An empty annotation removes the copy.
+        let holder =
             self.releases.iter().find(|release| copy_on(release, self.prefix).is_some())?;
-        Some(Correction { step: write_on(keeper, ""), message: None })
+        Some(Correction { step: write_copy_on(holder, ""), message: None })
+    }
+
+    /// Whether any Release has run on this workload.
+    fn was_followed(&self) -> bool {
+        self.releases
+            .iter()
+            .flat_map(|release| activations(release))
+            .filter_map(|run| run.workload.as_ref())
+            .any(|workload| workload.uid == self.workload.uid)
     }
 
     /// The correction for a workload that has lost `repo`, or names another target.
@@ -218,9 +241,10 @@ impl<'a> SavedSettings<'a> {
             return None;
         }
 
-        self.new_undo()?;
-        self.own().filter(|saved| saved.has_all_settings())?;
-        Some(self.restore()?.step)
+        if self.new_undo().is_none() || !self.own_copy()?.has_all_settings() {
+            return None;
+        }
+        self.restore().map(|correction| correction.step)
     }
 
     /// Puts back what a write of all annotations has changed.
@@ -233,7 +257,7 @@ impl<'a> SavedSettings<'a> {
             message = Some(format!(
                 "the workload's annotations were replaced, as by `rollout undo`; put {} back as \
                  before",
-                self.list(names)
+                self.list_keys(names)
             ));
         }
 
@@ -248,22 +272,26 @@ impl<'a> SavedSettings<'a> {
 
         // Without a new copy, a setting that a person removes next would be put back too.
         let needs_copy =
-            !changes.is_empty() || self.own().is_some_and(|own| self.has_lost_copy(own));
-        if needs_copy && !is_observed(&settings) {
-            let copy = self.new_copy(settings, false);
+            !changes.is_empty() || self.own_copy().is_some_and(|copy| self.has_lost_copy(copy));
+        if needs_copy && !is_in_observe_mode(&settings) {
+            let copy = self.new_copy(settings, Placement::WorkloadAndRelease);
             if self.annotation(AnnotationKey::Held) != Some(&copy) {
                 changes.insert(AnnotationKey::Held.as_str().to_owned(), Some(copy));
             }
         }
-        (!changes.is_empty()).then(|| Correction { step: self.annotate(changes), message })
+
+        if changes.is_empty() {
+            return None;
+        }
+        Some(Correction { step: self.annotate(changes), message })
     }
 
     /// The settings that differ from the copy, although nobody has edited them.
-    fn differences(&self, saved: &SettingsCopy) -> Changes {
-        let mut changes = Changes::new();
-        let is_own = saved.uid == self.workload.uid;
+    fn differences(&self, saved: &SettingsCopy) -> SettingChanges {
+        let mut changes = SettingChanges::new();
+        let is_same_workload = saved.uid == self.workload.uid;
 
-        if is_own && let Some(undo) = &self.workload.undo {
+        if is_same_workload && let Some(undo) = &self.workload.undo {
             for name in &undo.written {
                 let is_known = saved.has_all_settings() || name == HOLD || name == HELD_BY;
                 let before = saved.settings.get(name);
@@ -274,7 +302,7 @@ impl<'a> SavedSettings<'a> {
         }
 
         let was_replaced = if saved.only_on_release {
-            !is_own || self.new_undo().is_some()
+            !is_same_workload || self.new_undo().is_some()
         } else {
             self.has_lost_copy(saved)
         };
@@ -286,7 +314,7 @@ impl<'a> SavedSettings<'a> {
         // from a new manifest, because it brings Belay's own annotations back from the ReplicaSet.
         let own_keys = [AnnotationKey::Held, AnnotationKey::Release];
         let has_own_keys = own_keys.into_iter().any(|key| self.annotation(key).is_some());
-        let was_undone = is_own && (self.new_undo().is_some() || has_own_keys);
+        let was_undone = is_same_workload && (self.new_undo().is_some() || has_own_keys);
         for (name, value) in &saved.settings {
             let is_wanted = was_undone || (name == HOLD && is_held(&saved.settings));
             if is_wanted && name != HELD_BY && !self.live.contains_key(name) {
@@ -304,16 +332,20 @@ impl<'a> SavedSettings<'a> {
     /// An undo owns only the settings that it has changed. If such a setting now equals the copy,
     /// somebody must have edited it while the operator was down. That edit may have forbidden the
     /// next update, so a person must decide.
-    fn hold_for_unknown_values(&self, settings: &Values) -> Option<HoldRecord> {
-        let saved = self.own()?;
+    fn hold_for_unknown_values(&self, settings: &SettingValues) -> Option<HoldRecord> {
+        let saved = self.own_copy()?;
+        let undo = self.new_undo()?;
         let written_before = saved.undo.as_ref().map(|undo| undo.written.as_slice());
-        let mut unknown: Vec<&String> = self.new_undo()?.written.iter().collect();
-        unknown.retain(|name| {
-            *name != HELD_BY
-                && !written_before.unwrap_or_default().contains(name)
-                && self.live.contains_key(*name)
-                && self.live.get(*name) == saved.settings.get(*name)
-        });
+        let unknown: Vec<&String> = undo
+            .written
+            .iter()
+            .filter(|name| {
+                *name != HELD_BY
+                    && !written_before.unwrap_or_default().contains(name)
+                    && self.live.contains_key(*name)
+                    && self.live.get(*name) == saved.settings.get(*name)
+            })
+            .collect();
 
         let is_held_by_person = is_held(settings) && !unknown.iter().any(|name| *name == HOLD);
         if unknown.is_empty() || is_held_by_person {
@@ -323,7 +355,7 @@ impl<'a> SavedSettings<'a> {
         let reason = format!(
             "`rollout undo` reverted an edit of {} that the operator had not seen; check the \
              settings, then resume",
-            self.list(unknown.into_iter())
+            self.list_keys(unknown.into_iter())
         );
         Some(HoldRecord {
             hold: Hold::Here.as_str().to_owned(),
@@ -336,36 +368,37 @@ impl<'a> SavedSettings<'a> {
     /// The copy to put on a new Release, if there is none yet. That saves a write of its own.
     pub(super) fn first_copy(&self) -> Option<String> {
         let is_needed = self.newest.is_none() && !is_held(&self.live);
-        is_needed.then(|| self.new_copy(self.live.clone(), true))
+        is_needed.then(|| self.new_copy(self.live.clone(), Placement::ReleaseOnly))
     }
 
-    /// The next write that brings the copies up to date. A new copy goes on `keeper`.
-    pub(super) fn save(&self, keeper: Option<&Release>) -> Option<Step> {
+    /// The next write that brings the copies up to date. A new copy goes on `release`.
+    pub(super) fn save(&self, release: Option<&Release>) -> Option<Step> {
         let is_held = is_held(&self.live);
-        let may_annotate = !is_observed(&self.live);
+        let may_annotate = !is_in_observe_mode(&self.live);
         // A record that stayed would name the wrong person for the next hold.
         if may_annotate && !is_held && self.live.contains_key(HELD_BY) {
             return Some(self.annotate([(HELD_BY.to_owned(), None)].into()));
         }
 
-        let own = self.own();
-        let has_changed = own.is_some_and(|own| !own.only_on_release || own.settings != self.live);
+        let saved = self.own_copy();
+        let has_changed =
+            saved.is_some_and(|saved| !saved.only_on_release || saved.settings != self.live);
         let only_on_release = !(may_annotate && (is_held || has_changed));
-        let current = own.filter(|own| {
-            own.settings == self.live
-                && own.only_on_release == only_on_release
-                && self.new_undo().is_none()
-        });
-        let Some(current) = current else {
-            let copy = self.new_copy(self.live.clone(), only_on_release);
-            if only_on_release {
-                return Some(write_on(keeper?, &copy));
-            }
-            let name = AnnotationKey::Held.as_str().to_owned();
-            return Some(self.annotate([(name, Some(copy))].into()));
-        };
+        if let Some(saved) = saved
+            && saved.settings == self.live
+            && saved.only_on_release == only_on_release
+            && self.new_undo().is_none()
+        {
+            return self.keep_on_one_release(&saved.text, release?);
+        }
 
-        self.keep_on_one_release(&current.text, keeper?)
+        if only_on_release {
+            let copy = self.new_copy(self.live.clone(), Placement::ReleaseOnly);
+            return Some(write_copy_on(release?, &copy));
+        }
+        let copy = self.new_copy(self.live.clone(), Placement::WorkloadAndRelease);
+        let name = AnnotationKey::Held.as_str().to_owned();
+        Some(self.annotate([(name, Some(copy))].into()))
     }
 
     /// The next write that leaves the copy `text` on exactly one Release.
@@ -379,17 +412,17 @@ impl<'a> SavedSettings<'a> {
         } else {
             self.releases.iter().copied().find(|release| has_copy(release))
         };
-        let Some(holder) = holder else { return Some(write_on(active, text)) };
+        let Some(holder) = holder else { return Some(write_copy_on(active, text)) };
 
         let outdated = self
             .releases
             .iter()
             .find(|release| !is_same(release, holder) && copy_on(release, self.prefix).is_some())?;
-        Some(write_on(outdated, ""))
+        Some(write_copy_on(outdated, ""))
     }
 
     /// Serializes a copy that is newer than every existing one, even within the same second.
-    fn new_copy(&self, settings: Values, only_on_release: bool) -> String {
+    fn new_copy(&self, settings: SettingValues, placement: Placement) -> String {
         let previous = self.newest.as_ref().and_then(|saved| saved.time);
         let earliest = previous.map(|time| time::plus(time, SignedDuration::from_secs(1)));
         let saved = SettingsCopy {
@@ -397,7 +430,7 @@ impl<'a> SavedSettings<'a> {
             uid: self.workload.uid.clone(),
             time: earliest.max(Some(self.now)),
             undo: self.workload.undo.as_deref().cloned(),
-            only_on_release,
+            only_on_release: placement == Placement::ReleaseOnly,
             hold: None,
             by: None,
             text: String::new(),
@@ -410,17 +443,17 @@ impl<'a> SavedSettings<'a> {
         format!("{}/{name}", self.prefix)
     }
 
-    fn list<'n>(&self, names: impl Iterator<Item = &'n String>) -> String {
+    fn list_keys<'n>(&self, names: impl Iterator<Item = &'n String>) -> String {
         names.map(|name| self.key(name)).collect::<Vec<_>>().join(", ")
     }
 
-    fn annotate(&self, changes: Changes) -> Step {
+    fn annotate(&self, changes: SettingChanges) -> Step {
         let annotations = changes.into_iter().map(|(name, value)| (self.key(&name), value));
         Step::annotate_keys(self.workload, annotations.collect())
     }
 }
 
-fn apply(settings: &mut Values, changes: &Changes) {
+fn apply(settings: &mut SettingValues, changes: &SettingChanges) {
     for (name, value) in changes {
         match value {
             Some(value) => settings.insert(name.clone(), value.clone()),

@@ -26,8 +26,8 @@ pub(super) fn check(
     rollout: &Rollout,
     findings: &mut Findings,
 ) -> Option<Step> {
-    let KindFacts::StatefulSet(set) = &target.workload.rollout.kind else { return None };
-    if let Some(field) = &set.unsupported {
+    let KindFacts::StatefulSet(stateful_set) = &target.workload.rollout.kind else { return None };
+    if let Some(field) = &stateful_set.unsupported {
         let message = format!("{field}, so a new image would not reach every pod");
         findings.stall(Stall::UnsupportedStrategy, message);
     }
@@ -43,17 +43,18 @@ pub(super) fn check(
     }
 
     let active = target.active?;
-    let terms = target.terms(open_activation(active)?.start_time.0);
+    let run = open_activation(active)?;
+    let terms = target.terms(run.start_time.0);
     let facts = target.rollout_facts();
     let stuck = stuck_pods(&facts, &terms, target.now);
     let first = stuck.first()?;
 
-    let is_own_move = !is_written_by_other(active)
+    let is_applied_by_belay = !is_written_by_other(active)
         && target.annotated_release().is_some_and(|annotated| is_same(annotated, active));
     // Delete only a pod from before the apply. A newer one was recreated from the old template, so
     // deleting it could repeat forever.
     let may_delete =
-        target.settings.delete_stuck_pods && is_own_move && first.created <= terms.applied;
+        target.settings.delete_stuck_pods && is_applied_by_belay && first.created <= terms.applied;
 
     // A deletion that keeps failing must not go unnoticed.
     let overdue = time::after(terms.applied, terms.fast);
@@ -67,5 +68,6 @@ pub(super) fn check(
         );
         findings.stall(Stall::StuckPod, message);
     }
+
     may_delete.then(|| Step::DeletePod { name: first.name.clone(), uid: first.uid.clone() })
 }

@@ -1,4 +1,7 @@
 //! Starts the AnalysisRuns of an activation.
+//!
+//! Templates may change while their runs go on. So the Release stores which templates applied to
+//! its activation, as its *checks*, and `results` reads the runs against those.
 
 mod results;
 
@@ -21,6 +24,9 @@ use crate::{
     plan::{Lookup, Step, findings::Findings},
     time,
 };
+
+/// How often Belay looks for corrected templates, counted in poll intervals.
+const POLLS_UNTIL_RETRY: i32 = 4;
 
 /// Who deploys a target, which decides how much analysis has to say.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,8 +54,8 @@ impl History<'_> {
 
     /// The stored checks of a Release's last activation.
     fn checks(&self, release: &Release) -> Option<Checks> {
-        let checks: Checks =
-            serde_json::from_str(self.annotation(release, AnnotationKey::Checks)?).ok()?;
+        let text = self.annotation(release, AnnotationKey::Checks)?;
+        let checks: Checks = serde_json::from_str(text).ok()?;
         (checks.ordinal == last_activation(release)?.ordinal).then_some(checks)
     }
 
@@ -64,12 +70,9 @@ impl History<'_> {
         findings: &mut Findings,
     ) -> Option<Step> {
         let release = self.active?;
-        let has_reason = |kind, reason: &str| {
-            condition(release, kind).is_some_and(|condition| condition.reason == reason)
-        };
         let awaits_correction = lacks_template
-            || has_reason(ANALYSIS_STARTED, AnalysisStartedReason::TemplatesSkipped.as_str())
-            || has_reason(ANALYSIS_PASSED, HealthyReason::AnalysisError.as_str());
+            || has_reason(release, ANALYSIS_STARTED, AnalysisStartedReason::TemplatesSkipped)
+            || has_reason(release, ANALYSIS_PASSED, HealthyReason::AnalysisError);
         if analysis_started(release) && !awaits_correction {
             return None;
         }
@@ -80,9 +83,9 @@ impl History<'_> {
             }
             return update_release(release, |status| {
                 let state = (ConditionStatus::False, AnalysisStartedReason::Unavailable);
-                self.set(status, ANALYSIS_STARTED, state, why);
+                self.set_typed_condition(status, ANALYSIS_STARTED, state, why);
                 if facts.is_not_installed {
-                    self.no_analysis(status);
+                    self.mark_analysis_missing(status);
                 }
             });
         }
@@ -92,23 +95,26 @@ impl History<'_> {
             return Some(Step::CreateAnalysisRun(run));
         }
         if awaits_correction {
-            findings.wake(self.after_polls(self.now, 4));
+            findings.wake(self.after_polls(self.now, POLLS_UNTIL_RETRY));
         }
 
-        let skipped = checks.templates.values().filter_map(|check| match &check.state {
-            CheckState::Skipped(why) => Some(why.as_str()),
-            CheckState::Run(_) => None,
-        });
-        let skipped = skipped.collect::<Vec<_>>().join("; ");
+        if let Some(step) = self.store_checks(release, &checks) {
+            return Some(step);
+        }
+
+        let skipped = why_skipped(&checks);
         let reason = if skipped.is_empty() {
             AnalysisStartedReason::Started
         } else {
             AnalysisStartedReason::TemplatesSkipped
         };
-        self.store_checks(release, &checks).or_else(|| {
-            update_release(release, |status| {
-                self.set(status, ANALYSIS_STARTED, (ConditionStatus::True, reason), &skipped);
-            })
+        update_release(release, |status| {
+            self.set_typed_condition(
+                status,
+                ANALYSIS_STARTED,
+                (ConditionStatus::True, reason),
+                &skipped,
+            );
         })
     }
 
@@ -129,17 +135,18 @@ impl History<'_> {
             if !facts.is_not_installed {
                 return None;
             }
-            return update_release(release, |status| self.no_analysis(status));
+            return update_release(release, |status| self.mark_analysis_missing(status));
         }
+
         let (checks, _) = self.list_checks(release, facts, Deployer::Pipeline, findings)?;
         self.store_checks(release, &checks)
     }
 
     /// Records that no template can apply to a Release that waits for its analysis.
-    pub(crate) fn no_analysis(&self, status: &mut ReleaseStatus) {
+    pub(crate) fn mark_analysis_missing(&self, status: &mut ReleaseStatus) {
         for kind in ["Healthy", "RollbackRequired"] {
             if find(&status.conditions, kind).is_some_and(is_in_progress) {
-                self.set(
+                self.set_typed_condition(
                     status,
                     kind,
                     (ConditionStatus::Unknown, HealthyReason::AnalysisMissing),
@@ -161,8 +168,10 @@ impl History<'_> {
         facts: &'f AnalysisFacts,
         findings: &mut Findings,
     ) -> Option<&'f str> {
-        let (why, again) = facts.unavailable.as_ref().filter(|(_, again)| *again > self.now)?;
-        findings.wake(*again);
+        let (why, retry) = facts.unavailable.as_ref()?;
+        if findings.has_come(*retry, self.now) {
+            return None;
+        }
         Some(why)
     }
 
@@ -212,24 +221,28 @@ impl History<'_> {
     fn queries(&self, subject: &AnalysisSubject<'_>) -> Vec<TemplateQuery> {
         let labels: Vec<_> =
             subject.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let annotation = |key| self.annotation(subject.release, key).unwrap_or_default();
-        let chosen = annotation(AnnotationKey::AnalysisSelector);
-        let global =
-            if annotation(AnnotationKey::NoGlobalAnalysis) == "true" { "" } else { "global=true" };
+        let label_selector = labels.join(",");
+        let release = subject.release;
+        let chosen = self.annotation(release, AnnotationKey::AnalysisSelector).unwrap_or_default();
+        let skips_global =
+            self.annotation(release, AnnotationKey::NoGlobalAnalysis) == Some("true");
 
-        [(false, &*labels.join(",")), (false, chosen), (true, chosen), (true, global)]
-            .into_iter()
-            // An empty selector would match everything.
-            .filter(|(_, selector)| !selector.is_empty())
-            .map(|(cluster_wide, selector)| TemplateQuery {
-                cluster_wide,
-                selector: selector.to_owned(),
-            })
-            .collect()
+        let mut queries = vec![
+            TemplateQuery { cluster_wide: false, selector: label_selector },
+            TemplateQuery { cluster_wide: false, selector: chosen.to_owned() },
+            TemplateQuery { cluster_wide: true, selector: chosen.to_owned() },
+        ];
+        if !skips_global {
+            queries.push(TemplateQuery { cluster_wide: true, selector: "global=true".to_owned() });
+        }
+
+        // An empty selector would match everything.
+        queries.retain(|query| !query.selector.is_empty());
+        queries
     }
 
     /// Sets a condition whose type does not follow from its reason.
-    fn set(
+    fn set_typed_condition(
         &self,
         release: &mut ReleaseStatus,
         kind: &str,
@@ -246,6 +259,21 @@ impl History<'_> {
         };
         set_condition(&mut release.conditions, condition);
     }
+}
+
+fn has_reason(release: &Release, kind: &str, reason: impl NamedValue) -> bool {
+    condition(release, kind).is_some_and(|condition| condition.reason == reason.as_str())
+}
+
+/// The reasons why templates were skipped. The text is empty if none was.
+fn why_skipped(checks: &Checks) -> String {
+    let mut reasons = Vec::new();
+    for check in checks.templates.values() {
+        if let CheckState::Skipped(why) = &check.state {
+            reasons.push(why.as_str());
+        }
+    }
+    reasons.join("; ")
 }
 
 fn is_in_progress(condition: &Condition) -> bool {

@@ -37,7 +37,7 @@ struct StatusCopy<S> {
     status: S,
 }
 
-fn copy(metadata: &ObjectMeta, status: &impl Serialize) -> Option<String> {
+fn serialize_copy(metadata: &ObjectMeta, status: &impl Serialize) -> Option<String> {
     serde_json::to_string(&StatusCopy { name: metadata.name.clone(), status }).ok()
 }
 
@@ -49,7 +49,7 @@ pub fn drop_saved_status(
 ) {
     let key = prefix.key(SavedStatus);
     let saved = metadata.annotations.as_ref().and_then(|annotations| annotations.get(&key));
-    if saved.is_some() && saved == copy(metadata, status).as_ref() {
+    if saved.is_some() && saved == serialize_copy(metadata, status).as_ref() {
         metadata.annotations.get_or_insert_default().insert(key, UP_TO_DATE.to_owned());
     }
 }
@@ -61,11 +61,11 @@ pub fn refuse_saved_status(
     metadata: &ObjectMeta,
     prefix: &AnnotationPrefix,
 ) -> Option<Step> {
-    let saved = metadata
-        .annotations
-        .as_ref()?
-        .get(&prefix.key(SavedStatus))
-        .filter(|saved| !saved.starts_with(REFUSED))?;
+    let saved = annotation(metadata, prefix, SavedStatus)?;
+    if saved.starts_with(REFUSED) {
+        return None;
+    }
+
     let value = format!("{REFUSED}{saved}");
     Some(Step::SaveStatus {
         kind,
@@ -80,12 +80,14 @@ impl History<'_> {
         annotation(metadata, &self.settings.prefix, SavedStatus)
     }
 
+    /// `None` if the object has no copy, or if the copy is from an object with another name.
     fn read_saved<S: DeserializeOwned>(
         &self,
         metadata: &ObjectMeta,
     ) -> Option<serde_json::Result<S>> {
         match serde_json::from_str::<StatusCopy<S>>(self.saved(metadata)?) {
-            Ok(saved) => (saved.name == metadata.name).then_some(Ok(saved.status)),
+            Ok(saved) if saved.name == metadata.name => Some(Ok(saved.status)),
+            Ok(_) => None,
             Err(error) => Some(Err(error)),
         }
     }
@@ -93,21 +95,21 @@ impl History<'_> {
     /// Updates one stale copy. A Rollback is saved at its start and its end, and a Release whenever
     /// it has no rollout under way.
     pub(crate) fn save_status(&self) -> Option<Step> {
-        let mut rollbacks = self.rollbacks.iter().filter(|rollback| {
-            has_ended(rollback)
-                || (has_started(rollback) && self.saved(&rollback.metadata).is_none())
-        });
-        let mut releases = self.releases.iter().filter(|release| is_settled(release));
+        for rollback in &self.rollbacks {
+            let is_due = has_ended(rollback)
+                || (has_started(rollback) && self.saved(&rollback.metadata).is_none());
+            if is_due
+                && let Some(step) =
+                    self.save(RecordKind::Rollback, &rollback.metadata, &rollback.status)
+            {
+                return Some(step);
+            }
+        }
 
-        rollbacks
-            .find_map(|rollback| {
-                self.save(RecordKind::Rollback, &rollback.metadata, &rollback.status)
-            })
-            .or_else(|| {
-                releases.find_map(|release| {
-                    self.save(RecordKind::Release, &release.metadata, &release.status)
-                })
-            })
+        self.releases
+            .iter()
+            .filter(|release| is_settled(release))
+            .find_map(|release| self.save(RecordKind::Release, &release.metadata, &release.status))
     }
 
     fn save(
@@ -120,7 +122,11 @@ impl History<'_> {
         if saved == Some(UP_TO_DATE) {
             return None;
         }
-        let value = copy(metadata, status).filter(|value| saved != Some(value))?;
+
+        let value = serialize_copy(metadata, status)?;
+        if saved == Some(&value) {
+            return None;
+        }
         Some(Step::SaveStatus {
             kind,
             name: metadata.name.clone()?,
@@ -129,15 +135,23 @@ impl History<'_> {
         })
     }
 
-    /// Gives one restored object its status back. `check` removes untrusted parts.
-    pub(crate) fn restore_status(&self, check: impl Fn(&mut ReleaseStatus)) -> Option<Step> {
-        self.rollbacks.iter().find_map(|rollback| self.restore_rollback(rollback)).or_else(|| {
-            self.releases.iter().filter(|release| release.status.is_none()).find_map(|release| {
-                let mut status = self.read_saved(&release.metadata)?.ok()?;
-                check(&mut status);
-                Some(write_release(release, status))
-            })
-        })
+    /// Gives one restored object its status back. `sanitize` removes untrusted parts.
+    pub(crate) fn restore_status(&self, sanitize: impl Fn(&mut ReleaseStatus)) -> Option<Step> {
+        if let Some(step) =
+            self.rollbacks.iter().find_map(|rollback| self.restore_rollback(rollback))
+        {
+            return Some(step);
+        }
+
+        for release in &self.releases {
+            if release.status.is_none()
+                && let Some(Ok(mut status)) = self.read_saved(&release.metadata)
+            {
+                sanitize(&mut status);
+                return Some(write_release(release, status));
+            }
+        }
+        None
     }
 
     fn restore_rollback(&self, rollback: &Rollback) -> Option<Step> {

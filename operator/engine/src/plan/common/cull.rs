@@ -14,7 +14,7 @@ use crate::{
 /// How many Releases a target keeps, unless its namespace sets a limit.
 pub(crate) const DEFAULT_RELEASES: usize = 30;
 /// How many ended Rollbacks a target keeps.
-const ROLLBACKS: usize = 10;
+const MAX_ENDED_ROLLBACKS: usize = 10;
 
 pub(crate) fn parse_limit(text: &str) -> Option<usize> {
     text.parse().ok().filter(|limit| *limit > 0)
@@ -52,21 +52,21 @@ impl History<'_> {
 
     fn has_pending_rollback_for(&self, release: &Release) -> bool {
         self.pending().any(|rollback| {
-            rollback.spec.to_release_ref.name == name(release) || moves(rollback, release)
+            rollback.spec.to_release_ref.name == name(release) || involves(rollback, release)
         })
     }
 
     fn cull_rollbacks(&self) -> Option<Step> {
-        let ended = || self.rollbacks.iter().filter(|rollback| has_ended(rollback));
-        if ended().count() <= ROLLBACKS {
+        let mut ended = self.rollbacks.iter().filter(|rollback| has_ended(rollback));
+        if ended.clone().count() <= MAX_ENDED_ROLLBACKS {
             return None;
         }
 
         // Keep the Rollbacks that count towards the breaker, and those from or to the active
         // Release.
-        let oldest = ended().find(|rollback| {
+        let oldest = ended.find(|rollback| {
             counts_until(rollback, self.now).is_none()
-                && !self.active.is_some_and(|active| moves(rollback, active))
+                && !self.active.is_some_and(|active| involves(rollback, active))
         })?;
         let from = Precondition::of(&oldest.metadata);
         Some(Step::DeleteRollback { name: rollback_name(oldest).to_owned(), from })
@@ -74,6 +74,6 @@ impl History<'_> {
 }
 
 /// Whether a Rollback goes from or to a Release.
-fn moves(rollback: &Rollback, release: &Release) -> bool {
+fn involves(rollback: &Rollback, release: &Release) -> bool {
     [from_release(rollback), to_release(rollback)].contains(&Some(name(release)))
 }

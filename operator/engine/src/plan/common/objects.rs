@@ -108,5 +108,8 @@ pub(crate) fn update_release(
 ) -> Option<Step> {
     let mut status = release.status.clone().unwrap_or_default();
     change(&mut status);
-    (release.status.as_ref() != Some(&status)).then(|| write_release(release, status))
+    if release.status.as_ref() == Some(&status) {
+        return None;
+    }
+    Some(write_release(release, status))
 }

@@ -74,42 +74,37 @@ impl<'a> History<'a> {
             };
 
             if let Some((reason, message)) =
-                self.disarmed(policy, &automation.policies, &mut status)
+                self.why_inactive(policy, &automation.policies, &mut status)
             {
                 conditions.automated = self.policy_condition(reason, False, &message);
             } else {
                 let kind = &policy.spec.trigger.condition_type;
-                let due = self.due(&policy.spec.trigger);
-                let unwritten = self.unwritten(kind, automation.analysis.as_ref(), deployer);
+                let triggered = self.triggered_run(&policy.spec.trigger);
+                let unwritten = self.why_unwritten(kind, automation.analysis.as_ref(), deployer);
                 steps.lacks_template = unwritten.is_some();
 
-                match (readiness(&self.rollback_of(policy)), unwritten, due) {
-                    (Readiness::Probing, ..) => continue,
-                    (Readiness::Unable(why), ..) => {
-                        conditions.cannot_roll_back(&why, due.is_some());
+                let readiness = readiness(&self.rollback_of(policy));
+                if matches!(readiness, Readiness::Probing) {
+                    continue;
+                }
+
+                if let Readiness::Unable(why) = &readiness {
+                    conditions.cannot_roll_back(why, triggered.is_some());
+                } else if let Some(why) = unwritten {
+                    let message = format!("nothing writes {kind}: {why}");
+                    conditions.automated =
+                        self.policy_condition(AutomatedReason::NothingToWatch, False, &message);
+                } else if let Some((active, ordinal)) = triggered {
+                    if self.rollback_to(active).is_some() {
+                        conditions.blocked = self.nowhere_to_go(active, "a Rollback went to it");
+                    } else if let Some(why) = obstacle(active) {
+                        conditions.blocked = self.nowhere_to_go(active, why);
+                    } else {
+                        steps.rollback = Some(self.fire(policy, active, ordinal));
                     }
-                    (_, Some(why), _) => {
-                        let message = format!("nothing writes {kind}: {why}");
-                        conditions.automated =
-                            self.policy_condition(AutomatedReason::NothingToWatch, False, &message);
-                    }
-                    (_, _, Some((active, ordinal))) => {
-                        let is_way_back = self.rollback_to(active).is_some();
-                        let why = if is_way_back {
-                            Some("a Rollback went to it")
-                        } else {
-                            obstacle(active)
-                        };
-                        match why {
-                            Some(why) => conditions.blocked = self.nowhere_to_go(active, why),
-                            None => steps.rollback = Some(self.fire(policy, active, ordinal)),
-                        }
-                    }
-                    (Readiness::Unreachable(why), ..) => {
-                        conditions.automated =
-                            self.policy_condition(AutomatedReason::SetByUser, True, &why);
-                    }
-                    (Readiness::Ready, ..) => {}
+                } else if let Readiness::Unreachable(why) = &readiness {
+                    conditions.automated =
+                        self.policy_condition(AutomatedReason::SetByUser, True, why);
                 }
             }
 
@@ -147,7 +142,7 @@ impl<'a> History<'a> {
     }
 
     /// Why a policy does not act. Sets and clears its latch.
-    fn disarmed(
+    fn why_inactive(
         &self,
         policy: &Policy,
         policies: &[Policy],
@@ -164,11 +159,11 @@ impl<'a> History<'a> {
         }
 
         self.update_latch(policy, status);
-        let left = status.latched_for.as_ref()?;
-        let failure = self.release(left).and_then(|left| failure(self.system_rollback(left)?));
+        let fired_for = status.latched_for.as_ref()?;
+        let rollback = self.release(fired_for).and_then(|release| self.system_rollback(release));
         let message = format!(
-            "it fired for {left}, and acts again once a later Release has recovered{}",
-            failure.unwrap_or_default()
+            "it fired for {fired_for}, and acts again once a later Release has recovered{}",
+            rollback.and_then(failure_suffix).unwrap_or_default()
         );
         Some((AutomatedReason::DisabledByController, message))
     }
@@ -191,12 +186,12 @@ impl<'a> History<'a> {
             }
         }
 
-        let has_recovered = self.active.is_some_and(|active| {
-            open_activation(active).map(|open| &open.start_time)
-                >= status.last_automated_rollback_time.as_ref()
-                && self.rollback_to(active).or_else(|| self.system_rollback(active)).is_none()
-                && meets(active, trigger) == Some(false)
-        });
+        let Some(active) = self.active else { return };
+        let started = open_activation(active).map(|run| &run.start_time);
+        let has_recovered = started >= status.last_automated_rollback_time.as_ref()
+            && self.rollback_to(active).is_none()
+            && self.system_rollback(active).is_none()
+            && meets(active, trigger) == Some(false);
         if has_recovered {
             status.latched_for = None;
         }
@@ -204,16 +199,22 @@ impl<'a> History<'a> {
 
     /// The active Release and the ordinal of its activation, if it meets the trigger. `None` if a
     /// Rollback is pending, or has already tried to leave this activation.
-    fn due(&self, trigger: &Trigger) -> Option<(&'a Release, i64)> {
-        let active = self.active.filter(|active| meets(active, trigger) == Some(true))?;
-        let open = open_activation(active)?;
+    fn triggered_run(&self, trigger: &Trigger) -> Option<(&'a Release, i64)> {
+        let active = self.active?;
+        let run = open_activation(active)?;
+        if meets(active, trigger) != Some(true) {
+            return None;
+        }
+
         let was_left =
             self.rollbacks.iter().filter_map(|rollback| rollback.status.as_ref()).any(|status| {
                 status.from_release_ref == Some(self.reference(active))
-                    && status.start_time.as_ref() >= Some(&open.start_time)
+                    && status.start_time.as_ref() >= Some(&run.start_time)
             });
-        let rollback = self.pending().next().or_else(|| self.system_rollback(active));
-        (!was_left && rollback.is_none()).then_some((active, open.ordinal))
+        if was_left || self.pending().next().is_some() || self.system_rollback(active).is_some() {
+            return None;
+        }
+        Some((active, run.ordinal))
     }
 
     fn fire(&self, policy: &Policy, active: &Release, ordinal: i64) -> Step {
@@ -278,17 +279,21 @@ impl PolicyConditions {
 /// Whether a Release meets the trigger. `None` while the condition is absent, unknown, or left over
 /// from an earlier activation.
 fn meets(release: &Release, trigger: &Trigger) -> Option<bool> {
-    let watched = condition(release, &trigger.condition_type)
-        .filter(|condition| condition.status != "Unknown")?;
-    let before = activations(release).iter().nth_back(1).and_then(|run| run.end_time.as_ref());
-    (Some(&watched.last_transition_time) > before)
-        .then(|| watched.status == trigger.condition_status.as_str())
+    let watched = condition(release, &trigger.condition_type)?;
+    let earlier_end = activations(release).iter().nth_back(1).and_then(|run| run.end_time.as_ref());
+    if watched.status == "Unknown" || Some(&watched.last_transition_time) <= earlier_end {
+        return None;
+    }
+    Some(watched.status == trigger.condition_status.as_str())
 }
 
 /// The end of a message that says why a Rollback did not succeed, if it did not.
-fn failure(rollback: &Rollback) -> Option<String> {
-    let end =
-        rollback.status.as_ref().filter(|end| status(&end.conditions, "Succeeded") == False)?;
+fn failure_suffix(rollback: &Rollback) -> Option<String> {
+    let end = rollback.status.as_ref()?;
+    if status(&end.conditions, "Succeeded") != False {
+        return None;
+    }
+
     let why = limits::clip(end.message.as_ref()?, limits::ITEM_MESSAGE);
     Some(format!("; the Rollback {} did not succeed: {why}", rollback_name(rollback)))
 }

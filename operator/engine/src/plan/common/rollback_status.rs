@@ -25,6 +25,8 @@ use crate::{
 
 pub(crate) const MAX_ATTEMPTS: i32 = 3;
 const MAX_BACKOFF_SECONDS: u64 = 120;
+const MAX_JITTER_PERCENT: u64 = 25;
+/// How long an automatic Rollback counts towards the limit that stops further updates.
 const BREAKER_WINDOW: SignedDuration = SignedDuration::from_hours(24);
 
 /// How a Rollback ended.
@@ -190,7 +192,10 @@ impl History<'_> {
     ) -> Option<Step> {
         let mut status = status_of(rollback);
         self.put_progress(&mut status, reason);
-        (rollback.status.as_ref() != Some(&status)).then(|| write_rollback(rollback, status))
+        if rollback.status.as_ref() == Some(&status) {
+            return None;
+        }
+        Some(write_rollback(rollback, status))
     }
 
     pub(crate) fn end_rollback(
@@ -219,14 +224,15 @@ impl History<'_> {
         write_rollback(rollback, status)
     }
 
-    /// Exponential backoff, with up to 25% of jitter that follows from the Rollback's name.
+    /// Exponential backoff. The jitter follows from the Rollback's name, to keep the plan pure.
     fn next_attempt(&self, rollback: &Rollback, count: i32) -> Timestamp {
         let first = self.settings.windows.attempt.as_secs();
-        let doublings = u32::try_from(count.saturating_sub(1)).unwrap_or_default().min(16);
-        let wait = first.saturating_mul(1 << doublings).min(MAX_BACKOFF_SECONDS);
+        let doublings = u32::try_from(count.saturating_sub(1)).unwrap_or_default();
+        let wait = first.saturating_mul(2_u64.saturating_pow(doublings)).min(MAX_BACKOFF_SECONDS);
 
         let name_hash: u64 = rollback_name(rollback).bytes().map(u64::from).sum();
-        let jitter = wait.saturating_mul(name_hash % 26) / 100;
+        let jitter_percent = name_hash % (MAX_JITTER_PERCENT + 1);
+        let jitter = wait * jitter_percent / 100;
         time::after(self.now, Duration::from_secs(wait.saturating_add(jitter)))
     }
 

@@ -34,8 +34,38 @@ use crate::{
 pub(crate) struct Findings {
     stalls: Vec<(Stall, Message)>,
     progress: Vec<(Progress, String)>,
-    waits: Vec<(WaitReason, Option<Timestamp>)>,
-    found: Conclusions,
+    waits: Vec<Wait>,
+    conclusions: Conclusions,
+}
+
+/// Why the target waits, and until when if that is known.
+#[derive(Clone, Copy)]
+pub(super) struct Wait {
+    pub(super) reason: WaitReason,
+    pub(super) until: Option<Timestamp>,
+}
+
+/// The image that the target should run.
+#[derive(Clone)]
+pub(super) struct WantedImage {
+    pub(super) image: String,
+    /// The name of its Release, if it has one.
+    pub(super) release: Option<String>,
+}
+
+impl WantedImage {
+    /// The first image of a Release. `None` until its images are stored.
+    pub(super) fn from_release(release: &Release) -> Option<Self> {
+        let image = first_image(release)?.to_owned();
+        Some(Self { image, release: Some(name(release).to_owned()) })
+    }
+}
+
+/// Another field manager has reverted Belay's image.
+pub(super) struct ImageRevert {
+    pub(super) manager: String,
+    /// The image that the manager wrote.
+    pub(super) image: String,
 }
 
 /// The findings that the status shows. Only `report` reads them.
@@ -46,17 +76,15 @@ pub(super) struct Conclusions {
     pub(super) plan: Plan,
     pub(super) stall: Option<(Stall, Message)>,
     pub(super) progress: Option<(Progress, String)>,
-    pub(super) waiting: Option<(WaitReason, Option<Timestamp>)>,
+    pub(super) waiting: Option<Wait>,
     /// By tag, the gates that a stage has found after selection.
     pub(super) gates: BTreeMap<String, (Gate, String)>,
     pub(super) notes: BTreeMap<&'static str, (Note, Message)>,
     /// Why `Ready` is Unknown, if a read has failed.
     pub(super) unknown: Option<String>,
     pub(super) selection: Selection,
-    /// An image and the name of its Release.
-    pub(super) wanted: Option<(String, Option<String>)>,
-    /// A field manager that has reverted Belay's image, and the image that it wrote.
-    pub(super) revert: Option<(String, String)>,
+    pub(super) wanted: Option<WantedImage>,
+    pub(super) revert: Option<ImageRevert>,
     pub(super) needs_pods: bool,
     pub(super) keeps_pause_status: bool,
 }
@@ -71,32 +99,36 @@ impl Findings {
     /// Chooses what the status shows.
     pub(super) fn conclude(mut self) -> Conclusions {
         // While a new migration runs, the failure of the previous one is no longer a stall.
-        if self
+        let is_migrating = self
             .progress
             .iter()
-            .any(|(progress, _)| progress.reason() == ProgressingReason::Migrating)
-        {
+            .any(|(progress, _)| progress.reason() == ProgressingReason::Migrating);
+        if is_migrating {
             self.stalls.retain(|(stall, _)| *stall != Stall::MigrationFailed);
         }
 
         let stall = self.stalls.into_iter().min_by_key(|(stall, _)| *stall);
-        let withdrawn = self.found.notes.get(Note::Withdrawn.as_str());
-        self.found.plan.messages = Messages {
+        let withdrawn = self.conclusions.notes.get(Note::Withdrawn.as_str());
+        self.conclusions.plan.messages = Messages {
             stall: stall.as_ref().map(|(_, message)| message.clone()),
             withdrawn: withdrawn.map(|(_, message)| message.clone()),
         };
 
+        let waiting = self
+            .waits
+            .into_iter()
+            .min_by_key(|wait| (progress::rank(wait.reason), wait.reason, wait.until));
         Conclusions {
             stall,
             progress: self.progress.into_iter().min(),
-            waiting: self.waits.into_iter().min_by_key(|wait| (progress::rank(wait.0), *wait)),
-            ..self.found
+            waiting,
+            ..self.conclusions
         }
     }
 
     /// Schedules a reconcile. If several are scheduled, the earliest time wins.
     pub(crate) fn wake(&mut self, time: Timestamp) {
-        time::earlier(&mut self.found.plan.wake, time);
+        time::earlier(&mut self.conclusions.plan.wake, time);
     }
 
     pub(crate) fn wake_at(&mut self, time: Option<Timestamp>) {
@@ -120,15 +152,15 @@ impl Findings {
     }
 
     pub(crate) fn look_up(&mut self, lookup: Lookup) {
-        self.found.plan.lookups.push(lookup);
+        self.conclusions.plan.lookups.push(lookup);
     }
 
     pub(crate) fn has_lookups(&self) -> bool {
-        !self.found.plan.lookups.is_empty()
+        !self.conclusions.plan.lookups.is_empty()
     }
 
     pub(crate) fn notice(&mut self, notice: Notice) {
-        self.found.plan.notices.push(notice);
+        self.conclusions.plan.notices.push(notice);
     }
 
     pub(crate) fn event(&mut self, reason: EventReason, message: impl Into<String>) {
@@ -136,7 +168,7 @@ impl Findings {
     }
 
     pub(crate) fn discard_events(&mut self) {
-        self.found.plan.notices.clear();
+        self.conclusions.plan.notices.clear();
     }
 
     pub(crate) fn stall(&mut self, stall: Stall, message: impl Into<Message>) {
@@ -149,7 +181,7 @@ impl Findings {
 
     /// Shows a wait without scheduling a reconcile for its end.
     pub(crate) fn waiting(&mut self, reason: WaitReason, until: Option<Timestamp>) {
-        self.waits.push((reason, until));
+        self.waits.push(Wait { reason, until });
     }
 
     pub(crate) fn wait_until(&mut self, reason: WaitReason, until: Timestamp) {
@@ -161,59 +193,59 @@ impl Findings {
     /// kept.
     pub(crate) fn gate(&mut self, tag: &str, gate: Gate, message: String) {
         let new = (gate, text::clipped(message, limits::ITEM_MESSAGE));
-        let first = match self.found.gates.remove(tag) {
+        let first = match self.conclusions.gates.remove(tag) {
             Some(earlier) => earlier.min(new),
             None => new,
         };
-        self.found.gates.insert(tag.to_owned(), first);
+        self.conclusions.gates.insert(tag.to_owned(), first);
     }
 
     /// What holds a candidate back, as far as the stages have found.
     pub(crate) fn gate_of(&self, tag: &str) -> Option<Gate> {
-        if let Some((gate, _)) = self.found.gates.get(tag) {
+        if let Some((gate, _)) = self.conclusions.gates.get(tag) {
             return Some(*gate);
         }
-        self.found.selection.candidates.iter().find(|candidate| candidate.tag == tag)?.gate
+        self.conclusions.selection.candidates.iter().find(|candidate| candidate.tag == tag)?.gate
     }
 
     pub(crate) fn note(&mut self, note: Note, message: impl Into<Message>) {
-        self.found.notes.insert(note.as_str(), (note, message.into()));
+        self.conclusions.notes.insert(note.as_str(), (note, message.into()));
     }
 
     /// A read failed, so `Ready` is Unknown.
     pub(crate) fn unknown(&mut self, why: &str) {
-        self.found.unknown = Some(why.to_owned());
+        self.conclusions.unknown = Some(why.to_owned());
     }
 
     pub(crate) fn selection(&mut self, selection: Selection) {
-        self.found.selection = selection;
+        self.conclusions.selection = selection;
     }
 
     pub(crate) fn want(&mut self, image: String, release: Option<String>) {
-        self.found.wanted = Some((image, release));
+        self.conclusions.wanted = Some(WantedImage { image, release });
     }
 
     pub(crate) fn want_release(&mut self, release: &Release) {
-        self.found.wanted =
-            first_image(release).map(|image| (image.to_owned(), Some(name(release).to_owned())));
+        self.conclusions.wanted = WantedImage::from_release(release);
     }
 
     pub(crate) fn revert(&mut self, manager: &str, image: &str) {
-        self.found.revert = Some((manager.to_owned(), image.to_owned()));
+        self.conclusions.revert =
+            Some(ImageRevert { manager: manager.to_owned(), image: image.to_owned() });
     }
 
     /// Asks for a write that this plan does not depend on.
     pub(crate) fn write_when_idle(&mut self, step: Step) {
-        self.found.plan.idle_step = Some(step);
+        self.conclusions.plan.idle_step = Some(step);
     }
 
     pub(crate) fn watch_pods(&mut self) {
-        self.found.needs_pods = true;
+        self.conclusions.needs_pods = true;
     }
 
     /// Keeps the stored `pause` in the status: the claim has disappeared, and a lookup has yet to
     /// show why.
     pub(crate) fn keep_pause_status(&mut self) {
-        self.found.keeps_pause_status = true;
+        self.conclusions.keeps_pause_status = true;
     }
 }

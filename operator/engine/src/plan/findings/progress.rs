@@ -8,10 +8,10 @@ pub(crate) enum Progress {
     /// This must be the one that is shown, because the deadline of a foreign rollout counts from
     /// the transition time of the stored condition.
     ForeignRollout,
-    // A move waits for its KEDA pause.
+    // An apply waits for its KEDA pause.
     Pausing,
     CouldNotFreeze,
-    // Belay has decided on a move, or waits before its first one.
+    // Belay has decided on an apply, or waits before its first one.
     Restoring,
     FirstSight,
     FirstRolloutPaused,
@@ -55,7 +55,7 @@ impl Progress {
 /// The status shows the wait with the lowest rank.
 pub(super) fn rank(wait: WaitReason) -> u8 {
     match wait {
-        // A move is due. Later reconciles read the end of a pause's wait from the status.
+        // An apply is due. Later reconciles read the end of a pause's wait from the status.
         WaitReason::PauseProof => 0,
         WaitReason::ApiBackoff | WaitReason::RollbackBackoff => 1,
         // The next update cannot start.
@@ -64,7 +64,7 @@ pub(super) fn rank(wait: WaitReason) -> u8 {
         | WaitReason::GitHubThrottled
         | WaitReason::BreakerOpen
         | WaitReason::ConcurrencyLimit => 2,
-        // A move is under way.
+        // A rollout or a rollback is under way.
         WaitReason::RollbackTimeout => 3,
         WaitReason::ReassertBackoff => 4,
         WaitReason::ResumeProof => 5,

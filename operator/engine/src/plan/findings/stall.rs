@@ -11,7 +11,7 @@ pub(crate) enum Stall {
     // The workload cannot roll.
     UnsupportedStrategy,
     StuckPod,
-    // A move is due and cannot be made.
+    // An apply is due and cannot be made.
     GitOpsPreventsMove,
     ApplyRefused,
     FieldConflict,

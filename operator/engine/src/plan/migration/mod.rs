@@ -15,7 +15,7 @@ use belay_api::{
 
 pub(super) use self::report::report;
 use super::{
-    Lookup, Outcome, Precondition, Step,
+    Lookup, Precondition, StageOutcome, Step,
     findings::{Findings, Progress, Stall},
     group,
     target::Target,
@@ -34,57 +34,57 @@ pub(super) fn gate(
     target: &Target<'_>,
     release: &Release,
     findings: &mut Findings,
-) -> ControlFlow<Outcome> {
+) -> ControlFlow<StageOutcome> {
     // Wait for any running migration first, even if it belongs to another release or the annotation
     // `before` has been removed.
-    if let Some((migrating, record)) = running(target) {
+    if let Some((migrating, record)) = running_migration(target) {
         let may_start = is_same(migrating, release);
         let decision = observe(target, migrating, &record, may_start);
-        wait(release, &decision, findings);
+        report_wait(release, &decision, findings);
         return Break(act(target, migrating, decision, findings));
     }
 
-    let own = Record::of(release, &target.settings.prefix);
+    let own_record = Record::of(release, &target.settings.prefix);
     if let Some(success) = group::migrated(target, tag(release)) {
         // Each member copies the record of success, so that it survives if the member that ran the
         // Job leaves.
-        return match own {
+        return match own_record {
             Some(Ok(Record { outcome: JobOutcome::Succeeded, .. })) => Continue(()),
-            _ => Break(Outcome::Write(write(release, &success))),
+            _ => Break(StageOutcome::Write(write_record(release, &success))),
         };
     }
 
     let Some(template) = group::migration_template(target, tag(release)) else {
         return Continue(());
     };
-    if let Some(Err(message)) = own {
+    if let Some(Err(message)) = own_record {
         findings.gate(tag(release), Gate::WaitingForMigration, message.clone());
         findings.stall(Stall::MigrationCannotStart, message);
-        return Break(Outcome::Idle);
+        return Break(StageOutcome::Idle);
     }
 
     let decision = begin(target, release, template, &[]);
-    wait(release, &decision, findings);
+    report_wait(release, &decision, findings);
     Break(act(target, release, decision, findings))
 }
 
-/// The containers that the Job of `release` would get, if this target is to create one. `own`
-/// supplies the Release's images if they are not stored in its status yet.
+/// The containers that the Job of `release` would get, if this target is to create one.
+/// `release_images` supplies the Release's images if they are not stored in its status yet.
 pub(super) fn planned_images(
     target: &Target<'_>,
     release: &Release,
-    own: &[&str],
+    release_images: &[&str],
     findings: &mut Findings,
-) -> ControlFlow<Outcome, Option<Vec<LiveContainer>>> {
+) -> ControlFlow<StageOutcome, Option<Vec<LiveContainer>>> {
     let Some(template) = group::migration_template(target, tag(release)) else {
         return Continue(None);
     };
     // A target can look up only one migration at a time, and a running one has priority.
-    if running(target).is_some() {
+    if running_migration(target).is_some() {
         return Continue(None);
     }
 
-    let decision = begin(target, release, template, own);
+    let decision = begin(target, release, template, release_images);
     match decision.next {
         Next::Read => Break(act(target, release, decision, findings)),
         Next::Write(JobWrite::Create { images, .. }) => Continue(Some(images)),
@@ -92,27 +92,48 @@ pub(super) fn planned_images(
     }
 }
 
-/// Decides the next step of a migration that has no running record. `own` is as in
+/// Decides the next step of a migration that has no running record. `release_images` is as in
 /// [`planned_images`].
-fn begin(target: &Target<'_>, release: &Release, template: &str, own: &[&str]) -> Decision {
-    let of_group = || group::releases(target, tag(release));
+fn begin(
+    target: &Target<'_>,
+    release: &Release,
+    template: &str,
+    release_images: &[&str],
+) -> Decision {
+    let version = tag(release);
 
     // A failed migration blocks the Release before its failure is recorded. So this code is reached
     // after a failed attempt only if the user has set `allow`.
-    let attempts = of_group().filter_map(|other| target.migration(other)).map(|record| {
-        record.attempt.saturating_add(u32::from(record.outcome != JobOutcome::Postponed))
-    });
+    let attempt = group::releases(target, version)
+        .filter_map(|other| target.migration(other))
+        .map(|record| next_attempt(&record))
+        .max()
+        .unwrap_or(1);
 
-    let stored = of_group().flat_map(images).map(|image| image.asked.as_str());
-    let pullable =
-        |image: &str| target.replacement(tag(release), image).unwrap_or_else(|| image.to_owned());
-    let images: Vec<_> = own.iter().copied().chain(stored).map(pullable).collect();
-    let images: Vec<_> = images.iter().map(String::as_str).collect();
+    let stored =
+        group::releases(target, version).flat_map(images).map(|image| image.asked.as_str());
+    let pullable: Vec<_> = release_images
+        .iter()
+        .copied()
+        .chain(stored)
+        .map(|image| target.replacement(version, image).unwrap_or_else(|| image.to_owned()))
+        .collect();
+    let pullable: Vec<_> = pullable.iter().map(String::as_str).collect();
 
     let earlier = earlier_tags(target, release);
     let earlier: Vec<_> = earlier.iter().map(|(old, new)| (old.as_str(), new.as_str())).collect();
-    let tags = Tags { images: &images, earlier: &earlier };
-    migration(target, release).begin(template, attempts.max().unwrap_or(1), tags)
+    let tags = Tags { images: &pullable, earlier: &earlier };
+    migration(target, release).begin(template, attempt, tags)
+}
+
+/// The number of the attempt that follows a record. A postponed attempt never started, so it is
+/// made again under the same number.
+fn next_attempt(record: &Record) -> u32 {
+    if record.outcome == JobOutcome::Postponed {
+        record.attempt
+    } else {
+        record.attempt.saturating_add(1)
+    }
 }
 
 /// Pairs the release tag and the image tag of each other version with those of `release`.
@@ -123,26 +144,51 @@ fn earlier_tags(target: &Target<'_>, release: &Release) -> Vec<(String, String)>
         return Vec::new();
     }
 
-    let spellings = |tag: &str, image: &str| {
-        let image = image.parse::<ImageRef>().ok();
-        let tags = [Some(tag), image.as_ref().and_then(ImageRef::tag)];
-        tags.map(|tag| tag.map(|tag| tag.strip_prefix('v').unwrap_or(tag).to_owned()))
-    };
-
-    let spellings_of =
-        |other: &Release| spellings(tag(other), first_image(other).unwrap_or_default());
-    let live = spellings(&target.live_version().tag, target.live_image());
+    let new = VersionTags::from_release(release);
+    let live = VersionTags::new(&target.live_version().tag, target.live_image());
     let others =
-        target.releases().filter(|other| !is_same(other, release)).map(spellings_of).chain([live]);
-    let new = spellings_of(release);
-    let pairs = others.flat_map(|old| old.into_iter().zip(new.clone()));
-    pairs.filter_map(|(old, new)| old.zip(new)).collect()
+        target.releases().filter(|other| !is_same(other, release)).map(VersionTags::from_release);
+
+    let mut pairs = Vec::new();
+    for old in others.chain([live]) {
+        pairs.push((old.release_tag, new.release_tag.clone()));
+        if let Some(old_tag) = old.image_tag
+            && let Some(new_tag) = &new.image_tag
+        {
+            pairs.push((old_tag, new_tag.clone()));
+        }
+    }
+    pairs
 }
 
-/// Follows a running migration while its release is not the next move.
-pub(super) fn follow(target: &Target<'_>, findings: &mut Findings) -> Outcome {
-    let Some((release, record)) = running(target) else { return Outcome::Idle };
-    act(target, release, observe(target, release, &record, false), findings)
+/// The tags by which a Job's template may name a version, without a leading `v`.
+struct VersionTags {
+    release_tag: String,
+    image_tag: Option<String>,
+}
+
+impl VersionTags {
+    fn new(release_tag: &str, image: &str) -> Self {
+        let image = image.parse::<ImageRef>().ok();
+        let image_tag = image.as_ref().and_then(ImageRef::tag);
+        Self { release_tag: without_v(release_tag), image_tag: image_tag.map(without_v) }
+    }
+
+    fn from_release(release: &Release) -> Self {
+        Self::new(tag(release), first_image(release).unwrap_or_default())
+    }
+}
+
+fn without_v(tag: &str) -> String {
+    tag.strip_prefix('v').unwrap_or(tag).to_owned()
+}
+
+/// Follows a running migration while its release is not the next update.
+pub(super) fn follow(target: &Target<'_>, findings: &mut Findings) -> StageOutcome {
+    let Some((release, record)) = running_migration(target) else { return StageOutcome::Idle };
+    let may_start = false;
+    let decision = observe(target, release, &record, may_start);
+    act(target, release, decision, findings)
 }
 
 /// Decides the next step of a recorded migration. If its Job has not started and the update cannot
@@ -157,12 +203,11 @@ fn observe(target: &Target<'_>, release: &Release, record: &Record, may_start: b
 
 /// Names the Job and its error on each candidate that a failed migration blocks.
 pub(super) fn explain_blocks(target: &Target<'_>, selection: &mut Selection) {
-    for candidate in
-        selection.candidates.iter_mut().filter(|candidate| candidate.gate == Some(Gate::Blocked))
-    {
-        let release = target.release_of(&candidate.tag);
-        if let Some(Record { outcome: JobOutcome::Failed(error), .. }) =
-            release.and_then(|release| target.migration(release))
+    for candidate in &mut selection.candidates {
+        if candidate.gate == Some(Gate::Blocked)
+            && let Some(release) = target.release_of(&candidate.tag)
+            && let Some(record) = target.migration(release)
+            && let JobOutcome::Failed(error) = record.outcome
         {
             let resume = target.command("resume");
             let tag = quote(&candidate.tag);
@@ -173,7 +218,7 @@ pub(super) fn explain_blocks(target: &Target<'_>, selection: &mut Selection) {
 }
 
 /// The target's own migration that has not ended.
-fn running<'a>(target: &Target<'a>) -> Option<(&'a Release, Record)> {
+fn running_migration<'a>(target: &Target<'a>) -> Option<(&'a Release, Record)> {
     target.releases().find_map(|release| {
         let record = target.migration(release)?;
         (record.outcome == JobOutcome::Running).then_some((release, record))
@@ -193,7 +238,7 @@ fn migration<'t>(target: &'t Target<'_>, release: &'t Release) -> Migration<'t> 
 }
 
 /// Shows that the Release waits for the migration.
-fn wait(release: &Release, decision: &Decision, findings: &mut Findings) {
+fn report_wait(release: &Release, decision: &Decision, findings: &mut Findings) {
     let message = match &decision.next {
         Next::Wait(message) | Next::Overdue(message) => message.clone(),
         Next::CannotStart(message) => message.to_string(),
@@ -210,7 +255,7 @@ fn act(
     release: &Release,
     decision: Decision,
     findings: &mut Findings,
-) -> Outcome {
+) -> StageOutcome {
     if target.settings.migrations {
         match decision.read_at {
             Some(time) => findings.wake(time),
@@ -219,20 +264,22 @@ fn act(
     }
 
     match decision.next {
-        Next::Read => return Outcome::Undecided,
-        Next::Store(record) => return Outcome::Write(store(target, release, &record, findings)),
+        Next::Read => return StageOutcome::Undecided,
+        Next::Store(record) => {
+            return StageOutcome::Write(store(target, release, &record, findings));
+        }
         Next::Write(write) => {
             if let JobWrite::Start { job, .. } = &write {
                 let message = format!("started the Job {job} for {}", tag(release));
                 findings.event(EventReason::Migrating, message);
             }
-            return Outcome::Write(Step::WriteJob(Box::new(write)));
+            return StageOutcome::Write(Step::WriteJob(Box::new(write)));
         }
         Next::Wait(message) => findings.progress(Progress::Migrating, message),
         Next::Overdue(message) => findings.stall(Stall::MigrationOverdue, message),
         Next::CannotStart(message) => findings.stall(Stall::MigrationCannotStart, message),
     }
-    Outcome::Idle
+    StageOutcome::Idle
 }
 
 /// Stores a record. A failure blocks the Release first, so that a crash cannot leave it unblocked.
@@ -252,10 +299,10 @@ fn store(target: &Target<'_>, release: &Release, record: &Record, findings: &mut
             findings.event(EventReason::MigrationFailed, message);
         }
     }
-    write(release, record)
+    write_record(release, record)
 }
 
-fn write(release: &Release, record: &Record) -> Step {
+fn write_record(release: &Release, record: &Record) -> Step {
     Step::RecordMigration {
         name: name(release).to_owned(),
         from: Precondition::of(&release.metadata),

@@ -38,7 +38,7 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
         None => target.peers.iter().find(|peer| peer.waits_for_migration()),
     };
     if let Some(peer) = migrating_peer {
-        repeat(peer, findings);
+        copy_status(peer, findings);
     }
 
     report_newer_schema(target, &runs, findings);
@@ -87,7 +87,7 @@ fn report_failure(target: &Target<'_>, runs: &[MigrationRun<'_>], findings: &mut
     });
     if let Some(run) = latest
         && let Outcome::Failed(error) = &run.record.outcome
-        && is_open(target, run)
+        && needs_attention(target, run)
     {
         let running = target.live_version().tag;
         let tag = tag(run.release);
@@ -110,14 +110,16 @@ fn is_ahead(target: &Target<'_>, run: &MigrationRun<'_>) -> bool {
     if rank.digest.is_none() {
         return rank.is_above(&running);
     }
-    let created_at = |release: &Release| created(&release.metadata);
+
     rank != running
-        && target.active.is_none_or(|active| created_at(run.release) >= created_at(active))
+        && target
+            .active
+            .is_none_or(|active| created(&run.release.metadata) >= created(&active.metadata))
 }
 
 /// Only the member that runs the migration reads its Job, so the other members copy from that
 /// member's status.
-fn repeat(peer: &Member<'_>, findings: &mut Findings) {
+fn copy_status(peer: &Member<'_>, findings: &mut Findings) {
     let stalls = [Stall::MigrationCannotStart, Stall::MigrationOverdue];
     if let Some((stall, message)) = peer.conditions.stalled_by(&stalls) {
         findings.stall(stall, message);
@@ -129,18 +131,20 @@ fn repeat(peer: &Member<'_>, findings: &mut Findings) {
     }
 }
 
-/// Whether a failed migration still needs attention. It no longer does after a move to another
-/// version, a hold, an `allow`, or the removal of the annotation `before`.
-fn is_open(target: &Target<'_>, run: &MigrationRun<'_>) -> bool {
-    let (active, is_allowed) = match run.member {
-        Some(peer) => (peer.active, peer.allows(tag(run.release))),
-        None => (
-            target.active,
-            target.allowed().is_some_and(|allowed| target.has_tag(run.release, allowed)),
-        ),
+/// Whether a failed migration still needs attention. It no longer does once another version runs,
+/// or after a hold, an `allow`, or the removal of the annotation `before`.
+fn needs_attention(target: &Target<'_>, run: &MigrationRun<'_>) -> bool {
+    let active = match run.member {
+        Some(peer) => peer.active,
+        None => target.active,
     };
-    let has_moved =
-        active.and_then(open_activation).is_some_and(|open| open.start_time.0 > run.record.since)
-            || !is_ahead(target, run);
+    let is_allowed = match run.member {
+        Some(peer) => peer.allows(tag(run.release)),
+        None => target.allowed().is_some_and(|allowed| target.has_tag(run.release, allowed)),
+    };
+
+    let activation = active.and_then(open_activation);
+    let has_moved = activation.is_some_and(|activation| activation.start_time.0 > run.record.since)
+        || !is_ahead(target, run);
     !has_moved && !is_allowed && group::migrates(target) && !group::is_held(target)
 }

@@ -14,12 +14,12 @@ use super::{
     POLL_INTERVAL, PauseRequest,
     claim::{self, PauseWrite},
     claimable::{self, PauseObstacle},
-    fresh_read, is_stored_move, request, stored_unpaused, will_pause,
+    fresh_read, is_stored_as_wanted, request, stored_unpaused, will_pause,
 };
 use crate::{
-    observed::{Fact, Scaler},
+    observed::{Fact, Scaler, ScalerFacts},
     plan::{
-        Intent, Lookup, Notice, Outcome, Precondition,
+        Intent, Lookup, Notice, Precondition, StageOutcome,
         findings::{Findings, Progress},
         target::Target,
     },
@@ -29,9 +29,15 @@ use crate::{
 /// How far the pause has come.
 enum PauseState {
     Confirmed,
-    MustClaim { from: Precondition, since: Timestamp, event: Option<Notice> },
+    MustClaim { precondition: Precondition, since: Timestamp, event: Option<Notice> },
     Pending { until: Timestamp, message: String },
     Impossible(String),
+}
+
+impl PauseState {
+    fn must_claim(facts: &ScalerFacts, since: Timestamp, event: Notice) -> Self {
+        Self::MustClaim { precondition: claimable::precondition(facts), since, event: Some(event) }
+    }
 }
 
 /// `None` if the apply may go ahead: it needs no pause, the pause is confirmed, or the stored
@@ -40,7 +46,7 @@ pub(crate) fn before_apply(
     target: &Target<'_>,
     intent: &Intent,
     findings: &mut Findings,
-) -> Option<Outcome> {
+) -> Option<StageOutcome> {
     let replaces_pods =
         intent.images.iter().any(|intended| target.live(&intended.container) != intended.image);
     if !replaces_pods || !will_pause(target) {
@@ -51,16 +57,18 @@ pub(crate) fn before_apply(
     let claim = claim::ours(target).and_then(|facts| facts.claim.as_ref());
     let Some(read) = fresh_read(target) else {
         findings.look_up(Lookup::Scaler);
-        let until = claim.map(|claim| timeout(target, claim.since));
-        return Some(match until.filter(|until| target.now < *until) {
-            Some(until) => wait(until, being_paused(request), findings),
-            None => Outcome::Undecided,
-        });
+        if let Some(claim) = claim {
+            let until = timeout(target, claim.since);
+            if target.now < until {
+                return Some(wait(until, being_paused(request), findings));
+            }
+        }
+        return Some(StageOutcome::Undecided);
     };
 
-    match state(target, request, read, intent, findings) {
+    match pause_state(target, request, read, intent, findings) {
         PauseState::Confirmed => None,
-        PauseState::MustClaim { from, since, event } => {
+        PauseState::MustClaim { precondition, since, event } => {
             if let Some(event) = event {
                 findings.notice(event);
             }
@@ -69,7 +77,7 @@ pub(crate) fn before_apply(
                 Some(claim) if is_rollback(intent) => &claim.release,
                 _ => &intent.release,
             };
-            Some(Outcome::Write(claim::write(target, request, from, release, since)))
+            Some(StageOutcome::Write(claim::write(target, request, precondition, release, since)))
         }
         PauseState::Pending { until, message } => {
             findings.look_up(Lookup::Scaler);
@@ -101,13 +109,13 @@ fn being_paused(request: PauseRequest<'_>) -> String {
     format!("the ScaledObject {} is being paused", request.scaled_object)
 }
 
-fn wait(until: Timestamp, message: String, findings: &mut Findings) -> Outcome {
+fn wait(until: Timestamp, message: String, findings: &mut Findings) -> StageOutcome {
     findings.progress(Progress::Pausing, message);
     findings.wait_until(WaitReason::PauseProof, until);
-    Outcome::Preparing
+    StageOutcome::Preparing
 }
 
-fn state(
+fn pause_state(
     target: &Target<'_>,
     request: PauseRequest<'_>,
     read: &Fact<Scaler>,
@@ -128,9 +136,8 @@ fn state(
         Err(PauseObstacle::AlreadyPaused) => return PauseState::Confirmed,
         Err(PauseObstacle::Permanent(cause)) => return PauseState::Impossible(cause),
         Err(PauseObstacle::Transient(message)) => {
-            if let Some((_, retry)) = claim::refusal(target.observed, name, PauseWrite::Claim, now)
-            {
-                findings.wake(retry);
+            if let Some(backoff) = claim::backoff(target.observed, name, PauseWrite::Claim, now) {
+                findings.wake(backoff.retry);
             }
             return if now < until {
                 PauseState::Pending { until, message }
@@ -140,16 +147,13 @@ fn state(
         }
     };
 
-    let must_claim = |since, reason, message| PauseState::MustClaim {
-        from: claimable::precondition(facts),
-        since,
-        event: Some(Notice::of(reason, message)),
-    };
     let has_other_mode = ours.and_then(|ours| ours.mode).is_some_and(|mode| mode != request.mode);
-    let Some(claim) = claim.filter(|claim| {
+    let usable_claim = claim.filter(|claim| {
         !has_other_mode && (is_rollback(intent) || claim.release == intent.release)
-    }) else {
-        return must_claim(now, EventReason::Pausing, format!("pausing the ScaledObject {name}"));
+    });
+    let Some(claim) = usable_claim else {
+        let event = Notice::of(EventReason::Pausing, format!("pausing the ScaledObject {name}"));
+        return PauseState::must_claim(facts, now, event);
     };
 
     if facts.our_pause(request.mode).is_none() {
@@ -159,15 +163,18 @@ fn state(
         }
         let message = format!("somebody removed the pause of the ScaledObject {name}");
         let since = if now < until { claim.since } else { now };
-        return must_claim(since, EventReason::PauseLost, message);
+        return PauseState::must_claim(facts, since, Notice::of(EventReason::PauseLost, message));
     }
 
-    let current = facts.claim.as_ref().filter(|current| claim::is_ours(target, current));
-    if let Some(from) = current.and_then(|current| claim::renewal(target, current, findings)) {
-        return PauseState::MustClaim { from, since: claim.since, event: None };
-    }
-    match facts.check_paused(request.mode, target.workload.rollout.wanted, claim.since, read.read())
+    if let Some(current) = &facts.claim
+        && claim::is_ours(target, current)
+        && let Some(precondition) = claim::renewal(target, current, findings)
     {
+        return PauseState::MustClaim { precondition, since: claim.since, event: None };
+    }
+
+    let replicas = target.workload.rollout.wanted;
+    match facts.check_paused(request.mode, replicas, claim.since, read.read()) {
         Ok(()) => PauseState::Confirmed,
         Err(_) if now < until => PauseState::Pending { until, message: being_paused(request) },
         Err(missing) => PauseState::Impossible(format!(
@@ -183,14 +190,16 @@ fn timeout_without_claim(target: &Target<'_>, release: &str) -> Timestamp {
     if stored_unpaused(target, release).is_some() {
         return target.now;
     }
-    let waiting = target.stored.and_then(|stored| stored.waiting.as_ref()).filter(|waiting| {
-        is_stored_move(target, release) && waiting.reason.known() == Some(WaitReason::PauseProof)
-    });
-    match waiting {
+
+    if let Some(stored) = target.stored
+        && let Some(waiting) = &stored.waiting
+        && waiting.reason.known() == Some(WaitReason::PauseProof)
+        && is_stored_as_wanted(target, release)
+    {
         // A stored wait without `until` has already timed out.
-        Some(waiting) => waiting.until.as_ref().map_or(target.now, |until| until.0),
-        None => timeout(target, target.now),
+        return waiting.until.as_ref().map_or(target.now, |until| until.0);
     }
+    timeout(target, target.now)
 }
 
 /// Holds the update back, because the user has demanded a pause that is not possible.
@@ -199,7 +208,7 @@ fn wait_for_user(
     cause: &str,
     read: Timestamp,
     findings: &mut Findings,
-) -> Outcome {
+) -> StageOutcome {
     let key = target.settings.prefix.key(AnnotationKey::Pause);
     let message = format!(
         "{cause}; the rollout waits, because {key} is set; to go on without a pause: kubectl \
@@ -211,23 +220,24 @@ fn wait_for_user(
     findings.waiting(WaitReason::PauseProof, None);
     let soon = time::plus(target.now, SignedDuration::from_secs(1));
     findings.wake(time::plus(read, POLL_INTERVAL).max(soon));
-    Outcome::Preparing
+    StageOutcome::Preparing
 }
 
-/// Lets the move go ahead without a pause. The note `RolledUnpaused` is stored first; the next
+/// Lets the apply go ahead without a pause. The note `RolledUnpaused` is stored first; the next
 /// reconcile finds it and makes the apply.
 fn continue_unpaused(
     target: &Target<'_>,
     intent: &Intent,
     cause: String,
     findings: &mut Findings,
-) -> Option<Outcome> {
+) -> Option<StageOutcome> {
     findings.note(Note::RolledUnpaused, &cause);
     if stored_unpaused(target, &intent.release).is_some() {
         return None;
     }
+
     findings.event(EventReason::RolledUnpaused, &cause);
     findings.progress(Progress::Pausing, cause);
     findings.wake_soon(target.now);
-    Some(Outcome::Preparing)
+    Some(StageOutcome::Preparing)
 }

@@ -17,6 +17,7 @@ use crate::{
 
 /// A claim expires after twice the rollout's deadline plus this margin.
 const EXPIRY_MARGIN: SignedDuration = SignedDuration::from_mins(5);
+/// The delay after the API server has denied a write, or reported a conflict.
 const RETRY_DENIED: SignedDuration = SignedDuration::from_mins(5);
 /// The delay after a failed write doubles from one second up to this.
 const MAX_RETRY_SECONDS: u64 = 30;
@@ -26,6 +27,15 @@ const MAX_RETRY_SECONDS: u64 = 30;
 pub(super) enum PauseWrite {
     Claim,
     Drop,
+}
+
+/// Belay waits before it repeats a write that has failed.
+pub(super) struct Backoff<'a> {
+    /// The API server's answer.
+    pub(super) message: &'a str,
+    pub(super) retry: Timestamp,
+    /// Whether the same write may succeed although nobody changes anything.
+    pub(super) is_transient: bool,
 }
 
 /// Removes the claim, or the annotations of an earlier operator's pause, from a ScaledObject whose
@@ -50,7 +60,7 @@ pub(crate) fn drop_any(
     observed
         .claims
         .iter()
-        .filter(|facts| refusal(observed, &facts.scaled_object, PauseWrite::Drop, now).is_none())
+        .filter(|facts| backoff(observed, &facts.scaled_object, PauseWrite::Drop, now).is_none())
         .find_map(|facts| drop_claim(facts, stored, settings, now))
 }
 
@@ -62,23 +72,26 @@ pub(super) fn drop_claim(
     settings: &Settings,
     now: Timestamp,
 ) -> Option<Step> {
-    let may_drop = match &facts.claim {
-        Some(claim) => {
-            is_this_operator(claim, stored, settings)
-                || match facts.expires {
-                    Some(expires) => expires <= now,
-                    None => facts.mode.is_some(),
-                }
-        }
-        None => facts.mode.is_some(),
+    let is_our_field = facts.mode.is_some();
+    let may_drop = match (&facts.claim, facts.expires) {
+        (Some(claim), _) if is_this_operator(claim, stored, settings) => true,
+        (Some(_), Some(expires)) => expires <= now,
+        (Some(_), None) | (None, _) => is_our_field,
     };
-    let scaled_object = facts.scaled_object.clone();
-    may_drop.then(|| Step::DropPause { scaled_object, from: precondition(facts) })
+    if !may_drop {
+        return None;
+    }
+
+    Some(Step::DropPause { scaled_object: facts.scaled_object.clone(), from: precondition(facts) })
 }
 
 /// Removes an earlier operator's pause, unless somebody has claimed it since.
 pub(super) fn remove_marks(facts: &ClaimFacts) -> Option<Step> {
-    (facts.claim.is_none() && !facts.marks.is_empty()).then(|| Step::RemovePause {
+    if facts.claim.is_some() || facts.marks.is_empty() {
+        return None;
+    }
+
+    Some(Step::RemovePause {
         scaled_object: facts.scaled_object.clone(),
         from: precondition(facts),
         marks: facts.marks.clone(),
@@ -106,10 +119,12 @@ pub(super) fn is_ours(target: &Target<'_>, facts: &ClaimFacts) -> bool {
 pub(super) fn ours<'a>(target: &Target<'a>) -> Option<&'a ClaimFacts> {
     let name = request(target)?.scaled_object;
     let is_match = |facts: &&ClaimFacts| facts.scaled_object == name && is_ours(target, facts);
-    target.observed.claims.iter().find(is_match).or_else(|| {
-        let Some(Scaler::Found(facts)) = fresh_read(target)?.value() else { return None };
-        facts.claim.as_ref().filter(is_match)
-    })
+    if let Some(watched) = target.observed.claims.iter().find(is_match) {
+        return Some(watched);
+    }
+
+    let Some(Scaler::Found(facts)) = fresh_read(target)?.value() else { return None };
+    facts.claim.as_ref().filter(is_match)
 }
 
 fn lifetime(target: &Target<'_>) -> SignedDuration {
@@ -119,13 +134,13 @@ fn lifetime(target: &Target<'_>) -> SignedDuration {
 pub(super) fn write(
     target: &Target<'_>,
     request: PauseRequest<'_>,
-    from: Precondition,
+    precondition: Precondition,
     release: &str,
     since: Timestamp,
 ) -> Step {
     Step::ClaimPause(PauseIntent {
         scaled_object: request.scaled_object.to_owned(),
-        from,
+        from: precondition,
         mode: request.mode,
         claim: Claim {
             instance: target.settings.instance.clone(),
@@ -144,39 +159,50 @@ pub(super) fn renewal(
     facts: &ClaimFacts,
     findings: &mut Findings,
 ) -> Option<Precondition> {
-    let half = time::signed(Duration::from_secs(time::unsigned(lifetime(target)).as_secs() / 2));
-    let due = facts.expires.map(|expires| time::plus(expires, -half));
-    if due.is_some_and(|due| !findings.has_come(due, target.now)) {
-        return None;
+    if let Some(expires) = facts.expires {
+        let half_lifetime = SignedDuration::from_secs(lifetime(target).as_secs() / 2);
+        let due = time::plus(expires, -half_lifetime);
+        if !findings.has_come(due, target.now) {
+            return None;
+        }
     }
-    if let Some((_, retry)) =
-        refusal(target.observed, &facts.scaled_object, PauseWrite::Claim, target.now)
+
+    if let Some(backoff) =
+        backoff(target.observed, &facts.scaled_object, PauseWrite::Claim, target.now)
     {
-        findings.wake(retry);
+        findings.wake(backoff.retry);
         return None;
     }
     Some(precondition(facts))
 }
 
-/// The API server's answer to a write that Belay is backing off from, and when it will retry.
-pub(super) fn refusal<'a>(
+/// The backoff that is in force for this write to a ScaledObject, if there is one.
+pub(super) fn backoff<'a>(
     observed: &'a Observed,
     scaled_object: &str,
     write: PauseWrite,
     now: Timestamp,
-) -> Option<(&'a str, Timestamp)> {
-    let refused = observed.pause_refused.as_ref().filter(|refused| {
-        refused.scaled_object == scaled_object && refused.is_drop == (write == PauseWrite::Drop)
-    })?;
+) -> Option<Backoff<'a>> {
+    let refused = observed.pause_refused.as_ref()?;
+    if refused.scaled_object != scaled_object || refused.is_drop != (write == PauseWrite::Drop) {
+        return None;
+    }
 
-    let after_denial = time::plus(refused.at, RETRY_DENIED);
-    let (message, retry) = match &refused.cause {
-        Refusal::Failed { message } => {
-            let delay = (1_u64 << refused.times.saturating_sub(1).min(5)).min(MAX_RETRY_SECONDS);
-            (message.as_str(), time::after(refused.at, Duration::from_secs(delay)))
-        }
-        Refusal::Denied { message } => (message.as_str(), after_denial),
-        Refusal::Conflict { .. } => ("somebody else owns its annotations", after_denial),
+    let is_transient = matches!(refused.cause, Refusal::Failed { .. });
+    let retry = if is_transient {
+        let doublings = refused.times.saturating_sub(1);
+        let seconds = 2_u64.saturating_pow(doublings).min(MAX_RETRY_SECONDS);
+        time::after(refused.at, Duration::from_secs(seconds))
+    } else {
+        time::plus(refused.at, RETRY_DENIED)
     };
-    (now < retry).then_some((message, retry))
+    if now >= retry {
+        return None;
+    }
+
+    let message = match &refused.cause {
+        Refusal::Failed { message } | Refusal::Denied { message } => message,
+        Refusal::Conflict { .. } => "somebody else owns its annotations",
+    };
+    Some(Backoff { message, retry, is_transient })
 }

@@ -7,7 +7,7 @@ use super::{
     claim::{self, PauseWrite},
 };
 use crate::{
-    observed::{Fact, Refusal, Scaler, ScalerFacts},
+    observed::{Fact, Scaler, ScalerFacts},
     plan::{Precondition, target::Target},
     text,
 };
@@ -21,6 +21,16 @@ pub(super) enum PauseObstacle {
     Transient(String),
 }
 
+impl PauseObstacle {
+    fn permanent(message: String) -> Self {
+        Self::Permanent(text::clipped(message, limits::ITEM_MESSAGE))
+    }
+
+    fn transient(message: String) -> Self {
+        Self::Transient(text::clipped(message, limits::ITEM_MESSAGE))
+    }
+}
+
 /// The ScaledObject, if this target can claim it or has claimed it.
 pub(super) fn check<'a>(
     target: &Target<'_>,
@@ -28,54 +38,59 @@ pub(super) fn check<'a>(
     read: &'a Fact<Scaler>,
 ) -> Result<&'a ScalerFacts, PauseObstacle> {
     let name = request.scaled_object;
-    let clipped = |message| text::clipped(message, limits::ITEM_MESSAGE);
-    let permanent = |message| Err(PauseObstacle::Permanent(clipped(message)));
-    let transient = |message| Err(PauseObstacle::Transient(clipped(message)));
-
-    let facts = match read.get() {
-        Ok(Scaler::Found(facts)) => facts.as_ref(),
-        Ok(Scaler::Missing) => return permanent(format!("there is no ScaledObject {name}")),
-        Ok(Scaler::NoKeda) => {
-            return permanent(format!(
-                "the cluster serves no ScaledObjects (KEDA is not installed), so {name} cannot be \
-                 paused"
-            ));
-        }
-        Err(why) => return transient(format!("the ScaledObject {name} cannot be read: {why}")),
-    };
+    let facts = find_scaled_object(name, read)?;
 
     if facts.deleting {
-        return permanent(format!("the ScaledObject {name} is being deleted"));
+        return Err(PauseObstacle::permanent(format!("the ScaledObject {name} is being deleted")));
     }
     if !scales(facts, target) {
-        return permanent(format!(
+        return Err(PauseObstacle::permanent(format!(
             "the ScaledObject {name} scales {} {}, not {} {}",
             facts.scales_kind, facts.scales_name, target.workload.kind, target.workload.name
-        ));
+        )));
     }
     if facts.foreign_pause().is_some() || is_claimed_by_another(target, facts) {
         return Err(PauseObstacle::AlreadyPaused);
     }
-    if let Some(key) = facts.refusal(request.mode) {
-        let value = &key.value;
-        let key = key.kind.key();
-        return permanent(format!(
+    if let Some(annotation) = facts.refusal(request.mode) {
+        let key = annotation.kind.key();
+        let value = &annotation.value;
+        return Err(PauseObstacle::permanent(format!(
             "somebody else has set {key} to {value:?} on the ScaledObject {name}"
-        ));
+        )));
     }
 
     let is_claimed = facts.our_pause(request.mode).is_some() && claim::ours(target).is_some();
-    if is_claimed {
-        return Ok(facts);
+    if !is_claimed
+        && let Some(backoff) = claim::backoff(target.observed, name, PauseWrite::Claim, target.now)
+    {
+        let message =
+            format!("the pause of the ScaledObject {name} is refused: {}", backoff.message);
+        return Err(if backoff.is_transient {
+            PauseObstacle::transient(message)
+        } else {
+            PauseObstacle::permanent(message)
+        });
     }
-    let Some((answer, _)) = claim::refusal(target.observed, name, PauseWrite::Claim, target.now)
-    else {
-        return Ok(facts);
-    };
-    let message = format!("the pause of the ScaledObject {name} is refused: {answer}");
-    match target.observed.pause_refused.as_ref().map(|refused| &refused.cause) {
-        Some(Refusal::Failed { .. }) => transient(message),
-        _ => permanent(message),
+    Ok(facts)
+}
+
+fn find_scaled_object<'a>(
+    name: &str,
+    read: &'a Fact<Scaler>,
+) -> Result<&'a ScalerFacts, PauseObstacle> {
+    match read.get() {
+        Ok(Scaler::Found(facts)) => Ok(facts),
+        Ok(Scaler::Missing) => {
+            Err(PauseObstacle::permanent(format!("there is no ScaledObject {name}")))
+        }
+        Ok(Scaler::NoKeda) => Err(PauseObstacle::permanent(format!(
+            "the cluster serves no ScaledObjects (KEDA is not installed), so {name} cannot be \
+             paused"
+        ))),
+        Err(why) => {
+            Err(PauseObstacle::transient(format!("the ScaledObject {name} cannot be read: {why}")))
+        }
     }
 }
 
@@ -89,10 +104,9 @@ pub(super) fn precondition(facts: &ScalerFacts) -> Precondition {
 }
 
 fn is_claimed_by_another(target: &Target<'_>, facts: &ScalerFacts) -> bool {
+    let Some(other) = &facts.claim else { return false };
     facts.has_our_pause()
-        && facts.claim.as_ref().is_some_and(|other| {
-            other.claim.is_some()
-                && !claim::is_ours(target, other)
-                && other.expires > Some(target.now)
-        })
+        && other.claim.is_some()
+        && !claim::is_ours(target, other)
+        && other.expires > Some(target.now)
 }

@@ -85,13 +85,13 @@ fn note_with_event(
     findings.note(note, message);
 }
 
-/// Whether the stored status is about the move to this Release.
-fn is_stored_move(target: &Target<'_>, release: &str) -> bool {
+/// Whether the stored status names this Release as wanted.
+fn is_stored_as_wanted(target: &Target<'_>, release: &str) -> bool {
     target.stored_wanted().and_then(|wanted| wanted.release.as_deref()) == Some(release)
 }
 
-/// Why the move to this Release continues without a pause, if the stored status says so.
+/// Why the rollout of this Release continues without a pause, if the stored status says so.
 fn stored_unpaused<'a>(target: &Target<'a>, release: &str) -> Option<&'a str> {
     let note = target.stored_conditions.note(Note::RolledUnpaused)?;
-    is_stored_move(target, release).then_some(note.message)
+    is_stored_as_wanted(target, release).then_some(note.message)
 }

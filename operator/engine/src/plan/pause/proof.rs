@@ -13,16 +13,33 @@ use crate::{
 };
 
 /// The spellings that Go parses as false. KEDA treats every other value as true.
-const FALSE: [&str; 6] = ["0", "f", "F", "false", "False", "FALSE"];
+const FALSE_SPELLINGS: [&str; 6] = ["0", "f", "F", "false", "False", "FALSE"];
 /// Time for a running sync of the HPA controller to end, on servers whose HPAs have no
 /// `generation`.
 const GRACE: SignedDuration = SignedDuration::from_secs(2);
 const DEFAULT_POLICY: &str = "Max";
 const DISABLED: &str = "Disabled";
 
+/// What is still missing before a pause counts as confirmed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unconfirmed {
+    #[error("the pause annotation is missing")]
+    NoAnnotation,
+    #[error("KEDA has not created an HPA for it")]
+    NoHpa,
+    #[error("KEDA has not disabled scale-in of its HPA")]
+    ScaleInEnabled,
+    #[error("the HPA controller has not seen that scale-in is disabled")]
+    NotObserved,
+    #[error("KEDA does not report it as paused")]
+    NotPaused,
+    #[error("KEDA has not removed its HPA")]
+    HpaRemains,
+}
+
 impl PauseKey {
     fn pauses(&self) -> bool {
-        self.kind == PauseKind::Replicas || !FALSE.contains(&self.value.as_str())
+        self.kind == PauseKind::Replicas || !FALSE_SPELLINGS.contains(&self.value.as_str())
     }
 
     /// Whether it keeps KEDA from scaling in.
@@ -53,35 +70,33 @@ impl ScalerFacts {
         self.pauses.iter().find(|key| key.kind == kind && !key.is_ours && !key.stops_scale_in())
     }
 
-    /// Checks that the pause, claimed at the time `since`, had stopped scale-in by the time `read`.
-    /// The error says what is missing.
+    /// Checks that the pause, claimed at the time `claimed`, had stopped scale-in by the time
+    /// `read`.
     pub(super) fn check_paused(
         &self,
         mode: PauseMode,
         replicas: i32,
-        since: Timestamp,
+        claimed: Timestamp,
         read: Timestamp,
-    ) -> Result<(), &'static str> {
+    ) -> Result<(), Unconfirmed> {
         if self.our_pause(mode).is_none() {
-            return Err("the pause annotation is missing");
+            return Err(Unconfirmed::NoAnnotation);
         }
 
         match (mode, &self.hpa) {
-            (PauseMode::ScaleIn, None) => Err("KEDA has not created an HPA for it"),
+            (PauseMode::ScaleIn, None) => Err(Unconfirmed::NoHpa),
             (PauseMode::ScaleIn, Some(hpa)) if hpa.policy() != DISABLED => {
-                Err("KEDA has not disabled scale-in of its HPA")
+                Err(Unconfirmed::ScaleInEnabled)
             }
             (PauseMode::ScaleIn, Some(hpa)) => match hpa.is_observed() {
                 Some(true) => Ok(()),
                 // A sync that is still running cannot scale in below the minimum.
                 None if hpa.min_replicas.is_some_and(|min| i64::from(replicas) <= min) => Ok(()),
-                None if read >= time::plus(since, GRACE) => Ok(()),
-                Some(false) | None => {
-                    Err("the HPA controller has not seen that scale-in is disabled")
-                }
+                None if read >= time::plus(claimed, GRACE) => Ok(()),
+                Some(false) | None => Err(Unconfirmed::NotObserved),
             },
-            (PauseMode::Full, _) if !self.is_paused => Err("KEDA does not report it as paused"),
-            (PauseMode::Full, Some(_)) => Err("KEDA has not removed its HPA"),
+            (PauseMode::Full, _) if !self.is_paused => Err(Unconfirmed::NotPaused),
+            (PauseMode::Full, Some(_)) => Err(Unconfirmed::HpaRemains),
             (PauseMode::Full, None) | (PauseMode::None, _) => Ok(()),
         }
     }

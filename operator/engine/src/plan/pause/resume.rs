@@ -85,8 +85,8 @@ pub(super) fn report_unconfirmed(target: &Target<'_>, rollout: &Rollout, finding
     }
 
     let name = request.scaled_object;
-    let state = match claim::refusal(target.observed, name, PauseWrite::Drop, target.now) {
-        Some((answer, _)) => format!("cannot be dropped: {answer}"),
+    let state = match claim::backoff(target.observed, name, PauseWrite::Drop, target.now) {
+        Some(backoff) => format!("cannot be dropped: {}", backoff.message),
         None => "was dropped, and KEDA has not been seen to resume".to_owned(),
     };
     let message = format!("the pause of the ScaledObject {name} {state}");

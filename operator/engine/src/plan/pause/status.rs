@@ -16,6 +16,7 @@ pub(crate) fn status(target: &Target<'_>, keep_stored: bool) -> Option<PauseStat
     let Some(facts) = ours.min_by_key(|facts| Some(&facts.scaled_object) != requested) else {
         return if keep_stored { target.stored?.pause.clone() } else { None };
     };
+
     Some(PauseStatus {
         scaled_object: facts.scaled_object.clone(),
         mode: facts.mode?.into(),
@@ -31,19 +32,14 @@ pub(crate) fn report_overdue(target: &Target<'_>, findings: &mut Findings) {
     for facts in &target.observed.claims {
         let Some(expires) = facts.expires else { continue };
         let name = &facts.scaled_object;
-        let refused = |write, verb: &str| {
-            let (answer, _) = claim::refusal(target.observed, name, write, target.now)?;
-            Some(format!("it cannot be {verb}: {answer}"))
-        };
-        let cause =
-            refused(PauseWrite::Drop, "dropped").or_else(|| refused(PauseWrite::Claim, "renewed"));
-        let Some(cause) = cause else { continue };
+        let Some(cause) = why_overdue(target, name) else { continue };
 
         if expires <= target.now {
             let message =
                 format!("the pause of the ScaledObject {name} ended at {expires}, and {cause}");
             let event = EventReason::PauseOverdue;
-            return note_with_event(target, Note::PauseOverdue, event, &message, findings);
+            note_with_event(target, Note::PauseOverdue, event, &message, findings);
+            return;
         }
         findings.wake(expires);
     }
@@ -55,4 +51,15 @@ pub(crate) fn report_overdue(target: &Target<'_>, findings: &mut Findings) {
     {
         findings.note(Note::PauseOverdue, stored.message);
     }
+}
+
+/// Why Belay can neither drop nor renew its claim on a ScaledObject, if a write has failed.
+fn why_overdue(target: &Target<'_>, scaled_object: &str) -> Option<String> {
+    let Target { observed, now, .. } = *target;
+    if let Some(backoff) = claim::backoff(observed, scaled_object, PauseWrite::Drop, now) {
+        return Some(format!("it cannot be dropped: {}", backoff.message));
+    }
+
+    let backoff = claim::backoff(observed, scaled_object, PauseWrite::Claim, now)?;
+    Some(format!("it cannot be renewed: {}", backoff.message))
 }

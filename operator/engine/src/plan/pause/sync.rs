@@ -7,7 +7,7 @@ use belay_api::{
     rollback::Driver,
     target::{EventReason, Note},
 };
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use super::{
     POLL_INTERVAL, PauseRequest,
@@ -23,7 +23,7 @@ use crate::{
     judge::RolloutState,
     observed::ClaimFacts,
     plan::{
-        Lookup, Outcome, Step, findings::Findings, rollout::Rollout, source::rebuild,
+        Lookup, StageOutcome, Step, findings::Findings, rollout::Rollout, source::rebuild,
         target::Target,
     },
     time,
@@ -32,7 +32,7 @@ use crate::{
 /// After a restart, how long a candidate's claim survives while the source has not answered.
 const SOURCE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
-/// Drops a claim that is no longer needed, and renews or restores one that is. A claim for a move
+/// Drops a claim that is no longer needed, and renews or restores one that is. A claim for an image
 /// that has not been applied yet is left to [`drop_unused`].
 pub(crate) fn sync(
     target: &Target<'_>,
@@ -40,8 +40,8 @@ pub(crate) fn sync(
     findings: &mut Findings,
 ) -> Option<Step> {
     let is_needed = is_needed(target, rollout);
-    let keep = |facts: &ClaimFacts, _: &mut Findings| is_needed || awaits_apply(target, facts);
-    if let Some(step) = next_drop(target, keep, findings) {
+    let step = next_drop(target, |facts, _| is_needed || awaits_apply(target, facts), findings);
+    if let Some(step) = step {
         return Some(announce(step, findings));
     }
     if !is_needed {
@@ -50,39 +50,46 @@ pub(crate) fn sync(
     }
 
     let rolling = if is_our_rollout(target, rollout) { target.active.map(name) } else { None };
-    if let Some(cause) = rolling.and_then(|release| stored_unpaused(target, release)) {
+    if let Some(release) = rolling
+        && let Some(cause) = stored_unpaused(target, release)
+    {
         findings.note(Note::RolledUnpaused, cause);
     }
 
     let request = request(target)?;
     let ours = claim::ours(target);
-    if let Some(facts) = ours.filter(|facts| facts.mode == Some(request.mode)) {
+    if let Some(facts) = ours
+        && facts.mode == Some(request.mode)
+    {
         let claim = facts.claim.as_ref()?;
-        let from = claim::renewal(target, facts, findings)?;
-        return Some(claim::write(target, request, from, &claim.release, claim.since));
+        let precondition = claim::renewal(target, facts, findings)?;
+        return Some(claim::write(target, request, precondition, &claim.release, claim.since));
     }
+
     // A Rollback that has not been applied yet claims the pause in `before_apply`.
     reclaim(target, request, rolling?, ours, findings)
 }
 
-/// Runs when a reconcile has prepared no move, and drops a claim that was made for a move which is
-/// now off.
+/// Runs when a reconcile has prepared no apply, and drops a claim that was made for one which is
+/// no longer planned.
 pub(crate) fn drop_unused(
     target: &Target<'_>,
     rollout: &Rollout,
     findings: &mut Findings,
-) -> Outcome {
-    let keep = |facts: &ClaimFacts, findings: &mut Findings| {
-        is_needed(target, rollout) || awaits_source(target, facts, findings)
-    };
-    let Some(step) = next_drop(target, keep, findings) else { return Outcome::Idle };
+) -> StageOutcome {
+    let step = next_drop(
+        target,
+        |facts, findings| is_needed(target, rollout) || awaits_source(target, facts, findings),
+        findings,
+    );
+    let Some(step) = step else { return StageOutcome::Idle };
 
     // The events collected so far describe a status that only the next reconcile will write.
     findings.discard_events();
-    Outcome::Write(announce(step, findings))
+    StageOutcome::Write(announce(step, findings))
 }
 
-/// Whether a claim's move may still come, because the source has not answered since a restart.
+/// Whether a claim's apply may still come, because the source has not answered since a restart.
 fn awaits_source(target: &Target<'_>, facts: &ClaimFacts, findings: &mut Findings) -> bool {
     let Some(claim) = &facts.claim else { return false };
     awaits_apply(target, facts)
@@ -106,25 +113,24 @@ fn next_drop(
     findings: &mut Findings,
 ) -> Option<Step> {
     let Target { observed, config, .. } = target;
-    observed.claims.iter().find_map(|facts| {
+    for facts in &observed.claims {
         let is_requested = Some(&facts.scaled_object) == config.scaled_object.as_ref();
         if is_requested && claim::is_ours(target, facts) && keep(facts, findings) {
-            return None;
+            continue;
         }
 
-        let step = match claim::drop_claim(facts, target.stored, target.settings, target.now) {
-            Some(step) => step,
-            None if config.mode == Mode::Apply => claim::remove_marks(facts)?,
-            None => return None,
-        };
-        match claim::refusal(observed, &facts.scaled_object, PauseWrite::Drop, target.now) {
-            Some((_, retry)) => {
-                findings.wake(retry);
-                None
-            }
-            None => Some(step),
+        let mut step = claim::drop_claim(facts, target.stored, target.settings, target.now);
+        if step.is_none() && config.mode == Mode::Apply {
+            step = claim::remove_marks(facts);
         }
-    })
+        let Some(step) = step else { continue };
+
+        match claim::backoff(observed, &facts.scaled_object, PauseWrite::Drop, target.now) {
+            Some(backoff) => findings.wake(backoff.retry),
+            None => return Some(step),
+        }
+    }
+    None
 }
 
 fn may_pause(target: &Target<'_>) -> bool {
@@ -181,15 +187,20 @@ fn will_roll_back(target: &Target<'_>) -> bool {
 
 /// Whether the claim is for a Release that has not been activated since the claim was made.
 fn awaits_apply(target: &Target<'_>, facts: &ClaimFacts) -> bool {
-    facts.claim.as_ref().is_some_and(|claim| {
-        let last = target.history.release(&claim.release).and_then(last_activation);
-        // Times are whole seconds, so an earlier activation may have begun and ended in the same
-        // second as the claim.
-        let is_earlier = |last: &Activation| {
-            last.start_time.0 < claim.since || end_time(last).is_some_and(|end| end <= claim.since)
-        };
-        may_pause(target) && (last.is_none_or(is_earlier) || rebuild::to_repair(target).is_some())
-    })
+    let Some(claim) = &facts.claim else { return false };
+    if !may_pause(target) {
+        return false;
+    }
+
+    let last_run = target.history.release(&claim.release).and_then(last_activation);
+    last_run.is_none_or(|run| precedes_claim(run, claim.since))
+        || rebuild::to_repair(target).is_some()
+}
+
+/// Times are whole seconds, so an earlier activation may have begun and ended in the same second
+/// as the claim.
+fn precedes_claim(run: &Activation, claimed: Timestamp) -> bool {
+    run.start_time.0 < claimed || end_time(run).is_some_and(|end| end <= claimed)
 }
 
 /// Claims the pause in the middle of a rollout, without waiting for its confirmation. This is
@@ -245,8 +256,9 @@ fn reclaim(
 
 /// Reads the ScaledObject, unless the last poll found that it cannot be claimed.
 fn poll(target: &Target<'_>, request: PauseRequest<'_>, findings: &mut Findings) {
-    let last = last_poll(target).filter(|last| claimable::check(target, request, last).is_err());
-    if let Some(last) = last {
+    if let Some(last) = last_poll(target)
+        && claimable::check(target, request, last).is_err()
+    {
         findings.wake(time::plus(last.read(), POLL_INTERVAL));
     } else {
         findings.look_up(Lookup::Scaler);

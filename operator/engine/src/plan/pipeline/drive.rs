@@ -7,13 +7,12 @@
 //! been deployed.
 
 use belay_api::{
-    Release, Rollback, annotations::AnnotationKey, limits, reasons::Rejection, release::ReleaseRef,
-    rollback::Driver,
+    Release, Rollback, annotations::AnnotationKey, limits, reasons::Rejection, rollback::Driver,
 };
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::{Pipeline, mirror::mark_active};
+use super::{Pipeline, mirror::mark_active, route::Route};
 use crate::{
     annotations::annotation,
     driver::{Answer, Deployment, GaveUp, Journal, Request, ResolvedRollback, State},
@@ -28,7 +27,8 @@ use crate::{
     time,
 };
 
-/// The next step of a Rollback, or how it ends.
+/// `Ok` has the next write of a Rollback, or `None` while it waits. `Err` ends the Rollback, even
+/// with success.
 type NextStep = Result<Option<Step>, RollbackEnd>;
 
 /// Why no request can be made for a Rollback.
@@ -51,11 +51,13 @@ impl Pipeline<'_> {
     /// A deployment cannot be pre-empted, so a Rollback that has started ends before the next
     /// begins.
     pub(super) fn roll_back(&self, findings: &mut Findings) -> Option<Step> {
+        // Of those that have not started, a person's Rollback goes before an automatic one.
         let rollback = self
             .history
             .pending()
             .min_by_key(|rollback| (!has_started(rollback), is_system(rollback)))?;
-        let next = match (rollback.spec.driver, self.driver_is_off(rollback)) {
+
+        let next = match (rollback.spec.driver, self.why_driver_is_off(rollback)) {
             (Driver::Native, _) if has_started(rollback) => {
                 Err(RollbackEnd::failed("no workload that Belay follows has this target any more"))
             }
@@ -69,7 +71,7 @@ impl Pipeline<'_> {
     }
 
     /// Why the Rollback's driver may not be used, if the operator's configuration leaves it off.
-    pub(super) fn driver_is_off(&self, rollback: &Rollback) -> Option<String> {
+    pub(super) fn why_driver_is_off(&self, rollback: &Rollback) -> Option<String> {
         let value = match rollback.spec.driver {
             Driver::Github if self.facts.drivers.github.is_none() => "allowDeployments",
             Driver::Argocd if !self.facts.drivers.argocd => "argocd.url",
@@ -88,9 +90,14 @@ impl Pipeline<'_> {
 
     fn start(&self, rollback: &Rollback, findings: &mut Findings) -> NextStep {
         let named = named_destination(rollback);
-        let (from, to) = self
-            .resolve(named, rollback.spec.force, is_system(rollback))
+        // A policy fires because the active Release is bad, so an automatic Rollback never goes to
+        // it.
+        let destinations =
+            if is_system(rollback) { self.earlier_destinations() } else { self.destinations() };
+        let Route { from, to } = self
+            .resolve(named, rollback.spec.force, &destinations)
             .map_err(RollbackEnd::rejected)?;
+
         // An automatic Rollback is about one run. If another Release is active by now, it has
         // nothing left to do.
         if is_system(rollback)
@@ -99,6 +106,7 @@ impl Pipeline<'_> {
         {
             return Err(RollbackEnd::superseded(became_active(from)));
         }
+
         self.request(rollback, Some(from), to)
             .map_err(|error| RollbackEnd::rejected(error.rejection).because(&error.why))?;
         Ok(Some(self.history.begin_rollback(rollback, from, to, findings)))
@@ -131,13 +139,17 @@ impl Pipeline<'_> {
         let prefix = &self.history.settings.prefix;
         let text = annotation(&rollback.metadata, prefix, AnnotationKey::Journal);
         let uid = rollback.metadata.uid.clone().unwrap_or_default();
-        let stored = text.and_then(|text| serde_json::from_str::<Journal>(text).ok());
-        stored.filter(|journal| journal.rollback == uid).or_else(|| {
-            // Earlier versions of Belay kept no journal.
-            let id = rollback.status.as_ref()?.deployment_id.as_ref()?;
-            let left_behind = format!("the deployment {id} may go on");
-            Some(Journal { rollback: uid, left_behind, ..Journal::default() })
-        })
+        if let Some(text) = text
+            && let Ok(journal) = serde_json::from_str::<Journal>(text)
+            && journal.rollback == uid
+        {
+            return Some(journal);
+        }
+
+        // Earlier versions of Belay kept no journal.
+        let id = rollback.status.as_ref()?.deployment_id.as_ref()?;
+        let left_behind = format!("the deployment {id} may go on");
+        Some(Journal { rollback: uid, left_behind, ..Journal::default() })
     }
 
     /// Takes the next step of a Rollback that has started.
@@ -145,13 +157,15 @@ impl Pipeline<'_> {
         let history = &self.history;
         let status = status_of(rollback);
         let journal = self.journal(rollback);
-        let release = |reference: &Option<ReleaseRef>| history.release(&reference.as_ref()?.name);
+        let from = status.from_release_ref.as_ref().and_then(|from| history.release(&from.name));
+        let to = status.to_release_ref.as_ref().and_then(|to| history.release(&to.name));
 
-        let Some(to) = release(&status.to_release_ref) else {
-            let left =
+        let Some(to) = to else {
+            let left_behind =
                 journal.map(|journal| format!("; {}", journal.left_behind)).unwrap_or_default();
-            return Err(RollbackEnd::failed(format!("the Release to go to is gone{left}")));
+            return Err(RollbackEnd::failed(format!("the Release to go to is gone{left_behind}")));
         };
+
         let newer = history.active.filter(|active| {
             !is_same(active, to) && status.from_release_ref != Some(history.reference(active))
         });
@@ -165,10 +179,11 @@ impl Pipeline<'_> {
         }
 
         let request = self
-            .request(rollback, release(&status.from_release_ref), to)
+            .request(rollback, from, to)
             .map_err(|error| self.cut_short(rollback, error.rejection, &error.why))?;
         let has_given_up = journal.as_ref().is_some_and(|journal| journal.gave_up.is_some());
         let request = Request { journal, withdraw: has_given_up || newer.is_some(), ..request };
+
         let start = status.start_time.map_or(history.now, |time| time.0);
         let timeout = time::after(start, rollback.spec.timeout);
         let running =
@@ -184,17 +199,17 @@ impl Pipeline<'_> {
         findings: &mut Findings,
     ) -> NextStep {
         let request = &running.request;
-        let of_attempt = self.facts.deployment.as_ref().filter(|(asked, ..)| {
+        let last_call = self.facts.deployment.as_ref().filter(|(asked, ..)| {
             asked.rollback == request.rollback && asked.attempt == request.attempt
         });
         // Even an answer to an outdated request has the deployment's ID and URL, so store those.
-        if let Some(step) =
-            of_attempt.and_then(|(_, answer, _)| store_answer(running.rollback, answer))
+        if let Some((_, answer, _)) = last_call
+            && let Some(step) = store_answer(running.rollback, answer)
         {
             return Ok(Some(step));
         }
 
-        let current = of_attempt.filter(|(asked, ..)| {
+        let current = last_call.filter(|(asked, ..)| {
             asked.journal == request.journal && asked.withdraw == request.withdraw
         });
         if let Some((asked, answer, _)) = current
@@ -247,18 +262,21 @@ impl Pipeline<'_> {
                 Err(RollbackEnd::succeeded(format!("{} is deployed; {message}", tag(to))))
             }
             // Of two deployments, the one that ended last is what runs.
-            State::Succeeded => match newer.filter(|newer| {
-                answer.finished.is_some() && answer.finished <= self.deployed(newer)
-            }) {
-                Some(newer) => Err(RollbackEnd::superseded(became_active(newer))),
-                None => Ok(Some(mark_active(to, true))),
+            State::Succeeded => match newer {
+                Some(newer)
+                    if answer.finished.is_some() && answer.finished <= self.deployed_at(newer) =>
+                {
+                    Err(RollbackEnd::superseded(became_active(newer)))
+                }
+                _ => Ok(Some(mark_active(to))),
             },
             State::Pending | State::Refused if request.withdraw => {
                 if !(running.is_overdue && asked.is_second_opinion) {
                     return Ok(None);
                 }
-                let left = request.journal.as_ref().map_or("", |journal| &journal.left_behind);
-                Err(withdrawn(running, &[&message, left]))
+                let left_behind =
+                    request.journal.as_ref().map_or("", |journal| &journal.left_behind);
+                Err(withdrawn(running, &[&message, left_behind]))
             }
             _ if request.withdraw => Err(withdrawn(running, &[&message])),
             State::Pending => Ok(None),
@@ -278,7 +296,7 @@ impl Pipeline<'_> {
     }
 
     /// When the deployment of the active Release ended, or else when Belay saw it become active.
-    fn deployed(&self, active: &Release) -> Option<Timestamp> {
+    fn deployed_at(&self, active: &Release) -> Option<Timestamp> {
         let progress = active.status.as_ref()?.progress.as_ref();
         let ended = progress.and_then(|progress| progress.succeeded_time.as_ref());
         let noticed = condition(active, "Active").map(|condition| &condition.last_transition_time);
@@ -290,8 +308,9 @@ impl Pipeline<'_> {
 fn store_answer(rollback: &Rollback, answer: &Answer) -> Option<Step> {
     let mut status = status_of(rollback);
     status.deployment_id = answer.id.clone().or(status.deployment_id);
-    let url = answer.url.clone().filter(|url| (1..=limits::URL).contains(&url.len()));
+    let url = answer.url.clone().filter(|url| !url.is_empty() && url.len() <= limits::URL);
     status.deployment_url = url.or(status.deployment_url);
+
     // After an answer with a journal, the driver is called again at once, so this message is not
     // worth storing.
     if answer.journal.is_none() {
@@ -316,26 +335,27 @@ fn give_up(running: &RunningRollback<'_>, why: GaveUp) -> NextStep {
         Some(journal) => {
             Ok(Some(store_journal(running.rollback, &Journal { gave_up: Some(why), ..journal })))
         }
-        None => Err(end(running.rollback, &why, &[])),
+        None => Err(end_after_giving_up(running.rollback, &why, &[])),
     }
 }
 
-/// How a Rollback ends after a withdrawal. The message says why Belay gave up, followed by `state`.
-fn withdrawn(running: &RunningRollback<'_>, state: &[&str]) -> RollbackEnd {
+/// How a Rollback ends after a withdrawal. The message says why Belay gave up, and then gives the
+/// `details`.
+fn withdrawn(running: &RunningRollback<'_>, details: &[&str]) -> RollbackEnd {
     match running.request.journal.as_ref().and_then(|journal| journal.gave_up.as_ref()) {
-        Some(why) => end(running.rollback, why, state),
+        Some(why) => end_after_giving_up(running.rollback, why, details),
         None => RollbackEnd::superseded(joined(
             &running.newer.map(became_active).unwrap_or_default(),
-            state,
+            details,
         )),
     }
 }
 
-fn end(rollback: &Rollback, why: &GaveUp, state: &[&str]) -> RollbackEnd {
+fn end_after_giving_up(rollback: &Rollback, why: &GaveUp, details: &[&str]) -> RollbackEnd {
     match why {
-        GaveUp::Failed(message) => RollbackEnd::failed(joined(message, state)),
+        GaveUp::Failed(message) => RollbackEnd::failed(joined(message, details)),
         GaveUp::TimedOut(message) => {
-            RollbackEnd::timed_out(rollback).because(&joined(message, state))
+            RollbackEnd::timed_out(rollback).because(&joined(message, details))
         }
     }
 }

@@ -27,9 +27,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Pipeline, by_age};
 use crate::{
-    history::{
-        analysis_failure, created, end_time, is_same, last_activation, name, open_activation, tag,
-    },
+    history::{analysis_failure, end_time, is_same, last_activation, name, open_activation, tag},
     plan::{
         Precondition, Step,
         common::{
@@ -53,58 +51,67 @@ pub(super) struct InvalidAnnotation {
     expected: &'static str,
 }
 
-pub(super) fn mark_active(release: &Release, active: bool) -> Step {
-    Step::MarkActive {
-        name: name(release).to_owned(),
-        from: Precondition::of(&release.metadata),
-        active,
-    }
+/// Analysis subtracts five seconds from a time, and the result must not be before the epoch.
+const EARLIEST_SECOND: i64 = 5;
+/// How much of an invalid annotation a message quotes.
+const MAX_QUOTED: usize = 100;
+
+pub(super) fn mark_active(release: &Release) -> Step {
+    let from = Precondition::of(&release.metadata);
+    Step::MarkActive { name: name(release).to_owned(), from, active: true }
+}
+
+fn unmark_active(release: &Release) -> Step {
+    let from = Precondition::of(&release.metadata);
+    Step::MarkActive { name: name(release).to_owned(), from, active: false }
 }
 
 impl Pipeline<'_> {
     /// Ends an activation before it begins the next, so that at most one Release is ever active.
     pub(super) fn mirror(&self, findings: &mut Findings) -> Option<Step> {
-        let releases = || self.history.releases.iter().copied();
-        let is_marked_active =
-            |release: &Release| self.history.annotation(release, Active) == Some("true");
-
         // Releases that turned active while the operator was down are activated in order.
-        let next = releases()
-            .filter(|release| is_marked_active(release) && open_activation(release).is_none())
-            .min_by_key(|release| {
-                let created = created(&release.metadata);
-                (self.ended(release).or(created), created, name(release))
-            });
+        let next = self
+            .releases()
+            .filter(|release| self.is_marked_active(release) && open_activation(release).is_none())
+            .min_by_key(|release| (self.deployment_order(release), name(release)));
 
-        let stays = |release: &Release| {
-            is_marked_active(release) && next.is_none() && self.history.is_active(release)
-        };
-        if let Some(old) =
-            releases().find(|release| open_activation(release).is_some() && !stays(release))
-        {
-            if is_marked_active(old) {
-                return Some(mark_active(old, false));
+        for release in self.releases().filter(|release| open_activation(release).is_some()) {
+            if !self.is_marked_active(release) {
+                return update_release(release, |status| {
+                    self.end_activation(release, next, status);
+                });
             }
-            return update_release(old, |status| self.end(old, next, status));
+            if next.is_some() || !self.history.is_active(release) {
+                return Some(unmark_active(release));
+            }
         }
 
         if let Some(next) = next {
             findings.event(EventReason::Active, format!("{} is active", tag(next)));
             return update_release(next, |status| {
-                self.begin(next, status);
+                self.begin_activation(next, status);
                 self.copy_annotations(next, status);
             });
         }
 
-        releases().find_map(|release| {
+        self.releases().find_map(|release| {
             update_release(release, |status| self.copy_annotations(release, status))
         })
     }
 
+    fn is_marked_active(&self, release: &Release) -> bool {
+        self.history.annotation(release, Active) == Some("true")
+    }
+
     /// Whether the pipeline has announced a deployment and not its end.
     pub(super) fn is_deploying(&self, release: &Release) -> bool {
-        let has = |key| self.history.annotation(release, key).is_some();
-        has(DeploymentStartTime) && !has(DeploymentEndTime)
+        self.history.annotation(release, DeploymentStartTime).is_some()
+            && self.history.annotation(release, DeploymentEndTime).is_none()
+    }
+
+    /// When its deployment last began, as the pipeline says.
+    pub(super) fn started(&self, release: &Release) -> Option<Timestamp> {
+        self.time(release, DeploymentStartTime).ok().flatten()
     }
 
     /// When its deployment last ended, as the pipeline says.
@@ -112,16 +119,15 @@ impl Pipeline<'_> {
         self.time(release, DeploymentEndTime).ok().flatten()
     }
 
-    /// The time in an annotation of a Release. It must be at least five seconds after the epoch,
-    /// because analysis subtracts that much.
-    pub(super) fn time(
+    /// The time in an annotation of a Release.
+    fn time(
         &self,
         release: &Release,
         key: AnnotationKey,
     ) -> Result<Option<Timestamp>, InvalidAnnotation> {
         let Some(text) = self.history.annotation(release, key) else { return Ok(None) };
         match text.parse::<Timestamp>() {
-            Ok(time) if time.as_second() >= 5 => Ok(Some(time)),
+            Ok(time) if time.as_second() >= EARLIEST_SECOND => Ok(Some(time)),
             _ => Err(self.invalid(key, text, "a time such as 2026-01-31T12:00:00Z")),
         }
     }
@@ -129,7 +135,7 @@ impl Pipeline<'_> {
     fn invalid(&self, key: AnnotationKey, text: &str, expected: &'static str) -> InvalidAnnotation {
         InvalidAnnotation {
             key: self.history.settings.prefix.key(key),
-            text: clip(text, 100),
+            text: clip(text, MAX_QUOTED),
             expected,
         }
     }
@@ -157,7 +163,7 @@ impl Pipeline<'_> {
         })
     }
 
-    fn begin(&self, release: &Release, status: &mut ReleaseStatus) {
+    fn begin_activation(&self, release: &Release, status: &mut ReleaseStatus) {
         let history = &self.history;
         let now = history.now;
         let to = Some(history.reference(release));
@@ -166,6 +172,7 @@ impl Pipeline<'_> {
         });
         let initiator =
             rollback.map_or("pipeline", |rollback| &rollback.spec.initiated_by.principal);
+
         let previous = self.predecessor(release).map(|previous| history.reference(previous));
         let is_first = status.activations.is_empty();
         activate(status, now, initiator, None, previous);
@@ -173,37 +180,50 @@ impl Pipeline<'_> {
         let conditions = &mut status.conditions;
         conditions.retain(|condition| condition.type_ != "Ready");
         put_condition(conditions, ReleaseState::from(ActiveReason::Annotated), True, "", now);
+
         let (healthy, required) = match self.facts.automation.analysis {
             Some(_) => {
                 (HealthyReason::AnalysisInProgress, RollbackRequiredReason::AnalysisInProgress)
             }
             None => (HealthyReason::AnalysisMissing, RollbackRequiredReason::AnalysisMissing),
         };
-        for (kind, state) in
-            [("Healthy", ReleaseState::from(healthy)), ("RollbackRequired", required.into())]
-        {
-            // Keep a condition that a test has set on the Release before its first activation.
-            if !is_first || find(conditions, kind).is_none() {
-                put_condition(conditions, state, Unknown, "", now);
-            }
+        // Keep a condition that a test has set on the Release before its first activation.
+        if !is_first || find(conditions, "Healthy").is_none() {
+            put_condition(conditions, ReleaseState::from(healthy), Unknown, "", now);
+        }
+        if !is_first || find(conditions, "RollbackRequired").is_none() {
+            put_condition(conditions, ReleaseState::from(required), Unknown, "", now);
         }
     }
 
-    fn end(&self, release: &Release, next: Option<&Release>, status: &mut ReleaseStatus) {
+    fn end_activation(
+        &self,
+        release: &Release,
+        next: Option<&Release>,
+        status: &mut ReleaseStatus,
+    ) {
         let now = self.history.now;
         let from = Some(self.history.reference(release));
         let mut rollbacks = self.history.pending().filter_map(|rollback| rollback.status.as_ref());
-        let (active, ready, verdict) =
-            if rollbacks.any(|rollback| rollback.from_release_ref == from) {
-                (ActiveReason::RolledBack, ReleaseReadyReason::RolledBack, Verdict::RolledBack)
-            } else {
-                let verdict =
-                    if self.is_good(release) { Verdict::Healthy } else { Verdict::Superseded };
-                (ActiveReason::Superseded, ReleaseReadyReason::Superseded, verdict)
-            };
+        let is_rolled_back = rollbacks.any(|rollback| rollback.from_release_ref == from);
+        let (active, ready) = if is_rolled_back {
+            (ActiveReason::RolledBack, ReleaseReadyReason::RolledBack)
+        } else {
+            (ActiveReason::Superseded, ReleaseReadyReason::Superseded)
+        };
+
+        let has_failed = analysis_failure(release).is_some();
+        let verdict = if has_failed {
+            Verdict::Failed
+        } else if is_rolled_back {
+            Verdict::RolledBack
+        } else if self.is_good(release) {
+            Verdict::Healthy
+        } else {
+            Verdict::Superseded
+        };
 
         let message = next.map(|next| stored::replaced_by(name(next)));
-        let has_failed = analysis_failure(release).is_some();
         put_condition(
             &mut status.conditions,
             ReleaseState::from(active),
@@ -218,7 +238,7 @@ impl Pipeline<'_> {
         if let Some(last) = status.activations.last_mut() {
             last.end_time = Some(Time(now));
             last.message = message;
-            last.verdict.get_or_insert(if has_failed { Verdict::Failed } else { verdict }.into());
+            last.verdict.get_or_insert(verdict.into());
         }
     }
 
@@ -237,18 +257,18 @@ impl Pipeline<'_> {
 
         // Analysis was switched off before it began.
         if self.facts.automation.analysis.is_none() && !analysis_started(release) {
-            self.history.no_analysis(status);
+            self.history.mark_analysis_missing(status);
         }
 
-        let (reason, is_valid, message) =
-            match self.copy_times(release, status).and_then(|()| self.check_active(release)) {
-                Ok(()) => (
-                    AnnotationsValidReason::Valid,
-                    True,
-                    stored::annotations_read(&self.history.settings.prefix),
-                ),
-                Err(error) => (AnnotationsValidReason::Unparsable, False, error.to_string()),
-            };
+        let checked = self.copy_times(release, status).and_then(|()| self.check_active(release));
+        let (reason, message) = match &checked {
+            Ok(()) => {
+                let prefix = &self.history.settings.prefix;
+                (AnnotationsValidReason::Valid, stored::annotations_read(prefix))
+            }
+            Err(error) => (AnnotationsValidReason::Unparsable, error.to_string()),
+        };
+        let is_valid = checked.is_ok().into();
         put_condition(&mut status.conditions, ReleaseState::from(reason), is_valid, &message, now);
     }
 
@@ -259,17 +279,15 @@ impl Pipeline<'_> {
         release: &Release,
         status: &mut ReleaseStatus,
     ) -> Result<(), InvalidAnnotation> {
-        // Times that are left over from an earlier activation do not count.
         let earlier_end = status.activations.iter().nth_back(1).and_then(end_time);
-        let if_current = |time: Option<Timestamp>| {
-            time.map(whole_second).filter(|time| Some(*time) > earlier_end).map(Time)
-        };
-        let start = self.time(release, DeploymentStartTime).map(if_current);
-        let end = self.time(release, DeploymentEndTime).map(if_current);
+        let start = self.time_after(release, DeploymentStartTime, earlier_end);
+        let end = self.time_after(release, DeploymentEndTime, earlier_end);
 
-        let open = status.activations.last_mut().filter(|last| last.end_time.is_none());
-        if let (Ok(Some(start)), Some(open)) = (&start, open) {
-            open.start_time = start.clone();
+        if let Ok(Some(start)) = &start
+            && let Some(run) = status.activations.last_mut()
+            && run.end_time.is_none()
+        {
+            run.start_time = start.clone();
         }
         if let Ok(end) = &end {
             status.progress = end
@@ -280,6 +298,18 @@ impl Pipeline<'_> {
         start?;
         end?;
         Ok(())
+    }
+
+    /// The time in an annotation, unless it is left over from an activation that ended at
+    /// `earlier_end`.
+    fn time_after(
+        &self,
+        release: &Release,
+        key: AnnotationKey,
+        earlier_end: Option<Timestamp>,
+    ) -> Result<Option<Time>, InvalidAnnotation> {
+        let time = self.time(release, key)?.map(whole_second);
+        Ok(if time > earlier_end { time.map(Time) } else { None })
     }
 
     fn check_active(&self, release: &Release) -> Result<(), InvalidAnnotation> {

@@ -29,13 +29,13 @@ impl Pipeline<'_> {
             }
             Driver::Github | Driver::Argocd => {}
         }
-        if let Some(why) = self.driver_is_off(rollback) {
+        if let Some(why) = self.why_driver_is_off(rollback) {
             return Readiness::Unable(why);
         }
 
         // If there is no Release to go back to yet, probe with the current one, which will be the
         // destination after the next deployment.
-        let (from, to) = match (self.current(), self.ways_back().first()) {
+        let (from, to) = match (self.current(), self.earlier_destinations().first()) {
             (from, Some(to)) => (from, *to),
             (Some(current), None) => (None, current),
             (None, None) => return Readiness::Ready,
@@ -46,7 +46,7 @@ impl Pipeline<'_> {
         };
 
         let last = self.facts.drivers.probe.as_ref().filter(|(asked, ..)| *asked == request);
-        let (readiness, again) = match last {
+        let (readiness, next_probe) = match last {
             None => (Readiness::Probing, self.history.now),
             Some((_, answer, answered)) if answer.journal.is_some() => {
                 (Readiness::Ready, self.history.after_polls(*answered, AFTER_SUCCESS))
@@ -61,7 +61,7 @@ impl Pipeline<'_> {
             }
         };
 
-        if findings.has_come(again, self.history.now) {
+        if findings.has_come(next_probe, self.history.now) {
             findings.look_up(Lookup::Deployment(Box::new(request)));
         }
         readiness

@@ -14,19 +14,27 @@ use crate::{
     },
 };
 
+/// One attempt of a Rollback.
+#[derive(Clone, Copy)]
+pub(super) struct RollbackAttempt<'a> {
+    pub(super) rollback: &'a Rollback,
+    /// Counts from 1.
+    pub(super) number: i32,
+}
+
 /// The images that Belay is about to write, and why.
-pub(super) struct Move<'a> {
+pub(super) struct ImageChange<'a> {
     reason: Reason,
     pub(super) release: &'a Release,
     pub(super) images: Vec<IntendedImage>,
-    /// The Rollback that this move carries out, and the number of its attempt.
-    pub(super) rollback: Option<(&'a Rollback, i32)>,
-    /// Field managers that this move may force against, besides deployment tools and those that the
-    /// annotation `adopt` permits.
+    /// Set if this change carries out a Rollback.
+    pub(super) rollback: Option<RollbackAttempt<'a>>,
+    /// Field managers that this change may force against, besides deployment tools and those that
+    /// the annotation `adopt` permits.
     pub(super) force_against: Vec<&'a str>,
 }
 
-impl<'a> Move<'a> {
+impl<'a> ImageChange<'a> {
     /// `release` is that of the version which the gates have cleared.
     pub(super) fn update(target: &Target<'_>, _proof: &Cleared, release: &'a Release) -> Self {
         Self::new(target, Reason::Update, release)
@@ -34,11 +42,10 @@ impl<'a> Move<'a> {
 
     pub(super) fn rollback(
         target: &Target<'_>,
-        rollback: &'a Rollback,
-        attempt: i32,
+        attempt: RollbackAttempt<'a>,
         to: &'a Release,
     ) -> Self {
-        Self { rollback: Some((rollback, attempt)), ..Self::new(target, Reason::Rollback, to) }
+        Self { rollback: Some(attempt), ..Self::new(target, Reason::Rollback, to) }
     }
 
     pub(super) fn reapply(target: &Target<'_>, why: Reapply, release: &'a Release) -> Self {

@@ -7,10 +7,10 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use jiff::SignedDuration;
 
-use super::{Check, Move, ownership};
+use super::{Check, ImageChange, ownership};
 use crate::{
     observed::DryRun,
-    plan::{Intent, Lookup, Outcome, findings::Findings, target::Target},
+    plan::{Intent, Lookup, StageOutcome, findings::Findings, target::Target},
     time,
 };
 
@@ -18,21 +18,26 @@ use crate::{
 /// time.
 const MAX_AGE: SignedDuration = SignedDuration::from_secs(30);
 
-fn own<'a>(target: &Target<'a>) -> Option<&'a DryRun> {
+fn own_dry_run<'a>(target: &Target<'a>) -> Option<&'a DryRun> {
     target.observed.automation.dry_runs.get(target.config.target.as_str()).map(AsRef::as_ref)
 }
 
 /// Continues once a dry run of the target's own apply has been accepted, however long ago.
-pub(super) fn check(target: &Target<'_>, change: &Move<'_>, findings: &mut Findings) -> Check {
+pub(super) fn check(
+    target: &Target<'_>,
+    change: &ImageChange<'_>,
+    findings: &mut Findings,
+) -> Check {
     if !ownership::needs_dry_run(target) {
         return Continue(());
     }
+
     let intent = match ownership::check(target, change) {
         Ok(intent) => intent,
         Err(obstacle) => return Break(ownership::report(target, obstacle, findings)),
     };
 
-    let is_accepted = own(target).is_some_and(|sent| {
+    let is_accepted = own_dry_run(target).is_some_and(|sent| {
         sent.is_for(target.workload)
             && sent.intent.release == intent.release
             && sent.intent.images == intent.images
@@ -40,17 +45,21 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>, findings: &mut Findi
     if is_accepted {
         return Continue(());
     }
+
     findings.look_up(lookup(target.config.target.as_str(), intent));
-    Break(Outcome::Undecided)
+    Break(StageOutcome::Undecided)
 }
 
 /// Continues once every member that has yet to move to `tag` has had a dry run accepted within
 /// `MAX_AGE`.
 pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -> Check {
-    let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
-    let others = behind.map(|peer| (peer.name, peer.dry_run(target, tag)));
-    let own =
-        ownership::needs_dry_run(target).then(|| (target.config.target.as_str(), own(target)));
+    let own_name = target.config.target.as_str();
+    let own = ownership::needs_dry_run(target).then(|| (own_name, own_dry_run(target)));
+    let others = target
+        .peers
+        .iter()
+        .filter(|peer| peer.is_behind(tag))
+        .map(|peer| (peer.name, peer.dry_run(target, tag)));
 
     let mut outcome = Continue(());
     for (name, dry_run) in own.into_iter().chain(others) {
@@ -61,7 +70,7 @@ pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -
             // this target.
             None => {}
         }
-        outcome = Break(Outcome::Undecided);
+        outcome = Break(StageOutcome::Undecided);
     }
     outcome
 }

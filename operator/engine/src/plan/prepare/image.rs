@@ -19,7 +19,7 @@ use crate::{
     image::ImageRef,
     observed::ImageAnswer,
     plan::{
-        IntendedImage, Outcome,
+        IntendedImage, StageOutcome,
         findings::{Findings, Stall},
         source::{
             passed_over,
@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// An image that may be deployed.
-pub(super) struct Checked {
+pub(super) struct CheckedImage {
     /// The first of the containers that get this image; see `Target::leader`.
     pub(super) container: ContainerName,
     /// The string to apply, pinned if the target pins digests.
@@ -44,9 +44,10 @@ pub(super) struct Checked {
 pub(super) fn check(
     target: &Target<'_>,
     candidate: &Candidate,
-    IntendedImage { container, image }: IntendedImage,
+    intended: IntendedImage,
     findings: &mut Findings,
-) -> Check<Checked> {
+) -> Check<CheckedImage> {
+    let IntendedImage { container, image } = intended;
     let digest = match target.config.image_check {
         ImageCheck::Required => match target.replacement(&candidate.tag, &image) {
             // The registry is asked for the rebuilt index, but the Release keeps its original
@@ -62,8 +63,9 @@ pub(super) fn check(
 
     // The candidate of a fixed tag has its digest already.
     if image.contains('@') || !target.pins_digest(&container) {
-        return Continue(Checked { container, image, digest });
+        return Continue(CheckedImage { container, image, digest });
     }
+
     let Some(pin) = &digest else {
         let key = target.settings.prefix.key(AnnotationKey::Digest);
         let message = format!(
@@ -71,9 +73,9 @@ pub(super) fn check(
              without, set {key} to \"false\""
         );
         findings.gate(&candidate.tag, Gate::RegistryUnavailable, message);
-        return Break(Outcome::Idle);
+        return Break(StageOutcome::Idle);
     };
-    Continue(Checked { container, image: format!("{image}@{pin}"), digest })
+    Continue(CheckedImage { container, image: format!("{image}@{pin}"), digest })
 }
 
 /// The image's digest, if the registry gives one.
@@ -86,7 +88,7 @@ fn ask_registry(
 ) -> Check<Option<String>> {
     let since = gated_since(target, &candidate.tag).unwrap_or(target.now);
     let Some(answer) = registry::lookup(target, image, Some(since), findings) else {
-        return Break(Outcome::Undecided);
+        return Break(StageOutcome::Undecided);
     };
     if let Some(answer) = answer.value() {
         check_age(target, candidate, container, answer, findings)?;
@@ -141,7 +143,7 @@ fn ask_registry(
         Err(why) => (Gate::RegistryUnavailable, why.to_owned()),
     };
     findings.gate(&candidate.tag, gate, message);
-    Break(Outcome::Idle)
+    Break(StageOutcome::Idle)
 }
 
 /// If the candidate's image is old, looks up the running image's build date. Selection skips the
@@ -160,14 +162,13 @@ fn check_age(
     let since = gated_since(target, &candidate.tag).unwrap_or(target.now);
     let Some(running) = registry::lookup(target, target.asked(container), Some(since), findings)
     else {
-        return Break(Outcome::Undecided);
+        return Break(StageOutcome::Undecided);
     };
 
-    let unknown = |why| format!("its image is old, and the running one's date is unknown: {why}");
     let (gate, message) = match running.get() {
-        Err(why) => (Gate::RegistryUnavailable, unknown(why)),
+        Err(why) => (Gate::RegistryUnavailable, date_unknown(why)),
         Ok(ImageAnswer::Throttled { anonymous, .. }) => {
-            (Gate::RegistryUnavailable, unknown(throttled(*anonymous)))
+            (Gate::RegistryUnavailable, date_unknown(throttled(*anonymous)))
         }
         Ok(_) => match passed_over::flaw(target, container, &candidate.tag, answer) {
             Some(Flaw::Older(message)) => (Gate::Pattern, message),
@@ -175,7 +176,11 @@ fn check_age(
         },
     };
     findings.gate(&candidate.tag, gate, message);
-    Break(Outcome::Idle)
+    Break(StageOutcome::Idle)
+}
+
+fn date_unknown(why: &str) -> String {
+    format!("its image is old, and the running one's date is unknown: {why}")
 }
 
 /// Since when the registry has held a candidate back, by the stored status.
@@ -201,15 +206,17 @@ fn lost_platforms(
         return Continue(Vec::new());
     }
     let Some(running) = registry::lookup(target, target.asked(container), None, findings) else {
-        return Break(Outcome::Undecided);
+        return Break(StageOutcome::Undecided);
     };
 
-    let recorded = || Digests::of(target.active?, &target.settings.prefix).lacks;
     let lacked_before = match running.value() {
         Some(ImageAnswer::Present { missing_platforms, .. }) => missing_platforms.clone(),
         // The running image is gone, so no new pod can start on any platform. Unless its Release
         // records which platforms it had, there is no reason to wait.
-        Some(answer) if answer.is_gone() => recorded().unwrap_or_else(|| missing.to_vec()),
+        Some(answer) if answer.is_gone() => target
+            .active
+            .and_then(|active| Digests::of(active, &target.settings.prefix).lacks)
+            .unwrap_or_else(|| missing.to_vec()),
         _ => Vec::new(),
     };
     Continue(missing.iter().filter(|platform| !lacked_before.contains(platform)).cloned().collect())
@@ -231,15 +238,18 @@ fn template_hint(target: &Target<'_>, candidate: &Candidate) -> String {
     if target.config.tag_template.is_some() {
         return String::new();
     }
+
     let has_suffix = candidate.rank.version.as_ref().is_some_and(Version::has_suffix);
-    let running = target.asked_image();
-    match target.tag_form().template() {
-        Some(template) if *template != TagTemplate::default() || has_suffix => {
-            format!("; if its tag is not {template}, set {key}")
-        }
-        _ if running.as_ref().and_then(ImageRef::tag).and_then(Version::parse).is_none() => {
-            format!("; if the image's tag begins with 'v', set {key} to v{{version}}")
-        }
-        _ => String::new(),
+    if let Some(template) = target.tag_form().template()
+        && (*template != TagTemplate::default() || has_suffix)
+    {
+        return format!("; if its tag is not {template}, set {key}");
     }
+
+    let running = target.asked_image();
+    let running_version = running.as_ref().and_then(ImageRef::tag).and_then(Version::parse);
+    if running_version.is_none() {
+        return format!("; if the image's tag begins with 'v', set {key} to v{{version}}");
+    }
+    String::new()
 }

@@ -17,7 +17,7 @@ use crate::{
     image::ImageRef,
     migration::JobWrite,
     plan::{
-        IntendedImage, Outcome,
+        IntendedImage, StageOutcome,
         findings::Findings,
         group, migration,
         source::{rebuild, registry},
@@ -28,6 +28,8 @@ use crate::{
 };
 
 const REVISION: &str = "org.opencontainers.image.revision";
+/// Messages show at most this much of a revision, which is the length of a Git commit's hash.
+const MAX_SHOWN_REVISION: usize = 40;
 
 /// Checks the images of a new Job that no member has checked.
 pub(super) fn check_job(
@@ -38,28 +40,29 @@ pub(super) fn check_job(
     findings: &mut Findings,
 ) -> Check<JobWrite> {
     if let JobWrite::Create { images: containers, .. } = &mut write {
-        let own: Vec<_> = images(release).iter().map(|image| image.asked.as_str()).collect();
-        JobImages { target, candidate, release, own: &own }.check(containers, findings)?;
+        let release_images: Vec<_> =
+            images(release).iter().map(|image| image.asked.as_str()).collect();
+        JobImages { target, candidate, release, release_images: &release_images }
+            .check(containers, findings)?;
     }
     Continue(write)
 }
 
 /// Records the digests of the migration's images before a Release is offered for approval, so that
-/// the approval covers them. `own` are the images that the Release is about to get.
+/// the approval covers them. The Release is about to get `release_images`.
 pub(super) fn record_for_offer(
     target: &Target<'_>,
     candidate: &Candidate,
     release: &Release,
-    own: &[&str],
+    release_images: &[&str],
     findings: &mut Findings,
 ) -> Check {
     if target.config.repo.fixed_tag().is_none() {
         return Continue(());
     }
-    match migration::planned_images(target, release, own, findings)? {
-        Some(mut containers) => {
-            JobImages { target, candidate, release, own }.check(&mut containers, findings)
-        }
+    match migration::planned_images(target, release, release_images, findings)? {
+        Some(mut containers) => JobImages { target, candidate, release, release_images }
+            .check(&mut containers, findings),
         None => Continue(()),
     }
 }
@@ -77,8 +80,14 @@ struct JobImages<'t, 'a> {
     target: &'t Target<'a>,
     candidate: &'t Candidate,
     release: &'t Release,
-    /// The images of the Release.
-    own: &'t [&'t str],
+    release_images: &'t [&'t str],
+}
+
+/// An image's revision label.
+struct RevisionLabel<'a> {
+    value: &'a str,
+    /// The value on one line, shortened for a message.
+    shown: String,
 }
 
 impl JobImages<'_, '_> {
@@ -97,26 +106,30 @@ impl JobImages<'_, '_> {
                 container.image = self.pin(&container.image, &digests.migration, findings)?;
                 pinned.push(container.image.clone());
             } else {
-                container.image = self.ask(&container.image, findings)?.image;
+                container.image = self.check_image(&container.image, findings)?.image;
             }
         }
 
         if pinned == digests.migration {
             return Continue(());
         }
-        Break(Outcome::Write(rebuild::write(release, &Digests { migration: pinned, ..digests })))
+        Break(StageOutcome::Write(rebuild::write(
+            release,
+            &Digests { migration: pinned, ..digests },
+        )))
     }
 
     /// The images of this version that a member has checked already.
     fn checked_images(&self) -> Vec<ImageRef> {
         let of_group = group::releases(self.target, &self.candidate.tag).flat_map(images);
-        let checked = self.own.iter().copied().chain(of_group.map(|image| image.asked.as_str()));
+        let checked =
+            self.release_images.iter().copied().chain(of_group.map(|image| image.asked.as_str()));
         checked.filter_map(|image| image.parse().ok()).collect()
     }
 
-    fn ask(&self, image: &str, findings: &mut Findings) -> Check<image::Checked> {
+    fn check_image(&self, image: &str, findings: &mut Findings) -> Check<image::CheckedImage> {
         let Some(container) = self.target.config.containers.first().cloned() else {
-            return Break(Outcome::Idle);
+            return Break(StageOutcome::Idle);
         };
         let image = IntendedImage { container, image: image.to_owned() };
         image::check(self.target, self.candidate, image, findings)
@@ -149,53 +162,67 @@ impl JobImages<'_, '_> {
     /// Pins `image` to the build that matches the candidate: to the recorded digest while the
     /// registry has it, or else to the tag's current digest.
     fn pin(&self, image: &str, recorded: &[String], findings: &mut Findings) -> Check<String> {
-        let Self { target, candidate, own, .. } = *self;
-        let is_of_image =
-            |pinned: &&String| pinned.split_once('@').is_some_and(|(name, _)| name == image);
-        if let Some(recorded) = recorded.iter().find(is_of_image)
+        let Self { target, candidate, release_images, .. } = *self;
+        let recorded = recorded
+            .iter()
+            .find(|pinned| pinned.split_once('@').is_some_and(|(name, _)| name == image));
+        if let Some(recorded) = recorded
             && !target.is_gone(recorded)
         {
-            return Continue(self.ask(recorded, findings)?.image);
+            return Continue(self.check_image(recorded, findings)?.image);
         }
 
-        let digest = self.ask(image, findings)?.digest;
-        let application = own.first().copied().unwrap_or_default();
-        let rebuilt = target.replacement(&candidate.tag, application);
-        let revision = |image: &str| {
-            let details = target.observed.images.get(image)?.value()?.details()?;
-            text::one_line(details.revision.as_ref()?, 40).zip(details.revision.as_ref())
+        let pinned = match self.check_image(image, findings)?.digest {
+            Some(digest) => format!("{image}@{digest}"),
+            None => image.to_owned(),
+        };
+        let application = release_images.first().copied().unwrap_or_default();
+        let Some(message) = self.mismatch(image, &pinned, application) else {
+            return Continue(pinned);
         };
 
-        let message = match (revision(image), revision(rebuilt.as_deref().unwrap_or(application))) {
-            (Some((shown, of_migration)), Some((_, of_application)))
-                if of_migration == of_application =>
-            {
-                let pinned = digest.map_or(image.to_owned(), |digest| format!("{image}@{digest}"));
-                if !self.may_be_earlier(image, &pinned, of_application) || self.has_approver() {
-                    return Continue(pinned);
-                }
-                format!(
-                    "its revision {shown} is also the running one's, perhaps from a base image, so \
-                     {image} may be an earlier migration; build both images with their own label \
-                     {REVISION}, or set {} to all and approve it",
-                    target.settings.prefix.key(AnnotationKey::Approval)
-                )
-            }
-            (Some((of_migration, _)), Some((of_application, _))) => format!(
-                "its image has the revision {of_application}, but the migration's image {image} \
-                 has {of_migration}"
-            ),
-            (None, _) => format!("the migration's image {image} lacks the label {REVISION}"),
-            (_, None) => {
-                format!("it lacks the label {REVISION}, which ties the migration's image to it")
-            }
-        };
-
-        let pushed =
-            target.version(&candidate.tag).and_then(|version| Some(version.pin.as_ref()?.since));
+        let pin = target.version(&candidate.tag).and_then(|version| version.pin.as_ref());
+        let pushed = pin.map(|pin| pin.since);
         registry::poll(target, image, pushed, findings);
         findings.gate(&candidate.tag, Gate::WaitingForImage, message);
-        Break(Outcome::Idle)
+        Break(StageOutcome::Idle)
+    }
+
+    /// Why the migration's `image` may be from another build than the `application`'s image.
+    fn mismatch(&self, image: &str, pinned: &str, application: &str) -> Option<String> {
+        let Some(migration_revision) = self.revision(image) else {
+            return Some(format!("the migration's image {image} lacks the label {REVISION}"));
+        };
+        let rebuilt = self.target.replacement(&self.candidate.tag, application);
+        let Some(revision) = self.revision(rebuilt.as_deref().unwrap_or(application)) else {
+            return Some(format!(
+                "it lacks the label {REVISION}, which ties the migration's image to it"
+            ));
+        };
+
+        if migration_revision.value != revision.value {
+            return Some(format!(
+                "its image has the revision {}, but the migration's image {image} has {}",
+                revision.shown, migration_revision.shown
+            ));
+        }
+        if self.may_be_earlier(image, pinned, revision.value) && !self.has_approver() {
+            return Some(format!(
+                "its revision {} is also the running one's, perhaps from a base image, so {image} \
+                 may be an earlier migration; build both images with their own label {REVISION}, \
+                 or set {} to all and approve it",
+                revision.shown,
+                self.target.settings.prefix.key(AnnotationKey::Approval)
+            ));
+        }
+        None
+    }
+
+    fn revision(&self, image: &str) -> Option<RevisionLabel<'_>> {
+        let answer = self.target.observed.images.get(image)?.value()?;
+        let value = answer.details()?.revision.as_deref()?;
+        let shown = text::one_line(value, MAX_SHOWN_REVISION)?;
+        Some(RevisionLabel { value, shown })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Stage 3: turns a decision into a write. This is the only code that builds an apply.
+//! Turns a decision into a write. This is the only code that builds an apply.
 
 mod change;
 mod denial;
@@ -12,30 +12,30 @@ mod rollback;
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use self::{change::Move, ownership::ApplyObstacle};
-use super::{Outcome, Step, decide::Decision, findings::Findings, pause, target::Target};
+use self::{change::ImageChange, ownership::ApplyObstacle};
+use super::{StageOutcome, Step, decide::Decision, findings::Findings, pause, target::Target};
 use crate::history::name;
 
 /// A check either ends the stage, or passes a value on to the later checks.
-type Check<T = ()> = ControlFlow<Outcome, T>;
+type Check<T = ()> = ControlFlow<StageOutcome, T>;
 
 pub(super) fn prepare<'a>(
     target: &Target<'a>,
     decision: Decision<'a>,
     findings: &mut Findings,
-) -> Outcome {
+) -> StageOutcome {
     let change = match decision {
-        Decision::Stay => return Outcome::Idle,
-        Decision::Write(step) => return Outcome::Write(step),
-        Decision::Undecided => return Outcome::Undecided,
+        Decision::Stay => return StageOutcome::Idle,
+        Decision::Write(step) => return StageOutcome::Write(step),
+        Decision::Undecided => return StageOutcome::Undecided,
         Decision::RollBack { rollback, to } => rollback::attempt(target, rollback, to, findings),
-        Decision::Apply(reason, release) => Continue(Move::reapply(target, reason, release)),
+        Decision::Apply(reason, release) => Continue(ImageChange::reapply(target, reason, release)),
         Decision::Advance { updates, force_against } => {
             let change = match &updates.cleared {
                 Some(cleared) => release::for_candidate(target, cleared, force_against, findings),
-                None => Break(Outcome::Idle),
+                None => Break(StageOutcome::Idle),
             };
-            if matches!(change, Break(Outcome::Idle)) {
+            if matches!(change, Break(StageOutcome::Idle)) {
                 return release::offer(target, &updates.waiting, findings);
             }
             change
@@ -48,16 +48,17 @@ pub(super) fn prepare<'a>(
     }
 }
 
-fn apply(target: &Target<'_>, change: &Move<'_>, findings: &mut Findings) -> Outcome {
-    let checked = reason::check(target, change.release, change.reason())
-        .map_err(|objection| ApplyObstacle::Reason(objection.to_string()));
-    let intent = match checked.and_then(|()| ownership::check(target, change)) {
+fn apply(target: &Target<'_>, change: &ImageChange<'_>, findings: &mut Findings) -> StageOutcome {
+    if let Err(objection) = reason::check(target, change.release, change.reason()) {
+        return refuse(target, change, ApplyObstacle::Reason(objection.to_string()), findings);
+    }
+    let intent = match ownership::check(target, change) {
         Ok(intent) => intent,
         Err(obstacle) => return refuse(target, change, obstacle, findings),
     };
 
     if let Some(step) = reason::announce(target, change.release, change.reason()) {
-        return Outcome::Write(step);
+        return StageOutcome::Write(step);
     }
     if let Some(outcome) = pause::before_apply(target, &intent, findings) {
         return outcome;
@@ -69,18 +70,18 @@ fn apply(target: &Target<'_>, change: &Move<'_>, findings: &mut Findings) -> Out
     if let Some(event) = change.event() {
         findings.notice(event);
     }
-    Outcome::Write(Step::Apply(intent))
+    StageOutcome::Write(Step::Apply(intent))
 }
 
-/// An obstacle ends a Rollback or uses up an attempt. Any other move waits for it to clear.
+/// An obstacle ends a Rollback or uses up an attempt. Any other change waits for it to clear.
 fn refuse(
     target: &Target<'_>,
-    change: &Move<'_>,
+    change: &ImageChange<'_>,
     obstacle: ApplyObstacle,
     findings: &mut Findings,
-) -> Outcome {
+) -> StageOutcome {
     match change.rollback {
-        Some((rollback, attempt)) => rollback::fail(target, rollback, attempt, obstacle, findings),
+        Some(attempt) => rollback::fail(target, attempt, obstacle, findings),
         None => ownership::report(target, obstacle, findings),
     }
 }

@@ -7,14 +7,14 @@
 use belay_api::gates::WaitReason;
 use jiff::Timestamp;
 
-use super::{Move, denial};
+use super::{ImageChange, denial};
 use crate::{
     annotations::is_gitops,
     history::name,
     message::Message,
-    observed::{HeldBy, Refusal, Refused},
+    observed::{Refusal, Refused},
     plan::{
-        Intent, Outcome,
+        Intent, StageOutcome,
         findings::{Findings, Progress, Stall, gitops_message},
         pause,
         target::Target,
@@ -40,29 +40,40 @@ pub(super) enum ApplyObstacle {
     Failed { message: String, retry: Timestamp },
 }
 
+/// How to send an apply again that the API server has refused.
+#[derive(PartialEq, Eq)]
+pub(super) enum Retry {
+    Unforced,
+    Forced,
+}
+
 /// A dry run is needed only if something depends on the apply before it is made: other members, a
 /// migration or a KEDA pause. Otherwise the apply itself is the test.
 pub(super) fn needs_dry_run(target: &Target<'_>) -> bool {
     !target.peers.is_empty() || target.config.before.is_some() || pause::will_pause(target)
 }
 
-/// Builds the apply for a move.
-pub(super) fn check(target: &Target<'_>, change: &Move<'_>) -> Result<Intent, ApplyObstacle> {
+/// Builds the apply for a change of images.
+pub(super) fn check(
+    target: &Target<'_>,
+    change: &ImageChange<'_>,
+) -> Result<Intent, ApplyObstacle> {
     if let Some(manager) = target.gitops() {
         return Err(ApplyObstacle::GitOps(manager.to_owned()));
     }
-    if let Some(other) = change
+
+    let mismatch = change
         .images
         .iter()
-        .find(|intended| !target.is_of_repository(&intended.container, &intended.image))
-    {
+        .find(|intended| !target.is_of_repository(&intended.container, &intended.image));
+    if let Some(other) = mismatch {
         let message = format!("{} is not of the target's repository", other.image);
         return Err(ApplyObstacle::Repository(message));
     }
 
-    let attempt = change.rollback.map(|(_, attempt)| attempt);
+    let attempt = change.rollback.map(|attempt| attempt.number);
     let force = match last_refusal(target, name(change.release), attempt) {
-        Some(refused) => retry(target, refused, &change.force_against)?,
+        Some(refused) => retry(target, refused, &change.force_against)? == Retry::Forced,
         None => false,
     };
 
@@ -93,31 +104,23 @@ pub(super) fn last_refusal<'a>(
     target.refused(release, attempt).filter(|refused| refused.generation == generation)
 }
 
-/// Whether to send a refused apply again with force, or why not to send it now.
+/// How to send a refused apply again, or why not to send it now.
 pub(super) fn retry(
     target: &Target<'_>,
     refused: &Refused,
     force_against: &[&str],
-) -> Result<bool, ApplyObstacle> {
+) -> Result<Retry, ApplyObstacle> {
     // A Rollback retries by counting a new attempt.
     let retry = refused.retry_time();
     let is_due = refused.attempt.is_none() && target.now >= retry;
     let is_dry_run = refused.attempt.is_none() && needs_dry_run(target);
 
     match &refused.cause {
-        Refusal::Conflict { managers } => {
-            let adopted = target.adopted_managers();
-            let may_force = |manager: &str| {
-                !is_gitops(manager)
-                    && (is_replaceable(target, manager)
-                        || adopted.contains(&manager)
-                        || force_against.contains(&manager))
-            };
-            let is_allowed =
-                !managers.is_empty() && managers.iter().all(|manager| may_force(manager));
-            if is_allowed { Ok(true) } else { Err(ApplyObstacle::Conflict(managers.clone())) }
+        Refusal::Conflict { managers } if may_force(target, managers, force_against) => {
+            Ok(Retry::Forced)
         }
-        Refusal::Denied { .. } | Refusal::Failed { .. } if is_due => Ok(false),
+        Refusal::Conflict { managers } => Err(ApplyObstacle::Conflict(managers.clone())),
+        Refusal::Denied { .. } | Refusal::Failed { .. } if is_due => Ok(Retry::Unforced),
         Refusal::Failed { message } if !is_dry_run || refused.times < MAX_FAILURES => {
             Err(ApplyObstacle::Failed { message: message.clone(), retry })
         }
@@ -127,34 +130,50 @@ pub(super) fn retry(
     }
 }
 
-/// Whether Belay may force an apply against this manager without anybody's permission.
-fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
-    let mut of_images = target.other_owners();
-    of_images.extend(target.joining().into_iter().flat_map(|container| target.owners(container)));
-    let of_annotation = &target.workload.annotation_held_by;
-    let is_manager = |owner: &&HeldBy| owner.manager == manager;
-
-    // After `kubectl rollout undo`, kubectl may still share Belay's own annotation, but no image.
-    if target.owns_images() && !of_images.iter().any(is_manager) {
-        return of_annotation.iter().any(|owner| is_manager(&owner));
-    }
-
-    let mut entries = of_images.into_iter().chain(of_annotation).filter(is_manager).peekable();
-    // If a person's tool has changed an image, `decide` has stopped the update already.
-    let tools = target.deployment_tools();
-    let is_tool = |owner: &HeldBy| tools.may_lose_image(&owner.manager, owner.applies);
-
-    // The API server gives this manager every field after `managedFields` were cleared.
-    manager == belay_ownership::BEFORE_FIRST_APPLY
-        || (entries.peek().is_some() && entries.all(is_tool))
+/// Whether Belay may force a conflict with all of these field managers.
+fn may_force(target: &Target<'_>, managers: &[String], force_against: &[&str]) -> bool {
+    let adopted = target.adopted_managers();
+    !managers.is_empty()
+        && managers.iter().map(String::as_str).all(|manager| {
+            !is_gitops(manager)
+                && (is_replaceable(target, manager)
+                    || adopted.contains(&manager)
+                    || force_against.contains(&manager))
+        })
 }
 
-/// Reports why a move that is not a Rollback waits.
+/// Whether Belay may force an apply against this manager without anybody's permission.
+fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
+    let mut image_entries = target.other_owners();
+    image_entries.extend(
+        target.joining_containers().into_iter().flat_map(|container| target.owners(container)),
+    );
+    image_entries.retain(|owner| owner.manager == manager);
+    let mut annotation_entries =
+        target.workload.annotation_held_by.iter().filter(|owner| owner.manager == manager);
+
+    // After `kubectl rollout undo`, kubectl may still share Belay's own annotation, but no image.
+    if target.owns_images() && image_entries.is_empty() {
+        return annotation_entries.next().is_some();
+    }
+    // The API server gives this manager every field after `managedFields` were cleared.
+    if manager == belay_ownership::BEFORE_FIRST_APPLY {
+        return true;
+    }
+
+    // If a person's tool has changed an image, `decide` has stopped the update already.
+    let tools = target.deployment_tools();
+    let mut entries = image_entries.into_iter().chain(annotation_entries).peekable();
+    entries.peek().is_some()
+        && entries.all(|owner| tools.may_lose_image(&owner.manager, owner.applies))
+}
+
+/// Reports why a change that is not a Rollback waits.
 pub(super) fn report(
     target: &Target<'_>,
     obstacle: ApplyObstacle,
     findings: &mut Findings,
-) -> Outcome {
+) -> StageOutcome {
     match obstacle {
         ApplyObstacle::GitOps(manager) => {
             findings.stall(Stall::GitOpsPreventsMove, gitops_message(&manager));
@@ -178,10 +197,10 @@ pub(super) fn report(
         ApplyObstacle::Failed { message, retry } => {
             findings.progress(Progress::ApplyFailed, message);
             findings.wait_until(WaitReason::ApiBackoff, retry);
-            return Outcome::Preparing;
+            return StageOutcome::Preparing;
         }
     }
-    Outcome::Idle
+    StageOutcome::Idle
 }
 
 /// The status keeps showing a refusal while Belay retries the apply.
@@ -192,8 +211,8 @@ pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Fi
             _ => message.into(),
         };
         findings.stall(stall, message);
-    } else if let Some(Refusal::Failed { message }) =
-        last_refusal(target, release, None).map(|refused| &refused.cause)
+    } else if let Some(refused) = last_refusal(target, release, None)
+        && let Refusal::Failed { message } = &refused.cause
     {
         findings.progress(Progress::ApplyFailed, message);
     }

@@ -37,7 +37,8 @@ pub(super) fn check(
             "it is not the Release that was replaced"
         }
         Reason::FirstPin if !target.is_unpinned() => "the workload is pinned already",
-        // An update needs no check, because `Move::update` demands that the gates have cleared it.
+        // An update needs no check, because `ImageChange::update` demands that the gates have
+        // cleared it.
         Reason::Update | Reason::Rollback | Reason::Restore | Reason::Repair | Reason::FirstPin => {
             return Ok(());
         }

@@ -1,4 +1,7 @@
 //! Stores a candidate as a Release with its images, before they are applied.
+//!
+//! The Release records the digests that the registry had. So an approval applies to known images,
+//! and Belay notices when somebody moves a tag afterwards.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -11,8 +14,8 @@ use belay_api::{
 };
 
 use super::{
-    Check, Move, dry_run,
-    image::{self, Checked},
+    Check, ImageChange, dry_run,
+    image::{self, CheckedImage},
     migration_image, ownership,
 };
 use crate::{
@@ -21,7 +24,7 @@ use crate::{
     history::{activations, images, last_activation, next_ordinal},
     image::ImageRef,
     plan::{
-        IntendedImage, Outcome, Step, approval,
+        IntendedImage, StageOutcome, Step, approval,
         common::objects::{put_condition, write_block, write_release},
         decide::{Cleared, concurrency_gate},
         findings::{Findings, Stall},
@@ -41,7 +44,7 @@ pub(super) fn for_candidate<'a>(
     cleared: &Cleared,
     force_against: Option<&'a str>,
     findings: &mut Findings,
-) -> Check<Move<'a>> {
+) -> Check<ImageChange<'a>> {
     let candidate = cleared.candidate();
     let images = next_images(target, candidate, findings)?;
     let name = target.release_name(&candidate.tag);
@@ -51,25 +54,27 @@ pub(super) fn for_candidate<'a>(
     if let Some(refused) = ownership::last_refusal(target, &name, None)
         && let Err(obstacle) = ownership::retry(target, refused, &force_against)
     {
-        findings
-            .want(images.first().map(|first| first.image.clone()).unwrap_or_default(), Some(name));
+        let first_image = images.first().map(|first| first.image.clone()).unwrap_or_default();
+        findings.want(first_image, Some(name));
         return Break(ownership::report(target, obstacle, findings));
     }
 
     let release = store(target, candidate, images, findings)?;
-    let mut change = Move::update(target, cleared, release);
+    let mut change = ImageChange::update(target, cleared, release);
     change.force_against = force_against;
     dry_run::check(target, &change, findings)?;
 
-    let unready = group::unready_member(target, &candidate.tag);
-    let unready = unready.map(|message| (Gate::WaitingForGroup, message));
-    if let Some((gate, message)) = unready.or_else(|| concurrency_gate(target, findings)) {
+    if let Some(message) = group::unready_member(target, &candidate.tag) {
+        findings.gate(&candidate.tag, Gate::WaitingForGroup, message);
+        return Break(StageOutcome::Idle);
+    }
+    if let Some((gate, message)) = concurrency_gate(target, findings) {
         findings.gate(&candidate.tag, gate, message);
-        return Break(Outcome::Idle);
+        return Break(StageOutcome::Idle);
     }
 
     let job = match migration::gate(target, release, findings) {
-        Break(Outcome::Write(Step::WriteJob(write))) => {
+        Break(StageOutcome::Write(Step::WriteJob(write))) => {
             Some(migration_image::check_job(target, candidate, release, *write, findings)?)
         }
         Break(outcome) => return Break(outcome),
@@ -77,9 +82,11 @@ pub(super) fn for_candidate<'a>(
     };
 
     dry_run::confirm(target, &candidate.tag, findings)?;
-    let step = job.map(|write| Step::WriteJob(Box::new(write)));
-    match step.or_else(|| use_allow(target, release, candidate)) {
-        Some(step) => Break(Outcome::Write(step)),
+    if let Some(write) = job {
+        return Break(StageOutcome::Write(Step::WriteJob(Box::new(write))));
+    }
+    match use_allow(target, release, candidate) {
+        Some(step) => Break(StageOutcome::Write(step)),
         None => Continue(change),
     }
 }
@@ -90,13 +97,13 @@ pub(super) fn offer(
     target: &Target<'_>,
     waiting: &[Candidate],
     findings: &mut Findings,
-) -> Outcome {
-    let mut outcome = Outcome::Idle;
+) -> StageOutcome {
+    let mut outcome = StageOutcome::Idle;
     for candidate in waiting.iter().filter(|candidate| !is_offered(target, candidate)) {
         let Continue(images) = next_images(target, candidate, findings) else { continue };
         match store(target, candidate, images, findings) {
-            Break(write @ Outcome::Write(_)) => return write,
-            Break(Outcome::Undecided) => outcome = Outcome::Undecided,
+            Break(write @ StageOutcome::Write(_)) => return write,
+            Break(StageOutcome::Undecided) => outcome = StageOutcome::Undecided,
             _ => {}
         }
     }
@@ -105,16 +112,19 @@ pub(super) fn offer(
 
 /// Whether a candidate's Release has its images, and asks for approval exactly if it should.
 fn is_offered(target: &Target<'_>, candidate: &Candidate) -> bool {
-    target.release_of(&candidate.tag).is_some_and(|release| {
-        !images(release).is_empty()
-            && approval::is_requested(release) == request(target, release, candidate).is_some()
-    })
+    let Some(release) = target.release_of(&candidate.tag) else { return false };
+    !images(release).is_empty()
+        && approval::is_requested(release) == approval_request(target, release, candidate).is_some()
 }
 
 /// The message of the Release's request for approval; `None` if it makes no request. The message is
 /// empty unless it explains why an earlier approval no longer counts. During a hold an existing
 /// request stays, but a new one is made only to report such an approval.
-fn request(target: &Target<'_>, release: &Release, candidate: &Candidate) -> Option<String> {
+fn approval_request(
+    target: &Target<'_>,
+    release: &Release,
+    candidate: &Candidate,
+) -> Option<String> {
     let why_void = || approval::of(target).remove(candidate.tag.as_str())?.void;
     match candidate.gate? {
         Gate::Approval => Some(why_void().unwrap_or_default()),
@@ -149,22 +159,17 @@ fn store<'a>(
 
     let first_image = checked.first().map(|first| first.image.as_str()).unwrap_or_default();
     let name = target.release_name(&candidate.tag);
-    // The status's `wanted` names only a version that may start, not one that waits at a gate.
-    let report_wanted = |findings: &mut Findings| {
-        if candidate.gate.is_none() {
-            findings.want(first_image.to_owned(), Some(name.clone()));
-        }
-    };
 
     let Some(release) = target.history.release(&name) else {
-        report_wanted(findings);
+        report_wanted(candidate, first_image, &name, findings);
         if target.is_name_taken(&name) {
             let message = format!("a Release of another target is called {name}");
             return stall(Stall::ReleaseNameTaken, message, findings);
         }
+
         let labels = registry::labels(target, first_image);
         let step = create_release(target, &candidate.tag, Origin::Source, labels, findings);
-        return Break(Outcome::Write(step));
+        return Break(StageOutcome::Write(step));
     };
 
     if !is_of_same_source(target, release) {
@@ -176,20 +181,27 @@ fn store<'a>(
     {
         findings.note(Note::TagMoved, &message);
         findings.gate(&candidate.tag, Gate::TagMoved, message);
-        return Break(Outcome::Idle);
+        return Break(StageOutcome::Idle);
     }
 
-    report_wanted(findings);
+    report_wanted(candidate, first_image, &name, findings);
     if candidate.gate.is_some()
         && (images(release).is_empty() || migration_image::was_waiting(target, candidate))
     {
-        let own: Vec<_> = checked.iter().map(|checked| checked.image.as_str()).collect();
-        migration_image::record_for_offer(target, candidate, release, &own, findings)?;
+        let release_images: Vec<_> = checked.iter().map(|checked| checked.image.as_str()).collect();
+        migration_image::record_for_offer(target, candidate, release, &release_images, findings)?;
     }
     if let Some(step) = store_images(target, release, candidate, &checked) {
-        return Break(Outcome::Write(step));
+        return Break(StageOutcome::Write(step));
     }
     Continue(release)
+}
+
+/// The status's `wanted` names only a version that may start, not one that waits at a gate.
+fn report_wanted(candidate: &Candidate, image: &str, release: &str, findings: &mut Findings) {
+    if candidate.gate.is_none() {
+        findings.want(image.to_owned(), Some(release.to_owned()));
+    }
 }
 
 /// Whether an existing Release stands for the same version as the candidate of that name.
@@ -204,7 +216,7 @@ fn is_of_same_source(target: &Target<'_>, release: &Release) -> bool {
 
 fn stall<T>(stall: Stall, message: String, findings: &mut Findings) -> Check<T> {
     findings.stall(stall, message);
-    Break(Outcome::Idle)
+    Break(StageOutcome::Idle)
 }
 
 /// Says that a candidate's tag points to another digest than its Release has recorded.
@@ -212,7 +224,7 @@ fn moved_tag(
     target: &Target<'_>,
     release: &Release,
     candidate: &Candidate,
-    checked: &Checked,
+    checked: &CheckedImage,
 ) -> Option<String> {
     // A Release that has only been waiting has never used its digest, so the tag may move. The new
     // digest then needs its own approval.
@@ -224,41 +236,61 @@ fn moved_tag(
     }
 
     // The same release may have run as another variant, which has another digest.
-    let tag = |image: &str| Some(image.parse::<ImageRef>().ok()?.tag()?.to_owned());
     let old = target.image_in(release, &checked.container)?;
-    if tag(&old.asked) != tag(&checked.image) {
+    if image_tag(&old.asked) != image_tag(&checked.image) {
         return None;
     }
 
     let before = old.digest.as_ref()?;
-    let now = checked.digest.as_ref().filter(|now| *now != before)?;
+    let now = checked.digest.as_ref()?;
+    if now == before {
+        return None;
+    }
     Some(format!("{} pointed to {before} and now points to {now}", candidate.tag))
+}
+
+fn image_tag(image: &str) -> Option<String> {
+    let image = image.parse::<ImageRef>().ok()?;
+    image.tag().map(str::to_owned)
+}
+
+/// A container's image as its Release records it. What the Release already knows about the image
+/// stays.
+fn container_image(
+    release: &Release,
+    container: &ContainerName,
+    checked: &CheckedImage,
+) -> ContainerImage {
+    let container = container.to_string();
+    let old = images(release).iter().find(|old| old.container == container);
+    let unchanged = old.filter(|old| old.asked == checked.image);
+    ContainerImage {
+        container,
+        asked: checked.image.clone(),
+        stored: unchanged.and_then(|old| old.stored.clone()),
+        digest: checked.digest.clone().or_else(|| old?.digest.clone()),
+    }
 }
 
 fn store_images(
     target: &Target<'_>,
     release: &Release,
     candidate: &Candidate,
-    checked: &[Checked],
+    checked: &[CheckedImage],
 ) -> Option<Step> {
-    let image = |container: &ContainerName| {
-        let checked =
-            checked.iter().find(|checked| checked.container == *target.leader(container))?;
-        let container = container.to_string();
-        let old = images(release).iter().find(|old| old.container == container);
-        Some(ContainerImage {
-            container,
-            asked: checked.image.clone(),
-            stored: old.filter(|old| old.asked == checked.image).and_then(|old| old.stored.clone()),
-            digest: checked.digest.clone().or_else(|| old?.digest.clone()),
-        })
-    };
-
     let mut status = release.status.clone().unwrap_or_default();
     status.signature = Some(release.config().signature().as_str().to_owned());
     status.repository_id = target.repository_id().or(status.repository_id);
-    status.images = target.config.containers.iter().filter_map(image).collect();
-    if let Some(message) = request(target, release, candidate) {
+
+    status.images.clear();
+    for container in &target.config.containers {
+        let leader = target.leader(container);
+        if let Some(image) = checked.iter().find(|image| image.container == *leader) {
+            status.images.push(container_image(release, container, image));
+        }
+    }
+
+    if let Some(message) = approval_request(target, release, candidate) {
         let requested = ApprovalRequestedReason::Approval;
         put_condition(
             &mut status.conditions,
@@ -274,6 +306,7 @@ fn store_images(
     if release.status.as_ref() == Some(&status) || target.history.is_active(release) {
         return None;
     }
+
     if candidate.gate.is_none() && pause::will_pause(target) {
         let pausing = ReleaseState::from(ReleaseReadyReason::Pausing);
         put_condition(&mut status.conditions, pausing, ConditionStatus::Unknown, "", target.now);
@@ -285,7 +318,9 @@ fn store_images(
 /// candidate, that the candidate's next activation is that one use.
 fn use_allow(target: &Target<'_>, release: &Release, candidate: &Candidate) -> Option<Step> {
     let ordinal = next_ordinal(activations(release));
-    let allowed = Some(Allowed { value: target.allowed()?.to_owned(), ordinal });
+    let value = target.allowed()?.to_owned();
+    let allowed = Some(Allowed { value, ordinal });
+
     let rank = target.rank_of_tag(&candidate.tag);
     let (blocked, block) = target.blocks().find(|(_, block)| {
         target.covers(block, &candidate.tag, &rank) && block.allowed != allowed

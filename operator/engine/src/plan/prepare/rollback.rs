@@ -4,11 +4,11 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{Release, Rollback, gates::WaitReason, reasons::Rejection};
 
-use super::{ApplyObstacle, Check, Move};
+use super::{ApplyObstacle, Check, ImageChange, change::RollbackAttempt};
 use crate::{
     history::{attempts, created, is_system, tag},
     plan::{
-        Lookup, Outcome,
+        Lookup, StageOutcome,
         common::rollback_status::{MAX_ATTEMPTS, RollbackEnd},
         findings::Findings,
         source::registry::{Recheck, avoids_gone_images, recheck},
@@ -22,12 +22,13 @@ pub(super) fn attempt<'a>(
     rollback: &'a Rollback,
     to: &'a Release,
     findings: &mut Findings,
-) -> Check<Move<'a>> {
-    let Some(attempt) = attempts(rollback).filter(|count| *count != 0) else {
-        return Break(Outcome::Write(target.history.count_attempt(rollback, 1)));
-    };
+) -> Check<ImageChange<'a>> {
+    let number = attempts(rollback).unwrap_or(0);
+    if number == 0 {
+        return Break(StageOutcome::Write(target.history.count_attempt(rollback, 1)));
+    }
 
-    let mut change = Move::rollback(target, rollback, attempt, to);
+    let mut change = ImageChange::rollback(target, RollbackAttempt { rollback, number }, to);
     if !is_system(rollback) {
         // By creating the Rollback, the user chose to replace the images that were live at that
         // time. So Belay may force against their managers, but not against one that wrote later.
@@ -40,11 +41,12 @@ pub(super) fn attempt<'a>(
     if rollback.spec.force && !is_system(rollback) {
         return Continue(change);
     }
+
     match recheck(target, rollback, to) {
         Recheck::Deployable(images) => change.images = images,
         Recheck::Ask(image) => {
             findings.look_up(Lookup::Image(image));
-            return Break(Outcome::Undecided);
+            return Break(StageOutcome::Undecided);
         }
         // The nodes may still have the image that the user asks for.
         Recheck::Gone if !avoids_gone_images(target, rollback) => {}
@@ -52,7 +54,7 @@ pub(super) fn attempt<'a>(
             let message = format!("the registry does not have the image of {} any more", tag(to));
             let step =
                 target.history.end_rollback(rollback, &RollbackEnd::failed(message), findings);
-            return Break(Outcome::Write(step));
+            return Break(StageOutcome::Write(step));
         }
     }
     Continue(change)
@@ -61,11 +63,11 @@ pub(super) fn attempt<'a>(
 /// Ends the Rollback because of an obstacle, or starts its next attempt if the obstacle may pass.
 pub(super) fn fail(
     target: &Target<'_>,
-    rollback: &Rollback,
-    attempt: i32,
+    attempt: RollbackAttempt<'_>,
     obstacle: ApplyObstacle,
     findings: &mut Findings,
-) -> Outcome {
+) -> StageOutcome {
+    let RollbackAttempt { rollback, number } = attempt;
     let end = match obstacle {
         ApplyObstacle::GitOps(_) => RollbackEnd::rejected(Rejection::ManagedByGitOps),
         ApplyObstacle::Conflict(managers) => {
@@ -75,17 +77,18 @@ pub(super) fn fail(
         | ApplyObstacle::Repository(message)
         | ApplyObstacle::Denied { message, .. } => RollbackEnd::failed(message),
         ApplyObstacle::Failed { message, .. } => {
-            let next =
-                rollback.status.as_ref().and_then(|status| status.next_attempt_time.as_ref());
-            if let Some(next) = next.filter(|next| target.now < next.0) {
+            if let Some(status) = &rollback.status
+                && let Some(next) = &status.next_attempt_time
+                && target.now < next.0
+            {
                 findings.wait_until(WaitReason::RollbackBackoff, next.0);
-                return Outcome::Preparing;
+                return StageOutcome::Preparing;
             }
-            if attempt < MAX_ATTEMPTS {
-                return Outcome::Write(target.history.count_attempt(rollback, attempt + 1));
+            if number < MAX_ATTEMPTS {
+                return StageOutcome::Write(target.history.count_attempt(rollback, number + 1));
             }
             RollbackEnd::failed(message)
         }
     };
-    Outcome::Write(target.history.end_rollback(rollback, &end, findings))
+    StageOutcome::Write(target.history.end_rollback(rollback, &end, findings))
 }

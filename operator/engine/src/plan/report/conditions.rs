@@ -23,7 +23,7 @@ use crate::{
     judge::RolloutState,
     message::Message,
     plan::{
-        Outcome,
+        StageOutcome,
         findings::{Conclusions, Progress},
         rollout::{Rollout, Service},
         target::Target,
@@ -32,70 +32,90 @@ use crate::{
 };
 
 /// The condition `Ready`.
-struct Ready {
+struct ReadyCondition {
     status: ConditionStatus,
     reason: TargetReadyReason,
     message: String,
 }
 
-impl Ready {
+impl ReadyCondition {
     fn new(status: ConditionStatus, reason: TargetReadyReason, message: impl Into<String>) -> Self {
         Self { status, reason, message: message.into() }
+    }
+}
+
+/// The condition `Held`.
+struct HeldCondition {
+    reason: HeldReason,
+    message: String,
+}
+
+impl HeldCondition {
+    /// `record` says who has set the hold.
+    fn on_hold(text: String, record: Option<&HoldRecord>) -> Self {
+        let message = match record {
+            Some(record) => format!("{text} {record}"),
+            None => text,
+        };
+        Self { reason: HeldReason::OnHold, message }
     }
 }
 
 /// The conditions that need a valid target.
 pub(super) struct TargetHealth {
     /// A failed read or a stall overrides it.
-    ready: Ready,
-    held: Option<(HeldReason, String)>,
-    is_observed: bool,
+    ready: ReadyCondition,
+    held: Option<HeldCondition>,
+    is_in_observe_mode: bool,
+}
+
+impl TargetHealth {
+    /// The health of a workload for which no [`Target`] could be built.
+    pub(super) fn unknown() -> Self {
+        let ready = ReadyCondition::new(Unknown, TargetReadyReason::Unknown, "");
+        Self { ready, held: None, is_in_observe_mode: false }
+    }
 }
 
 pub(super) fn build(
-    found: &Conclusions,
-    health: Option<TargetHealth>,
+    conclusions: &Conclusions,
+    health: TargetHealth,
     stored: Option<&TargetStatus>,
     now: Timestamp,
 ) -> Vec<Condition> {
-    let stall = found.stall.as_ref().map(|(stall, message)| (stall, message.to_string()));
-    let is_observed = health.as_ref().is_some_and(|health| health.is_observed);
-    let (ready, held) = health.map(|health| (health.ready, health.held)).unzip();
-    let ready = match (&found.unknown, &stall) {
-        (Some(why), _) => Ready::new(Unknown, TargetReadyReason::Unknown, why),
-        (None, Some((_, message))) => Ready::new(False, TargetReadyReason::Stalled, message),
-        (None, None) => {
-            ready.unwrap_or_else(|| Ready::new(Unknown, TargetReadyReason::Unknown, ""))
-        }
+    let stall = conclusions.stall.as_ref().map(|(stall, message)| (stall, message.to_string()));
+    let ready = if let Some(why) = &conclusions.unknown {
+        ReadyCondition::new(Unknown, TargetReadyReason::Unknown, why)
+    } else if let Some((_, message)) = &stall {
+        ReadyCondition::new(False, TargetReadyReason::Stalled, message)
+    } else {
+        health.ready
     };
 
-    let condition = |state: TargetState, status, message: &str| {
-        state.condition(status, message, None, Time(now))
-    };
-    let mut summary = condition(ready.reason.into(), ready.status, &ready.message);
+    let mut summary = condition(ready.reason, ready.status, &ready.message, now);
     // Belay judges nothing in this mode, so the progress would never end.
-    if is_observed && ready.reason == TargetReadyReason::Progressing {
+    if health.is_in_observe_mode && ready.reason == TargetReadyReason::Progressing {
         summary.reason = PassiveReason::Observed.to_string();
         "Belay does not change the workload".clone_into(&mut summary.message);
     }
-    let progressing = match &found.progress {
-        Some((progress, message)) => condition(progress.reason().into(), True, message),
-        None => condition(ProgressingReason::Idle.into(), False, ""),
+    let progressing = match &conclusions.progress {
+        Some((progress, message)) => condition(progress.reason(), True, message, now),
+        None => condition(ProgressingReason::Idle, False, "", now),
     };
 
     let mut conditions = vec![summary, progressing];
     if let Some((stall, message)) = stall {
-        conditions.push(condition(stall.reason().into(), True, &message));
+        conditions.push(condition(stall.reason(), True, &message, now));
     }
-    if let Some((reason, message)) = held.flatten() {
-        conditions.push(condition(reason.into(), True, &message));
+    if let Some(held) = health.held {
+        conditions.push(condition(held.reason, True, &held.message, now));
     }
-    if let Some((_, message)) = &found.stall
+    if let Some((_, message)) = &conclusions.stall
         && let Some(command) = next_command(message, stored)
     {
         conditions.push(Note::NextCommand.condition(True, command, None, Time(now)));
     }
-    for (note, message) in found.notes.values() {
+    for (note, message) in conclusions.notes.values() {
         conditions.push(note.condition(True, &message.to_string(), None, Time(now)));
     }
 
@@ -103,6 +123,15 @@ pub(super) fn build(
         keep_transition_times(&mut conditions, &stored.conditions, now);
     }
     conditions
+}
+
+fn condition(
+    reason: impl Into<TargetState>,
+    status: ConditionStatus,
+    message: &str,
+    now: Timestamp,
+) -> Condition {
+    reason.into().condition(status, message, None, Time(now))
 }
 
 fn keep_transition_times(conditions: &mut [Condition], stored: &[Condition], now: Timestamp) {
@@ -137,44 +166,51 @@ fn next_command<'a>(stall: &'a Message, stored: Option<&'a TargetStatus>) -> Opt
 pub(super) fn health(
     target: &Target<'_>,
     rollout: &Rollout,
-    outcome: &Outcome,
-    found: &Conclusions,
+    outcome: &StageOutcome,
+    conclusions: &Conclusions,
 ) -> TargetHealth {
     let held = held(target);
-    let is_leaving = matches!(found.progress, Some((Progress::RollingBack | Progress::Pausing, _)));
-    let ready = if let (Some(active), Service::Failing(cause)) = (target.active, &rollout.service)
+    let is_leaving =
+        matches!(conclusions.progress, Some((Progress::RollingBack | Progress::Pausing, _)));
+    let ready = if let Some(active) = target.active
+        && let Service::Failing(cause) = &rollout.service
         && !is_leaving
     {
         let message = format!("{} was healthy, but {cause}", tag(active));
-        Ready::new(False, TargetReadyReason::Failed, message)
-    } else if let Some((_, message)) = &held {
-        Ready::new(Unknown, TargetReadyReason::Held, message)
-    } else if let Some((_, message)) = &found.progress {
-        Ready::new(Unknown, TargetReadyReason::Progressing, message)
+        ReadyCondition::new(False, TargetReadyReason::Failed, message)
+    } else if let Some(held) = &held {
+        ReadyCondition::new(Unknown, TargetReadyReason::Held, &held.message)
+    } else if let Some((_, message)) = &conclusions.progress {
+        ReadyCondition::new(Unknown, TargetReadyReason::Progressing, message)
     } else if matches!(rollout.service, Service::Starting) {
-        Ready::new(Unknown, TargetReadyReason::Progressing, "its pods are not available yet")
-    } else if !matches!(outcome, Outcome::Write(_))
+        ReadyCondition::new(
+            Unknown,
+            TargetReadyReason::Progressing,
+            "its pods are not available yet",
+        )
+    } else if !outcome.is_write()
         && let Some(ready) = settled(target, rollout)
     {
         ready
     } else {
-        Ready::new(Unknown, TargetReadyReason::Progressing, "")
+        ReadyCondition::new(Unknown, TargetReadyReason::Progressing, "")
     };
-    TargetHealth { ready, held, is_observed: target.config.mode == Mode::Observe }
+    TargetHealth { ready, held, is_in_observe_mode: target.config.mode == Mode::Observe }
 }
 
 /// `Ready` of a target with nothing under way.
-fn settled(target: &Target<'_>, rollout: &Rollout) -> Option<Ready> {
+fn settled(target: &Target<'_>, rollout: &Rollout) -> Option<ReadyCondition> {
     let Some(active) = target.active else {
+        if !target.has_history() {
+            return None;
+        }
         let message = format!("no Release names {}, which runs", target.live_image());
-        return target
-            .has_history()
-            .then(|| Ready::new(Unknown, TargetReadyReason::Unknown, message));
+        return Some(ReadyCondition::new(Unknown, TargetReadyReason::Unknown, message));
     };
 
     match rollout.state.as_ref()? {
         RolloutState::Failed(failure) => {
-            Some(Ready::new(False, TargetReadyReason::Failed, &failure.message))
+            Some(ReadyCondition::new(False, TargetReadyReason::Failed, &failure.message))
         }
         RolloutState::Healthy | RolloutState::ScaledToZero => {
             let reason = if replaced_a_failure(target, active) {
@@ -187,7 +223,7 @@ fn settled(target: &Target<'_>, rollout: &Rollout) -> Option<Ready> {
             } else {
                 "is in place; there are no replicas"
             };
-            Some(Ready::new(True, reason, format!("{} {state}", tag(active))))
+            Some(ReadyCondition::new(True, reason, format!("{} {state}", tag(active))))
         }
         RolloutState::Rolling { .. } | RolloutState::Paused | RolloutState::Baking { .. } => None,
     }
@@ -195,40 +231,28 @@ fn settled(target: &Target<'_>, rollout: &Rollout) -> Option<Ready> {
 
 /// Whether a Rollback from a failed Release made this one active.
 fn replaced_a_failure(target: &Target<'_>, active: &Release) -> bool {
-    target.history.rollback_to(active).is_some_and(|rollback| {
-        is_system(rollback)
-            || target
-                .blocks()
-                .any(|(release, block)| must_roll_back(release) && block.went_back_to(tag(active)))
-    })
+    let Some(rollback) = target.history.rollback_to(active) else { return false };
+    is_system(rollback)
+        || target
+            .blocks()
+            .any(|(release, block)| must_roll_back(release) && block.went_back_to(tag(active)))
 }
 
-/// The reason and the message of the condition `Held`, if the target is held or its namespace is
-/// frozen.
-fn held(target: &Target<'_>) -> Option<(HeldReason, String)> {
-    let with_author = |text: String, record: Option<&HoldRecord>| match record {
-        Some(record) => format!("{text} {record}"),
-        None => text,
-    };
-
+/// The condition `Held`, if the target is held or its namespace is frozen.
+fn held(target: &Target<'_>) -> Option<HeldCondition> {
     let Some(hold) = &target.config.hold else {
         if !target.config.is_frozen {
             return None;
         }
         let frozen = format!("the namespace {} is frozen", target.observed.namespace);
-        return Some((
-            HeldReason::OnHold,
-            with_author(frozen, target.neighbours.frozen_by.as_ref()),
-        ));
+        return Some(HeldCondition::on_hold(frozen, target.neighbours.frozen_by.as_ref()));
     };
 
     let record = target.hold_record();
     Some(match hold {
-        Hold::Here => {
-            (HeldReason::OnHold, with_author("updates are held".to_owned(), record.as_ref()))
-        }
+        Hold::Here => HeldCondition::on_hold("updates are held".to_owned(), record.as_ref()),
         Hold::Tag(tag) if !target.is_held_elsewhere() => {
-            (HeldReason::OnHold, with_author(format!("held at {tag}"), record.as_ref()))
+            HeldCondition::on_hold(format!("held at {tag}"), record.as_ref())
         }
         Hold::Tag(tag) => {
             let advice = match target.rollback_command(Some(tag)) {
@@ -236,7 +260,8 @@ fn held(target: &Target<'_>) -> Option<(HeldReason, String)> {
                 None => "a hold moves nothing by itself".to_owned(),
             };
             let by = record.map(|record| format!(" ({record})")).unwrap_or_default();
-            (HeldReason::Mismatch, format!("held at {tag}{by}, which is not running; {advice}"))
+            let message = format!("held at {tag}{by}, which is not running; {advice}");
+            HeldCondition { reason: HeldReason::Mismatch, message }
         }
     })
 }

@@ -1,4 +1,4 @@
-//! Stage 4: assembles the plan, with the ReleaseTarget's whole status.
+//! Assembles the plan, with the ReleaseTarget's whole status.
 
 mod conditions;
 mod demand;
@@ -12,8 +12,9 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
+use self::conditions::TargetHealth;
 use super::{
-    Outcome, Plan,
+    Plan, StageOutcome,
     findings::{Findings, Stall},
     rollout::Rollout,
     target::Target,
@@ -27,7 +28,7 @@ use crate::{
 pub(super) fn report(
     target: &Target<'_>,
     rollout: &Rollout,
-    outcome: Outcome,
+    outcome: StageOutcome,
     mut findings: Findings,
 ) -> Plan {
     notes::add(target, &mut findings);
@@ -38,25 +39,28 @@ pub(super) fn report(
     let is_guess = target.neighbours.accuracy != Accuracy::Exact
         && (conclusions.waits_at(Gate::FailedElsewhere)
             || conclusions.waits_at(Gate::ConcurrencyLimit));
-    let status = if is_guess || matches!(outcome, Outcome::Undecided) {
+    let status = if is_guess || matches!(outcome, StageOutcome::Undecided) {
         None
     } else {
         Some(Box::new(status::build(target, rollout, &outcome, &conclusions)))
     };
-    let (pods, demand) = demand::of(target, rollout, &outcome, &conclusions);
+    let pods = demand::watches_pods(target, rollout, &outcome, &conclusions);
+    let demand = demand::build(target, rollout, &outcome, &conclusions, pods);
 
     let step = match outcome {
-        Outcome::Write(step) => Some(step),
-        Outcome::Undecided | Outcome::Preparing | Outcome::Idle => None,
+        StageOutcome::Write(step) => Some(step),
+        StageOutcome::Undecided | StageOutcome::Preparing | StageOutcome::Idle => None,
     };
-    let is_at_rest = step.is_none()
-        && target.config.mode == Mode::Apply
-        && status.is_some()
-        && status.as_deref() == target.stored;
-    let mut idle_step = if step.is_none() { conclusions.plan.idle_step.clone() } else { None };
-    if idle_step.is_none() && is_at_rest {
-        idle_step = target.history.save_status();
-    }
+    let is_status_stored = status.is_some() && status.as_deref() == target.stored;
+    let idle_step = if step.is_some() {
+        None
+    } else if let Some(idle_step) = conclusions.plan.idle_step {
+        Some(idle_step)
+    } else if target.config.mode == Mode::Apply && is_status_stored {
+        target.history.save_status()
+    } else {
+        None
+    };
 
     Plan { step, idle_step, status, pods, demand, ..conclusions.plan }
 }
@@ -64,7 +68,7 @@ pub(super) fn report(
 /// Makes the ReleaseTarget name this operator, and changes nothing else in an existing one.
 pub(super) fn claim(target: &Target<'_>, findings: Findings) -> Plan {
     if target.stored.is_none() {
-        return report(target, &Rollout::default(), Outcome::Idle, findings);
+        return report(target, &Rollout::default(), StageOutcome::Idle, findings);
     }
 
     let status = status::identified(target.stored, target.workload, target.settings);
@@ -85,7 +89,7 @@ pub(super) fn invalid(
 
     let status = TargetStatus {
         waiting: None,
-        conditions: conditions::build(&conclusions, None, stored, now),
+        conditions: conditions::build(&conclusions, TargetHealth::unknown(), stored, now),
         ..status::identified(stored, workload, settings)
     };
     Plan { status: Some(Box::new(status)), ..conclusions.plan }
@@ -103,7 +107,8 @@ pub(super) fn unknown(
     findings.unknown(why);
 
     let mut status = status::identified(stored, workload, settings);
-    let new_conditions = conditions::build(&findings.conclude(), None, stored, now);
+    let new_conditions =
+        conditions::build(&findings.conclude(), TargetHealth::unknown(), stored, now);
     for old in std::mem::replace(&mut status.conditions, new_conditions) {
         match status.conditions.iter_mut().find(|new| new.type_ == old.type_) {
             Some(new) if new.type_ != "Ready" => *new = old,

@@ -61,7 +61,7 @@ fn note_change_by_admission(target: &Target<'_>, findings: &mut Findings) {
     }
 
     for image in images(active) {
-        let asked = target.written(active, image);
+        let asked = target.written_image(active, image);
         if let Some(stored) = &image.stored
             && asked != *stored
         {
@@ -73,7 +73,7 @@ fn note_change_by_admission(target: &Target<'_>, findings: &mut Findings) {
 
 /// Names the containers that are not followed, and those that join the next update.
 fn left_out(target: &Target<'_>) -> String {
-    let joining = target.joining();
+    let joining = target.joining_containers();
     let staying: Vec<_> =
         target.config.left_out.iter().filter(|name| !joining.contains(name)).collect();
 
@@ -89,27 +89,35 @@ fn left_out(target: &Target<'_>) -> String {
 
 fn unknown_annotations(target: &Target<'_>) -> String {
     let prefix = &target.settings.prefix;
-    let describe = |name: &String| {
-        let hint = nearest(name).map(|known| format!("; is {} meant?", prefix.key(known)));
-        format!("{prefix}/{name} is not a Belay annotation{}", hint.unwrap_or_default())
-    };
-    target.unknown_annotations.iter().map(describe).collect::<Vec<_>>().join("; ")
+    let mut clauses = Vec::new();
+    for name in &target.unknown_annotations {
+        let hint = match nearest(name) {
+            Some(known) => format!("; is {} meant?", prefix.key(known)),
+            None => String::new(),
+        };
+        clauses.push(format!("{prefix}/{name} is not a Belay annotation{hint}"));
+    }
+    clauses.join("; ")
 }
 
 /// The notes about selection. They stay as stored while the source has not answered.
 pub(super) fn about_selection(target: &Target<'_>, conclusions: &Conclusions) -> Vec<Condition> {
     let stored = target.stored.map(|stored| stored.conditions.as_slice()).unwrap_or_default();
-    let note = |note: Note, message: Option<String>| {
-        if target.versions().is_none() {
-            return find(stored, note.as_str()).cloned();
-        }
-        Some(note.condition(ConditionStatus::True, &message?, None, Time(target.now)))
-    };
+    let messages = [
+        (Note::TagFormDerived, derived_form(target)),
+        (Note::NextReleaseUnclear, conclusions.selection.unclear.clone()),
+        (Note::TagIsNoImage, conclusions.selection.no_images.clone()),
+    ];
 
-    let derived = note(Note::TagFormDerived, derived_form(target));
-    let unclear = note(Note::NextReleaseUnclear, conclusions.selection.unclear.clone());
-    let no_images = note(Note::TagIsNoImage, conclusions.selection.no_images.clone());
-    let mut notes: Vec<_> = derived.into_iter().chain(unclear).chain(no_images).collect();
+    let mut notes = Vec::new();
+    for (note, message) in messages {
+        if target.versions().is_none() {
+            notes.extend(find(stored, note.as_str()).cloned());
+        } else if let Some(message) = message {
+            notes.push(note.condition(ConditionStatus::True, &message, None, Time(target.now)));
+        }
+    }
+
     carry_transition_times(&mut notes, stored);
     notes
 }
@@ -126,7 +134,8 @@ fn derived_form(target: &Target<'_>) -> Option<String> {
     let Some(template) = form.template() else { return Some("unclear".to_owned()) };
     let is_derived = target.config.tag_template.is_none() && *template != TagTemplate::default();
     let text = if is_derived && target.config.repo.is_registry() {
-        format!("like {}", target.asked_image()?.tag()?)
+        let running = target.asked_image()?;
+        format!("like {}", running.tag()?)
     } else {
         template.to_string()
     };

@@ -13,10 +13,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::{conditions, notes};
 use crate::{
     block::Block,
-    history::{first_image, name, open_activation},
+    history::{name, open_activation},
     image::ImageRef,
     observed::{SourceAnswer, WorkloadFacts},
-    plan::{Outcome, findings::Conclusions, pause, rollout::Rollout, target::Target},
+    plan::{
+        StageOutcome,
+        findings::{Conclusions, ImageRevert, WantedImage},
+        pause,
+        rollout::Rollout,
+        target::Target,
+    },
     settings::Settings,
     text,
 };
@@ -24,26 +30,26 @@ use crate::{
 pub(super) fn build(
     target: &Target<'_>,
     rollout: &Rollout,
-    outcome: &Outcome,
-    found: &Conclusions,
+    outcome: &StageOutcome,
+    conclusions: &Conclusions,
 ) -> TargetStatus {
-    let health = conditions::health(target, rollout, outcome, found);
-    let mut conditions = conditions::build(found, Some(health), target.stored, target.now);
-    conditions.extend(notes::about_selection(target, found));
+    let health = conditions::health(target, rollout, outcome, conclusions);
+    let mut conditions = conditions::build(conclusions, health, target.stored, target.now);
+    conditions.extend(notes::about_selection(target, conclusions));
 
     TargetStatus {
         containers: target.config.containers.iter().map(ToString::to_string).collect(),
         current: current(target),
-        wanted: wanted(target, found),
-        candidates: candidates(target, outcome, found),
+        wanted: wanted(target, conclusions),
+        candidates: candidates(target, outcome, conclusions),
         active: target.active.map(|active| name(active).to_owned()),
         hold: target.config.hold.as_ref().map(|hold| hold.as_str().to_owned()),
         blocked: blocked(target),
-        reverts: reverts(target, found),
-        pause: pause::status(target, found.keeps_pause_status),
-        waiting: found
+        reverts: reverts(target, conclusions),
+        pause: pause::status(target, conclusions.keeps_pause_status),
+        waiting: conclusions
             .waiting
-            .map(|(reason, until)| Waiting { reason: reason.into(), until: until.map(Time) }),
+            .map(|wait| Waiting { reason: wait.reason.into(), until: wait.until.map(Time) }),
         forge: forge(target),
         conditions,
         ..identified(None, target.workload, target.settings)
@@ -75,20 +81,26 @@ fn current(target: &Target<'_>) -> Option<Current> {
         return None;
     }
 
-    let parsed = live.parse::<ImageRef>().ok();
-    let recorded_digest =
-        || target.image_in(target.active?, target.config.containers.first()?)?.digest.clone();
     let open = target.active.filter(|active| open_activation(active).is_some());
     Some(Current {
         image: Some(text::clipped(live.to_owned(), limits::IMAGE)),
         tag: shown_tag(target, live),
-        digest: parsed
-            .as_ref()
-            .and_then(ImageRef::digest)
-            .map(str::to_owned)
-            .or_else(recorded_digest),
+        digest: live_digest(target),
         release: open.map(|active| name(active).to_owned()),
     })
+}
+
+/// The digest in the live image, or else the one that the active Release has recorded.
+fn live_digest(target: &Target<'_>) -> Option<String> {
+    if let Ok(image) = target.live_image().parse::<ImageRef>()
+        && let Some(digest) = image.digest()
+    {
+        return Some(digest.to_owned());
+    }
+
+    let container = target.config.containers.first()?;
+    let recorded = target.image_in(target.active?, container)?;
+    recorded.digest.clone()
 }
 
 /// The image's tag, or its version if it is a digest of the fixed tag.
@@ -97,12 +109,10 @@ fn shown_tag(target: &Target<'_>, image: &str) -> Option<String> {
     target.config.repo.pinned_version(&image).or_else(|| image.tag().map(str::to_owned))
 }
 
-fn wanted(target: &Target<'_>, found: &Conclusions) -> Option<Wanted> {
-    let (image, release) = if let Some(wanted) = &found.wanted {
-        wanted.clone()
-    } else {
-        let active = target.active?;
-        (first_image(active)?.to_owned(), Some(name(active).to_owned()))
+fn wanted(target: &Target<'_>, conclusions: &Conclusions) -> Option<Wanted> {
+    let WantedImage { image, release } = match &conclusions.wanted {
+        Some(wanted) => wanted.clone(),
+        None => WantedImage::from_release(target.active?)?,
     };
     if image.is_empty() {
         return None;
@@ -115,11 +125,17 @@ fn wanted(target: &Target<'_>, found: &Conclusions) -> Option<Wanted> {
     Some(Wanted { image, tag, release, since: Some(since) })
 }
 
-fn candidates(target: &Target<'_>, outcome: &Outcome, found: &Conclusions) -> Vec<CandidateStatus> {
+fn candidates(
+    target: &Target<'_>,
+    outcome: &StageOutcome,
+    conclusions: &Conclusions,
+) -> Vec<CandidateStatus> {
     let stored = target.stored_candidates();
-    let selected = &found.selection.candidates;
+    let selected = &conclusions.selection.candidates;
     // Selection may not have run in this reconcile.
-    if selected.is_empty() && (!matches!(outcome, Outcome::Idle) || target.versions().is_none()) {
+    if selected.is_empty()
+        && (!matches!(outcome, StageOutcome::Idle) || target.versions().is_none())
+    {
         return stored.to_vec();
     }
 
@@ -131,7 +147,7 @@ fn candidates(target: &Target<'_>, outcome: &Outcome, found: &Conclusions) -> Ve
 
         // A gate that a later stage has found replaces the one from selection, unless that is a
         // hold.
-        let (gate, message) = match found.gates.get(candidate.tag.as_str()) {
+        let (gate, message) = match conclusions.gates.get(candidate.tag.as_str()) {
             Some((gate, message)) if candidate.gate != Some(Gate::Hold) => (Some(*gate), message),
             _ => (candidate.gate, &candidate.message),
         };
@@ -151,12 +167,17 @@ fn candidates(target: &Target<'_>, outcome: &Outcome, found: &Conclusions) -> Ve
 /// meets the next. But a wait for the registry starts anew, because Belay's polls and timeouts
 /// count from there.
 fn is_same_wait(old: &CandidateStatus, new: &CandidateStatus) -> bool {
-    let step = |candidate: &CandidateStatus| {
-        candidate.known_gate().filter(|gate| *gate != Gate::Blocked)?.step()
-    };
     old.gate == new.gate
-        || (matches!(step(old), Some(UpdateStep::Release | UpdateStep::Image))
-            && step(new) == Some(UpdateStep::Release))
+        || (matches!(update_step(old), Some(UpdateStep::Release | UpdateStep::Image))
+            && update_step(new) == Some(UpdateStep::Release))
+}
+
+/// The step of an update at which a candidate waits. A blocked candidate is not on its way.
+fn update_step(candidate: &CandidateStatus) -> Option<UpdateStep> {
+    match candidate.known_gate()? {
+        Gate::Blocked => None,
+        gate => gate.step(),
+    }
 }
 
 /// The blocks in force: the highest version first, or the latest digest.
@@ -164,25 +185,32 @@ fn blocked(target: &Target<'_>) -> Vec<BlockStatus> {
     let mut blocks: Vec<_> = target.blocks().map(|(_, block)| block).collect();
     blocks.retain(|block| block.counts_at(target.now));
 
-    let rank = |block: &Block| block.from.rank(&target.config.tag_pattern);
-    let left_at = |block: &Block| block.left.unwrap_or(target.now);
+    let pattern = &target.config.tag_pattern;
     blocks.sort_by(|first, second| {
-        rank(second).order(&rank(first)).then(left_at(second).cmp(&left_at(first)))
+        let first_left = first.left.unwrap_or(target.now);
+        let second_left = second.left.unwrap_or(target.now);
+        second
+            .from
+            .rank(pattern)
+            .order(&first.from.rank(pattern))
+            .then(second_left.cmp(&first_left))
     });
+    blocks.into_iter().take(limits::BLOCKS).map(block_status).collect()
+}
 
-    let status = |block: &Block| BlockStatus {
+fn block_status(block: &Block) -> BlockStatus {
+    BlockStatus {
         from: limits::clip(&block.from.tag, limits::TAG),
         to: block.to.as_ref().map(|mark| limits::clip(&mark.tag, limits::TAG)),
         reason: block.reason.into(),
         until: block.until.map(Time),
         count: Some(block.count),
-    };
-    blocks.into_iter().take(limits::BLOCKS).map(status).collect()
+    }
 }
 
-fn reverts(target: &Target<'_>, found: &Conclusions) -> Vec<Revert> {
+fn reverts(target: &Target<'_>, conclusions: &Conclusions) -> Vec<Revert> {
     let mut reverts = target.stored.map(|stored| stored.reverts.clone()).unwrap_or_default();
-    if let Some((manager, image)) = &found.revert {
+    if let Some(ImageRevert { manager, image }) = &conclusions.revert {
         reverts.push(Revert {
             manager: limits::clip(manager, limits::FIELD_MANAGER),
             value: limits::clip(image, limits::IMAGE),
@@ -199,6 +227,7 @@ fn forge(target: &Target<'_>) -> Option<ForgeStatus> {
     if target.config.repo.is_registry() {
         return None;
     }
+
     let (budget, reset_time) = match target.observed.source.value() {
         Some(SourceAnswer::Throttled { until }) => (ForgeBudget::Exhausted, Some(Time(*until))),
         Some(SourceAnswer::Found { is_low: true, .. }) => (ForgeBudget::Low, None),

@@ -35,20 +35,18 @@ const NEXT_ANSWER: SignedDuration = SignedDuration::from_secs(15);
 pub(crate) fn unrelated_images(target: &Target<'_>) -> Option<String> {
     let Source::FixedTag(repository, _) = &target.config.repo else { return None };
     let first = target.asked_image()?;
-    let is_related =
-        |image: &ImageRef| image.repository().is_copy_of(repository) && image.tag() == first.tag();
-    let other =
-        target.config.containers.iter().find(|container| {
-            target.asked(container).parse().is_ok_and(|image| !is_related(&image))
-        })?;
+    let unrelated = target.config.containers.iter().find(|container| {
+        let Ok(image) = target.asked(container).parse::<ImageRef>() else { return false };
+        !image.repository().is_copy_of(repository) || image.tag() != first.tag()
+    })?;
 
-    let key = |key| target.settings.prefix.key(key);
+    let prefix = &target.settings.prefix;
     Some(format!(
-        "{other} runs {}, whose digests have nothing to do with those of {}; correct {} or {}",
-        target.live(other),
+        "{unrelated} runs {}, whose digests have nothing to do with those of {}; correct {} or {}",
+        target.live(unrelated),
         target.config.repo,
-        key(AnnotationKey::Repo),
-        key(AnnotationKey::Container),
+        prefix.key(AnnotationKey::Repo),
+        prefix.key(AnnotationKey::Container),
     ))
 }
 
@@ -60,7 +58,8 @@ pub(crate) fn unsteady(
     findings: &mut Findings,
 ) -> Option<String> {
     let pin = target.version(&candidate.tag)?.pin.as_ref()?;
-    last_activation(target.release_of(&candidate.tag)?)?;
+    let release = target.release_of(&candidate.tag)?;
+    last_activation(release)?;
 
     let due = time::plus(pin.since, STEADY);
     if target.observed.source.read() >= due {
@@ -82,7 +81,7 @@ pub(crate) fn unsteady(
 pub(crate) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
     let (current, _) = target.pinned_version()?;
     let since = open_activation(target.active?)?.start_time.0;
-    let updates = migrated(target, since).into_iter().chain(moved_by_peer(target, since));
+    let updates = last_migration(target, since).into_iter().chain(moved_by_peer(target, since));
     let (release, _) = updates.max_by_key(|(_, began)| *began)?;
     let image = images(release).first()?;
     if tag(release) == current.tag || target.is_gone(&image.asked) {
@@ -102,28 +101,29 @@ pub(crate) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versio
         return None;
     }
 
-    let pin = Pin { digest: image.digest.clone()?, since };
-    Some(Versions::of_fixed_tag(target.config.repo.fixed_tag()?, pin))
+    let fixed_tag = target.config.repo.fixed_tag()?;
+    let digest = image.digest.clone()?;
+    Some(Versions::of_fixed_tag(fixed_tag, Pin { digest, since }))
 }
 
 /// The Release that another member has moved ahead to, and when.
 fn moved_by_peer<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Release, Timestamp)> {
     let group = target.config.group.as_ref()?;
-    target.peers.iter().filter_map(|peer| peer.active).find_map(|theirs| {
-        let moved = group_update(theirs, group)?.start_time.0;
-        let own = target.release_of(tag(theirs))?;
+    target.peers.iter().filter_map(|peer| peer.active).find_map(|peer_release| {
+        let moved = group_update(peer_release, group)?.start_time.0;
+        let release = target.release_of(tag(peer_release))?;
 
         // The other member is ahead only if it moved after this target last did, and after this
         // target last ran that digest. Otherwise the other member is the one that is behind.
         let is_ahead = moved >= since
-            && activations(own).iter().all(|run| end_time(run).is_some_and(|end| end < moved));
-        (is_ahead && version(own).is_digest()).then_some((own, moved))
+            && activations(release).iter().all(|run| end_time(run).is_some_and(|end| end < moved));
+        (is_ahead && version(release).is_digest()).then_some((release, moved))
     })
 }
 
 /// The Release of the group's last migration and its time, unless it has failed or the target has
 /// moved since.
-fn migrated<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Release, Timestamp)> {
+fn last_migration<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Release, Timestamp)> {
     let releases = target.releases().chain(target.peers.iter().flat_map(Member::releases));
     let migrations = releases.filter_map(|release| Some((release, target.migration(release)?)));
     let (release, last) = migrations
@@ -173,11 +173,11 @@ fn report_dropped(
 ) {
     let Some(interval) = target.settings.windows.running_tag else { return };
     let Some(previous) = destinations.first() else { return };
-    let Some(open) = open_activation(active) else { return };
+    let Some(run) = open_activation(active) else { return };
     let Some(image) = images(previous).first() else { return };
 
-    let image = target.written(previous, image);
-    let answer = registry::head_of_left(target, &image, open.start_time.0, interval, findings);
+    let image = target.written_image(previous, image);
+    let answer = registry::head_after_push(target, &image, run.start_time.0, interval, findings);
     match answer.map(registry::definite) {
         Some(Ok(ImageAnswer::Missing)) => {
             let message = format!(
@@ -188,6 +188,6 @@ fn report_dropped(
             findings.note(Note::NoWayBack, message);
         }
         Some(Ok(_)) => {}
-        Some(Err(_)) | None => withdrawn::keep(target, Note::NoWayBack, findings),
+        Some(Err(_)) | None => withdrawn::keep_note(target, Note::NoWayBack, findings),
     }
 }

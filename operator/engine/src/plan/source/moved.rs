@@ -21,26 +21,40 @@ const INTERVAL: Duration = Duration::from_secs(3600);
 /// Points one earlier Release at the copies of its images. This waits until the active Release has
 /// been healthy, because until then a rollback must be able to reach the old registry.
 pub(crate) fn adopt_copies(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
-    let active = target.active.filter(|active| is_proven(active))?;
-    if target.config.image_check == ImageCheck::Skip {
+    let active = target.active?;
+    if !is_proven(active) || target.config.image_check == ImageCheck::Skip {
         return None;
     }
 
-    target.releases().filter(|release| is_proven(release)).find_map(|release| {
-        let copies = images(release).iter().map(|image| in_repository_of(active, image));
-        let copies: Vec<_> = copies.collect::<Option<_>>()?;
-        // Two Releases must not have the same images. If nothing has moved, the Release that has
-        // them already is this one.
-        if target.releases().any(|other| asks_for(other, &copies)) {
-            return None;
-        }
+    target
+        .releases()
+        .filter(|release| is_proven(release))
+        .find_map(|release| adopt_copies_of(target, release, active, findings))
+}
 
-        let mut pairs = images(release).iter().zip(&copies);
-        if !pairs.all(|(image, copy)| is_copied(target, release, image, copy, findings)) {
+fn adopt_copies_of(
+    target: &Target<'_>,
+    release: &Release,
+    active: &Release,
+    findings: &mut Findings,
+) -> Option<Step> {
+    let copies = images(release)
+        .iter()
+        .map(|image| in_repository_of(active, image))
+        .collect::<Option<Vec<_>>>()?;
+
+    // Two Releases must not have the same images. If nothing has moved, the Release that has them
+    // already is this one.
+    if target.releases().any(|other| has_images(other, &copies)) {
+        return None;
+    }
+
+    for (image, copy) in images(release).iter().zip(&copies) {
+        if !is_copied(target, release, image, copy, findings) {
             return None;
         }
-        update_release(release, |status| status.images = copies)
-    })
+    }
+    update_release(release, |status| status.images = copies)
 }
 
 /// The same tag or digest in the repository that the container has in `active`.
@@ -58,9 +72,9 @@ fn in_repository_of(active: &Release, image: &ContainerImage) -> Option<Containe
 }
 
 /// Whether a Release has exactly these images.
-fn asks_for(release: &Release, wanted: &[ContainerImage]) -> bool {
-    let own = images(release).iter().map(|image| &image.asked);
-    own.eq(wanted.iter().map(|image| &image.asked))
+fn has_images(release: &Release, wanted: &[ContainerImage]) -> bool {
+    let recorded = images(release).iter().map(|image| &image.asked);
+    recorded.eq(wanted.iter().map(|image| &image.asked))
 }
 
 /// Whether the registry has `copy`, and it is the same image as `image`.
@@ -74,6 +88,7 @@ fn is_copied(
     if image.asked == copy.asked {
         return true;
     }
+
     let answer = registry::head(target, &copy.asked, Some(INTERVAL), findings);
     let Some(ImageAnswer::Present { digest, .. }) = answer.and_then(|answer| answer.value()) else {
         return false;
@@ -84,10 +99,10 @@ fn is_copied(
 
     // Belay has not asked the registry about a version that Helm installed. A pod may report the
     // digest of its own platform only, so another digest there proves nothing.
-    let ran = Digests::of(release, &target.settings.prefix).ran.remove(&image.container);
+    let pod_digest = Digests::of(release, &target.settings.prefix).ran.remove(&image.container);
     let has_same_path = match (image.asked.parse::<ImageRef>(), copy.asked.parse::<ImageRef>()) {
         (Ok(old), Ok(new)) => old.repository().is_copy_of(new.repository()),
         _ => false,
     };
-    has_same_path || (ran.is_some() && ran == *digest)
+    has_same_path || (pod_digest.is_some() && pod_digest == *digest)
 }

@@ -17,7 +17,7 @@ use crate::{
 
 /// Half a year. The margin is wide because a higher version can have the older image: a maintained
 /// 1.x is often rebuilt after 2.0 was published.
-const MAX_OLDER: SignedDuration = SignedDuration::from_hours(183 * 24);
+const MAX_AGE_GAP: SignedDuration = SignedDuration::from_hours(183 * 24);
 /// The start of 2013, before any image was built. Reproducible builds claim 1970, 1980 or 2000.
 const FIRST_REAL_DATE: i64 = 1_356_998_400;
 
@@ -45,7 +45,8 @@ fn keyed_flaw(target: &Target<'_>, image: &str, answer: &ImageAnswer) -> Option<
         Some(digest) if target.config.repo.fixed_tag().is_some() => format!("{tag}@{digest}"),
         _ => tag.to_owned(),
     };
-    Some((key, flaw(target, container, tag, answer)?))
+    let flaw = flaw(target, container, tag, answer)?;
+    Some((key, flaw))
 }
 
 /// Why `container` must not get the image that `answer` describes.
@@ -64,8 +65,9 @@ pub(crate) fn flaw(
     if target.allowed() == Some(tag) {
         return None;
     }
-    let running = date(target, target.observed.images.get(target.asked(container))?.value()?)?;
-    if time::between(built, running) <= MAX_OLDER {
+    let running_answer = target.observed.images.get(target.asked(container))?.value()?;
+    let running = build_date(target, running_answer)?;
+    if time::between(built, running) <= MAX_AGE_GAP {
         return None;
     }
 
@@ -86,12 +88,12 @@ pub(crate) fn old_date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Time
     if !matches!(target.config.repo, Source::Registry(_)) {
         return None;
     }
-    let built = date(target, answer)?;
-    (time::between(built, target.now) > MAX_OLDER).then_some(built)
+    let built = build_date(target, answer)?;
+    (time::between(built, target.now) > MAX_AGE_GAP).then_some(built)
 }
 
 /// When an image was built, if its date is plausible.
-fn date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
+fn build_date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
     let ImageAnswer::Present { built, .. } = answer else { return None };
     let tomorrow = time::plus(target.now, SignedDuration::from_hours(24));
     built.filter(|built| built.as_second() >= FIRST_REAL_DATE && *built <= tomorrow)

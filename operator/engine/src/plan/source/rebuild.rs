@@ -40,11 +40,16 @@ pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
         !images(release).is_empty()
             && Digests::of(release, &target.settings.prefix).indexes.contains(&pin.digest)
     });
-    let release = recorded.or_else(|| with_manifests(target, target.details(&pin.digest)?))?;
+    let release = if let Some(recorded) = recorded {
+        recorded
+    } else {
+        let details = target.digest_details(&pin.digest)?;
+        oldest_with_manifests(target, details)?
+    };
 
+    let fixed_tag = target.config.repo.fixed_tag()?;
     let digest = images(release).first()?.digest.clone()?;
-    let versions =
-        Versions::of_fixed_tag(target.config.repo.fixed_tag()?, Pin { digest, since: pin.since });
+    let versions = Versions::of_fixed_tag(fixed_tag, Pin { digest, since: pin.since });
     Some(Rebuild { index: pin.digest.clone(), versions })
 }
 
@@ -56,22 +61,31 @@ fn new_pin<'a>(target: &Target<'a>) -> Option<&'a Pin> {
 }
 
 /// The oldest Release of any member that has all the manifests that the nodes would pull.
-fn with_manifests<'t>(target: &'t Target<'_>, details: &ImageDetails) -> Option<&'t Release> {
-    let has_all = |release: &&Release| {
-        let own = images(release).first().and_then(|image| image.digest.as_ref());
-        let members = Digests::of(release, &target.settings.prefix).manifests;
-        version(release).is_digest()
-            && own.is_some()
-            && !details.for_nodes.is_empty()
-            && details
-                .for_nodes
-                .iter()
-                .all(|manifest| own == Some(manifest) || members.contains(manifest))
-    };
-
+fn oldest_with_manifests<'t>(
+    target: &'t Target<'_>,
+    details: &ImageDetails,
+) -> Option<&'t Release> {
     let peers = target.peers.iter().filter(|peer| peer.follows(&target.config.repo));
-    let releases = target.releases().chain(peers.flat_map(Member::releases));
-    releases.filter(has_all).min_by_key(|release| (created(&release.metadata), tag(release)))
+    target
+        .releases()
+        .chain(peers.flat_map(Member::releases))
+        .filter(|release| has_manifests(target, release, &details.for_nodes))
+        .min_by_key(|release| (created(&release.metadata), tag(release)))
+}
+
+fn has_manifests(target: &Target<'_>, release: &Release, pulled: &[String]) -> bool {
+    let Some(digest) = images(release).first().and_then(|image| image.digest.as_ref()) else {
+        return false;
+    };
+    let members = Digests::of(release, &target.settings.prefix).manifests;
+    version(release).is_digest() && provides_all(digest, &members, pulled)
+}
+
+/// Whether the image with this digest and these `members` has every manifest that the nodes pull.
+/// An image for a single platform has no members, and is itself the manifest.
+fn provides_all(digest: &str, members: &[String], pulled: &[String]) -> bool {
+    !pulled.is_empty()
+        && pulled.iter().all(|manifest| manifest == digest || members.contains(manifest))
 }
 
 /// Asks for the manifests of a new digest. Returns true until the registry has answered or failed,
@@ -81,11 +95,13 @@ pub(crate) fn is_pending(target: &Target<'_>, findings: &mut Findings) -> bool {
         return false;
     }
     let Some(pin) = new_pin(target) else { return false };
-    let Some(image) = target.image_with(&pin.digest) else { return false };
+    let Some(image) = target.fixed_tag_image(&pin.digest) else { return false };
 
     let answer = target.observed.images.get(&image).and_then(|answer| answer.value());
-    !matches!(answer, Some(ImageAnswer::Present { .. }))
-        && registry::lookup(target, &image, Some(pin.since), findings).is_none()
+    if matches!(answer, Some(ImageAnswer::Present { .. })) {
+        return false;
+    }
+    registry::lookup(target, &image, Some(pin.since), findings).is_none()
 }
 
 /// Stores a rejected digest as a Release if it has none, so that Belay recognises its rebuilds. The
@@ -95,16 +111,19 @@ pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Op
         return None;
     }
     let (_, pin) = target.pinned_version()?;
-    let pulled = &target.details(&pin.digest)?.for_nodes;
+    let pulled = &target.digest_details(&pin.digest)?.for_nodes;
 
     target.observed.images.iter().find_map(|(image, answer)| {
         let (_, digest) = image.split_once('@')?;
         let members = &answer.value()?.details()?.members;
-        let is_rebuilt = new_pin(target).is_some()
-            && !pulled.is_empty()
-            && pulled.iter().all(|manifest| manifest == digest || members.contains(manifest));
-        let version = target.config.repo.pinned_version(&image.parse().ok()?)?;
-        if !(digest == pin.digest || is_rebuilt) || !target.is_rejected(&version) {
+        let is_rebuilt = new_pin(target).is_some() && provides_all(digest, members, pulled);
+        if digest != pin.digest && !is_rebuilt {
+            return None;
+        }
+
+        let parsed = image.parse().ok()?;
+        let version = target.config.repo.pinned_version(&parsed)?;
+        if !target.is_rejected(&version) {
             return None;
         }
 
@@ -125,7 +144,8 @@ pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Op
 /// restarted operator need not ask again.
 pub(crate) fn record(target: &Target<'_>) -> Option<Step> {
     let Rebuild { index, versions } = target.rebuild?;
-    let release = target.release_of(&versions.pinned()?.0.tag)?;
+    let (version, _) = versions.pinned()?;
+    let release = target.release_of(&version.tag)?;
     let mut digests = Digests::of(release, &target.settings.prefix);
     if digests.indexes.contains(index) {
         return None;
@@ -150,13 +170,21 @@ pub(crate) fn write(release: &Release, digests: &Digests) -> Step {
 /// points to another index with the same manifests.
 pub(crate) fn to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
     target.polled_digest()?;
-    // A Release that has failed must be left, not deployed again.
-    let active =
-        target.active.filter(|active| !is_known_to_fail(active) && !target.is_blocked(active))?;
-    let image = target.written(active, images(active).first()?);
+    let active = target.active?;
 
+    // A Release that has failed must be left, not deployed again.
+    if is_known_to_fail(active) || target.is_blocked(active) {
+        return None;
+    }
+    if target.history.has_pending() || target.workload.rollout.paused {
+        return None;
+    }
+
+    let image = target.written_image(active, images(active).first()?);
+    let (_, digest) = image.split_once('@')?;
     // If admission has written another digest, a new apply would change nothing.
-    let is_live = target.live_image().ends_with(image.split_once('@')?.1);
-    let may_write = !target.history.has_pending() && !target.workload.rollout.paused;
-    (is_live && may_write && target.replacement(tag(active), &image).is_some()).then_some(active)
+    if !target.live_image().ends_with(digest) {
+        return None;
+    }
+    target.replacement(tag(active), &image).is_some().then_some(active)
 }

@@ -17,7 +17,7 @@ use super::registry;
 use crate::{
     history::{activations, images, is_first_pin, tag, version},
     observed::{Fact, ImageAnswer},
-    plan::{Step, approval, findings::Findings, target::Target},
+    plan::{IntendedImage, Step, approval, findings::Findings, target::Target},
     selection::{ELIGIBLE, ListedVersion, Selection, Versions},
     text, time,
 };
@@ -49,7 +49,7 @@ struct Sighting {
 }
 
 /// Why a tag has no sighting now.
-enum Unseen {
+enum NoSighting {
     /// The registry has not answered yet.
     Pending,
     /// The registry does not have the image.
@@ -58,12 +58,12 @@ enum Unseen {
     Unread(String),
 }
 
-fn is_used(target: &Target<'_>) -> bool {
+fn measures_age(target: &Target<'_>) -> bool {
     target.config.repo.is_registry() && target.config.min_age.as_secs() > 0
 }
 
 fn stored(target: &Target<'_>) -> Sightings {
-    if !is_used(target) {
+    if !measures_age(target) {
         return Sightings::default();
     }
 
@@ -85,16 +85,17 @@ impl Sightings {
             if is_old_enough {
                 outrun = 0;
             }
-            match sight(target, &old.tag) {
+            match current_sighting(target, &old.tag) {
                 Ok(new) if new.digests != old.digests => {
                     *old = Sighting { since: new.since.max(old.since), ..new };
                 }
-                Err(Unseen::Gone(_)) => {
-                    let is_outrun = !is_old_enough && target.config.repo.fixed_tag().is_some();
-                    outrun = outrun.saturating_add(is_outrun.into());
+                Err(NoSighting::Gone(_)) => {
+                    if !is_old_enough && target.config.repo.fixed_tag().is_some() {
+                        outrun = outrun.saturating_add(1);
+                    }
                     return false;
                 }
-                Ok(_) | Err(Unseen::Pending | Unseen::Unread(_)) => {}
+                Ok(_) | Err(NoSighting::Pending | NoSighting::Unread(_)) => {}
             }
             true
         });
@@ -132,7 +133,7 @@ impl Sightings {
     /// Since when each tag counts as seen.
     pub(crate) fn times(&self, target: &Target<'_>) -> BTreeMap<String, Timestamp> {
         let seen = self.tags.iter().map(|sighting| (sighting.tag.clone(), sighting.since));
-        seen.chain(exempt(target).map(|tag| (tag.to_owned(), Timestamp::MIN))).collect()
+        seen.chain(exempt_versions(target).map(|tag| (tag.to_owned(), Timestamp::MIN))).collect()
     }
 
     /// Keeps the sightings of tags that are still possible updates, adds new ones, and stores the
@@ -143,12 +144,12 @@ impl Sightings {
         selection: &mut Selection,
         findings: &mut Findings,
     ) {
-        if !is_used(target) {
+        if !measures_age(target) {
             return;
         }
 
         let mut waiting = selection.updates.clone();
-        let exempt: Vec<_> = exempt(target).collect();
+        let exempt: Vec<_> = exempt_versions(target).collect();
         waiting.retain(|tag| !exempt.contains(&tag.as_str()));
         self.tags.retain(|sighting| waiting.contains(&sighting.tag));
         self.add_new(target, &waiting, selection, findings);
@@ -192,16 +193,19 @@ impl Sightings {
                 continue;
             }
 
-            ask(target, &images, findings);
+            poll_digests(target, &images, findings);
             if !is_new {
                 continue;
             }
+
             room -= images.len();
-            match sight(target, tag) {
+            match current_sighting(target, tag) {
                 Ok(sighting) => new.push(sighting),
-                Err(Unseen::Pending) => is_complete = false,
-                Err(Unseen::Gone(why)) => explain(selection, tag, Gate::WaitingForImage, why),
-                Err(Unseen::Unread(why)) => explain(selection, tag, Gate::RegistryUnavailable, why),
+                Err(NoSighting::Pending) => is_complete = false,
+                Err(NoSighting::Gone(why)) => explain(selection, tag, Gate::WaitingForImage, why),
+                Err(NoSighting::Unread(why)) => {
+                    explain(selection, tag, Gate::RegistryUnavailable, why);
+                }
             }
         }
 
@@ -215,8 +219,8 @@ impl Sightings {
 
 /// The versions that need not wait for `min-age`: their digest has run on this target, or the
 /// update to it has already begun. A first pin does not count, because that digest passed no gate.
-fn exempt<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t str> {
-    target.releases().filter(|release| is_used(target) && is_exempt(target, release)).map(tag)
+fn exempt_versions<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t str> {
+    target.releases().filter(|release| measures_age(target) && is_exempt(target, release)).map(tag)
 }
 
 fn is_exempt(target: &Target<'_>, release: &Release) -> bool {
@@ -237,7 +241,7 @@ fn images_of(target: &Target<'_>, tag: &str) -> Vec<String> {
     images.into_iter().map(|intended| intended.image).collect()
 }
 
-fn ask(target: &Target<'_>, images: &[String], findings: &mut Findings) {
+fn poll_digests(target: &Target<'_>, images: &[String], findings: &mut Findings) {
     for image in images {
         let answer = target.observed.heads.get(image).and_then(Fact::value);
         let is_present = matches!(answer, Some(ImageAnswer::Present { .. }));
@@ -247,21 +251,24 @@ fn ask(target: &Target<'_>, images: &[String], findings: &mut Findings) {
 }
 
 /// The digests that a tag points to, according to the registry's answers so far.
-fn sight(target: &Target<'_>, tag: &str) -> Result<Sighting, Unseen> {
+fn current_sighting(target: &Target<'_>, tag: &str) -> Result<Sighting, NoSighting> {
     let mut sighting = Sighting { tag: tag.to_owned(), digests: Vec::new(), since: Timestamp::MIN };
     if target.config.repo.fixed_tag().is_some() {
-        let pin = target.version(tag).and_then(|version| version.pin.as_ref());
-        let pin = pin.ok_or_else(|| Unseen::Gone(String::new()))?;
+        let Some(pin) = target.version(tag).and_then(|version| version.pin.as_ref()) else {
+            return Err(NoSighting::Gone(String::new()));
+        };
         return Ok(Sighting { digests: vec![pin.digest.clone()], since: pin.since, ..sighting });
     }
 
-    for image in target.next_images(tag, tag).map_err(|error| Unseen::Unread(error.message))? {
-        let answer = answer(target, &image.image).ok_or(Unseen::Pending)?;
-        let ImageAnswer::Present { digest: Some(digest), .. } =
-            registry::definite(answer).map_err(|why| Unseen::Unread(why.to_owned()))?
-        else {
-            return Err(Unseen::Gone(format!("the registry does not have {}", image.image)));
+    let images = target.next_images(tag, tag).map_err(|error| NoSighting::Unread(error.message))?;
+    for IntendedImage { image, .. } in images {
+        let answer = latest_answer(target, &image).ok_or(NoSighting::Pending)?;
+        let definite =
+            registry::definite(answer).map_err(|why| NoSighting::Unread(why.to_owned()))?;
+        let ImageAnswer::Present { digest: Some(digest), .. } = definite else {
+            return Err(NoSighting::Gone(format!("the registry does not have {image}")));
         };
+
         sighting.digests.push(digest.clone());
         sighting.since = sighting.since.max(answer.read());
     }
@@ -271,7 +278,7 @@ fn sight(target: &Target<'_>, tag: &str) -> Result<Sighting, Unseen> {
 /// The registry's newest answer about an image. An answer that the image check would still use for
 /// an update takes precedence, so that the digest that is deployed is always the one whose age was
 /// measured.
-fn answer<'a>(target: &Target<'a>, image: &str) -> Option<&'a Fact<ImageAnswer>> {
+fn latest_answer<'a>(target: &Target<'a>, image: &str) -> Option<&'a Fact<ImageAnswer>> {
     let checked = target.observed.images.get(image);
     if let Some(answer) = checked
         && matches!(answer.value(), Some(ImageAnswer::Present { .. }))

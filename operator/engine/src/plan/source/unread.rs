@@ -45,7 +45,10 @@ pub(crate) fn explain_wait(target: &Target<'_>, findings: &mut Findings) {
         findings.wait_until(reason, *until);
     }
 
-    let Some(failure) = failure(target).filter(|failure| failure.stall.is_none()) else { return };
+    let Some(failure) = failure(target) else { return };
+    if failure.stall.is_some() {
+        return;
+    }
     findings.unknown(&failure.message);
 
     // These stalls can be detected only while the source can be read, so keep the stored one.
@@ -62,8 +65,8 @@ fn failure(target: &Target<'_>) -> Option<PollFailure> {
     let (answer, is_refusal) = match target.observed.source.get() {
         Ok(SourceAnswer::Found { .. } | SourceAnswer::NotAllowed) => return None,
         Ok(SourceAnswer::NotFound) => {
-            let what = if repo.fixed_tag().is_some() { "tag" } else { "repository" };
-            (format!("{host} shows no {what} {repo}"), true)
+            let subject = if repo.fixed_tag().is_some() { "tag" } else { "repository" };
+            (format!("{host} shows no {subject} {repo}"), true)
         }
         Ok(SourceAnswer::Denied { is_anonymous, status }) => {
             (denial(target, *is_anonymous, *status), true)
@@ -99,7 +102,8 @@ fn last_read(target: &Target<'_>) -> Option<String> {
     }
 
     let note = target.stored_conditions.note(Note::SourceUnread)?;
-    let (_, read) = note.message.rsplit_once(&last_read_clause(&target.config.repo.to_string()))?;
+    let clause = last_read_clause(&target.config.repo.to_string());
+    let (_, read) = note.message.rsplit_once(&clause)?;
     Some(read.to_owned())
 }
 

@@ -28,13 +28,20 @@ use crate::{
 
 /// After the registry has deleted the running digest, how long the next update may take to start
 /// before the target stalls. At a gate that a person can open, the target stalls at once.
-const PATIENCE: SignedDuration = SignedDuration::from_mins(5);
+const STALL_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
 enum Presence {
     /// The release or image exists, or Belay does not check it.
     Present,
     Unknown,
     Gone(String),
+}
+
+/// A command that a stall suggests.
+struct GateAdvice {
+    /// The words that introduce the command.
+    purpose: &'static str,
+    command: String,
 }
 
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
@@ -51,28 +58,28 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     }
 
     let gone = checks.iter().find_map(|check| match check {
-        Presence::Gone(what) => Some(what),
+        Presence::Gone(cause) => Some(cause),
         Presence::Present | Presence::Unknown => None,
     });
-    if let Some(what) = gone {
-        report_gone(target, active, what, findings);
+    if let Some(cause) = gone {
+        report_gone(target, active, cause, findings);
     } else if checks.iter().any(|check| matches!(check, Presence::Unknown)) {
-        keep(target, Note::Withdrawn, findings);
+        keep_note(target, Note::Withdrawn, findings);
         if let Some((stall, message)) = target.stored_conditions.stalled_by(&[Stall::Withdrawn]) {
             findings.stall(stall, message);
         }
     }
 }
 
-fn report_gone(target: &Target<'_>, active: &Release, what: &str, findings: &mut Findings) {
+fn report_gone(target: &Target<'_>, active: &Release, cause: &str, findings: &mut Findings) {
     if let Some((next, since)) = successor(target, active) {
-        report_dropped_pin(target, what, next, since, findings);
+        report_dropped_pin(target, cause, next, since, findings);
         return;
     }
 
     let message = match target.rollback_command(None) {
-        Some(command) => Message::with_command(what, "to go back", command),
-        None => what.into(),
+        Some(command) => Message::with_command(cause, "to go back", command),
+        None => cause.into(),
     };
     findings.note(Note::Withdrawn, message);
 }
@@ -81,7 +88,10 @@ fn report_gone(target: &Target<'_>, active: &Release, what: &str, findings: &mut
 /// the running version.
 fn successor<'a>(target: &Target<'a>, active: &Release) -> Option<(&'a str, Timestamp)> {
     let (current, pin) = target.pinned_version()?;
-    (current.tag != tag(active) || target.rebuild.is_some()).then_some((&current.tag, pin.since))
+    if current.tag == tag(active) && target.rebuild.is_none() {
+        return None;
+    }
+    Some((&current.tag, pin.since))
 }
 
 /// The registry has deleted the running digest, so no replacement pod can start until the next
@@ -89,33 +99,32 @@ fn successor<'a>(target: &Target<'a>, active: &Release) -> Option<(&'a str, Time
 /// gate.
 fn report_dropped_pin(
     target: &Target<'_>,
-    what: &str,
+    deletion: &str,
     next: &str,
     since: Timestamp,
     findings: &mut Findings,
 ) {
     let Some(gate) = findings.gate_of(next) else { return };
-    let (purpose, command) = if let Some(advice) = how_to_open(target, gate, next) {
+    let GateAdvice { purpose, command } = if let Some(advice) = how_to_open(target, gate, next) {
         advice
     } else {
-        let due = time::plus(since, PATIENCE);
+        let due = time::plus(since, STALL_DELAY);
         if target.stored_conditions.stalled_by(&[Stall::Withdrawn]).is_none()
             && !findings.has_come(due, target.now)
         {
             return;
         }
-        ("to see why it waits", target.command("why"))
+        GateAdvice { purpose: "to see why it waits", command: target.command("why") }
     };
 
-    let cause = format!("{what}, so no new pod can start, and {next} waits at {gate}");
+    let cause = format!("{deletion}, so no new pod can start, and {next} waits at {gate}");
     let message = Message::with_command(cause, purpose, command);
     findings.note(Note::Withdrawn, message.clone());
     findings.stall(Stall::Withdrawn, message);
 }
 
-/// The command that opens a gate for the version `next`, after the words that introduce it. `None`
-/// if a person cannot open that gate.
-fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<(&'static str, String)> {
+/// The command that opens a gate for the version `next`. `None` if a person cannot open that gate.
+fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<GateAdvice> {
     let version = quote(next);
     let resume = target.command("resume");
     let namespace = &target.observed.namespace;
@@ -135,33 +144,31 @@ fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<(&'static 
         Gate::Age => format!("{resume} --allow {version}"),
         Gate::Blocked | Gate::FailedElsewhere => {
             let purpose = "push a corrected image, or try it anyway";
-            return Some((purpose, format!("{resume} --allow {version}")));
+            return Some(GateAdvice { purpose, command: format!("{resume} --allow {version}") });
         }
         _ => return None,
     };
-    Some(("to go on", command))
+    Some(GateAdvice { purpose: "to go on", command })
 }
 
 /// The members of a group must agree on `min-age`, so the command names them all.
 fn remove_min_age(target: &Target<'_>) -> String {
-    let mut words = vec![target.kubectl_args()];
-    let others = target.peers.iter().map(|member| &member.peer.workload);
-    words.extend(
-        others.map(|workload| format!("{}/{}", workload.kind.to_lowercase(), workload.name)),
-    );
-    format!(
-        "kubectl annotate {} {}-",
-        words.join(" "),
-        target.settings.prefix.key(AnnotationKey::MinAge)
-    )
+    let mut workloads = vec![target.kubectl_args()];
+    for member in &target.peers {
+        let workload = &member.peer.workload;
+        workloads.push(format!("{}/{}", workload.kind.to_lowercase(), workload.name));
+    }
+
+    let key = target.settings.prefix.key(AnnotationKey::MinAge);
+    format!("kubectl annotate {} {key}-", workloads.join(" "))
 }
 
 /// Keeps a stored note about the current activation while GitHub or the registry does not answer,
 /// so that an outage or a restart does not announce it a second time.
-pub(crate) fn keep(target: &Target<'_>, note: Note, findings: &mut Findings) {
-    let began = target.active.and_then(open_activation).map(|open| open.start_time.0);
-    if let Some(stored) = target.stored_conditions.note(note)
-        && began.is_some_and(|began| stored.since >= began)
+pub(crate) fn keep_note(target: &Target<'_>, note: Note, findings: &mut Findings) {
+    if let Some(run) = target.active.and_then(open_activation)
+        && let Some(stored) = target.stored_conditions.note(note)
+        && stored.since >= run.start_time.0
     {
         findings.note(note, stored.message);
     }
@@ -192,7 +199,7 @@ fn running_images(target: &Target<'_>, active: &Release) -> Vec<String> {
     let was_listed = target.config.repo.is_registry() && target.is_from_source(active);
     let mut running = Vec::new();
     for image in images(active).iter().filter(|image| was_listed || image.digest.is_some()) {
-        running.push(target.written(active, image));
+        running.push(target.written_image(active, image));
 
         // Check the tag without its digest too, unless it is the fixed tag, which the poll of the
         // source already checks.
@@ -223,7 +230,7 @@ fn in_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> Pre
         && target.observed.source.value() == Some(&SourceAnswer::NotFound);
 
     let answer = match target.pinned_version() {
-        Some((_, pin)) => registry::head_of_left(target, image, pin.since, interval, findings),
+        Some((_, pin)) => registry::head_after_push(target, image, pin.since, interval, findings),
         None => registry::head(target, image, Some(interval), findings),
     };
     match answer.map(registry::definite) {

@@ -149,7 +149,7 @@ impl<'a> Target<'a> {
     /// The containers that Belay does not follow yet, but that the next apply updates too, because
     /// they still run an earlier Release. Updating them sooner would start a rollout that nobody
     /// has asked for.
-    pub(crate) fn joining(&self) -> Vec<&ContainerName> {
+    pub(crate) fn joining_containers(&self) -> Vec<&ContainerName> {
         if self.annotation(AnnotationKey::Container).is_some() {
             return Vec::new();
         }
@@ -176,9 +176,9 @@ impl<'a> Target<'a> {
     /// The images that deploy a Release.
     pub(crate) fn images_of(&self, release: &Release) -> Vec<IntendedImage> {
         let mut intended = Vec::new();
-        for container in self.config.containers.iter().chain(self.joining()) {
+        for container in self.config.containers.iter().chain(self.joining_containers()) {
             let Some(recorded) = self.image_in(release, container) else { continue };
-            let written = self.written(release, recorded);
+            let written = self.written_image(release, recorded);
             let image = self.replacement(tag(release), &written).unwrap_or(written);
             intended.push(IntendedImage { container: container.clone(), image });
         }

@@ -132,7 +132,7 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// Whether the move from `previous` to `next` has blocked the version that it left.
+    /// Whether the change from `previous` to `next` has blocked the version that it left.
     fn was_blocked_after(&self, previous: ReleaseRun<'_>, next: ReleaseRun<'_>) -> bool {
         let Some(block) = self.block(previous.release) else { return false };
         if block.ordinal == previous.activation.ordinal {

@@ -17,7 +17,7 @@ use crate::{
     },
     migration::Record,
     observed::DryRun,
-    plan::target::{Conditions, Target},
+    plan::target::{StoredConditions, Target},
 };
 
 /// Another member of the target's group.
@@ -33,7 +33,7 @@ pub(crate) struct Member<'a> {
     pub(crate) blocks: Vec<(&'a Release, &'a Block)>,
     pub(crate) peer: &'a Peer,
     pub(crate) summary: &'a Summary,
-    pub(crate) conditions: Conditions<'a>,
+    pub(crate) conditions: StoredConditions<'a>,
 }
 
 impl<'a> Member<'a> {
@@ -69,7 +69,7 @@ impl<'a> Member<'a> {
             blocks,
             peer,
             summary,
-            conditions: Conditions::of(peer.status.as_ref()),
+            conditions: StoredConditions::new(peer.status.as_ref()),
         }
     }
 
@@ -180,7 +180,7 @@ impl<'a> Member<'a> {
         self.releases().find(|release| tag(release) == version)
     }
 
-    /// The accepted dry run of its move to `tag`, unless its workload has changed since.
+    /// The accepted dry run of its update to `tag`, unless its workload has changed since.
     pub(crate) fn dry_run(&self, target: &Target<'a>, tag: &str) -> Option<&'a DryRun> {
         let release = self.release(tag)?;
         let dry_run = target.observed.automation.dry_runs.get(self.name)?;

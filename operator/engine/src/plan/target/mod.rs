@@ -23,7 +23,7 @@ use jiff::Timestamp;
 
 use self::helm_upgrade::UpgradeMarks;
 pub(super) use self::{
-    active::Replaced, member::Member, owners::NOBODY, rebuild::Rebuild, stored::Conditions,
+    active::Replaced, member::Member, owners::NOBODY, rebuild::Rebuild, stored::StoredConditions,
     versions::RankedTag,
 };
 use super::{findings::Stall, saved_settings::SavedSettings};
@@ -57,7 +57,7 @@ pub(super) struct Target<'a> {
     /// The ReleaseTarget's status, as the last reconcile left it.
     pub(super) stored: Option<&'a TargetStatus>,
     /// The conditions of that status.
-    pub(super) stored_conditions: Conditions<'a>,
+    pub(super) stored_conditions: StoredConditions<'a>,
     pub(super) neighbours: &'a Neighbours,
     /// Its Releases are sorted by name.
     pub(super) history: History<'a>,
@@ -137,7 +137,7 @@ impl<'a> Target<'a> {
             config,
             unknown_annotations,
             stored,
-            stored_conditions: Conditions::of(stored),
+            stored_conditions: StoredConditions::new(stored),
             neighbours,
             history,
             active: None,

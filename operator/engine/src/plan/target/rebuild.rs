@@ -23,7 +23,7 @@ pub(crate) struct Rebuild {
 
 impl Target<'_> {
     /// The image as Belay last wrote it, which may be with a later index than the Release's own.
-    pub(crate) fn written(&self, release: &Release, image: &ContainerImage) -> String {
+    pub(crate) fn written_image(&self, release: &Release, image: &ContainerImage) -> String {
         match self.later_index(release, image) {
             Some(rebuilt) => rebuilt,
             None => image.asked.clone(),
@@ -61,7 +61,7 @@ impl Target<'_> {
     }
 
     /// The fixed tag's image, pinned to this digest.
-    pub(crate) fn image_with(&self, digest: &str) -> Option<String> {
+    pub(crate) fn fixed_tag_image(&self, digest: &str) -> Option<String> {
         let fixed_tag = self.config.repo.fixed_tag()?;
         let repository = self.repository().ok()?;
         Some(repository.with_tag(&format!("{fixed_tag}@{digest}")))
@@ -69,8 +69,8 @@ impl Target<'_> {
 
     /// The labels and manifests of a digest of the fixed tag. They never change, so an answer of
     /// any age counts.
-    pub(crate) fn details(&self, digest: &str) -> Option<&ImageDetails> {
-        let image = self.image_with(digest)?;
+    pub(crate) fn digest_details(&self, digest: &str) -> Option<&ImageDetails> {
+        let image = self.fixed_tag_image(digest)?;
         let answer = self.observed.images.get(&image)?.value()?;
         answer.details()
     }
@@ -99,7 +99,7 @@ impl Target<'_> {
             && let Some(rebuild) = self.rebuild
             && rebuild.versions.get(version).is_some()
         {
-            details = self.details(&rebuild.index);
+            details = self.digest_details(&rebuild.index);
         }
         details.map(|details| details.members.clone()).unwrap_or_default()
     }

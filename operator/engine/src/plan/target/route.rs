@@ -48,7 +48,7 @@ impl<'a> Target<'a> {
         let from = self.active_or_last()?;
         let command = self.command("rollback");
         let Some(to) = to else {
-            self.resolve_destination(from, None, false).ok()?;
+            self.first_destination(from)?;
             return Some(command);
         };
 
@@ -56,7 +56,9 @@ impl<'a> Target<'a> {
             let image = first_image(release).and_then(|image| image.parse::<ImageRef>().ok());
             tag(release) == to || image.is_some_and(|image| image.tag() == Some(to))
         })?;
-        self.resolve_destination(from, Some(name(destination)), false).ok()?;
+
+        let force = false;
+        self.resolve_destination(from, Some(name(destination)), force).ok()?;
         Some(format!("{command} --to {}", quote(to)))
     }
 

@@ -13,16 +13,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use crate::plan::findings::Stall;
 
 /// The conditions that are true in a stored status.
-pub(crate) struct Conditions<'a> {
+pub(crate) struct StoredConditions<'a> {
     /// `Progressing`, if it is true.
-    pub(crate) progress: Option<Reported<'a, ProgressingReason>>,
-    pub(crate) stall: Option<Reported<'a, StalledReason>>,
+    pub(crate) progress: Option<TrueCondition<'a, ProgressingReason>>,
+    pub(crate) stall: Option<TrueCondition<'a, StalledReason>>,
     all: &'a [Condition],
 }
 
 /// A condition that is true.
 #[derive(Clone, Copy)]
-pub(crate) struct Reported<'a, R> {
+pub(crate) struct TrueCondition<'a, R> {
     /// `None` if only a later version of Belay knows the reason.
     pub(crate) reason: Option<R>,
     pub(crate) message: &'a str,
@@ -30,8 +30,8 @@ pub(crate) struct Reported<'a, R> {
     pub(crate) since: Timestamp,
 }
 
-impl<'a> Conditions<'a> {
-    pub(crate) fn of(status: Option<&'a TargetStatus>) -> Self {
+impl<'a> StoredConditions<'a> {
+    pub(crate) fn new(status: Option<&'a TargetStatus>) -> Self {
         let conditions = status.map(|status| status.conditions.as_slice()).unwrap_or_default();
         Self {
             progress: find_true(conditions, TargetCondition::Progressing.as_str()),
@@ -51,15 +51,18 @@ impl<'a> Conditions<'a> {
         Some((*stall, stored.message))
     }
 
-    pub(crate) fn note(&self, note: Note) -> Option<Reported<'a, Note>> {
+    pub(crate) fn note(&self, note: Note) -> Option<TrueCondition<'a, Note>> {
         find_true(self.all, note.as_str())
     }
 }
 
 /// The condition of this type, if its status is `True`.
-fn find_true<'a, R: FromStr>(conditions: &'a [Condition], type_: &str) -> Option<Reported<'a, R>> {
+fn find_true<'a, R: FromStr>(
+    conditions: &'a [Condition],
+    type_: &str,
+) -> Option<TrueCondition<'a, R>> {
     let condition = find(conditions, type_).filter(|condition| condition.status == "True")?;
-    Some(Reported {
+    Some(TrueCondition {
         reason: condition.reason.parse().ok(),
         message: &condition.message,
         since: condition.last_transition_time.0,

@@ -1,4 +1,7 @@
 //! Turns the results of AnalysisRuns into conditions.
+//!
+//! Several runs may count towards one condition, and the worst result decides. Argo Rollouts
+//! deletes old runs, so a result that is stored stays even when its run is gone.
 
 use belay_api::{
     Release,
@@ -7,7 +10,7 @@ use belay_api::{
     target::EventReason,
 };
 
-use super::{Deployer, analysis_started};
+use super::{Deployer, analysis_started, has_reason};
 use crate::{
     analysis::{AnalysisFacts, CheckState, Checks, Run, RunResult, TemplateCheck},
     history::{History, condition, last_activation, tag},
@@ -19,7 +22,7 @@ use crate::{
 };
 
 /// Whether a template with these labels counts towards the condition `kind`.
-fn feeds(kind: &str, health: bool, rollback: bool) -> bool {
+fn counts_towards(kind: &str, health: bool, rollback: bool) -> bool {
     kind == ANALYSIS_PASSED
         || (kind == "Healthy" && health)
         || (kind == "RollbackRequired" && rollback)
@@ -54,28 +57,35 @@ impl History<'_> {
             return None;
         }
 
-        let combined = |kind| combine(release, kind, checks.as_ref(), &runs);
+        let passed = combine(release, ANALYSIS_PASSED, checks.as_ref(), &runs);
         // Where Belay has judged the rollout, only a failed analysis overrides its verdict.
         let overrides =
-            |combined: &Combined| deployer == Deployer::Pipeline || combined.has_failed();
-        let health = combined("Healthy").filter(overrides);
-        let rollback = combined("RollbackRequired").filter(overrides);
+            |result: &CombinedResult| deployer == Deployer::Pipeline || result.has_failed();
+        let health = combine(release, "Healthy", checks.as_ref(), &runs).filter(overrides);
+        let rollback =
+            combine(release, "RollbackRequired", checks.as_ref(), &runs).filter(overrides);
 
         update_release(release, |status| {
-            if let Some(passed) = combined(ANALYSIS_PASSED) {
-                self.set(status, ANALYSIS_PASSED, passed.healthy(), &passed.message);
+            if let Some(passed) = &passed {
+                self.set_typed_condition(
+                    status,
+                    ANALYSIS_PASSED,
+                    passed.healthy(),
+                    &passed.message,
+                );
             }
             if let Some(health) = &health {
-                self.set(status, "Healthy", health.healthy(), &health.message);
+                self.set_typed_condition(status, "Healthy", health.healthy(), &health.message);
             }
             if let Some(rollback) = &rollback {
-                self.set(
+                self.set_typed_condition(
                     status,
                     "RollbackRequired",
                     rollback.rollback_required(),
                     &rollback.message,
                 );
             }
+
             if let Some(failed) =
                 health.iter().chain(&rollback).find(|combined| combined.has_failed())
             {
@@ -95,7 +105,7 @@ impl History<'_> {
 
     /// Why nothing will ever write the condition `kind` of the active Release, as far as Belay can
     /// tell.
-    pub(crate) fn unwritten(
+    pub(crate) fn why_unwritten(
         &self,
         kind: &str,
         facts: Option<&AnalysisFacts>,
@@ -130,15 +140,12 @@ impl History<'_> {
             return Some(started.message.clone());
         }
         let Some(checks) = self.checks(active) else {
-            let reason = condition(active, kind)?.reason.parse();
-            return (reason == Ok(HealthyReason::AnalysisMissing))
-                .then(|| no_template(active, label));
+            let is_missing = has_reason(active, kind, HealthyReason::AnalysisMissing);
+            return is_missing.then(|| no_template(active, label));
         };
 
-        let feeding =
-            checks.templates.values().filter(|check| feeds(kind, check.health, check.rollback));
         let mut skipped = None;
-        for check in feeding {
+        for check in checks_for(kind, Some(&checks)) {
             match &check.state {
                 CheckState::Run(_) => return None,
                 CheckState::Skipped(why) => skipped = skipped.or(Some(why)),
@@ -156,7 +163,7 @@ fn no_template(release: &Release, label: &str) -> String {
 }
 
 /// The combined result of several checks.
-struct Combined {
+struct CombinedResult {
     /// `None` without checks.
     result: Option<RunResult>,
     message: String,
@@ -168,7 +175,7 @@ fn combine(
     kind: &str,
     checks: Option<&Checks>,
     runs: &[&Run],
-) -> Option<Combined> {
+) -> Option<CombinedResult> {
     use HealthyReason::{AnalysisError, AnalysisFailed, AnalysisInProgress, AnalysisSuccessful};
 
     let results = results(kind, checks, runs);
@@ -177,7 +184,8 @@ fn combine(
     let old = condition(release, kind);
     let reason = old.and_then(|old| old.reason.parse().ok());
 
-    let (result, message) = match (results.into_iter().max_by_key(|(result, _)| *result), reason) {
+    let worst = results.into_iter().max_by_key(|(result, _)| *result);
+    let (result, message) = match (worst, reason) {
         // A stored result stays, even after its AnalysisRuns have been deleted.
         (_, Some(AnalysisFailed)) => return None,
         (Some((RunResult::Failed, why)), _) => (Some(RunResult::Failed), why),
@@ -198,7 +206,7 @@ fn combine(
         }
         (None, _) => (None, String::new()),
     };
-    Some(Combined { result, message })
+    Some(CombinedResult { result, message })
 }
 
 /// The stored checks that count towards the condition `kind`.
@@ -207,7 +215,7 @@ fn checks_for<'c>(
     checks: Option<&'c Checks>,
 ) -> impl Iterator<Item = &'c TemplateCheck> {
     let stored = checks.into_iter().flat_map(|checks| checks.templates.values());
-    stored.filter(move |check| feeds(kind, check.health, check.rollback))
+    stored.filter(move |check| counts_towards(kind, check.health, check.rollback))
 }
 
 /// The result and the message of everything that counts towards the condition `kind`. A check
@@ -228,10 +236,10 @@ fn results(kind: &str, checks: Option<&Checks>, runs: &[&Run]) -> Vec<(RunResult
             checks.templates.values().find(|check| check.run() == Some(&run.name))
         });
         let counts = match check {
-            Some(check) => feeds(kind, check.health, check.rollback),
+            Some(check) => counts_towards(kind, check.health, check.rollback),
             // This run ended with an error, and a run of the corrected template has replaced it.
             None if checks.is_some() && run.result == RunResult::Error => false,
-            None => feeds(kind, run.health, run.rollback),
+            None => counts_towards(kind, run.health, run.rollback),
         };
         if counts {
             results.push((run.result, describe(run)));
@@ -244,7 +252,7 @@ fn describe(run: &Run) -> String {
     format!("AnalysisRun {}: {}", run.name, run.message).trim_end_matches([':', ' ']).to_owned()
 }
 
-impl Combined {
+impl CombinedResult {
     fn has_failed(&self) -> bool {
         self.result == Some(RunResult::Failed)
     }

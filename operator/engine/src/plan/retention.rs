@@ -1,0 +1,125 @@
+//! Chooses which Release of a followed workload to delete once there are too many.
+//!
+//! Age alone is not enough. An old Release may be the one that a rollback would go to, or it may
+//! carry the block that keeps a broken version from being deployed again. Such a Release stays,
+//! even if the target then has more Releases than its limit.
+
+use std::cell::LazyCell;
+
+use belay_api::{Release, limits::clip, target::Note};
+
+use super::{
+    Step, approval,
+    common::cull::{DEFAULT_RELEASES, parse_limit, releases_to_keep},
+    findings::Findings,
+    target::Target,
+};
+use crate::{
+    history::{is_proven, is_same, last_activation, name, tag, version},
+    migration::Outcome as JobOutcome,
+    observed::ReleaseLimit,
+};
+
+/// How much of an invalid limit a message quotes.
+const MAX_QUOTED: usize = 100;
+
+/// Deletes one Release or Rollback that is over its limit. The Releases that `wanted` names stay.
+pub(super) fn delete_next(
+    target: &Target<'_>,
+    wanted: &[String],
+    findings: &mut Findings,
+) -> Option<Step> {
+    let limit = &target.neighbours.release_limit;
+    report_invalid_limit(limit, findings);
+
+    // Most plans are below the limit, and never need these values.
+    let lineage = LazyCell::new(|| target.lineage());
+    let destinations = LazyCell::new(|| rollback_destinations(target, &lineage));
+    let tried_count =
+        LazyCell::new(|| target.releases().filter(|release| was_tried(target, release)).count());
+
+    let is_needed = |release: &Release| {
+        // Releases that were never tried, such as requests for approval, must not push one that was
+        // tried over the limit.
+        (was_tried(target, release) && *tried_count <= releases_to_keep(limit))
+            || wanted.iter().any(|wanted| wanted == name(release))
+            || destinations.iter().flatten().any(|destination| is_same(destination, release))
+            || is_in_use(target, release)
+    };
+    target.history.cull(limit, is_needed, |left, right| {
+        importance(target, &lineage, left)
+            .cmp(&importance(target, &lineage, right))
+            .then_with(|| target.by_age(left, right))
+    })
+}
+
+fn report_invalid_limit(limit: &ReleaseLimit, findings: &mut Findings) {
+    if let ReleaseLimit::Set(text) = limit
+        && parse_limit(text).is_none()
+    {
+        let text = clip(text, MAX_QUOTED);
+        let message = format!("{text:?} is not a valid release limit; {DEFAULT_RELEASES} is used");
+        findings.note(Note::ReleaseLimitInvalid, message);
+    }
+}
+
+/// Releases with the lowest value are deleted first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Importance {
+    was_tried: bool,
+    /// Releases that a rollback has skipped go before its destination, because only the destination
+    /// shows that they were skipped.
+    is_in_lineage: bool,
+}
+
+fn importance(target: &Target<'_>, lineage: &[&Release], release: &Release) -> Importance {
+    Importance {
+        was_tried: was_tried(target, release),
+        is_in_lineage: lineage.iter().any(|kept| is_same(kept, release)),
+    }
+}
+
+/// Whether a Release was ever deployed or migrated.
+fn was_tried(target: &Target<'_>, release: &Release) -> bool {
+    last_activation(release).is_some() || target.migration(release).is_some()
+}
+
+/// The Releases that a rollback may need, now or later.
+fn rollback_destinations<'a>(
+    target: &Target<'a>,
+    lineage: &[&'a Release],
+) -> [Option<&'a Release>; 3] {
+    let destination = target.active_or_last().and_then(|from| target.first_destination(from));
+    let last_proven = lineage.iter().copied().rfind(|release| is_proven(release));
+
+    // Another member's rollback may rule this Release out, but only until its block ends or that
+    // member leaves the group.
+    let earlier = lineage.iter().copied().take_while(|release| !target.history.is_active(release));
+    let without_group =
+        earlier.filter(|release| is_proven(release) && !target.is_blocked(release)).last();
+
+    [destination, last_proven, without_group]
+}
+
+/// Whether a rule other than a rollback still reads this Release.
+fn is_in_use(target: &Target<'_>, release: &Release) -> bool {
+    guards_its_version(target, release)
+        || target.version(tag(release)).is_some_and(|version| version.pin.is_some())
+        || target.peers.iter().any(|peer| peer.may_be_followed_to(tag(release)))
+        || approval::is_needed(target, release)
+        || target.migration(release).is_some_and(|record| record.outcome == JobOutcome::Running)
+        || target.replaced().is_some_and(|replaced| is_same(replaced.release, release))
+}
+
+/// A Release with a block or a migration record must stay until a higher version is active. Digests
+/// have no order, so the Release of a digest stays while the tag may still point to it.
+fn guards_its_version(target: &Target<'_>, release: &Release) -> bool {
+    let has_record = target.block(release).is_some_and(|block| block.counts_at(target.now))
+        || target.migration(release).is_some();
+    let has_tag_moved_on = version(release).is_digest()
+        && target.versions().is_some_and(|versions| versions.get(tag(release)).is_none());
+
+    has_record
+        && !has_tag_moved_on
+        && target.active.is_none_or(|active| !target.rank(release).is_below(&target.rank(active)))
+}

@@ -1,0 +1,165 @@
+//! Decides when to ask the registry, and how long its answers hold.
+//!
+//! Registries limit the rate of requests, so Belay reuses an answer while it can, and asks for a
+//! missing image less and less often.
+
+mod recheck;
+
+use belay_api::Duration;
+use jiff::{SignedDuration, Timestamp};
+
+pub(crate) use self::recheck::{Recheck, avoids_gone_images, recheck};
+use crate::{
+    observed::{Fact, ImageAnswer},
+    plan::{Lookup, findings::Findings, target::Target},
+    time,
+};
+
+const MAX_POLL_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
+/// The shortest interval of [`head_after_push`].
+const MIN_INTERVAL_AFTER_PUSH: SignedDuration = SignedDuration::from_secs(30);
+/// How often to ask again about a tag that is not an image. Somebody may later push an image to a
+/// tag that now holds a Helm chart.
+const NO_IMAGE_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
+
+/// The registry's answer about an image. Starts a lookup if the answer is missing or stale.
+///
+/// The poll interval for an absent image grows with the time since `waiting_since`.
+pub(crate) fn lookup<'a>(
+    target: &Target<'a>,
+    image: &str,
+    waiting_since: Option<Timestamp>,
+    findings: &mut Findings,
+) -> Option<&'a Fact<ImageAnswer>> {
+    let Some(answer) = target.observed.images.get(image) else {
+        findings.look_up(Lookup::Image(image.to_owned()));
+        return None;
+    };
+
+    let windows = &target.settings.windows;
+    let is_present = matches!(answer.value(), Some(ImageAnswer::Present { .. }));
+    let stale_at = match answer.value() {
+        Some(ImageAnswer::Present { .. }) => time::after(answer.read(), windows.image_answer),
+        Some(ImageAnswer::Throttled { until, .. }) => *until,
+        Some(ImageAnswer::NoImage { .. }) => time::plus(answer.read(), NO_IMAGE_INTERVAL),
+        _ => next_poll(target, answer, waiting_since),
+    };
+
+    if target.now >= stale_at || (is_present && is_from_before_push(target, answer)) {
+        findings.look_up(Lookup::Image(image.to_owned()));
+        // An outdated answer is good enough to keep waiting, but not to deploy.
+        return if is_present { None } else { Some(answer) };
+    }
+    if !is_present {
+        findings.wake(stale_at);
+    }
+    Some(answer)
+}
+
+/// Whether the fixed tag has moved since the answer. The registry may have dropped the digest then.
+fn is_from_before_push(target: &Target<'_>, answer: &Fact<ImageAnswer>) -> bool {
+    let Some((_, pin)) = target.pinned_version() else { return false };
+    answer.read() < pin.since && time::whole_second(pin.since) <= target.now
+}
+
+fn next_poll(
+    target: &Target<'_>,
+    answer: &Fact<ImageAnswer>,
+    waiting_since: Option<Timestamp>,
+) -> Timestamp {
+    let first = time::signed(target.settings.windows.image);
+    let waited = match waiting_since {
+        Some(since) => time::between(since, answer.read()),
+        None => MAX_POLL_INTERVAL,
+    };
+    time::plus(answer.read(), waited.clamp(first, MAX_POLL_INTERVAL.max(first)))
+}
+
+/// Keeps asking about a tag that exists, but does not name the awaited image yet.
+pub(crate) fn poll(
+    target: &Target<'_>,
+    image: &str,
+    waiting_since: Option<Timestamp>,
+    findings: &mut Findings,
+) {
+    let answer = target.observed.images.get(image);
+    match answer.map(|answer| next_poll(target, answer, waiting_since)) {
+        Some(due) if target.now < due => findings.wake(due),
+        _ => findings.look_up(Lookup::Image(image.to_owned())),
+    }
+}
+
+/// Like [`head`], for a digest that the tag stopped pointing to at the time `pushed`. Most
+/// registries that delete untagged digests do so within minutes, so Belay asks at once, and then
+/// less and less often.
+pub(crate) fn head_after_push<'a>(
+    target: &Target<'a>,
+    image: &str,
+    pushed: Timestamp,
+    max_interval: Duration,
+    findings: &mut Findings,
+) -> Option<&'a Fact<ImageAnswer>> {
+    let answer = target.observed.heads.get(image).filter(|answer| answer.read() >= pushed);
+    let Some(answer) = answer else {
+        findings.look_up(Lookup::Head(image.to_owned()));
+        return None;
+    };
+
+    let interval = if answer.value().is_some_and(ImageAnswer::is_gone) {
+        max_interval
+    } else {
+        let half_age = time::between(pushed, answer.read()) / 2;
+        time::unsigned(half_age.max(MIN_INTERVAL_AFTER_PUSH)).min(max_interval)
+    };
+    head(target, image, Some(interval), findings)
+}
+
+/// The registry's last answer about an image's digest. Asks if there is none, and after each
+/// `interval`.
+pub(crate) fn head<'a>(
+    target: &Target<'a>,
+    image: &str,
+    interval: Option<Duration>,
+    findings: &mut Findings,
+) -> Option<&'a Fact<ImageAnswer>> {
+    let Some(answer) = target.observed.heads.get(image) else {
+        findings.look_up(Lookup::Head(image.to_owned()));
+        return None;
+    };
+
+    if let Some(interval) = interval {
+        let due = time::after(answer.read(), interval);
+        if findings.has_come(due, target.now) {
+            findings.look_up(Lookup::Head(image.to_owned()));
+        }
+    }
+    Some(answer)
+}
+
+/// The answer, if it says whether the image exists. Otherwise the reason why the registry did not
+/// say.
+pub(crate) fn definite(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer, &str> {
+    match answer.get()? {
+        ImageAnswer::Denied { .. } | ImageAnswer::NotAllowed => {
+            Err("access to the image is denied")
+        }
+        ImageAnswer::Throttled { anonymous, .. } => Err(throttled(*anonymous)),
+        answer => Ok(answer),
+    }
+}
+
+pub(crate) fn throttled(anonymous: bool) -> &'static str {
+    if anonymous {
+        "the registry is rate-limiting anonymous requests; see the chart's registry.credentials \
+         and registry.mirrors"
+    } else {
+        "the registry is rate-limiting requests"
+    }
+}
+
+/// The labels of an image that has been checked.
+pub(crate) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
+    let fixed_tag = target.config.repo.fixed_tag()?;
+    let answer = target.observed.images.get(image)?.value()?;
+    answer.details()?.labels(fixed_tag)
+}

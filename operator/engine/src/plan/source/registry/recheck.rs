@@ -1,0 +1,151 @@
+//! Checks an earlier Release's images before a Rollback goes to it.
+//!
+//! Since the Release ran, the registry may have deleted its image, or somebody may have pushed
+//! another image to its tag. In the first case the Rollback needs another destination. In the
+//! second it writes the digest that ran. A registry outage never stops a Rollback.
+
+use belay_api::{Duration, Release, Rollback, annotations::ImageCheck};
+use jiff::Timestamp;
+
+use super::is_from_before_push;
+use crate::{
+    digests::Digests,
+    history::{self, created, is_healthy, is_system, version},
+    image::{ImageRef, is_digest},
+    observed::{Fact, ImageAnswer},
+    plan::{IntendedImage, target::Target},
+    time,
+};
+
+/// Whether a Rollback avoids a Release whose images are gone. An automatic one always does. For a
+/// fixed tag, a user's Rollback without `force` does too, because registries often delete untagged
+/// digests.
+pub(crate) fn avoids_gone_images(target: &Target<'_>, rollback: &Rollback) -> bool {
+    is_system(rollback) || (target.config.repo.fixed_tag().is_some() && !rollback.spec.force)
+}
+
+/// Whether the images of an earlier Release can still be deployed.
+pub(crate) enum Recheck {
+    /// They can, as these images. If a tag has moved since, the image names the digest that was
+    /// healthy instead.
+    Deployable(Vec<IntendedImage>),
+    Gone,
+    /// The registry must be asked for this image first.
+    Ask(String),
+}
+
+/// Only answers from after the Rollback's creation count.
+pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Release) -> Recheck {
+    let mut images = target.images_of(release);
+    if target.config.image_check == ImageCheck::Skip {
+        return Recheck::Deployable(images);
+    }
+
+    for intended in &mut images {
+        let Some(answer) = fresh_answer(target, rollback, &intended.image) else {
+            return Recheck::Ask(intended.image.clone());
+        };
+        let (tag_digest, tag_lacks, details) = match answer.value() {
+            Some(answer) if answer.is_gone() && still_serves(target, release) => continue,
+            Some(answer) if answer.is_gone() => return Recheck::Gone,
+            Some(ImageAnswer::NoImage { .. }) => return Recheck::Gone,
+            Some(ImageAnswer::Present {
+                digest: Some(digest), missing_platforms, details, ..
+            }) => (digest, missing_platforms, details.as_deref()),
+            _ => continue,
+        };
+
+        let Some(past) = PastImage::find(target, release, intended) else { continue };
+        let is_member = details.is_some_and(|details| details.members.contains(&past.digest));
+        if past.digest == *tag_digest || is_member {
+            continue;
+        }
+
+        let Some(answer) = fresh_answer(target, rollback, &past.image) else {
+            return Recheck::Ask(past.image);
+        };
+        let is_usable = matches!(
+            answer.value(),
+            Some(ImageAnswer::Present { missing_platforms, .. })
+                if missing_platforms.iter().all(|platform| tag_lacks.contains(platform))
+        );
+
+        // A node may report a digest that the registry never had, or that of its own platform only.
+        // That does not show that the tag has moved, unless the tag now names the image that Belay
+        // leaves.
+        let mut active_images = target.active.into_iter().flat_map(history::images);
+        let has_moved = past.is_from_registry
+            || active_images.any(|image| image.digest.as_ref() == Some(tag_digest));
+        if has_moved && answer.value().is_some_and(ImageAnswer::is_gone) {
+            return Recheck::Gone;
+        }
+        if has_moved || is_usable {
+            intended.image = past.image;
+        }
+    }
+    Recheck::Deployable(images)
+}
+
+/// An answer that is recent enough for this Rollback.
+fn fresh_answer<'a>(
+    target: &Target<'a>,
+    rollback: &Rollback,
+    image: &str,
+) -> Option<&'a Fact<ImageAnswer>> {
+    // The API server's clock may be ahead of the operator's.
+    let since = created(&rollback.metadata).map_or(Timestamp::MIN, |time| time.min(target.now));
+    let lifetime = target.settings.windows.image_answer.max(Duration::from_secs(1));
+
+    target.observed.images.get(image).filter(|answer| {
+        answer.read() >= since
+            && !is_from_before_push(target, answer)
+            && target.now < time::after(answer.read(), lifetime)
+    })
+}
+
+/// What a tag named while its Release ran.
+struct PastImage {
+    /// The repository and the digest.
+    image: String,
+    digest: String,
+    /// Whether the registry gave the digest. Otherwise it is from a pod's status.
+    is_from_registry: bool,
+}
+
+impl PastImage {
+    /// `None` if the image is pinned already, or its digest is unknown.
+    fn find(target: &Target<'_>, release: &Release, intended: &IntendedImage) -> Option<Self> {
+        let parsed = intended.image.parse::<ImageRef>().ok()?;
+        if parsed.digest().is_some() {
+            return None;
+        }
+
+        let mut recorded =
+            history::images(release).iter().filter(|image| image.asked == intended.image);
+        let registry_digest = recorded.clone().find_map(|image| image.digest.clone());
+        let is_from_registry = registry_digest.is_some();
+        let digest = if let Some(digest) = registry_digest {
+            digest
+        } else {
+            let mut pod_digests = Digests::of(release, &target.settings.prefix).ran;
+            recorded.find_map(|image| pod_digests.remove(&image.container))?
+        };
+        if !is_digest(&digest) {
+            return None;
+        }
+
+        Some(Self { image: format!("{}@{digest}", parsed.repository()), digest, is_from_registry })
+    }
+}
+
+/// Whether pods with a fixed tag's previous digest still run, because the current rollout has not
+/// finished. Kubernetes keeps those pods if the pod template returns to that digest, so they need
+/// no pull.
+fn still_serves(target: &Target<'_>, release: &Release) -> bool {
+    let rollout = &target.workload.rollout;
+    version(release).is_digest()
+        && rollout.available > 0
+        && (rollout.replicas > rollout.updated || !rollout.is_observed())
+        && target.active.is_some_and(|active| !is_healthy(active))
+        && target.is_last_active(release)
+}
