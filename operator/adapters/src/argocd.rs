@@ -4,13 +4,16 @@ use std::{path::PathBuf, time::Duration};
 
 use belay_connect::error_chain;
 use belay_engine::driver::{
-    Answer, Request, State,
+    Answer, Request,
     argocd::{Action, Deployment},
 };
 use http::{Method, header::CONTENT_TYPE};
 use serde_json::Value;
 
-use crate::{body, credential_file};
+use crate::{
+    body, credential_file,
+    driver::{JsonResponse, retry_later},
+};
 
 const TIMEOUT: Duration = Duration::from_mins(1);
 /// Twice etcd's size limit for one object.
@@ -18,7 +21,7 @@ const MAX_BYTES: usize = 3 << 20;
 
 /// Why a request to Argo CD got no response.
 #[derive(Debug, thiserror::Error)]
-enum CallError {
+enum SendError {
     #[error("read --argocd-token-file: {0}")]
     Token(std::io::Error),
     #[error("{}", error_chain(.0))]
@@ -39,12 +42,19 @@ pub struct ArgoCd {
 impl ArgoCd {
     /// Takes the next step of a request and reports its state.
     pub async fn deploy(&self, deployment: &Deployment, request: &Request) -> Answer {
-        let (Ok(mut answer) | Err(mut answer)) = self.step(deployment, request).await;
+        let mut answer = match self.step(deployment, request).await {
+            Ok(answer) | Err(answer) => answer,
+        };
 
-        let page = format!("{}/{}", deployment.namespace, deployment.application);
-        let url = format!("{}/applications/{}", self.url, page.trim_start_matches('/'));
-        answer.url = if answer.id.is_some() { Some(url) } else { None };
+        answer.url = if answer.id.is_some() { Some(self.web_page(deployment)) } else { None };
         answer
+    }
+
+    /// Returns the address of the Application in Argo CD's web interface.
+    fn web_page(&self, deployment: &Deployment) -> String {
+        let page = format!("{}/{}", deployment.namespace, deployment.application);
+        // The namespace may be empty.
+        format!("{}/applications/{}", self.url, page.trim_start_matches('/'))
     }
 
     /// Reads the Application, and makes at most one write. An error is the answer to report for a
@@ -52,72 +62,83 @@ impl ArgoCd {
     async fn step(&self, deployment: &Deployment, request: &Request) -> Result<Answer, Answer> {
         let path = format!("/api/v1/applications/{}", deployment.application);
         let query = format!("?appNamespace={}", deployment.namespace);
-        let application = self.application(Method::GET, &format!("{path}{query}"), None).await;
-        let application = application.map_err(|answer| request.read_failed(answer))?;
+        let application = self
+            .request_application(Method::GET, &format!("{path}{query}"), None)
+            .await
+            .map_err(|answer| request.read_failed(answer))?;
 
         match deployment.next(&application, request) {
             Action::Report(answer) => Ok(answer),
-            Action::Patch(patch, done) => {
-                // If the sync windows cannot be read, a closed one shows as an error of the sync.
+            Action::Patch(patch, answer_if_patched) => {
                 if !request.withdraw
-                    && let Ok((200, windows)) =
-                        self.call(Method::GET, &format!("{path}/syncwindows{query}"), None).await
+                    && let Some(windows) = self.sync_windows(&path, &query).await
                     && let Some(wait) = deployment.wait_for_window(&windows)
                 {
                     return Ok(wait);
                 }
-                self.application(Method::PATCH, &path, Some(&patch)).await?;
-                Ok(done)
+
+                self.request_application(Method::PATCH, &path, Some(&patch)).await?;
+                Ok(answer_if_patched)
             }
-            Action::Sync(sync, done) => {
-                self.application(Method::POST, &format!("{path}/sync"), Some(&sync)).await?;
-                Ok(done)
+            Action::Sync(sync, answer_if_started) => {
+                self.request_application(Method::POST, &format!("{path}/sync"), Some(&sync))
+                    .await?;
+                Ok(answer_if_started)
             }
         }
     }
 
-    /// Sends a request that returns the Application. A read that gets 403 or 404 returns `null`.
-    async fn application(
+    /// Returns the Application's sync windows, or `None` if they cannot be read. A closed window
+    /// then shows as an error of the sync.
+    async fn sync_windows(&self, path: &str, query: &str) -> Option<Value> {
+        match self.send(Method::GET, &format!("{path}/syncwindows{query}"), None).await {
+            Ok(JsonResponse { status: 200, body }) => Some(body),
+            _ => None,
+        }
+    }
+
+    /// Sends a request that returns the Application. A read that gets 403 or 404 returns `null`,
+    /// because Argo CD responds to a missing Application with either.
+    async fn request_application(
         &self,
         method: Method,
         path: &str,
         body: Option<&Value>,
     ) -> Result<Value, Answer> {
-        let attempt = format!("{method} {path} on Argo CD");
-        let response = self.call(method, path, body).await;
-        match response.map_err(|error| pending(&attempt, &error.to_string()))? {
-            (200, value) if value["spec"].is_object() => Ok(value),
-            (200, _) => Err(pending(&attempt, "the answer is no Application")),
-            (status, value) if body.is_some() => {
-                Err(Deployment::write_failed(&attempt, status, &value))
-            }
-            (403 | 404, _) => Ok(Value::Null),
-            (status, value) => Err(Answer::of_status(&attempt, status, &value)),
+        let operation = format!("{method} {path} on Argo CD");
+        let is_write = body.is_some();
+        let response = self
+            .send(method, path, body)
+            .await
+            .map_err(|error| retry_later(&format!("{operation}: {error}")))?;
+
+        match response.status {
+            200 if response.body["spec"].is_object() => Ok(response.body),
+            200 => Err(retry_later(&format!("{operation}: the answer is no Application"))),
+            status if is_write => Err(Deployment::write_failed(&operation, status, &response.body)),
+            403 | 404 => Ok(Value::Null),
+            status => Err(Answer::of_status(&operation, status, &response.body)),
         }
     }
 
-    /// Returns the status and the JSON body of the response. A body that cannot be read is `null`.
-    async fn call(
+    /// Sends one request. If the response's body cannot be read, it counts as `null`.
+    async fn send(
         &self,
         method: Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<(u16, Value), CallError> {
-        let token = credential_file::read(&self.token_file).await.map_err(CallError::Token)?;
+    ) -> Result<JsonResponse, SendError> {
+        let token = credential_file::read(&self.token_file).await.map_err(SendError::Token)?;
         let mut request = self.http.request(method, format!("{}{path}", self.url)).timeout(TIMEOUT);
         if let Some(body) = body {
             request = request.header(CONTENT_TYPE, "application/json").body(body.to_string());
         }
 
         let response = request.bearer_auth(token).send().await;
-        let response = response.map_err(|error| CallError::Transport(error.without_url()))?;
+        let response = response.map_err(|error| SendError::Transport(error.without_url()))?;
         let status = response.status().as_u16();
         let body = http::Response::from(response).into_body();
         let bytes = body::read(body, MAX_BYTES).await.unwrap_or_default();
-        Ok((status, serde_json::from_slice(&bytes).unwrap_or_default()))
+        Ok(JsonResponse::parse(status, &bytes))
     }
-}
-
-fn pending(attempt: &str, why: &str) -> Answer {
-    Answer::new(State::Pending, format!("{attempt}: {why}; Belay tries again"))
 }

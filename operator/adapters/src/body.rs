@@ -21,30 +21,30 @@ pub(crate) async fn read<B>(mut body: B, limit: usize) -> Result<Bytes, BodyErro
 where
     B: Body<Data = Bytes> + Unpin,
 {
-    let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
-    if announced > limit {
+    let declared_length = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+    if declared_length > limit {
         return Err(BodyError::TooLarge);
     }
 
-    let mut whole = BytesMut::with_capacity(announced);
+    let mut buffer = BytesMut::with_capacity(declared_length);
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame.map_err(BodyError::Broken)?.into_data() else { continue };
-        if whole.len().saturating_add(data.len()) > limit {
+        if buffer.len().saturating_add(data.len()) > limit {
             return Err(BodyError::TooLarge);
         }
-        whole.extend_from_slice(&data);
+        buffer.extend_from_slice(&data);
     }
-    Ok(whole.freeze())
+    Ok(buffer.freeze())
 }
 
 /// Decompresses a body to at most `limit` bytes.
 pub(crate) fn gunzip(body: &[u8], limit: usize) -> Result<Bytes, BodyError<std::io::Error>> {
-    let mut whole = Vec::new();
+    let mut buffer = Vec::new();
     // One more byte shows whether the body goes on beyond the limit.
     let max_read = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
     let mut reader = flate2::read::MultiGzDecoder::new(body).take(max_read);
-    reader.read_to_end(&mut whole).map_err(BodyError::Broken)?;
-    if whole.len() > limit { Err(BodyError::TooLarge) } else { Ok(whole.into()) }
+    reader.read_to_end(&mut buffer).map_err(BodyError::Broken)?;
+    if buffer.len() > limit { Err(BodyError::TooLarge) } else { Ok(buffer.into()) }
 }
 
 #[cfg(test)]

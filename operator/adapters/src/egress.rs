@@ -9,6 +9,7 @@ use rustls_platform_verifier::Verifier;
 
 /// Sent to GitHub and to registries.
 pub(crate) const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why an HTTP client could not be built.
 #[derive(Debug, thiserror::Error)]
@@ -64,8 +65,8 @@ pub fn builder(
         .redirect(reqwest::redirect::Policy::none())
         .retry(reqwest::retry::never())
         .referer(false)
-        .connect_timeout(Duration::from_secs(10))
-        .tls_backend_preconfigured(tls(ca)?);
+        .connect_timeout(CONNECT_TIMEOUT)
+        .tls_backend_preconfigured(tls_config(ca)?);
     Ok(match proxy {
         Some(proxy) => builder.proxy(proxy.inner.clone()),
         None => builder,
@@ -74,13 +75,16 @@ pub fn builder(
 
 /// Builds reqwest's default TLS setup, except that a server may also present a certificate from
 /// `ca` as its own.
-fn tls(ca: &[CertificateDer<'static>]) -> Result<ClientConfig, rustls::Error> {
+fn tls_config(ca: &[CertificateDer<'static>]) -> Result<ClientConfig, rustls::Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
-    let chains = Verifier::new_with_extra_roots(ca.to_vec(), provider.clone())?;
+    let chain_verifier = Verifier::new_with_extra_roots(ca.to_vec(), provider.clone())?;
     let mut tls = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Trust::new(ca.to_vec(), Arc::new(chains))))
+        .with_custom_certificate_verifier(Arc::new(Trust::new(
+            ca.to_vec(),
+            Arc::new(chain_verifier),
+        )))
         .with_no_client_auth();
     tls.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
     Ok(tls)

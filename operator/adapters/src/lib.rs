@@ -11,7 +11,8 @@
 
 mod body;
 mod clock;
-mod object;
+mod driver;
+mod json_object;
 mod retry_after;
 
 pub mod argocd;

@@ -11,16 +11,19 @@ use crate::clock::between;
 const MIN_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay. A server that asks for more is retried after this long.
 pub(crate) const MAX_DELAY: Duration = Duration::from_hours(24);
+/// How much of a response body is searched for a delay.
+const MAX_SEARCHED_BYTES: usize = 4096;
 
 /// Parses the header: seconds, an HTTP date, or a Go duration with a single unit.
-pub(crate) fn of(headers: &HeaderMap, now: Timestamp) -> Option<Duration> {
+pub(crate) fn in_headers(headers: &HeaderMap, now: Timestamp) -> Option<Duration> {
     let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
     parse(text, now).map(|wait| wait.clamp(MIN_DELAY, MAX_DELAY))
 }
 
 /// Finds a delay that a registry puts in the response body, such as `retry-after: 880.5µs, …`.
 pub(crate) fn in_body(body: &[u8], now: Timestamp) -> Option<Duration> {
-    let text = String::from_utf8_lossy(body.get(..4096).unwrap_or(body)).to_ascii_lowercase();
+    let start = body.get(..MAX_SEARCHED_BYTES).unwrap_or(body);
+    let text = String::from_utf8_lossy(start).to_ascii_lowercase();
     let (_, rest) = text.split_once("retry-after:")?;
     let word = rest.trim_start().split([',', '"', ' ', '\n', '}']).next()?;
     parse(word, now).map(|wait| wait.clamp(MIN_DELAY, MAX_DELAY))
@@ -41,7 +44,8 @@ fn parse(text: &str, now: Timestamp) -> Option<Duration> {
 
 /// Parses a duration with a single unit, such as `1.5s`.
 fn parse_go_duration(text: &str) -> Option<Duration> {
-    let unit_start = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
+    let unit_start =
+        text.find(|character: char| !character.is_ascii_digit() && character != '.')?;
     let (number, unit) = text.split_at(unit_start);
     let number: f64 = number.parse().ok()?;
     let seconds = match unit {
@@ -70,9 +74,11 @@ fn is_out_of_range(text: &str) -> bool {
     // Drop the weekday, which would be wrong for the substituted year.
     let date = text.split_once(',').map_or(text, |(_, date)| date);
     let mut words: Vec<&str> = date.split_whitespace().collect();
-    let year =
-        words.get_mut(2).filter(|year| parse_unsigned(year).is_some_and(|year| year >= 9999));
-    let Some(year) = year else { return false };
+    let [_day, _month, year, ..] = &mut words[..] else { return false };
+    if parse_unsigned(year).is_none_or(|year| year < 9999) {
+        return false;
+    }
+
     // If the date is valid with an earlier year, only its year was the problem.
     *year = "9998";
     jiff::fmt::rfc2822::parse(&words.join(" ")).is_ok()
@@ -120,7 +126,7 @@ mod tests {
         let now: Timestamp = "2026-03-01T12:00:00Z".parse().unwrap();
         let mut headers = HeaderMap::new();
         headers.insert(header::RETRY_AFTER, HeaderValue::from_str(text).unwrap());
-        assert_eq!(of(&headers, now), seconds.map(Duration::from_secs_f64));
+        assert_eq!(in_headers(&headers, now), seconds.map(Duration::from_secs_f64));
     }
 
     #[rstest]

@@ -71,7 +71,7 @@ where
                 return Ok(response);
             }
 
-            let requested_wait = retry_after::of(response.headers(), self.clock.now());
+            let requested_wait = retry_after::in_headers(response.headers(), self.clock.now());
             let backoff_wait = backoff.next();
             if let Some(wait) = requested_wait.or(backoff_wait) {
                 self.postpone(path, wait);

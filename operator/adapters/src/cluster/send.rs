@@ -152,7 +152,7 @@ impl Sender {
 
         let seconds = status.details.as_ref().map_or(0, |details| details.retry_after_seconds);
         let wait_in_body = (seconds > 0).then(|| Duration::from_secs(seconds.into()));
-        let requested_wait = retry_after::of(&head.headers, now).or(wait_in_body);
+        let requested_wait = retry_after::in_headers(&head.headers, now).or(wait_in_body);
 
         let class = class_of(&status, requested_wait, now);
         WriteError::new(attempt, class, Cause::Refused(Box::new(status)))

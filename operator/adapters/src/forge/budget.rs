@@ -113,7 +113,7 @@ impl Budget {
             return None;
         }
 
-        let requested = retry_after::of(headers, now).map(|wait| after(now, wait));
+        let requested = retry_after::in_headers(headers, now).map(|wait| after(now, wait));
         // Add a second, because the reset time is in whole seconds.
         let quota_reset = quota
             .filter(|quota| quota.remaining == 0)

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Deserializer, de};
 
 use super::ForgeError;
-use crate::object::Object;
+use crate::json_object::JsonObject;
 
 /// A release from GitHub's API, without its notes and assets.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ impl<'de> Deserialize<'de> for ReleaseBody {
             draft: bool,
             prerelease: bool,
             published_at: Option<Timestamp>,
-            author: Option<Object<Author>>,
+            author: Option<JsonObject<Author>>,
             html_url: Option<String>,
         }
         #[derive(Deserialize)]
@@ -32,7 +32,7 @@ impl<'de> Deserialize<'de> for ReleaseBody {
             login: String,
         }
 
-        let Object(release) = Object::<ReleaseJson>::deserialize(deserializer)?;
+        let JsonObject(release) = JsonObject::<ReleaseJson>::deserialize(deserializer)?;
         if release.tag_name.len() > MAX_TAG_BYTES {
             return Err(de::Error::custom("a tag is too long"));
         }
@@ -42,7 +42,7 @@ impl<'de> Deserialize<'de> for ReleaseBody {
                 && url.len() <= belay_api::limits::URL
                 && url.bytes().all(|byte| byte.is_ascii_graphic())
         });
-        let author = release.author.map(|Object(author)| {
+        let author = release.author.map(|JsonObject(author)| {
             belay_api::limits::clip(&author.login, belay_api::limits::PRINCIPAL)
         });
 
@@ -63,7 +63,7 @@ impl<'de> Deserialize<'de> for ReleaseBody {
 #[derive(Debug, Deserialize)]
 pub(crate) struct TagBody {
     pub(crate) name: String,
-    pub(crate) commit: Object<CommitBody>,
+    pub(crate) commit: JsonObject<CommitBody>,
 }
 
 #[derive(Debug, Deserialize)]

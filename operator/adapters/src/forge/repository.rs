@@ -21,7 +21,7 @@ use super::{
     installations::Installations,
     reading::{RepositoryBody, Requests, TagBody},
 };
-use crate::{clock::between, object::Object};
+use crate::{clock::between, json_object::JsonObject};
 
 /// Page sizes: the default, then the fallbacks for a page that is too large or too slow.
 const PER_PAGE: [u32; 3] = [100, 30, 10];
@@ -417,12 +417,12 @@ impl Attempt<'_> {
         for number in 1..=MAX_PAGES {
             let path = format!("{base}/tags?per_page=100&page={number}");
             let page =
-                match state.content_of(self.get::<Vec<Object<TagBody>>>(&path).await.into())? {
+                match state.content_of(self.get::<Vec<JsonObject<TagBody>>>(&path).await.into())? {
                     Ok(Some(page)) => page,
                     Ok(None) => return Ok(Ok(None)),
                     Err(why) => return Ok(Err(why)),
                 };
-            for Object(TagBody { name, commit: Object(commit) }) in page.value.iter() {
+            for JsonObject(TagBody { name, commit: JsonObject(commit) }) in page.value.iter() {
                 let is_hash = matches!(commit.sha.len(), 40 | 64)
                     && commit.sha.bytes().all(|byte| byte.is_ascii_hexdigit());
                 if is_hash && wanted.contains(name) {
@@ -492,7 +492,8 @@ impl Attempt<'_> {
             return Ok(Ok(identity.clone()));
         }
 
-        let by_name = self.get::<Object<RepositoryBody>>(&format!("/repos/{repo}")).await.into();
+        let by_name =
+            self.get::<JsonObject<RepositoryBody>>(&format!("/repos/{repo}")).await.into();
         let looked_up = match by_name {
             Answer::Found { page, .. } => {
                 if state.by_id.is_some_and(|id| id != page.value.0.id) {
@@ -536,7 +537,7 @@ impl Attempt<'_> {
     }
 
     async fn by_id(&mut self, id: u64) -> Result<Identity, Unknown> {
-        match self.get::<Object<RepositoryBody>>(&format!("/repositories/{id}")).await.into() {
+        match self.get::<JsonObject<RepositoryBody>>(&format!("/repositories/{id}")).await.into() {
             Answer::Found { page, .. } if page.value.0.id == id => {
                 Ok(identity(&page.value.0, true))
             }

@@ -22,7 +22,7 @@ use crate::{
     Clock,
     body::{self, BodyError},
     egress::USER_AGENT,
-    object::Object,
+    json_object::JsonObject,
 };
 
 /// Signs requests as the App. octocrab would use the node's clock, and GitHub rejects the JWT if
@@ -125,8 +125,8 @@ pub(crate) fn mentions_limit(body: &[u8]) -> bool {
         message: String,
     }
 
-    serde_json::from_slice::<Object<Message>>(body)
-        .is_ok_and(|Object(error)| error.message.to_ascii_lowercase().contains("rate limit"))
+    serde_json::from_slice::<JsonObject<Message>>(body)
+        .is_ok_and(|JsonObject(error)| error.message.to_ascii_lowercase().contains("rate limit"))
 }
 
 /// Unwraps the cause, because octocrab's own errors print a backtrace.

@@ -109,7 +109,8 @@ impl Webhook {
         Err(Failure {
             cause: format!("the receiver answered {status}{hint}"),
             is_final,
-            retry_after: retry_after::of(response.headers(), Timestamp::now()).unwrap_or_default(),
+            retry_after: retry_after::in_headers(response.headers(), Timestamp::now())
+                .unwrap_or_default(),
         })
     }
 }

@@ -17,7 +17,7 @@ use super::{
     exchange::{Access, RegistryRequest, Reply},
     head::sha256,
 };
-use crate::object::Object;
+use crate::json_object::JsonObject;
 
 /// An index with more platforms counts as unrestricted, to limit the cache's size.
 const MAX_PLATFORMS: usize = 64;
@@ -220,7 +220,7 @@ impl Registry {
         }
         #[derive(Deserialize)]
         struct Labelled {
-            config: Object<Labels>,
+            config: JsonObject<Labels>,
         }
         #[derive(Deserialize)]
         struct Labels {
@@ -244,12 +244,12 @@ impl Registry {
             // A malformed date or malformed labels must not hide the platform, so each is parsed by
             // itself.
             let built = serde_json::from_slice(&reply.body).ok();
-            let built = built.map(|Object(Dated { created })| created);
+            let built = built.map(|JsonObject(Dated { created })| created);
             let labels = serde_json::from_slice(&reply.body).ok();
-            let labels = labels.map(|Object(Labelled { config })| config.0.labels);
+            let labels = labels.map(|JsonObject(Labelled { config })| config.0.labels);
             let details = details_from_labels(labels.as_ref());
             match serde_json::from_slice(&reply.body) {
-                Ok(Object(platform)) => Ok(ImageConfig { platform, built, details }),
+                Ok(JsonObject(platform)) => Ok(ImageConfig { platform, built, details }),
                 Err(_) => Err(reply.unreadable("the answer names no platform")),
             }
         };

@@ -252,7 +252,7 @@ impl Registry {
 
             let reply = self.timed(&host, self.send(request, &host)).await?;
             let now = self.clock.now();
-            let requested_wait = retry_after::of(&reply.headers, now);
+            let requested_wait = retry_after::in_headers(&reply.headers, now);
             let requested_wait = match reply.status {
                 StatusCode::TOO_MANY_REQUESTS => {
                     requested_wait.or_else(|| retry_after::in_body(&reply.body, now))

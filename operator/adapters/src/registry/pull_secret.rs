@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::PullCredential;
-use crate::object::Object;
+use crate::json_object::JsonObject;
 
 /// Accepts base64 with or without padding, because both occur in practice.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -94,7 +94,8 @@ fn config_json(bytes: &[u8]) -> Result<Map<String, Value>, &'static str> {
         auths: Option<Map<String, Value>>,
     }
 
-    let Object(config): Object<Config> = serde_json::from_slice(bytes).map_err(|_| NO_JSON)?;
+    let JsonObject(config): JsonObject<Config> =
+        serde_json::from_slice(bytes).map_err(|_| NO_JSON)?;
     Ok(config.auths.unwrap_or_default())
 }
 
@@ -112,7 +113,7 @@ fn read_entry(entry: Value) -> Result<Option<(String, String)>, &'static str> {
         auth: Option<String>,
     }
 
-    let entry: Option<Object<Entry>> =
+    let entry: Option<JsonObject<Entry>> =
         serde_json::from_value(entry).map_err(|_| "expected text in each entry")?;
     let Entry { username, password, auth } = entry.unwrap_or_default().0;
     let (username, password) = match auth.filter(|auth| !auth.is_empty()) {

@@ -15,7 +15,7 @@ use super::{
     paging::{PAGE, Paging, TagPage, Text},
     sessions::RepositorySession,
 };
-use crate::{clock::between, object::Object};
+use crate::{clock::between, json_object::JsonObject};
 
 const STAGE: Stage = Stage::Tags;
 const TIMEOUT: Duration = Duration::from_mins(5);
@@ -85,7 +85,8 @@ impl Registry {
                 return Ok(None);
             }
             let reply = reply.ok()?;
-            let Ok(Object(page)) = serde_json::from_slice::<Object<TagPage<'_>>>(&reply.body)
+            let Ok(JsonObject(page)) =
+                serde_json::from_slice::<JsonObject<TagPage<'_>>>(&reply.body)
             else {
                 return Err(incomplete("the answer is no list of tags"));
             };

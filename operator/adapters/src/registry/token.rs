@@ -11,7 +11,7 @@ use super::{
     exchange::{RegistryRequest, host_name},
     realm::{self, RealmError},
 };
-use crate::object::Object;
+use crate::json_object::JsonObject;
 
 /// The size limit of a token. Real ones are much shorter.
 const MAX_TOKEN_BYTES: usize = 64 << 10;
@@ -96,7 +96,7 @@ fn read(body: &[u8]) -> Option<String> {
         token: Option<String>,
         access_token: Option<String>,
     }
-    let Object(Body { token, access_token }) = serde_json::from_slice(body).ok()?;
+    let JsonObject(Body { token, access_token }) = serde_json::from_slice(body).ok()?;
     let token = token.filter(|token| !token.is_empty()).or(access_token)?;
     let is_valid = (1..=MAX_TOKEN_BYTES).contains(&token.len())
         && token.bytes().all(|byte| byte.is_ascii_graphic());

@@ -10,9 +10,9 @@ use serde::{
 
 /// A `T` that fails to deserialize from anything but an object.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Object<T>(pub(crate) T);
+pub(crate) struct JsonObject<T>(pub(crate) T);
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for JsonObject<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct ObjectVisitor<T>(PhantomData<T>);
 
@@ -56,7 +56,7 @@ mod tests {
         #[case] text: &str,
         #[case] expected: Option<(u32, Option<u32>)>,
     ) {
-        let parsed = serde_json::from_str::<Object<Pair>>(text).ok();
-        assert_eq!(parsed.map(|Object(pair)| (pair.a, pair.b)), expected);
+        let parsed = serde_json::from_str::<JsonObject<Pair>>(text).ok();
+        assert_eq!(parsed.map(|JsonObject(pair)| (pair.a, pair.b)), expected);
     }
 }

@@ -1,0 +1,22 @@
+//! What the clients of the two Rollback drivers, `github` and `argocd`, have in common.
+
+use belay_engine::driver::{Answer, State};
+use serde_json::Value;
+
+/// The status and the body of a response.
+pub(crate) struct JsonResponse {
+    pub(crate) status: u16,
+    pub(crate) body: Value,
+}
+
+impl JsonResponse {
+    /// A body that is not JSON, such as a proxy's error page, becomes `null`.
+    pub(crate) fn parse(status: u16, body: &[u8]) -> Self {
+        Self { status, body: serde_json::from_slice(body).unwrap_or_default() }
+    }
+}
+
+/// The answer after a temporary failure. It keeps the Rollback pending.
+pub(crate) fn retry_later(why: &str) -> Answer {
+    Answer::new(State::Pending, format!("{why}; Belay tries again"))
+}
