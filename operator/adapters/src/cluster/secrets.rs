@@ -45,7 +45,7 @@ pub async fn keyring(
     let named = pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
     let pod = PodSpec { image_pull_secrets: Some(named.collect()), ..PodSpec::default() };
 
-    let account: Option<ServiceAccount> = if Keyring::secrets(&pod, None).is_empty() {
+    let account: Option<ServiceAccount> = if Keyring::secret_names(&pod, None).is_empty() {
         let name = if service_account.is_empty() { "default" } else { service_account };
         match get(&sender, namespace, name).await {
             // A namespace that does not let the operator read ServiceAccounts can still use public
@@ -58,7 +58,7 @@ pub async fn keyring(
     };
 
     let mut secrets = Vec::new();
-    for name in Keyring::secrets(&pod, account.as_ref()) {
+    for name in Keyring::secret_names(&pod, account.as_ref()) {
         let Some(secret) = get::<Secret>(&sender, namespace, &name).await? else { continue };
         let secret = PullSecret::read(&secret)
             .map_err(|source| SecretsError::Content { namespace: namespace.to_owned(), source })?;

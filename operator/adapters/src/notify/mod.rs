@@ -21,12 +21,12 @@ use tokio::{sync::Notify, task::JoinSet};
 
 use self::webhook::Webhook;
 use crate::{
-    egress::{self, Proxy, SetupError},
-    registry::{CheckedResolver, HostPolicy, Lookup},
+    egress::{Proxy, SetupError},
+    registry::{HostPolicy, Lookup, checked_client_builder},
 };
 
-/// How often a message is sent before it is dropped.
-const ATTEMPTS: u32 = 5;
+/// How many times a message is sent before it is dropped.
+const MAX_ATTEMPTS: u32 = 5;
 
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -84,28 +84,18 @@ impl Settings {
 
     /// Builds the HTTP client. Like the registry client, it ignores `HTTPS_PROXY` and connects only
     /// to addresses that were checked.
-    fn client(&self, hosts: &Arc<HostPolicy>) -> Result<reqwest::Client, SetupError> {
-        let mut builder = egress::builder(&self.ca, self.proxy.as_ref())?;
-        if self.proxy.is_none() {
-            builder = builder.no_proxy();
-        }
-
-        let resolver = CheckedResolver {
-            hosts: hosts.clone(),
-            proxy: self.proxy.as_ref().map(|proxy| proxy.host.clone()),
-            lookup: self.lookup.clone(),
-        };
-        let client = builder
-            .user_agent(egress::USER_AGENT)
-            .timeout(self.timing.timeout)
-            // Messages are rare, and an idle connection may have been closed by the next one.
-            .pool_max_idle_per_host(0)
-            .dns_resolver(Arc::new(resolver))
-            .build()?;
+    fn build_client(&self, hosts: Arc<HostPolicy>) -> Result<reqwest::Client, SetupError> {
+        let client =
+            checked_client_builder(hosts, self.lookup.clone(), &self.ca, self.proxy.as_ref())?
+                .timeout(self.timing.timeout)
+                // Messages are rare, and an idle connection may have been closed by the next one.
+                .pool_max_idle_per_host(0)
+                .build()?;
         Ok(client)
     }
 }
 
+/// What became of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     Delivered,
@@ -122,7 +112,8 @@ impl Outcome {
     }
 }
 
-type Count = dyn Fn(&str, Outcome, usize) + Send + Sync;
+/// Called with the name of a webhook, an outcome, and the number of events that had it.
+type OnOutcome = dyn Fn(&str, Outcome, usize) + Send + Sync;
 
 /// Sends events to all webhooks. Dropping it stops all deliveries.
 pub struct Notifier {
@@ -132,14 +123,15 @@ pub struct Notifier {
 }
 
 impl Notifier {
-    /// `count` receives the name of a webhook, an outcome and a number of events.
+    /// Starts a task for each webhook. `on_outcome` receives the name of a webhook, an outcome and
+    /// a number of events.
     pub fn start(
         settings: &Settings,
-        count: impl Fn(&str, Outcome, usize) + Send + Sync + 'static,
+        on_outcome: impl Fn(&str, Outcome, usize) + Send + Sync + 'static,
     ) -> Result<Self, SetupError> {
         let hosts = Arc::new(settings.hosts.clone());
-        let http = settings.client(&hosts)?;
-        let count = Arc::new(count);
+        let http = settings.build_client(hosts.clone())?;
+        let on_outcome = Arc::new(on_outcome);
 
         let mut outboxes = Vec::new();
         let mut tasks = JoinSet::new();
@@ -152,8 +144,8 @@ impl Notifier {
                 cluster: settings.cluster.clone(),
                 timing: settings.timing,
                 backlog: Mutex::default(),
-                added: Notify::new(),
-                count: count.clone(),
+                event_added: Notify::new(),
+                on_outcome: on_outcome.clone(),
             });
             tasks.spawn(outbox.clone().run());
             outboxes.push(outbox);
@@ -180,8 +172,15 @@ struct Outbox {
     cluster: Option<String>,
     timing: Timing,
     backlog: Mutex<Backlog>,
-    added: Notify,
-    count: Arc<Count>,
+    event_added: Notify,
+    on_outcome: Arc<OnOutcome>,
+}
+
+/// How the delivery of one message ended.
+struct Delivery {
+    outcome: Outcome,
+    /// The wait that the receiver last asked for.
+    retry_after: Duration,
 }
 
 impl Outbox {
@@ -194,16 +193,16 @@ impl Outbox {
         let dropped = self.backlog().push(event);
         if let Some(Event { namespace, target, .. }) = dropped {
             tracing::warn!(webhook, namespace, target, "notification dropped: the queue is full");
-            (self.count)(webhook, Outcome::Dropped, 1);
+            (self.on_outcome)(webhook, Outcome::Dropped, 1);
         }
-        self.added.notify_one();
+        self.event_added.notify_one();
     }
 
     async fn run(self: Arc<Self>) {
         let webhook = &self.webhook.name;
         // The counters start at 0, because an alert on a counter's increase misses its first value.
         for outcome in [Outcome::Delivered, Outcome::Dropped] {
-            (self.count)(webhook, outcome, 0);
+            (self.on_outcome)(webhook, outcome, 0);
         }
         if let Err(error) = self.webhook.read_secret().await {
             let error = error.to_string();
@@ -212,13 +211,13 @@ impl Outbox {
 
         loop {
             while self.backlog().is_empty() {
-                self.added.notified().await;
+                self.event_added.notified().await;
             }
             wait(self.timing.gather).await;
 
             let events = self.backlog().take();
-            let (outcome, retry_after) = self.deliver(&events).await;
-            (self.count)(webhook, outcome, events.len());
+            let Delivery { outcome, retry_after } = self.deliver(&events).await;
+            (self.on_outcome)(webhook, outcome, events.len());
             wait(self.timing.interval.max(retry_after)).await;
         }
     }
@@ -229,8 +228,8 @@ impl Outbox {
         serde_json::to_string(&message).unwrap_or_default()
     }
 
-    /// Sends one message, with retries. Also returns the wait that the receiver last asked for.
-    async fn deliver(&self, events: &[Event]) -> (Outcome, Duration) {
+    /// Sends one message, with retries.
+    async fn deliver(&self, events: &[Event]) -> Delivery {
         let webhook = &self.webhook.name;
         let body = self.body(self.subscription.format, events);
         // Retries keep the id. Two messages differ at least in the times of their events.
@@ -241,11 +240,11 @@ impl Outbox {
         let mut backoff = self.timing.retry;
         loop {
             let Err(failure) = self.webhook.post(&id, &body).await else {
-                return (Outcome::Delivered, Duration::ZERO);
+                return Delivery { outcome: Outcome::Delivered, retry_after: Duration::ZERO };
             };
 
             let error = failure.cause;
-            if failure.is_final || attempt == ATTEMPTS {
+            if failure.is_final || attempt == MAX_ATTEMPTS {
                 tracing::error!(
                     webhook,
                     error,
@@ -253,7 +252,7 @@ impl Outbox {
                     events = events.len(),
                     "notification dropped"
                 );
-                return (Outcome::Dropped, failure.retry_after);
+                return Delivery { outcome: Outcome::Dropped, retry_after: failure.retry_after };
             }
 
             tracing::warn!(webhook, error, attempt, "notification failed; it will be retried");

@@ -1,13 +1,18 @@
 //! Symmetric signatures of Standard Webhooks 1.0.
 
+use std::ops::RangeInclusive;
+
 use aws_lc_rs::hmac;
 use data_encoding::BASE64;
 
-/// One key, or several while a key is being replaced.
-pub(super) struct Keys(Vec<hmac::Key>);
+/// The lengths that the standard allows for a key.
+const KEY_BYTES: RangeInclusive<usize> = 24..=64;
 
-impl Keys {
-    /// Reads one key from each line. `None` if any is invalid, or there is none.
+/// One key, or several while a key is being replaced.
+pub(super) struct SigningKeys(Vec<hmac::Key>);
+
+impl SigningKeys {
+    /// Reads one key from each line. Returns `None` if any is invalid, or there is none.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let keys: Vec<_> = text.split_whitespace().map(parse_key).collect::<Option<_>>()?;
         if keys.is_empty() { None } else { Some(Self(keys)) }
@@ -16,16 +21,19 @@ impl Keys {
     /// The value of the header `webhook-signature`.
     pub(super) fn sign(&self, id: &str, timestamp: i64, body: &str) -> String {
         let content = format!("{id}.{timestamp}.{body}");
-        let signature =
-            |key| format!("v1,{}", BASE64.encode(hmac::sign(key, content.as_bytes()).as_ref()));
-        self.0.iter().map(signature).collect::<Vec<_>>().join(" ")
+        let mut signatures = Vec::new();
+        for key in &self.0 {
+            let signature = hmac::sign(key, content.as_bytes());
+            signatures.push(format!("v1,{}", BASE64.encode(signature.as_ref())));
+        }
+        signatures.join(" ")
     }
 }
 
 fn parse_key(line: &str) -> Option<hmac::Key> {
     let encoded = line.strip_prefix("whsec_").unwrap_or(line);
     let bytes = BASE64.decode(encoded.as_bytes()).ok()?;
-    if !(24..=64).contains(&bytes.len()) {
+    if !KEY_BYTES.contains(&bytes.len()) {
         return None;
     }
     Some(hmac::Key::new(hmac::HMAC_SHA256, &bytes))
@@ -40,8 +48,9 @@ mod tests {
     const SIGNATURE: &str = "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=";
 
     fn sign(keys: &str) -> Option<String> {
-        let (id, body) = ("msg_p5jXN8AQM9LWM0D4loKWxJek", r#"{"test": 2432232314}"#);
-        Some(Keys::parse(keys)?.sign(id, 1_614_265_330, body))
+        let id = "msg_p5jXN8AQM9LWM0D4loKWxJek";
+        let body = r#"{"test": 2432232314}"#;
+        Some(SigningKeys::parse(keys)?.sign(id, 1_614_265_330, body))
     }
 
     #[test]

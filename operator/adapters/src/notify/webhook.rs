@@ -3,7 +3,7 @@
 //! Whoever knows the address of a chat webhook can post to it, so no error contains any part of
 //! it.
 
-use std::{error::Error, iter, path::PathBuf, str::FromStr, sync::Arc, time::Duration};
+use std::{path::PathBuf, str::FromStr, sync::Arc, time::Duration};
 
 use belay_connect::error_chain;
 use http::header::CONTENT_TYPE;
@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use reqwest::Url;
 use tracing::{Dispatch, instrument::WithSubscriber as _};
 
-use super::signature::Keys;
+use super::signature::SigningKeys;
 use crate::{
     credential_file,
     registry::{HostPolicy, Refusal},
@@ -25,16 +25,39 @@ pub(super) struct Webhook {
     http: reqwest::Client,
 }
 
-pub(super) struct Failure {
+/// Why a message was not delivered.
+pub(super) struct PostFailure {
     pub(super) cause: String,
     /// The receiver refused the message, and would do so again.
     pub(super) is_final: bool,
     pub(super) retry_after: Duration,
 }
 
-impl Failure {
+impl PostFailure {
     fn temporary(cause: String) -> Self {
         Self { cause, is_final: false, retry_after: Duration::ZERO }
+    }
+
+    /// Classifies a response with an error status. Its body is never read, because that may be
+    /// endless, or repeat the address.
+    fn from_response(response: &reqwest::Response) -> Self {
+        let status = response.status();
+        let is_final = !status.is_server_error() && !matches!(status.as_u16(), 408 | 429);
+        let hint = match status.as_u16() {
+            400 | 413 => {
+                "; it may not take this format: try the webhook's format text, or teams for \
+                 Microsoft Teams"
+            }
+            _ if is_final => "; check the Secret's url and key",
+            _ => "",
+        };
+
+        let retry_after = retry_after::in_headers(response.headers(), Timestamp::now());
+        Self {
+            cause: format!("the receiver answered {status}{hint}"),
+            is_final,
+            retry_after: retry_after.unwrap_or_default(),
+        }
     }
 }
 
@@ -61,11 +84,11 @@ impl Webhook {
     }
 
     /// Runs before each attempt, so a Secret can be corrected or replaced without a restart.
-    pub(super) async fn read_secret(&self) -> Result<(Url, Keys), SecretError> {
+    pub(super) async fn read_secret(&self) -> Result<(Url, SigningKeys), SecretError> {
         let url: Url = self.read("url").await?.parse().map_err(SecretError::InvalidUrl)?;
-        self.hosts.check(&url).map_err(|refusal| refused(&refusal))?;
+        self.hosts.check(&url).map_err(|refusal| refused_url(&refusal))?;
 
-        let keys = Keys::parse(&self.read("key").await?).ok_or(SecretError::InvalidKey)?;
+        let keys = SigningKeys::parse(&self.read("key").await?).ok_or(SecretError::InvalidKey)?;
         Ok((url, keys))
     }
 
@@ -75,9 +98,9 @@ impl Webhook {
         text.map_err(|error| SecretError::Unreadable { path, cause: error.to_string() })
     }
 
-    pub(super) async fn post(&self, id: &str, body: &str) -> Result<(), Failure> {
+    pub(super) async fn post(&self, id: &str, body: &str) -> Result<(), PostFailure> {
         let (url, keys) =
-            self.read_secret().await.map_err(|error| Failure::temporary(error.to_string()))?;
+            self.read_secret().await.map_err(|error| PostFailure::temporary(error.to_string()))?;
         let timestamp = Timestamp::now().as_second();
         let request = self
             .http
@@ -90,32 +113,15 @@ impl Webhook {
 
         // The HTTP and TLS libraries would log the host.
         let response = request.send().with_subscriber(Dispatch::none()).await;
-        // The response's body is never read: it may be endless, or repeat the address.
-        let response =
-            response.map_err(|error| Failure::temporary(transport_error(error, &url)))?;
-        let status = response.status();
-        if status.is_success() {
-            return Ok(());
+        match response {
+            Ok(response) if response.status().is_success() => Ok(()),
+            Ok(response) => Err(PostFailure::from_response(&response)),
+            Err(error) => Err(PostFailure::temporary(describe_without_host(error, &url))),
         }
-
-        let is_final = !status.is_server_error() && !matches!(status.as_u16(), 408 | 429);
-        let hint = match status.as_u16() {
-            400 | 413 => {
-                "; it may not take this format: try the webhook's format text, or teams for Microsoft Teams"
-            }
-            _ if is_final => "; check the Secret's url and key",
-            _ => "",
-        };
-        Err(Failure {
-            cause: format!("the receiver answered {status}{hint}"),
-            is_final,
-            retry_after: retry_after::in_headers(response.headers(), Timestamp::now())
-                .unwrap_or_default(),
-        })
     }
 }
 
-fn refused(refusal: &Refusal) -> SecretError {
+fn refused_url(refusal: &Refusal) -> SecretError {
     SecretError::RefusedUrl(match refusal {
         Refusal::Plain { .. } => {
             "has no TLS: use https, or name it in --allow-host as http://HOST:PORT"
@@ -125,10 +131,9 @@ fn refused(refusal: &Refusal) -> SecretError {
     })
 }
 
-fn transport_error(error: reqwest::Error, url: &Url) -> String {
-    let mut causes = iter::successors(error.source(), |&cause| cause.source());
-    if let Some(refusal) = causes.find_map(|cause| cause.downcast_ref::<Refusal>()) {
-        return refused(refusal).to_string();
+fn describe_without_host(error: reqwest::Error, url: &Url) -> String {
+    if let Some(refusal) = Refusal::find_in(&error) {
+        return refused_url(refusal).to_string();
     }
 
     // TLS errors name the host.

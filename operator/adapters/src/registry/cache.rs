@@ -6,48 +6,15 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use belay_engine::observed::ImageDetails;
-use jiff::Timestamp;
 use tokio::sync::OnceCell;
 
-use super::{Image, Platform};
+use super::{
+    Image,
+    manifest::{ImageConfig, Manifest},
+};
 
+/// A cache is emptied when it has this many entries.
 const CACHE_SIZE: usize = 4096;
-
-/// An image of an index.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Member {
-    /// `None` if the image does not restrict the platform.
-    pub platform: Option<Platform>,
-    pub digest: String,
-}
-
-/// The part of a manifest that is cached.
-#[derive(Clone)]
-pub(super) enum Manifest {
-    Index {
-        platforms: Vec<Platform>,
-        /// The digest of the member whose date and labels stand for the whole index.
-        representative: Option<String>,
-        members: Vec<Member>,
-        details: ImageDetails,
-    },
-    Image {
-        /// The digest of the image's configuration.
-        config: String,
-        details: ImageDetails,
-    },
-    Other {
-        is_chart: bool,
-    },
-}
-
-#[derive(Clone)]
-pub(super) struct ImageConfig {
-    pub(super) platform: Platform,
-    pub(super) built: Option<Timestamp>,
-    pub(super) details: ImageDetails,
-}
 
 #[derive(Default)]
 pub(super) struct ContentCache {
@@ -65,6 +32,7 @@ impl<T> Default for DigestCache<T> {
 }
 
 impl<T> DigestCache<T> {
+    /// Returns the cell for a digest, which is empty until the first reader has filled it.
     pub(super) fn cell(&self, image: &Image, digest: &str) -> Arc<OnceCell<T>> {
         let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if cache.len() >= CACHE_SIZE {

@@ -1,6 +1,7 @@
 //! Parses a registry's `WWW-Authenticate` header.
 
 use http::{HeaderMap, header};
+use http_auth::ChallengeRef;
 
 /// The authentication that a registry asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -8,7 +9,7 @@ pub(crate) enum Challenge {
     Bearer(BearerChallenge),
     Basic,
     /// No scheme that Belay supports.
-    None,
+    Unsupported,
 }
 
 /// Asks for a token from the service at `realm`.
@@ -20,27 +21,27 @@ pub(crate) struct BearerChallenge {
 }
 
 /// Reads all `WWW-Authenticate` headers. Like Docker, it prefers Bearer to Basic.
-pub(crate) fn of(headers: &HeaderMap) -> Challenge {
+pub(crate) fn parse(headers: &HeaderMap) -> Challenge {
     let mut offers_basic = false;
     let values = headers.get_all(header::WWW_AUTHENTICATE).iter();
     for text in values.filter_map(|value| value.to_str().ok()) {
         for challenge in http_auth::parse_challenges(text).unwrap_or_default() {
-            let parameter = |wanted: &str| {
-                let mut params = challenge.params.iter();
-                let (_, value) = params.find(|(name, _)| name.eq_ignore_ascii_case(wanted))?;
-                Some(value.to_unescaped())
-            };
             if challenge.scheme.eq_ignore_ascii_case("bearer")
-                && let Some(realm) = parameter("realm")
+                && let Some(realm) = parameter(&challenge, "realm")
             {
-                let service = parameter("service");
-                let scope = parameter("scope");
+                let service = parameter(&challenge, "service");
+                let scope = parameter(&challenge, "scope");
                 return Challenge::Bearer(BearerChallenge { realm, service, scope });
             }
             offers_basic |= challenge.scheme.eq_ignore_ascii_case("basic");
         }
     }
-    if offers_basic { Challenge::Basic } else { Challenge::None }
+    if offers_basic { Challenge::Basic } else { Challenge::Unsupported }
+}
+
+fn parameter(challenge: &ChallengeRef<'_>, wanted: &str) -> Option<String> {
+    let (_, value) = challenge.params.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted))?;
+    Some(value.to_unescaped())
 }
 
 #[cfg(test)]
@@ -75,10 +76,10 @@ mod tests {
     #[case::both_apart(&[r#"Basic realm="x""#, r#"Bearer realm="a""#], bearer("a", None))]
     #[case::unknown_first(&["Negotiate", r#"Basic realm="x""#], Challenge::Basic)]
     #[case::one_is_broken(&[r#"Bearer realm="a"#, r#"Basic realm="x""#], Challenge::Basic)]
-    #[case::no_realm(&[r#"Bearer service="s""#], Challenge::None)]
-    #[case::other(&["Digest realm=x"], Challenge::None)]
-    #[case::empty(&[""], Challenge::None)]
-    #[case::none(&[], Challenge::None)]
+    #[case::no_realm(&[r#"Bearer service="s""#], Challenge::Unsupported)]
+    #[case::other(&["Digest realm=x"], Challenge::Unsupported)]
+    #[case::empty(&[""], Challenge::Unsupported)]
+    #[case::none(&[], Challenge::Unsupported)]
     fn the_best_supported_challenge_is_chosen(
         #[case] values: &[&str],
         #[case] expected: Challenge,
@@ -87,6 +88,6 @@ mod tests {
         for value in values {
             headers.append(header::WWW_AUTHENTICATE, HeaderValue::from_str(value).unwrap());
         }
-        assert_eq!(of(&headers), expected);
+        assert_eq!(parse(&headers), expected);
     }
 }

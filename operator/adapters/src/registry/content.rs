@@ -3,35 +3,17 @@
 //! Responses are verified against their digests. They are cached, because Docker Hub counts each
 //! GET of a manifest as a pull.
 
-use std::collections::BTreeMap;
-
 use belay_engine::observed::ImageDetails;
 use http::{Method, StatusCode};
 use jiff::Timestamp;
-use oci_client::manifest::{ImageIndexEntry, OciManifest};
-use serde::Deserialize;
 
 use super::{
-    Image, Platform, Registry, RegistryError, Stage,
-    cache::{ImageConfig, Manifest, Member},
-    exchange::{Access, RegistryRequest, Reply},
+    Access, Image, Platform, Registry, RegistryError, Stage,
+    exchange::RegistryRequest,
     head::sha256,
+    manifest::{ImageConfig, Manifest, Member},
+    reply::Reply,
 };
-use crate::json_object::JsonObject;
-
-/// An index with more platforms counts as unrestricted, to limit the cache's size.
-const MAX_PLATFORMS: usize = 64;
-/// A longer label is not kept, for the same reason.
-const MAX_LABEL: usize = 128;
-/// The media types of the configurations of runnable images. Old versions of Docker wrote the
-/// third.
-const RUNNABLE: [&str; 4] = [
-    "application/vnd.oci.image.config.v1+json",
-    "application/vnd.docker.container.image.v1+json",
-    "application/octet-stream",
-    "application/vnd.wasm.config.v0+json",
-];
-const CHART: &str = "application/vnd.cncf.helm.config.v1+json";
 
 /// What a digest names.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,17 +40,12 @@ impl Registry {
         let read = async {
             match self.read_manifest(image, digest, access).await? {
                 Manifest::Index { platforms, representative: Some(member), .. } if with_date => {
-                    match self.read_member(image, &member, access).await {
-                        Ok(Content::Image { built, .. }) => Ok(Content::Image { platforms, built }),
-                        Ok(other) if platforms.is_empty() => Ok(other),
-                        Err(error) if !error.is_permanent() => Err(error),
-                        Ok(_) | Err(_) => Ok(Content::Image { platforms, built: None }),
-                    }
+                    self.describe_with_date(image, platforms, &member, access).await
                 }
                 manifest => self.describe(image, manifest, access).await,
             }
         };
-        self.timed(image.host(), read).await
+        self.with_timeout(image.host(), read).await
     }
 
     /// Returns the labels and members of what a digest names. Annotations win over labels, which an
@@ -87,10 +64,11 @@ impl Registry {
             let mut details = ImageDetails::default();
             match self.collect_details(image, manifest, access, &mut details).await {
                 Err(error) if !error.is_permanent() => Err(error),
-                _ => Ok(details),
+                // After a permanent error, the details that were read so far are all there is.
+                Ok(()) | Err(_) => Ok(details),
             }
         };
-        self.timed(image.host(), read).await
+        self.with_timeout(image.host(), read).await
     }
 
     /// Adds the details of a manifest, of its representative and of its configuration to
@@ -124,7 +102,7 @@ impl Registry {
         digest: &str,
         access: &Access,
     ) -> Result<Vec<Member>, RegistryError> {
-        match self.timed(image.host(), self.read_manifest(image, digest, access)).await? {
+        match self.with_timeout(image.host(), self.read_manifest(image, digest, access)).await? {
             Manifest::Index { members, .. } => Ok(members),
             Manifest::Image { .. } | Manifest::Other { .. } => Ok(Vec::new()),
         }
@@ -138,26 +116,38 @@ impl Registry {
         member: &Member,
         access: &Access,
     ) -> Result<bool, RegistryError> {
-        let base = self.base(image.host(), Stage::Manifest)?;
-        let head = self.manifest(Method::HEAD, &base, image, &member.digest, access);
-        let reply = self.timed(image.host(), head).await?;
+        let base = self.base_url(image.host(), Stage::Manifest)?;
+        let head = self.request_manifest(Method::HEAD, &base, image, &member.digest, access);
+        let reply = self.with_timeout(image.host(), head).await?;
         match reply.status {
             StatusCode::NOT_FOUND => Ok(false),
             // The registry does not support HEAD. A GET would count as a pull, so assume that it
             // exists.
             StatusCode::METHOD_NOT_ALLOWED => Ok(true),
-            _ => reply.ok().map(|_| true),
+            _ => reply.require_ok().map(|_| true),
         }
     }
 
-    async fn read_member(
+    /// Describes an index with these platforms, and takes its date from one of its members.
+    async fn describe_with_date(
         &self,
         image: &Image,
-        digest: &str,
+        platforms: Vec<Platform>,
+        representative: &str,
         access: &Access,
     ) -> Result<Content, RegistryError> {
-        let manifest = self.read_manifest(image, digest, access).await?;
-        self.describe(image, manifest, access).await
+        let member = match self.read_manifest(image, representative, access).await {
+            Ok(manifest) => self.describe(image, manifest, access).await,
+            Err(error) => Err(error),
+        };
+
+        match member {
+            Ok(Content::Image { built, .. }) => Ok(Content::Image { platforms, built }),
+            // An index without platforms may hold other artifacts, such as charts.
+            Ok(other) if platforms.is_empty() => Ok(other),
+            Err(error) if !error.is_permanent() => Err(error),
+            Ok(_) | Err(_) => Ok(Content::Image { platforms, built: None }),
+        }
     }
 
     async fn describe(
@@ -183,29 +173,14 @@ impl Registry {
         digest: &str,
         access: &Access,
     ) -> Result<Manifest, RegistryError> {
-        let read = || async {
-            let base = self.base(image.host(), Stage::Manifest)?;
-            let reply = self.manifest(Method::GET, &base, image, digest, access).await?;
-            let reply = verified(reply, digest)?;
-            match serde_json::from_slice::<OciManifest>(&reply.body) {
-                Ok(OciManifest::ImageIndex(index)) => Ok(index_manifest(
-                    &index.manifests,
-                    details_from_labels(index.annotations.as_ref()),
-                )),
-                Ok(OciManifest::Image(manifest)) => match manifest.config {
-                    config if !RUNNABLE.contains(&config.media_type.as_str()) => {
-                        Ok(Manifest::Other { is_chart: config.media_type == CHART })
-                    }
-                    config if is_sha256(&config.digest) => {
-                        let details = details_from_labels(manifest.annotations.as_ref());
-                        Ok(Manifest::Image { config: config.digest, details })
-                    }
-                    _ => Err(reply.unreadable("the manifest names no configuration")),
-                },
-                Err(_) => Err(reply.unreadable("the answer is no manifest")),
-            }
-        };
-        self.contents.manifests.cell(image, digest).get_or_try_init(read).await.cloned()
+        let cell = self.contents.manifests.cell(image, digest);
+        let manifest = cell.get_or_try_init(|| async {
+            let base = self.base_url(image.host(), Stage::Manifest)?;
+            let reply = self.request_manifest(Method::GET, &base, image, digest, access).await?;
+            let reply = require_digest(reply, digest)?;
+            Manifest::parse(&reply.body).map_err(|problem| reply.unreadable(problem))
+        });
+        manifest.await.cloned()
     }
 
     async fn read_config(
@@ -214,51 +189,22 @@ impl Registry {
         digest: &str,
         access: &Access,
     ) -> Result<ImageConfig, RegistryError> {
-        #[derive(Deserialize)]
-        struct Dated {
-            created: Timestamp,
-        }
-        #[derive(Deserialize)]
-        struct Labelled {
-            config: JsonObject<Labels>,
-        }
-        #[derive(Deserialize)]
-        struct Labels {
-            #[serde(rename = "Labels")]
-            labels: BTreeMap<String, String>,
-        }
-
-        let read = || async {
-            let stage = Stage::Blob;
-            let url = image.url(&self.base(image.host(), Stage::Manifest)?, "blobs", digest);
-            let request = RegistryRequest {
-                stage,
-                method: Method::GET,
-                url,
-                accept: "",
-                access,
-                follow: true,
-            };
-            let reply = verified(self.request(request).await?, digest)?;
-
-            // A malformed date or malformed labels must not hide the platform, so each is parsed by
-            // itself.
-            let built = serde_json::from_slice(&reply.body).ok();
-            let built = built.map(|JsonObject(Dated { created })| created);
-            let labels = serde_json::from_slice(&reply.body).ok();
-            let labels = labels.map(|JsonObject(Labelled { config })| config.0.labels);
-            let details = details_from_labels(labels.as_ref());
-            match serde_json::from_slice(&reply.body) {
-                Ok(JsonObject(platform)) => Ok(ImageConfig { platform, built, details }),
-                Err(_) => Err(reply.unreadable("the answer names no platform")),
-            }
-        };
-        self.contents.configs.cell(image, digest).get_or_try_init(read).await.cloned()
+        let cell = self.contents.configs.cell(image, digest);
+        let config = cell.get_or_try_init(|| async {
+            let base = self.base_url(image.host(), Stage::Manifest)?;
+            let url = image.url(&base, "blobs", digest);
+            let reply = self.request(RegistryRequest::get(Stage::Blob, url, access)).await?;
+            let reply = require_digest(reply, digest)?;
+            ImageConfig::parse(&reply.body)
+                .ok_or_else(|| reply.unreadable("the answer names no platform"))
+        });
+        config.await.cloned()
     }
 }
 
-fn verified(reply: Reply, digest: &str) -> Result<Reply, RegistryError> {
-    let reply = reply.ok()?;
+/// Accepts only a successful response whose body has this digest.
+fn require_digest(reply: Reply, digest: &str) -> Result<Reply, RegistryError> {
+    let reply = reply.require_ok()?;
     if sha256(&reply.body) == digest {
         Ok(reply)
     } else {
@@ -266,80 +212,7 @@ fn verified(reply: Reply, digest: &str) -> Result<Reply, RegistryError> {
     }
 }
 
-fn details_from_labels(labels: Option<&BTreeMap<String, String>>) -> ImageDetails {
-    let label = |name: &str| {
-        let value = labels?.get(&format!("org.opencontainers.image.{name}"))?;
-        let is_valid = (1..=MAX_LABEL).contains(&value.len());
-        is_valid.then(|| value.clone())
-    };
-    ImageDetails {
-        version: label("version"),
-        revision: label("revision"),
-        ..ImageDetails::default()
-    }
-}
-
 fn fill_missing(details: &mut ImageDetails, fallback: ImageDetails) {
     details.version = details.version.take().or(fallback.version);
     details.revision = details.revision.take().or(fallback.revision);
-}
-
-fn index_manifest(entries: &[ImageIndexEntry], labels: ImageDetails) -> Manifest {
-    let images: Vec<_> = entries.iter().filter(|entry| !is_attestation(entry)).collect();
-
-    // An entry without a platform may run on any, so the index then has no restriction.
-    let platforms: Option<Vec<_>> = images.iter().copied().map(platform_of).collect();
-    let mut platforms = platforms.unwrap_or_default();
-    platforms.sort();
-    platforms.dedup();
-    if platforms.len() > MAX_PLATFORMS {
-        platforms.clear();
-    }
-
-    // Prefer the most common architecture, because a mirror may hold only the platforms that its
-    // nodes use.
-    let representative = images
-        .iter()
-        .find(|entry| platform_of(entry).is_some_and(|platform| platform.architecture == "amd64"))
-        .or(images.first())
-        .map(|entry| entry.digest.clone())
-        .filter(|digest| is_sha256(digest));
-
-    // Keep all members or none, because a part of the list could make two different images look
-    // equal.
-    let members = if images.len() > MAX_PLATFORMS {
-        Vec::new()
-    } else {
-        images
-            .iter()
-            .filter(|entry| is_sha256(&entry.digest))
-            .map(|entry| Member { platform: platform_of(entry), digest: entry.digest.clone() })
-            .collect()
-    };
-    Manifest::Index { platforms, representative, members, details: labels }
-}
-
-/// Whether an entry of an index holds build metadata, such as provenance, and not an image.
-fn is_attestation(entry: &ImageIndexEntry) -> bool {
-    let platform = entry.platform.as_ref();
-    let annotations = entry.annotations.as_ref();
-    platform.is_some_and(|platform| platform.os.to_string() == "unknown")
-        || annotations
-            .is_some_and(|annotations| annotations.contains_key("vnd.docker.reference.type"))
-}
-
-fn platform_of(entry: &ImageIndexEntry) -> Option<Platform> {
-    let platform = entry.platform.as_ref()?;
-    Some(Platform {
-        os: platform.os.to_string(),
-        architecture: platform.architecture.to_string(),
-        variant: platform.variant.clone(),
-    })
-}
-
-/// Validates a digest before it becomes part of a URL path.
-fn is_sha256(text: &str) -> bool {
-    text.strip_prefix("sha256:").is_some_and(|digits| {
-        digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
-    })
 }

@@ -1,11 +1,12 @@
 //! Errors of requests to a registry.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
 use jiff::Timestamp;
 
 use super::Refusal;
 
+/// The `problem` of an oversized response. Unlike the other problems, it may go away.
 pub(super) const TOO_LARGE: &str = "the answer is too large";
 
 /// What a request asked for.
@@ -94,6 +95,10 @@ pub enum RegistryError {
 }
 
 impl RegistryError {
+    pub(super) fn deadline(host: &str, timeout: Duration) -> Self {
+        Self::Deadline { host: host.to_owned(), seconds: timeout.as_secs() }
+    }
+
     /// Whether Belay will never get this content, as when a proxy does not permit the host that
     /// stores it. Callers then treat an image's date or labels as absent. If they waited for them,
     /// such a registry would never allow an update.
@@ -119,4 +124,18 @@ impl RegistryError {
             Self::Unreadable { .. } => "unreadable",
         }
     }
+}
+
+/// Takes the place of a Secret's name in messages: "the pull secret of the operator".
+pub(super) const OPERATORS_SECRET: &str = "of the operator (registry.credentials)";
+
+/// Why one of the operator's own credentials is unavailable.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum OperatorCredentialError {
+    #[error("read the pull secret {OPERATORS_SECRET}: {0}")]
+    UnreadableFile(std::io::Error),
+    #[error("read the pull secret {OPERATORS_SECRET}: {0}")]
+    MalformedFile(&'static str),
+    #[error("the operator's cloud identity (registry.identity) gets no token: {0}")]
+    NoCloudToken(String),
 }

@@ -3,27 +3,19 @@
 use data_encoding::HEXLOWER;
 use futures::stream;
 use http::{HeaderMap, Method, StatusCode};
-use oci_client::{manifest, secrets::RegistryAuth};
+use oci_client::manifest::OciManifest;
 use reqwest::Url;
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
 use super::{
-    Image, PullCredential, Registry, RegistryError, Stage,
-    challenge::{self, Challenge},
-    exchange::{Access, RegistryRequest, Reply},
-    own::{Credentials, Tried, try_each},
-    paging::PAGE,
-    realm::has_same_owner,
+    Access, Image, PullCredential, Registry, RegistryError, Stage,
+    credential_order::{Credentials, Tried, try_each},
+    exchange::RegistryRequest,
+    paging::DEFAULT_PAGE_SIZE,
+    reply::Reply,
     sessions::RepositorySession,
 };
-
-/// Accepts all four media types. A registry returns a different digest if the client does not
-/// accept an index.
-pub(crate) const MANIFESTS: &str = "application/vnd.oci.image.index.v1+json, \
-    application/vnd.oci.image.manifest.v1+json, \
-    application/vnd.docker.distribution.manifest.list.v2+json, \
-    application/vnd.docker.distribution.manifest.v2+json";
 
 /// Whether an image exists.
 #[derive(Debug, Clone)]
@@ -57,8 +49,8 @@ impl Registry {
     /// order, or anonymously if there are none. After a denial or a 404 it tries the next one,
     /// because some registries hide images that a credential may not read.
     pub async fn check(&self, image: &Image, credentials: &[PullCredential]) -> Checked {
-        let find = |credential| self.find(image, credential);
-        try_each(stream::iter(credentials.to_vec()), find).await.into()
+        let credentials = stream::iter(credentials.to_vec());
+        try_each(credentials, |credential| self.find(image, credential)).await.into()
     }
 
     /// Runs [`Registry::check`] with the pod's credentials, then with the operator's if they are
@@ -71,8 +63,9 @@ impl Registry {
         image: &Image,
         credentials: Credentials,
     ) -> Result<Checked, String> {
-        let find = |credential| self.find(image, credential);
-        self.with_credentials(image, credentials, find).await.map(Checked::from)
+        self.with_credentials(image, credentials, |credential| self.find(image, credential))
+            .await
+            .map(Checked::from)
     }
 
     /// Returns the digest that a tag names. The token is kept for the next poll, which then needs
@@ -85,23 +78,32 @@ impl Registry {
         image: &Image,
         credentials: Credentials,
     ) -> Result<Tried<String>, String> {
-        let poll = |credential: Option<PullCredential>| async move {
-            let credential = credential.as_ref();
-            let session = self.sessions.take(image, credential);
-            let (cached_access, page_size, started) = match session {
-                Some(RepositorySession { access, page_size, started }) => {
-                    (Some(access), page_size, started)
-                }
-                None => (None, PAGE, Instant::now()),
-            };
-            let head = self
-                .timed(image.host(), self.authenticated_head(image, credential, cached_access))
-                .await?;
-            let Head::Found { digest, access } = head else { return Ok(None) };
-            self.sessions.put(image, credential, RepositorySession { access, page_size, started });
-            Ok(Some(digest))
-        };
-        self.with_credentials(image, credentials, poll).await
+        self.with_credentials(image, credentials, |credential| self.find_digest(image, credential))
+            .await
+    }
+
+    /// Returns the image's digest, or `None` for a missing image. It continues the session of the
+    /// last poll.
+    async fn find_digest(
+        &self,
+        image: &Image,
+        credential: Option<PullCredential>,
+    ) -> Result<Option<String>, RegistryError> {
+        let credential = credential.as_ref();
+        let session = self.sessions.take(image, credential);
+        let page_size = session.as_ref().map_or(DEFAULT_PAGE_SIZE, |session| session.page_size);
+        let started = session.as_ref().map_or_else(Instant::now, |session| session.started);
+        let cached_access = session.map(|session| session.access);
+
+        let head = self.authenticated_head(image, credential, cached_access);
+        match self.with_timeout(image.host(), head).await? {
+            Head::Found { digest, access } => {
+                let session = RepositorySession { access, page_size, started };
+                self.sessions.put(image, credential, session);
+                Ok(Some(digest))
+            }
+            Head::Missing => Ok(None),
+        }
     }
 
     /// Like [`Registry::head`], but returns `None` for a missing image.
@@ -124,7 +126,7 @@ impl Registry {
         image: &Image,
         credential: Option<&PullCredential>,
     ) -> Result<Head, RegistryError> {
-        self.timed(image.host(), self.authenticated_head(image, credential, None)).await
+        self.with_timeout(image.host(), self.authenticated_head(image, credential, None)).await
     }
 
     /// Sends the HEAD, and authenticates if `cached_access` is missing or no longer accepted.
@@ -134,11 +136,11 @@ impl Registry {
         credential: Option<&PullCredential>,
         cached_access: Option<Access>,
     ) -> Result<Head, RegistryError> {
-        let base = self.base(image.host(), Stage::Manifest)?;
+        let base = self.base_url(image.host(), Stage::Manifest)?;
         let mut access = cached_access.unwrap_or_else(|| Access::anonymous(&base, credential));
         let mut reply = self.probe(&base, image, &access).await?;
         // Some registries refuse an expired token without a challenge.
-        if reply.status.is_client_error() && access.auth != RegistryAuth::Anonymous {
+        if reply.status.is_client_error() && !access.is_anonymous() {
             access = Access::anonymous(&base, credential);
             reply = self.probe(&base, image, &access).await?;
         }
@@ -150,8 +152,8 @@ impl Registry {
         if reply.status == StatusCode::NOT_FOUND {
             return Ok(Head::Missing);
         }
-        let reply = reply.ok()?;
-        let digest = match digest_of(&reply.headers) {
+        let reply = reply.require_ok()?;
+        let digest = match digest_in_headers(&reply.headers) {
             Some(digest) => digest,
             None => self.compute_digest(&base, image, &access).await?,
         };
@@ -161,27 +163,6 @@ impl Registry {
         Ok(Head::Found { digest, access })
     }
 
-    /// Answers the challenge of a 401.
-    pub(super) async fn authenticate(
-        &self,
-        base: &Url,
-        reply: Reply,
-        image: &Image,
-        credential: Option<&PullCredential>,
-    ) -> Result<Access, RegistryError> {
-        let access = Access::anonymous(&reply.url, credential);
-        // After a redirect to another owner's host, fetch only an anonymous token.
-        let credential = if has_same_owner(base, &reply.url) { credential } else { None };
-        let auth = match (challenge::of(&reply.headers), credential) {
-            (Challenge::Bearer(challenge), _) => {
-                self.token(&reply.url, &challenge, image, credential).await?
-            }
-            (Challenge::Basic, Some(credential)) => credential.basic_auth(),
-            (Challenge::Basic, None) | (Challenge::None, _) => return Err(reply.into_error()),
-        };
-        Ok(Access { auth, ..access })
-    }
-
     /// Sends a HEAD, or a GET if the registry does not support HEAD.
     async fn probe(
         &self,
@@ -189,11 +170,12 @@ impl Registry {
         image: &Image,
         access: &Access,
     ) -> Result<Reply, RegistryError> {
-        let reply = self.manifest(Method::HEAD, base, image, image.version(), access).await?;
+        let reply =
+            self.request_manifest(Method::HEAD, base, image, image.version(), access).await?;
         if reply.status != StatusCode::METHOD_NOT_ALLOWED {
             return Ok(reply);
         }
-        self.manifest(Method::GET, base, image, image.version(), access).await
+        self.request_manifest(Method::GET, base, image, image.version(), access).await
     }
 
     /// Computes the digest from the manifest, for a registry that does not send it.
@@ -203,15 +185,18 @@ impl Registry {
         image: &Image,
         access: &Access,
     ) -> Result<String, RegistryError> {
-        let reply = self.manifest(Method::GET, base, image, image.version(), access).await?.ok()?;
+        let reply =
+            self.request_manifest(Method::GET, base, image, image.version(), access).await?;
+        let reply = reply.require_ok()?;
         // A server that returns 200 for every path, with a web page or no body, is not a registry.
-        if serde_json::from_slice::<manifest::OciManifest>(&reply.body).is_err() {
+        if serde_json::from_slice::<OciManifest>(&reply.body).is_err() {
             return Err(reply.unreadable("the answer is no manifest"));
         }
         Ok(sha256(&reply.body))
     }
 
-    pub(crate) async fn manifest(
+    /// Requests the manifest of `version`, which is a tag or a digest.
+    pub(super) async fn request_manifest(
         &self,
         method: Method,
         base: &Url,
@@ -219,27 +204,18 @@ impl Registry {
         version: &str,
         access: &Access,
     ) -> Result<Reply, RegistryError> {
-        let stage = Stage::Manifest;
         let url = image.url(base, "manifests", version);
-        self.request(RegistryRequest {
-            stage,
-            method,
-            url,
-            accept: MANIFESTS,
-            access,
-            follow: true,
-        })
-        .await
+        self.request(RegistryRequest { stage: Stage::Manifest, method, url, access }).await
     }
 }
 
 /// Reads `Docker-Content-Digest`. Anything but `sha256:` and 64 hex digits is ignored.
-fn digest_of(headers: &HeaderMap) -> Option<String> {
+fn digest_in_headers(headers: &HeaderMap) -> Option<String> {
     let text = headers.get("docker-content-digest")?.to_str().ok()?.trim();
     let digits = text.strip_prefix("sha256:")?;
     let is_valid =
         digits.len() == 64 && digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    is_valid.then(|| text.to_owned())
+    if is_valid { Some(text.to_owned()) } else { None }
 }
 
 pub(crate) fn sha256(bytes: &[u8]) -> String {

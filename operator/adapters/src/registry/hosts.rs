@@ -1,17 +1,19 @@
 //! Decides which hosts Belay may contact, so that a tenant cannot make it send requests into the
 //! cluster's network (SSRF).
 
-use std::{
-    fmt,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr},
-    path::PathBuf,
-    str::FromStr,
-};
+use std::{error::Error as _, fmt, iter, net::IpAddr, path::PathBuf, str::FromStr};
 
+use belay_api::limits::clip;
 use reqwest::Url;
 
-use super::Stage;
+use super::{
+    Stage,
+    address::{is_public, parse_address},
+};
 use crate::credential_file;
+
+/// How much of an invalid text an error quotes.
+const MAX_QUOTED: usize = 100;
 
 /// A host that the operator's configuration allows, as `HOST[:PORT]`. The default port is 443. The
 /// prefix `http://` allows plain HTTP and makes the default port 80.
@@ -20,11 +22,25 @@ pub struct AllowedHost {
     host: String,
     port: u16,
     /// Whether plain HTTP is allowed.
-    plain: bool,
+    allows_http: bool,
 }
 
 impl AllowedHost {
-    fn is(&self, host: &str, port: u16) -> bool {
+    fn parse(text: &str) -> Option<Self> {
+        let allows_http = text.starts_with("http://");
+        let scheme = if allows_http { "http://" } else { "https://" };
+        let authority = text.strip_prefix(scheme).unwrap_or(text);
+        if authority.contains(['/', '@', '?', '#', '\\', '*']) {
+            return None;
+        }
+
+        // Requests go through the same URL parser, so every spelling of a host is normalized alike.
+        let url: Url = format!("{scheme}{authority}").parse().ok()?;
+        let (host, port) = host_and_port(&url)?;
+        Some(Self { host, port, allows_http })
+    }
+
+    fn is_endpoint(&self, host: &str, port: u16) -> bool {
         self.host == host && self.port == port
     }
 
@@ -33,7 +49,14 @@ impl AllowedHost {
         let is_docker_hub =
             self.host == "docker.io" && ["index.docker.io", "registry-1.docker.io"].contains(&host);
         let is_same_endpoint = (self.host == host || is_docker_hub) && self.port == port;
-        is_same_endpoint || (stage == Stage::Token && same_owner(&self.host, host))
+        is_same_endpoint || (stage == Stage::Token && hosts_have_same_owner(&self.host, host))
+    }
+}
+
+impl fmt::Display for AllowedHost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let scheme = if self.allows_http { "http://" } else { "" };
+        write!(f, "{scheme}{}:{}", self.host, self.port)
     }
 }
 
@@ -45,20 +68,7 @@ impl FromStr for AllowedHost {
     type Err = InvalidHost;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = || InvalidHost(belay_api::limits::clip(text, 100));
-        let (plain, rest) = match text.strip_prefix("http://") {
-            Some(rest) => (true, rest),
-            None => (false, text.strip_prefix("https://").unwrap_or(text)),
-        };
-        if rest.contains(['/', '@', '?', '#', '\\', '*']) {
-            return Err(invalid());
-        }
-
-        // Requests go through the same URL parser, so every spelling of a host is normalized alike.
-        let scheme = if plain { "http" } else { "https" };
-        let url: Url = format!("{scheme}://{rest}").parse().map_err(|_| invalid())?;
-        let (host, port) = host_and_port(&url).ok_or_else(invalid)?;
-        Ok(Self { host, port, plain })
+        Self::parse(text).ok_or_else(|| InvalidHost(clip(text, MAX_QUOTED)))
     }
 }
 
@@ -85,14 +95,22 @@ pub enum Refusal {
     Form,
 }
 
+impl Refusal {
+    /// Finds the refusal among the causes of a failed request, if the resolver refused an address.
+    pub(crate) fn find_in(error: &reqwest::Error) -> Option<&Self> {
+        iter::successors(error.source(), |&cause| cause.source())
+            .find_map(|cause| cause.downcast_ref())
+    }
+}
+
 /// Allows the listed hosts. All others need HTTPS and a public address.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HostPolicy {
     allowed: Vec<AllowedHost>,
-    /// If set, only these hosts and those in `allowed` may be contacted.
-    only: Option<Vec<AllowedHost>>,
+    /// Set if the policy is closed: only these hosts and those in `allowed` may then be contacted.
+    closed_to: Option<Vec<AllowedHost>>,
     /// The files with the addresses of the webhooks for notifications.
-    webhooks: Vec<PathBuf>,
+    webhook_files: Vec<PathBuf>,
     /// The hosts that the administrator has named as registries.
     registries: Vec<AllowedHost>,
 }
@@ -106,42 +124,48 @@ impl HostPolicy {
     /// behind a proxy this list replaces the address check.
     #[must_use]
     pub fn closed(self, registries: Vec<AllowedHost>) -> Self {
-        Self { only: Some(registries), ..self }
+        Self { closed_to: Some(registries), ..self }
     }
 
     /// Forbids the listed hosts that receive notifications, unless they are among `registries`. A
     /// tenant's registry could otherwise name any path there as its token server, and read the
     /// response.
     #[must_use]
-    pub fn without_webhooks(self, webhooks: Vec<PathBuf>, registries: Vec<AllowedHost>) -> Self {
-        Self { webhooks, registries, ..self }
+    pub fn without_webhooks(
+        self,
+        webhook_files: Vec<PathBuf>,
+        registries: Vec<AllowedHost>,
+    ) -> Self {
+        Self { webhook_files, registries, ..self }
     }
 
     /// Whether the URL's host is listed only because it receives notifications. A Secret can change
     /// at any time, so its file is read for each request. That is fast, because the kubelet keeps
     /// the file in memory.
     fn is_for_webhook(&self, url: &Url) -> bool {
-        let read_url =
-            |file: &PathBuf| credential_file::read_blocking(file).ok()?.parse::<Url>().ok();
-        let mut webhooks = self.webhooks.iter().filter_map(read_url);
-        self.lists_endpoint(url)
-            && !lists(&self.registries, url)
-            && webhooks.any(|webhook| host_and_port(&webhook) == host_and_port(url))
+        if !self.lists_endpoint(url) || contains_endpoint(&self.registries, url) {
+            return false;
+        }
+
+        self.webhook_files
+            .iter()
+            .filter_map(|file| credential_file::read_blocking(file).ok()?.parse::<Url>().ok())
+            .any(|webhook| host_and_port(&webhook) == host_and_port(url))
     }
 
     /// Like [`HostPolicy::check`], for a request to a registry. It also enforces the list of a
     /// closed policy. A token may come from anywhere in a listed registry's domain, because only
     /// that registry can have named the realm.
-    pub(crate) fn check_at(&self, url: &Url, stage: Stage) -> Result<(), Refusal> {
+    pub(crate) fn check_registry_request(&self, url: &Url, stage: Stage) -> Result<(), Refusal> {
         self.check(url)?;
         let (host, port) = host_and_port(url).ok_or(Refusal::Form)?;
         if self.is_for_webhook(url) {
             return Err(Refusal::Notifications { host });
         }
 
-        let Some(only) = &self.only else { return Ok(()) };
+        let Some(closed_to) = &self.closed_to else { return Ok(()) };
         let is_listed =
-            only.iter().chain(&self.allowed).any(|listed| listed.covers(&host, port, stage));
+            closed_to.iter().chain(&self.allowed).any(|listed| listed.covers(&host, port, stage));
         if is_listed { Ok(()) } else { Err(Refusal::Unnamed { host }) }
     }
 
@@ -153,10 +177,10 @@ impl HostPolicy {
         }
         let (host, port) = host_and_port(url).ok_or(Refusal::Form)?;
 
-        let listed = self.allowed.iter().find(|allowed| allowed.is(&host, port));
+        let listed = self.allowed.iter().find(|allowed| allowed.is_endpoint(&host, port));
         match url.scheme() {
             "https" => {}
-            "http" if listed.is_some_and(|allowed| allowed.plain) => {}
+            "http" if listed.is_some_and(|allowed| allowed.allows_http) => {}
             "http" => return Err(Refusal::Plain { host }),
             _ => return Err(Refusal::Form),
         }
@@ -169,7 +193,7 @@ impl HostPolicy {
             // private addresses would be open.
             return Err(Refusal::Port { host, port });
         }
-        match address(&host) {
+        match parse_address(&host) {
             Some(address) if !is_public(address) => Err(Refusal::Address { host }),
             _ => Ok(()),
         }
@@ -186,15 +210,18 @@ impl HostPolicy {
 
     /// Whether this exact host and port are listed, which permits fetching tokens there.
     pub(crate) fn lists_endpoint(&self, url: &Url) -> bool {
-        lists(&self.allowed, url)
+        contains_endpoint(&self.allowed, url)
     }
 
     /// Returns the URL scheme to use for the registry `HOST[:PORT]`.
     pub(crate) fn scheme(&self, registry: &str) -> &'static str {
         let url = format!("http://{registry}").parse::<Url>().ok();
         let Some((host, port)) = url.as_ref().and_then(host_and_port) else { return "https" };
-        let is_plain = self.allowed.iter().any(|allowed| allowed.plain && allowed.is(&host, port));
-        if is_plain { "http" } else { "https" }
+        let allows_http = self
+            .allowed
+            .iter()
+            .any(|allowed| allowed.allows_http && allowed.is_endpoint(&host, port));
+        if allows_http { "http" } else { "https" }
     }
 
     fn lists_host(&self, host: &str) -> bool {
@@ -202,89 +229,46 @@ impl HostPolicy {
     }
 }
 
-fn lists(hosts: &[AllowedHost], url: &Url) -> bool {
-    host_and_port(url)
-        .is_some_and(|(host, port)| hosts.iter().any(|allowed| allowed.is(&host, port)))
+fn contains_endpoint(hosts: &[AllowedHost], url: &Url) -> bool {
+    let Some((host, port)) = host_and_port(url) else { return false };
+    hosts.iter().any(|allowed| allowed.is_endpoint(&host, port))
 }
 
 /// Returns the URL's canonical host and its port.
-pub(crate) fn host_and_port(url: &Url) -> Option<(String, u16)> {
+fn host_and_port(url: &Url) -> Option<(String, u16)> {
     let host = url.host_str().filter(|host| !host.is_empty())?;
     Some((canonical(host), url.port_or_known_default()?))
 }
 
-/// Whether two hosts are equal or share a registrable domain. An IP address has no domain.
-pub(crate) fn same_owner(left: &str, right: &str) -> bool {
+/// Formats `HOST[:PORT]`, for messages and as the key of a rate limit.
+pub(super) fn host_name(url: &Url) -> String {
+    match host_and_port(url) {
+        Some((host, port)) if url.port().is_some() => format!("{host}:{port}"),
+        Some((host, _)) => host,
+        None => String::new(),
+    }
+}
+
+/// Whether the hosts of two URLs are equal or share a registrable domain.
+pub(super) fn have_same_owner(left: &Url, right: &Url) -> bool {
+    match (host_and_port(left), host_and_port(right)) {
+        (Some((left, _)), Some((right, _))) => hosts_have_same_owner(&left, &right),
+        _ => false,
+    }
+}
+
+fn hosts_have_same_owner(left: &str, right: &str) -> bool {
     left == right || domain(left).is_some_and(|shared| domain(right) == Some(shared))
 }
 
-/// Returns the registrable domain of a host, such as `acme.co.uk`.
+/// Returns the registrable domain of a host, such as `acme.co.uk`. An IP address has none.
 fn domain(host: &str) -> Option<&str> {
-    if address(host).is_some() { None } else { psl::domain_str(host) }
+    if parse_address(host).is_some() { None } else { psl::domain_str(host) }
 }
 
 /// Lowercases a host name and drops its trailing dot.
 fn canonical(host: &str) -> String {
     host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase()
-}
-
-/// Parses a host that is an IP address.
-pub(crate) fn address(host: &str) -> Option<IpAddr> {
-    let inner = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    inner.unwrap_or(host).parse().ok()
-}
-
-/// Whether an address is on the public internet.
-pub(crate) fn is_public(address: IpAddr) -> bool {
-    match address {
-        IpAddr::V4(address) => is_public_v4(address),
-        IpAddr::V6(address) => is_public_v6(address),
-    }
-}
-
-fn is_public_v4(address: Ipv4Addr) -> bool {
-    let [a, b, c, _] = address.octets();
-    let is_special = match (a, b, c) {
-        // Special-purpose ranges: "this network", IETF protocol assignments, 6to4 relays,
-        // carrier-grade NAT and benchmarking.
-        (0, ..) | (192, 0, 0) | (192, 88, 99) => true,
-        (100, b, _) => b & 0xc0 == 64,
-        (198, b, _) => b & 0xfe == 18,
-        _ => false,
-    };
-    // 224 and above are multicast and reserved.
-    !(is_special
-        || a >= 224
-        || address.is_loopback()
-        || address.is_private()
-        || address.is_link_local()
-        || address.is_documentation())
-}
-
-fn is_public_v6(address: Ipv6Addr) -> bool {
-    // Judges the IPv4 address that two segments hold.
-    let embedded = |high: u16, low: u16| {
-        is_public_v4(Ipv4Addr::from_bits(u32::from(high) << 16 | u32::from(low)))
-    };
-    match address.segments() {
-        // The unspecified address, and IPv4-compatible and IPv4-mapped addresses.
-        [0, 0, 0, 0, 0, 0 | 0xffff, high, low] if address != Ipv6Addr::LOCALHOST => {
-            embedded(high, low)
-        }
-        // NAT64 and 6to4 embed an IPv4 address too.
-        [0x64, 0xff9b, 0, 0, 0, 0, high, low] | [0x2002, high, low, ..] => embedded(high, low),
-        // Teredo and the documentation range.
-        [0x2001, 0 | 0xdb8, ..] => false,
-        // Global unicast is 2000::/3. Everything else is local, multicast or unassigned.
-        [first, ..] => first & 0xe000 == 0x2000,
-    }
-}
-
-impl fmt::Display for AllowedHost {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let scheme = if self.plain { "http://" } else { "" };
-        write!(f, "{scheme}{}:{}", self.host, self.port)
-    }
 }
 
 #[cfg(test)]
@@ -306,58 +290,15 @@ mod tests {
     ) {
         let policy = HostPolicy::default().closed(vec!["docker.io".parse().unwrap()]);
         assert_eq!(
-            policy.check_at(&format!("https://{host}").parse().unwrap(), stage).is_ok(),
+            policy
+                .check_registry_request(&format!("https://{host}").parse().unwrap(), stage)
+                .is_ok(),
             expected
         );
     }
 
     fn policy(allowed: &[&str]) -> HostPolicy {
         HostPolicy::new(allowed.iter().map(|host| host.parse().unwrap()))
-    }
-
-    #[rstest]
-    #[case("8.8.8.8", true)]
-    #[case("0.0.0.0", false)]
-    #[case("0.1.2.3", false)]
-    #[case("10.0.0.1", false)]
-    #[case("100.64.0.1", false)]
-    #[case("100.63.0.1", true)]
-    #[case("127.0.0.1", false)]
-    #[case("127.255.0.1", false)]
-    #[case("169.254.169.254", false)]
-    #[case("169.254.170.23", false)]
-    #[case("172.16.0.1", false)]
-    #[case("172.32.0.1", true)]
-    #[case("192.0.0.1", false)]
-    #[case("192.0.2.1", false)]
-    #[case("192.168.1.1", false)]
-    #[case("198.18.0.1", false)]
-    #[case("198.20.0.1", true)]
-    #[case("224.0.0.1", false)]
-    #[case("240.0.0.1", false)]
-    #[case("255.255.255.255", false)]
-    #[case("::", false)]
-    #[case("::1", false)]
-    #[case("::ffff:127.0.0.1", false)]
-    #[case("::ffff:10.0.0.1", false)]
-    #[case("::ffff:8.8.8.8", true)]
-    #[case("::127.0.0.1", false)]
-    #[case("64:ff9b::7f00:1", false)]
-    #[case("64:ff9b::808:808", true)]
-    #[case("64:ff9b:1::808:808", false)]
-    #[case("2002:7f00:1::", false)]
-    #[case("2002:808:808::", true)]
-    #[case("2001::1", false)]
-    #[case("2001:db8::1", false)]
-    #[case("2606:4700::1111", true)]
-    #[case("fc00::1", false)]
-    #[case("fd00:ec2::254", false)]
-    #[case("fe80::1", false)]
-    #[case("fec0::1", false)]
-    #[case("ff02::1", false)]
-    #[case("4000::1", false)]
-    fn public_addresses_are_told_from_all_others(#[case] address: &str, #[case] public: bool) {
-        assert_eq!(is_public(address.parse().unwrap()), public);
     }
 
     #[rstest]

@@ -2,9 +2,13 @@
 
 use std::fmt;
 
+use belay_api::limits::clip;
 use belay_engine::image::ImageRef;
 use reqwest::Url;
 use serde::Deserialize;
+
+/// How much of an invalid text an error quotes.
+const MAX_QUOTED: usize = 100;
 
 /// An image reference: registry, repository, and a tag or digest.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -26,7 +30,7 @@ pub struct InvalidImage {
 
 /// Nodes treat this name of Docker Hub like any other registry: it has its own pull secrets, and no
 /// implicit `library/`.
-const HUB_HOST: &str = "registry-1.docker.io";
+const DOCKER_HUB_API_HOST: &str = "registry-1.docker.io";
 
 impl Image {
     /// Parses an image from a pod spec: `nginx` means `docker.io/library/nginx:latest`.
@@ -34,11 +38,11 @@ impl Image {
     /// # Errors
     /// [`InvalidImage`]. An IPv6 address as the host is not supported.
     pub fn parse(text: &str) -> Result<Self, InvalidImage> {
-        let invalid = |problem| InvalidImage { text: belay_api::limits::clip(text, 100), problem };
+        let invalid = |problem| InvalidImage { text: clip(text, MAX_QUOTED), problem };
         // oci-client's parser would first compile a regular expression, which takes 70 ms.
         let image = text.parse::<ImageRef>().map_err(|error| invalid(error.problem()))?;
         let (registry, repository) = match image.repository().spelled().split_once('/') {
-            Some((HUB_HOST, path)) => (HUB_HOST, path),
+            Some((DOCKER_HUB_API_HOST, path)) => (DOCKER_HUB_API_HOST, path),
             _ => (image.repository().host(), image.repository().path()),
         };
         if registry.starts_with('[') {

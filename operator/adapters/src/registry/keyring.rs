@@ -11,30 +11,39 @@ use super::{Image, PullCredential, PullSecret};
 /// The credentials of all pull secrets of a pod.
 #[derive(Debug, Default)]
 pub struct Keyring {
-    /// Most specific key first. Each key's credentials are in the order of their Secrets.
-    index: Vec<(Key, Vec<PullCredential>)>,
+    /// The most specific key comes first.
+    entries: Vec<KeyringEntry>,
+}
+
+#[derive(Debug)]
+struct KeyringEntry {
+    key: RegistryKey,
+    /// In the order of their Secrets.
+    credentials: Vec<PullCredential>,
 }
 
 impl Keyring {
-    /// `secrets` must be in the order of [`Keyring::secrets`].
+    /// `secrets` must be in the order of [`Keyring::secret_names`].
     pub fn new(secrets: impl IntoIterator<Item = PullSecret>) -> Self {
-        let mut index: Vec<(Key, Vec<PullCredential>)> = Vec::new();
+        let mut entries: Vec<KeyringEntry> = Vec::new();
         for (text, credential) in secrets.into_iter().flat_map(|secret| secret.entries) {
             // Like the kubelet, ignore invalid keys.
-            let Some(key) = Key::parse(&text) else { continue };
-            match index.iter_mut().find(|(other, _)| *other == key) {
-                Some((_, credentials)) => credentials.push(credential),
-                None => index.push((key, vec![credential])),
+            let Some(key) = RegistryKey::parse(&text) else { continue };
+            match entries.iter_mut().find(|entry| entry.key == key) {
+                Some(entry) => entry.credentials.push(credential),
+                None => entries.push(KeyringEntry { key, credentials: vec![credential] }),
             }
         }
-        index.sort_by(|(left, _), (right, _)| right.text.cmp(&left.text));
-        Self { index }
+
+        // In reverse order, `ghcr.io/acme` comes before its prefix `ghcr.io`.
+        entries.sort_by(|left, right| right.key.text.cmp(&left.key.text));
+        Self { entries }
     }
 
     /// Returns the names of a pod's pull secrets, which are in the pod's namespace. If the pod
     /// names none, they are those of its ServiceAccount, which admission would copy into the pod.
     /// Callers skip missing Secrets, as the kubelet does.
-    pub fn secrets(pod: &PodSpec, account: Option<&ServiceAccount>) -> Vec<String> {
+    pub fn secret_names(pod: &PodSpec, account: Option<&ServiceAccount>) -> Vec<String> {
         let mut references = pod.image_pull_secrets.as_deref().unwrap_or_default();
         if references.is_empty()
             && let Some(account) = account
@@ -50,16 +59,16 @@ impl Keyring {
         let registry = image.registry();
         let path = format!("/{}", image.repository());
         let matching: Vec<_> = self
-            .index
+            .entries
             .iter()
-            .filter(|(key, _)| key.matches(registry, &path))
-            .flat_map(|(_, credentials)| credentials.clone())
+            .filter(|entry| entry.key.matches(registry, &path))
+            .flat_map(|entry| entry.credentials.clone())
             .collect();
 
         // `docker login` writes this key for Docker Hub.
         if matching.is_empty() && matches!(registry, "docker.io" | "index.docker.io") {
-            let default = self.index.iter().find(|(key, _)| key.text == "index.docker.io");
-            return default.map(|(_, credentials)| credentials.clone()).unwrap_or_default();
+            let default = self.entries.iter().find(|entry| entry.key.text == "index.docker.io");
+            return default.map(|entry| entry.credentials.clone()).unwrap_or_default();
         }
         matching
     }
@@ -67,35 +76,29 @@ impl Keyring {
 
 /// A key of a pull secret: `HOST[:PORT][/PATH]`. The host's labels may contain `*`.
 #[derive(Debug, PartialEq, Eq)]
-struct Key {
+struct RegistryKey {
+    /// The whole key, without a scheme and an API version.
     text: String,
     host: String,
     port: Option<String>,
     path: String,
 }
 
-impl Key {
+impl RegistryKey {
     fn parse(text: &str) -> Option<Self> {
-        let rest = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
-        let rest = rest.unwrap_or(text);
-        let rest = rest.split(['?', '#']).next()?;
-        let (authority, path) = match rest.find('/') {
-            Some(at) => rest.split_at(at),
-            None => (rest, ""),
-        };
+        let without_scheme =
+            text.strip_prefix("https://").or_else(|| text.strip_prefix("http://")).unwrap_or(text);
+        let without_query = without_scheme.split(['?', '#']).next()?;
+        let path_start = without_query.find('/').unwrap_or(without_query.len());
+        let (authority, path) = without_query.split_at(path_start);
+        let path = normalize_path(path);
 
-        let authority = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
-        let authority = authority.to_ascii_lowercase();
-
-        // The kubelet ignores a leading API version, as in `https://index.docker.io/v1/`.
-        let has_api_version = path.starts_with("/v1/") || path.starts_with("/v2/");
-        let path = if has_api_version { path.get("/v1".len()..).unwrap_or(path) } else { path };
-        let path = if path == "/" { "" } else { path };
-
-        let is_valid = |byte: u8| byte.is_ascii_graphic() && !b"[]\\^`".contains(&byte);
-        if authority.is_empty() || !authority.bytes().all(is_valid) {
+        let without_user = authority.rsplit('@').next()?;
+        let authority = without_user.to_ascii_lowercase();
+        if authority.is_empty() || !authority.bytes().all(is_allowed_in_host) {
             return None;
         }
+
         let (host, port) = split_port(&authority);
         if port.is_some_and(|port| !port.bytes().all(|byte| byte.is_ascii_digit())) {
             return None;
@@ -111,21 +114,34 @@ impl Key {
 
     fn matches(&self, registry: &str, path: &str) -> bool {
         let (host, port) = split_port(registry);
-        self.port.as_deref() == port
-            && self.host.split('.').count() == host.split('.').count()
-            && self
-                .host
-                .split('.')
-                .zip(host.split('.'))
-                .all(|(glob, label)| label_matches(glob, label))
-            && self.covers_path(path)
+        self.port.as_deref() == port && self.matches_host(host) && self.covers_path(path)
+    }
+
+    /// A `*` never spans a dot, so both hosts must have the same number of labels.
+    fn matches_host(&self, host: &str) -> bool {
+        let globs = self.host.split('.');
+        let labels = host.split('.');
+        globs.clone().count() == labels.clone().count()
+            && globs.zip(labels).all(|(glob, label)| label_matches(glob, label))
     }
 
     fn covers_path(&self, path: &str) -> bool {
-        path.strip_prefix(self.path.as_str()).is_some_and(|rest| {
-            rest.is_empty() || rest.starts_with('/') || self.path.ends_with('/')
-        })
+        let Some(rest) = path.strip_prefix(self.path.as_str()) else { return false };
+        rest.is_empty() || rest.starts_with('/') || self.path.ends_with('/')
     }
+}
+
+/// Like the kubelet, ignores a leading API version, as in `https://index.docker.io/v1/`.
+fn normalize_path(path: &str) -> &str {
+    let path = match path.strip_prefix("/v1").or_else(|| path.strip_prefix("/v2")) {
+        Some(rest) if rest.starts_with('/') => rest,
+        _ => path,
+    };
+    if path == "/" { "" } else { path }
+}
+
+fn is_allowed_in_host(byte: u8) -> bool {
+    byte.is_ascii_graphic() && !b"[]\\^`".contains(&byte)
 }
 
 fn split_port(authority: &str) -> (&str, Option<&str>) {
@@ -137,14 +153,16 @@ fn split_port(authority: &str) -> (&str, Option<&str>) {
 
 /// Whether a DNS label matches a pattern in which `*` matches any text.
 fn label_matches(glob: &str, label: &str) -> bool {
-    let Some((head, mut rest)) = glob.split_once('*') else { return glob == label };
-    let Some(mut label) = label.strip_prefix(head) else { return false };
-    while let Some((part, after)) = rest.split_once('*') {
-        let Some(at) = label.find(part) else { return false };
-        label = label.get(at + part.len()..).unwrap_or_default();
-        rest = after;
+    let Some((prefix, mut glob)) = glob.split_once('*') else { return glob == label };
+    let Some(mut label) = label.strip_prefix(prefix) else { return false };
+
+    // Match each text between two stars as early as possible.
+    while let Some((literal, rest_of_glob)) = glob.split_once('*') {
+        let Some((_, rest_of_label)) = label.split_once(literal) else { return false };
+        label = rest_of_label;
+        glob = rest_of_glob;
     }
-    label.ends_with(rest)
+    label.ends_with(glob)
 }
 
 #[cfg(test)]
@@ -270,7 +288,7 @@ mod tests {
             image_pull_secrets: list(&names),
             ..ServiceAccount::default()
         });
-        assert_eq!(Keyring::secrets(&pod, account.as_ref()), expected);
+        assert_eq!(Keyring::secret_names(&pod, account.as_ref()), expected);
     }
 
     proptest! {

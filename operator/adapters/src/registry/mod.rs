@@ -8,13 +8,17 @@
 //!   registry asks for one. It does not store pods' credentials, so one tenant's token or response
 //!   cannot reach another.
 //!
-//! `oci-client` parses references and manifests. Its client is not used, because it resolves names
-//! and follows redirects without checks, and reads responses without a size limit.
+//! `oci-client` parses manifests. Its client is not used, because it resolves names and follows
+//! redirects without checks, and reads responses without a size limit.
 
+mod access;
+mod address;
 mod cache;
 mod challenge;
+mod client;
 mod content;
 mod credential;
+mod credential_order;
 mod error;
 mod exchange;
 mod head;
@@ -22,30 +26,32 @@ mod hosts;
 mod identity;
 mod image;
 mod keyring;
-mod own;
+mod manifest;
 mod pace;
 mod paging;
 mod pull_secret;
 mod realm;
+mod reply;
 mod resolver;
 mod sessions;
 mod tags;
 mod throttles;
 mod token;
 
-pub(crate) use self::resolver::CheckedResolver;
+pub(crate) use self::resolver::checked_client_builder;
 pub use self::{
-    cache::Member,
+    access::Access,
+    client::{Registry, Settings},
     content::Content,
     credential::PullCredential,
+    credential_order::{Credentials, Tried},
     error::{RegistryError, Stage},
-    exchange::{Access, Registry, Settings},
     head::{Checked, Head},
     hosts::{AllowedHost, HostPolicy, InvalidHost, Refusal},
     identity::{Cloud, Identity},
     image::{Image, InvalidImage, Platform},
     keyring::Keyring,
-    own::{Credentials, Tried},
+    manifest::Member,
     pull_secret::{PullSecret, UnreadableSecret},
     resolver::Lookup,
 };

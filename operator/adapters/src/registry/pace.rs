@@ -12,17 +12,26 @@ use std::{
 
 use tokio::time::{Instant, sleep_until};
 
-/// Quay permits five pages a second.
+/// The gap after the first refusal. Quay permits five pages a second.
 pub(super) const FIRST_GAP: Duration = Duration::from_millis(250);
 const MAX_GAP: Duration = Duration::from_secs(1);
 /// A smaller gap no longer slows anything down.
 const MIN_GAP: Duration = Duration::from_millis(5);
 
+/// Which requests go first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Priority {
+    /// Reserves the next turn, even if that lies in the future.
+    ImageCheck,
+    /// Takes a turn only if nobody has reserved it.
+    List,
+}
+
 #[derive(Debug)]
 pub(super) struct HostPace {
     state: Mutex<PaceState>,
     /// Lists queue here, so that none starves.
-    lists: tokio::sync::Mutex<()>,
+    list_queue: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug)]
@@ -32,30 +41,31 @@ struct PaceState {
     /// The first turn that is not reserved.
     next_turn: Instant,
     /// The end of the delay after a refusal.
-    closed_until: Instant,
+    paused_until: Instant,
 }
 
 impl HostPace {
     pub(super) fn new() -> Self {
         let now = Instant::now();
-        let state = PaceState { gap: Duration::ZERO, next_turn: now, closed_until: now };
-        Self { state: Mutex::new(state), lists: tokio::sync::Mutex::default() }
+        let state = PaceState { gap: Duration::ZERO, next_turn: now, paused_until: now };
+        Self { state: Mutex::new(state), list_queue: tokio::sync::Mutex::default() }
     }
 
     /// Whether the host has answered for long enough to be asked at full speed again.
     pub(super) fn is_over(&self) -> bool {
         let state = self.state();
-        state.gap < MIN_GAP && state.closed_until <= Instant::now()
+        state.gap < MIN_GAP && state.paused_until <= Instant::now()
     }
 
     /// Waits until a request may be sent.
-    pub(super) async fn wait_for_turn(&self, is_list: bool) {
-        let _queue = if is_list { Some(self.lists.lock().await) } else { None };
+    pub(super) async fn wait_for_turn(&self, priority: Priority) {
+        let is_list = priority == Priority::List;
+        let _place_in_queue = if is_list { Some(self.list_queue.lock().await) } else { None };
         loop {
             let (turn, is_reserved) = {
                 let mut state = self.state();
                 let now = Instant::now();
-                let turn = state.next_turn.max(state.closed_until).max(now);
+                let turn = state.next_turn.max(state.paused_until).max(now);
                 let is_reserved = !is_list || turn == now;
                 if is_reserved {
                     state.next_turn = turn + state.gap;
@@ -68,8 +78,8 @@ impl HostPace {
                 reason = "the pace of requests to a registry that throttles"
             )]
             sleep_until(turn).await;
-            // A refusal in the meantime may have closed the host beyond this turn.
-            if is_reserved && self.state().closed_until <= turn {
+            // A refusal in the meantime may have paused the host beyond this turn.
+            if is_reserved && self.state().paused_until <= turn {
                 return;
             }
         }
@@ -88,9 +98,9 @@ impl HostPace {
     }
 
     /// Lets no request start for a short time.
-    pub(super) fn close_for(&self, delay: Duration) {
+    pub(super) fn pause_for(&self, delay: Duration) {
         let mut state = self.state();
-        state.closed_until = state.closed_until.max(Instant::now() + delay);
+        state.paused_until = state.paused_until.max(Instant::now() + delay);
     }
 
     fn state(&self) -> MutexGuard<'_, PaceState> {
@@ -107,16 +117,20 @@ mod tests {
         let pace = HostPace::new();
         let order = Mutex::new(Vec::new());
         pace.slow_down();
-        pace.close_for(Duration::from_secs(1));
+        pace.pause_for(Duration::from_secs(1));
         let start = Instant::now();
-        let ask = async |name, is_list| {
+        let ask = async |name, priority| {
             for _ in 0..2 {
-                pace.wait_for_turn(is_list).await;
+                pace.wait_for_turn(priority).await;
                 order.lock().unwrap().push((name, start.elapsed().as_millis()));
             }
         };
 
-        tokio::join!(ask("web", true), ask("api", true), ask("check", false));
+        tokio::join!(
+            ask("web", Priority::List),
+            ask("api", Priority::List),
+            ask("check", Priority::ImageCheck),
+        );
         let (names, times): (Vec<_>, Vec<_>) = order.into_inner().unwrap().into_iter().unzip();
         assert_eq!(names, ["check", "check", "web", "api", "web", "api"]);
         assert_eq!(times, [1000, 1250, 1500, 1750, 2000, 2250]);
@@ -131,11 +145,11 @@ mod tests {
         let mut pages = 0;
         let mut refused = 0;
         while pages < 30 {
-            pace.wait_for_turn(true).await;
+            pace.wait_for_turn(Priority::List).await;
             if Instant::now() < accepts_from {
                 refused += 1;
                 pace.slow_down();
-                pace.close_for(Duration::from_secs(1));
+                pace.pause_for(Duration::from_secs(1));
             } else {
                 accepts_from = Instant::now() + Duration::from_millis(200);
                 pages += 1;

@@ -14,32 +14,39 @@ use http::{HeaderMap, header};
 use reqwest::Url;
 use serde::{Deserialize, Deserializer, de::IgnoredAny};
 
-use super::exchange::Reply;
+use super::reply::Reply;
 
 /// The largest page that ECR permits.
-pub(super) const PAGE: usize = 1_000;
+pub(super) const DEFAULT_PAGE_SIZE: usize = 1_000;
 /// Google has no second page. It cuts the first at the size that was asked for, or at this one.
-const GOOGLE_PAGE: usize = 10_000;
+const GOOGLE_MAX_PAGE_SIZE: usize = 10_000;
+/// The limits of a whole list.
 const MAX_PAGES: usize = 1_000;
 const MAX_BYTES: usize = 32 << 20;
+/// The size limit of a `Link` header, and of a tag in a query.
 const MAX_LINK: usize = 4_096;
+
+const BAD_LINK: &str = "its Link header cannot be read, so the list may be incomplete";
 
 #[derive(Deserialize)]
 #[expect(clippy::zero_sized_map_values, reason = "the JSON has an object, not a list")]
 pub(super) struct TagPage<'a> {
     /// Null in a repository without tags. A response without this field is malformed.
-    #[serde(borrow, deserialize_with = "nullable")]
-    pub(super) tags: Vec<Text<'a>>,
+    #[serde(borrow, deserialize_with = "null_as_empty")]
+    pub(super) tags: Vec<BorrowedText<'a>>,
     /// Only Google has it: the repository's images, by digest.
     #[serde(borrow, default)]
-    manifest: Option<BTreeMap<Text<'a>, IgnoredAny>>,
+    manifest: Option<BTreeMap<BorrowedText<'a>, IgnoredAny>>,
 }
 
+/// A string that borrows from the response where it can. serde copies every `Cow` in a collection.
 #[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Text<'a>(#[serde(borrow)] pub(super) Cow<'a, str>);
+pub(super) struct BorrowedText<'a>(#[serde(borrow)] pub(super) Cow<'a, str>);
 
-fn nullable<'de: 'a, 'a, D: Deserializer<'de>>(from: D) -> Result<Vec<Text<'a>>, D::Error> {
-    Option::deserialize(from).map(Option::unwrap_or_default)
+fn null_as_empty<'de: 'a, 'a, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<BorrowedText<'a>>, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
 /// Why the current page was requested.
@@ -56,61 +63,60 @@ enum PageReason {
 /// The progress through the pages of one list.
 pub(super) struct Paging {
     /// The list's address, without parameters for paging.
-    list: Url,
+    list_url: Url,
     pub(super) size: usize,
     reason: PageReason,
     /// The URLs that were requested, to detect a loop.
-    seen: HashSet<String>,
+    requested: HashSet<String>,
     /// The total size of the pages so far.
     bytes: usize,
     hasher: RandomState,
 }
 
 impl Paging {
-    /// Starts a list with pages of `size` tags. Also returns the URL of the first page.
-    pub(super) fn start(list: Url, size: usize) -> (Self, Url) {
+    /// Starts a list with pages of `size` tags.
+    pub(super) fn new(list_url: Url, size: usize) -> Self {
         let mut paging = Self {
-            list,
+            list_url,
             size,
             reason: PageReason::FirstOrLinked,
-            seen: HashSet::new(),
+            requested: HashSet::new(),
             bytes: 0,
             hasher: RandomState::new(),
         };
-        let first = paging.first();
-        paging.seen.insert(first.to_string());
-        (paging, first)
+        paging.requested.insert(paging.first_page().into());
+        paging
     }
 
     pub(super) fn is_at_start(&self) -> bool {
-        self.seen.len() == 1
+        self.requested.len() == 1
     }
 
-    fn first(&self) -> Url {
-        let mut first = self.list.clone();
+    pub(super) fn first_page(&self) -> Url {
+        let mut first = self.list_url.clone();
         first.query_pairs_mut().append_pair("n", &self.size.to_string());
         first
     }
 
     /// Returns the URL of the page after `reply`, or `None` if the list is complete. An error says
     /// why the list is incomplete.
-    pub(super) fn next(
+    pub(super) fn next_page(
         &mut self,
         reply: &Reply,
         page: &TagPage<'_>,
     ) -> Result<Option<Url>, &'static str> {
         let reason = std::mem::replace(&mut self.reason, PageReason::FirstOrLinked);
         let next = match next_link(&reply.headers)? {
-            Some(link) => Some(self.linked(reply, link)?),
-            None => self.unlinked(page, reason)?,
+            Some(link) => Some(self.follow_link(reply, link)?),
+            None => self.next_without_link(page, reason)?,
         };
         let Some(next) = next else { return Ok(None) };
 
         self.bytes += reply.body.len();
-        if self.bytes > MAX_BYTES || self.seen.len() >= MAX_PAGES {
+        if self.bytes > MAX_BYTES || self.requested.len() >= MAX_PAGES {
             return Err("the list is longer than 1,000 pages or 32 MiB");
         }
-        if !self.seen.insert(next.to_string()) {
+        if !self.requested.insert(next.to_string()) {
             return Err("its pages lead in a circle, so the list is incomplete");
         }
         Ok(Some(next))
@@ -118,7 +124,7 @@ impl Paging {
 
     /// Returns the URL for a `Link`. Only the link's query is used, because Artifactory leaves out
     /// a part of the path, and Nexus adds one or loses the port.
-    fn linked(&self, reply: &Reply, link: &str) -> Result<Url, &'static str> {
+    fn follow_link(&self, reply: &Reply, link: &str) -> Result<Url, &'static str> {
         let target = reply.url.join(link).map_err(|_| BAD_LINK)?;
         if target.query().is_none() {
             if target.origin() != reply.url.origin() {
@@ -130,7 +136,7 @@ impl Paging {
         let mut next = reply.url.clone();
         next.set_query(target.query());
         // A mirror needs `ns` with each page.
-        for (name, value) in self.list.query_pairs() {
+        for (name, value) in self.list_url.query_pairs() {
             if target.query_pairs().all(|(other, _)| other != name) {
                 next.query_pairs_mut().append_pair(&name, &value);
             }
@@ -140,24 +146,14 @@ impl Paging {
 
     /// Returns the URL of the page after one without a `Link`. That header is optional, so a full
     /// page may have a successor.
-    fn unlinked(
+    fn next_without_link(
         &mut self,
         page: &TagPage<'_>,
         reason: PageReason,
     ) -> Result<Option<Url>, &'static str> {
         let count = page.tags.len();
         if let Some(images) = &page.manifest {
-            // This is Google. If it may have cut the list, ask once more for its largest page.
-            if count.max(images.len()) < self.size {
-                return Ok(None);
-            }
-            if std::mem::replace(&mut self.size, GOOGLE_PAGE) == GOOGLE_PAGE {
-                return Err(
-                    "Google cuts a list at 10,000 images or tags, so it may be incomplete; \
-                            delete old images",
-                );
-            }
-            return Ok(Some(self.first()));
+            return self.next_at_google(count.max(images.len()));
         }
 
         if reason == PageReason::Unpaged {
@@ -168,52 +164,70 @@ impl Paging {
         if count != self.size {
             return Ok(None);
         }
-        let [.., Text(second_to_last), _] = &page.tags[..] else { return Ok(None) };
+        let [.., BorrowedText(second_to_last), _] = &page.tags[..] else { return Ok(None) };
 
         // The same page again means that the registry ignores `last`. The hash ignores the order,
         // because some registries send the same tags in another order each time.
-        let hashes = page.tags.iter().map(|Text(tag)| self.hasher.hash_one(tag));
+        let hashes = page.tags.iter().map(|BorrowedText(tag)| self.hasher.hash_one(tag));
         let hash = hashes.fold(0, u64::wrapping_add);
         if reason == PageReason::AfterFullPage(hash) {
             self.reason = PageReason::Unpaged;
-            return Ok(Some(self.list.clone()));
+            return Ok(Some(self.list_url.clone()));
         }
 
         self.reason = PageReason::AfterFullPage(hash);
         // The pages overlap by one tag: asked for what follows its very last tag,
         // go-containerregistry starts again with the first.
-        let mut next = self.first();
+        let mut next = self.first_page();
         next.query_pairs_mut()
             .append_pair("last", &belay_api::limits::clip(second_to_last, MAX_LINK));
         Ok(Some(next))
     }
-}
 
-const BAD_LINK: &str = "its Link header cannot be read, so the list may be incomplete";
+    /// If Google may have cut its list of `count` tags or images, asks once more for its largest
+    /// page.
+    fn next_at_google(&mut self, count: usize) -> Result<Option<Url>, &'static str> {
+        if count < self.size {
+            return Ok(None);
+        }
+        if self.size == GOOGLE_MAX_PAGE_SIZE {
+            return Err("Google cuts a list at 10,000 images or tags, so it may be incomplete; \
+                        delete old images");
+        }
+
+        self.size = GOOGLE_MAX_PAGE_SIZE;
+        Ok(Some(self.first_page()))
+    }
+}
 
 /// The target of the link with `rel="next"` (RFC 8288).
 fn next_link(headers: &HeaderMap) -> Result<Option<&str>, &'static str> {
     for value in headers.get_all(header::LINK) {
-        let value = value.to_str().ok().filter(|text| text.len() <= MAX_LINK).ok_or(BAD_LINK)?;
+        let value = value.to_str().map_err(|_| BAD_LINK)?;
+        if value.len() > MAX_LINK {
+            return Err(BAD_LINK);
+        }
+
+        // The header has the form `<TARGET>; rel="next", <TARGET>; …`.
         let mut links = value.split('<');
         if links.next().is_some_and(|before| !before.trim().is_empty()) {
             return Err(BAD_LINK);
         }
         for link in links {
             let (target, parameters) = link.split_once('>').ok_or(BAD_LINK)?;
-            let mut parameters =
-                parameters.split([';', ',']).filter_map(|parameter| parameter.split_once('='));
-            let is_next = parameters.any(|(name, relations)| {
-                let mut relations = relations.split(['"', ' ']);
-                name.trim().eq_ignore_ascii_case("rel")
-                    && relations.any(|relation| relation.eq_ignore_ascii_case("next"))
-            });
-            if is_next {
+            if parameters.split([';', ',']).any(is_rel_next) {
                 return Ok(Some(target));
             }
         }
     }
     Ok(None)
+}
+
+/// Whether a parameter of a link is `rel`, and has `next` among its relations.
+fn is_rel_next(parameter: &str) -> bool {
+    let Some((name, relations)) = parameter.split_once('=') else { return false };
+    name.trim().eq_ignore_ascii_case("rel")
+        && relations.split(['"', ' ']).any(|relation| relation.eq_ignore_ascii_case("next"))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use base64::{
     Engine as _, alphabet,
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::{ByteString, api::core::v1::Secret};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -18,6 +18,16 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
+
+const NO_JSON: &str = "expected JSON, keys with entries";
+
+/// The JSON object of a pull secret that has an entry for each registry.
+type Auths = Map<String, Value>;
+
+struct Login {
+    username: String,
+    password: String,
+}
 
 /// The registry keys of a pull secret, as written and in order, with their credentials.
 pub struct PullSecret {
@@ -45,38 +55,41 @@ impl PullSecret {
     /// # Errors
     /// [`UnreadableSecret`], which never quotes the content.
     pub fn read(secret: &Secret) -> Result<Self, UnreadableSecret> {
-        let name = secret.metadata.name.clone().unwrap_or_default();
-        let data =
-            |key: &str| Some(&secret.data.as_ref()?.get(key)?.0).filter(|bytes| !bytes.is_empty());
-        let kind = secret.type_.as_deref().unwrap_or_default();
-        let entries = match kind {
-            "kubernetes.io/dockerconfigjson" => {
-                data(".dockerconfigjson").map(|bytes| config_json(bytes))
+        let name = secret.metadata.name.as_deref().unwrap_or_default();
+        let auths = match secret.type_.as_deref() {
+            Some("kubernetes.io/dockerconfigjson") => {
+                data(secret, ".dockerconfigjson").map(parse_dockerconfigjson)
             }
-            "kubernetes.io/dockercfg" => data(".dockercfg").map(|bytes| config(bytes)),
+            Some("kubernetes.io/dockercfg") => data(secret, ".dockercfg").map(parse_dockercfg),
             _ => None,
         };
-        Self::of(&name, entries.unwrap_or_else(|| Ok(Map::new())))
+
+        match auths {
+            Some(auths) => Self::from_auths(name, auths),
+            None => Ok(Self { entries: Vec::new() }),
+        }
     }
 
     /// Parses a `dockerconfigjson` file.
     pub(super) fn parse(name: &str, text: &str) -> Result<Self, UnreadableSecret> {
-        Self::of(name, config_json(text.as_bytes()))
+        Self::from_auths(name, parse_dockerconfigjson(text.as_bytes()))
     }
 
-    fn of(
+    fn from_auths(
         name: &str,
-        entries: Result<Map<String, Value>, &'static str>,
+        auths: Result<Auths, &'static str>,
     ) -> Result<Self, UnreadableSecret> {
         let unreadable = |problem| UnreadableSecret { secret: name.to_owned(), problem };
-        let entries = entries.map_err(unreadable)?;
-        let mut credentials = Vec::new();
-        for (key, entry) in entries {
-            if let Some((username, password)) = read_entry(entry).map_err(unreadable)? {
-                credentials.push((key, PullCredential::new(name, username, password)));
+
+        let mut entries = Vec::new();
+        for (key, entry) in auths.map_err(unreadable)? {
+            let Login { username, password } = parse_entry(entry).map_err(unreadable)?;
+            // The entry of a credential helper has neither.
+            if !username.is_empty() || !password.is_empty() {
+                entries.push((key, PullCredential::new(name, username, password)));
             }
         }
-        Ok(Self { entries: credentials })
+        Ok(Self { entries })
     }
 }
 
@@ -86,12 +99,16 @@ impl fmt::Debug for PullSecret {
     }
 }
 
-const NO_JSON: &str = "expected JSON, keys with entries";
+/// Returns a value of a Secret, unless it is missing or empty.
+fn data<'s>(secret: &'s Secret, key: &str) -> Option<&'s [u8]> {
+    let ByteString(bytes) = secret.data.as_ref()?.get(key)?;
+    if bytes.is_empty() { None } else { Some(bytes) }
+}
 
-fn config_json(bytes: &[u8]) -> Result<Map<String, Value>, &'static str> {
+fn parse_dockerconfigjson(bytes: &[u8]) -> Result<Auths, &'static str> {
     #[derive(Deserialize)]
     struct Config {
-        auths: Option<Map<String, Value>>,
+        auths: Option<Auths>,
     }
 
     let JsonObject(config): JsonObject<Config> =
@@ -99,50 +116,48 @@ fn config_json(bytes: &[u8]) -> Result<Map<String, Value>, &'static str> {
     Ok(config.auths.unwrap_or_default())
 }
 
-fn config(bytes: &[u8]) -> Result<Map<String, Value>, &'static str> {
+fn parse_dockercfg(bytes: &[u8]) -> Result<Auths, &'static str> {
     serde_json::from_slice(bytes).map_err(|_| NO_JSON)
 }
 
-/// Returns an entry's user name and password, or `None` if it has neither, as with a credential
-/// helper.
-fn read_entry(entry: Value) -> Result<Option<(String, String)>, &'static str> {
+fn parse_entry(entry: Value) -> Result<Login, &'static str> {
     #[derive(Deserialize, Default)]
-    struct Entry {
+    struct AuthEntry {
         username: Option<String>,
         password: Option<String>,
         auth: Option<String>,
     }
 
-    let entry: Option<JsonObject<Entry>> =
+    let entry: Option<JsonObject<AuthEntry>> =
         serde_json::from_value(entry).map_err(|_| "expected text in each entry")?;
-    let Entry { username, password, auth } = entry.unwrap_or_default().0;
-    let (username, password) = match auth.filter(|auth| !auth.is_empty()) {
-        Some(auth) => decode(&auth)?,
-        None => (username.unwrap_or_default(), password.unwrap_or_default()),
-    };
-    if username.is_empty() && password.is_empty() {
-        Ok(None)
-    } else {
-        Ok(Some((username, password)))
+    let JsonObject(entry) = entry.unwrap_or_default();
+    match entry.auth {
+        Some(auth) if !auth.is_empty() => decode_auth(&auth),
+        _ => Ok(Login {
+            username: entry.username.unwrap_or_default(),
+            password: entry.password.unwrap_or_default(),
+        }),
     }
 }
 
-fn decode(auth: &str) -> Result<(String, String), &'static str> {
+fn decode_auth(auth: &str) -> Result<Login, &'static str> {
     const PROBLEM: &str = "expected base64 of user:password in auth";
+
     let text: String = auth.split_ascii_whitespace().collect();
     let bytes = BASE64.decode(text).map_err(|_| PROBLEM)?;
     let text = String::from_utf8(bytes).map_err(|_| PROBLEM)?;
     let (username, password) = text.split_once(':').ok_or(PROBLEM)?;
+
     // Docker pads with NUL, and shells append a newline.
     let password = password.trim_end_matches(['\0', '\n', '\r']);
-    Ok((username.to_owned(), password.to_owned()))
+    Ok(Login { username: username.to_owned(), password: password.to_owned() })
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
 
-    use k8s_openapi::{ByteString, apimachinery::pkg::apis::meta::v1::ObjectMeta};
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
     use rstest::rstest;
 
     use super::*;

@@ -5,10 +5,7 @@
 
 use reqwest::Url;
 
-use super::{
-    HostPolicy, Refusal,
-    hosts::{host_and_port, same_owner},
-};
+use super::{HostPolicy, Refusal, hosts::have_same_owner};
 
 /// Why no token is fetched from a realm.
 #[derive(Debug)]
@@ -28,19 +25,10 @@ pub(crate) fn check(
     realm: &Url,
     has_credential: bool,
 ) -> Result<(), RealmError> {
-    if has_credential && !has_same_owner(registry, realm) && !hosts.lists_endpoint(realm) {
+    if has_credential && !have_same_owner(registry, realm) && !hosts.lists_endpoint(realm) {
         return Err(RealmError::OtherOwner);
     }
     hosts.check(realm).map_err(RealmError::NotAllowed)
-}
-
-pub(crate) fn has_same_owner(registry: &Url, realm: &Url) -> bool {
-    match (host_and_port(registry), host_and_port(realm)) {
-        (Some((registry_host, _)), Some((realm_host, _))) => {
-            same_owner(&registry_host, &realm_host)
-        }
-        _ => false,
-    }
 }
 
 #[cfg(test)]

@@ -8,15 +8,20 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use reqwest::{
+    ClientBuilder,
+    dns::{Addrs, Name, Resolve, Resolving},
+};
+use rustls::pki_types::CertificateDer;
 
 use super::HostPolicy;
+use crate::egress::{self, Proxy};
 
-type Resolved = BoxFuture<'static, io::Result<Vec<IpAddr>>>;
+type AddressesFuture = BoxFuture<'static, io::Result<Vec<IpAddr>>>;
 
 /// Resolves a name to addresses. Tests supply their own.
 #[derive(Clone)]
-pub struct Lookup(Arc<dyn Fn(String) -> Resolved + Send + Sync>);
+pub struct Lookup(Arc<dyn Fn(String) -> AddressesFuture + Send + Sync>);
 
 impl Lookup {
     /// The system's resolver.
@@ -41,12 +46,29 @@ impl fmt::Debug for Lookup {
     }
 }
 
+/// Prepares a client that connects only to addresses that `hosts` allows. It ignores the proxy
+/// variables, because the addresses that a proxy resolves cannot be checked.
+pub(crate) fn checked_client_builder(
+    hosts: Arc<HostPolicy>,
+    lookup: Lookup,
+    ca: &[CertificateDer<'static>],
+    proxy: Option<&Proxy>,
+) -> Result<ClientBuilder, rustls::Error> {
+    let mut builder = egress::builder(ca, proxy)?;
+    if proxy.is_none() {
+        builder = builder.no_proxy();
+    }
+
+    let resolver = CheckedResolver { hosts, proxy: proxy.map(|proxy| proxy.host.clone()), lookup };
+    Ok(builder.user_agent(egress::USER_AGENT).dns_resolver(Arc::new(resolver)))
+}
+
 /// A resolver that fails if the host policy forbids an address.
-pub(crate) struct CheckedResolver {
-    pub(crate) hosts: Arc<HostPolicy>,
+struct CheckedResolver {
+    hosts: Arc<HostPolicy>,
     /// The proxy's host name, which may resolve to any address.
-    pub(crate) proxy: Option<String>,
-    pub(crate) lookup: Lookup,
+    proxy: Option<String>,
+    lookup: Lookup,
 }
 
 impl Resolve for CheckedResolver {

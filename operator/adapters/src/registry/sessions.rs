@@ -38,7 +38,7 @@ impl Sessions {
         image: &Image,
         credential: Option<&PullCredential>,
     ) -> Option<RepositorySession> {
-        self.unexpired().remove(&key(image, credential))
+        self.unexpired().remove(&session_key(image, credential))
     }
 
     pub(super) fn put(
@@ -47,7 +47,7 @@ impl Sessions {
         credential: Option<&PullCredential>,
         session: RepositorySession,
     ) {
-        self.unexpired().insert(key(image, credential), session);
+        self.unexpired().insert(session_key(image, credential), session);
     }
 
     fn unexpired(&self) -> MutexGuard<'_, HashMap<SessionKey, RepositorySession>> {
@@ -57,7 +57,7 @@ impl Sessions {
     }
 }
 
-fn key(image: &Image, credential: Option<&PullCredential>) -> SessionKey {
+fn session_key(image: &Image, credential: Option<&PullCredential>) -> SessionKey {
     SessionKey {
         host: image.host().to_owned(),
         repository: image.repository().to_owned(),

@@ -3,22 +3,25 @@
 use std::time::Duration;
 
 use belay_engine::selection::{Shortlist, TagFilter, Versions};
-use http::{Method, StatusCode};
-use oci_client::secrets::RegistryAuth;
+use http::{StatusCode, header};
 use reqwest::Url;
 use tokio::time::{Instant, sleep_until};
 
 use super::{
     Access, Image, PullCredential, Registry, RegistryError, Stage,
-    exchange::{RegistryRequest, Reply, host_name},
-    own::{Credentials, Tried},
-    paging::{PAGE, Paging, TagPage, Text},
+    credential_order::{Credentials, Tried},
+    exchange::RegistryRequest,
+    hosts::host_name,
+    paging::{BorrowedText, DEFAULT_PAGE_SIZE, Paging, TagPage},
+    reply::Reply,
     sessions::RepositorySession,
 };
 use crate::{clock::between, json_object::JsonObject};
 
-const STAGE: Stage = Stage::Tags;
+/// The timeout for all pages of a list together.
 const TIMEOUT: Duration = Duration::from_mins(5);
+/// How many tags are filtered before other tasks get a turn.
+const TAGS_PER_TURN: usize = 1_000;
 /// If a later page is throttled, the list waits up to this long instead of starting again.
 const MAX_PAUSE: Duration = Duration::from_mins(2);
 
@@ -35,16 +38,14 @@ impl Registry {
         credentials: Credentials,
         filters: &[TagFilter],
     ) -> Result<Tried<Vec<Versions>>, String> {
-        let list = |credential: Option<PullCredential>| async move {
-            let pages = self.list(image, credential.as_ref(), filters);
-            tokio::time::timeout(TIMEOUT, pages).await.unwrap_or_else(|_| {
-                Err(RegistryError::Deadline {
-                    host: image.host().to_owned(),
-                    seconds: TIMEOUT.as_secs(),
-                })
-            })
-        };
-        self.with_credentials(image, credentials, list).await
+        let tried = self.with_credentials(image, credentials, |credential| async move {
+            let list = self.list(image, credential.as_ref(), filters);
+            match tokio::time::timeout(TIMEOUT, list).await {
+                Ok(result) => result,
+                Err(_) => Err(RegistryError::deadline(image.host(), TIMEOUT)),
+            }
+        });
+        tried.await
     }
 
     async fn list(
@@ -53,23 +54,26 @@ impl Registry {
         credential: Option<&PullCredential>,
         filters: &[TagFilter],
     ) -> Result<Option<Vec<Versions>>, RegistryError> {
-        let base = self.base(image.host(), STAGE)?;
+        let base = self.base_url(image.host(), Stage::Tags)?;
         let mut session =
             self.sessions.take(image, credential).unwrap_or_else(|| RepositorySession {
                 access: Access::anonymous(&base, credential),
-                page_size: PAGE,
+                page_size: DEFAULT_PAGE_SIZE,
                 started: Instant::now(),
             });
-        let (mut paging, mut url) =
-            Paging::start(image.url(&base, "tags", "list"), session.page_size);
+        let mut paging = Paging::new(image.url(&base, "tags", "list"), session.page_size);
+        let mut url = paging.first_page();
         let mut shortlists: Vec<_> = filters.iter().map(Shortlist::new).collect();
-        let incomplete =
-            |problem| RegistryError::Unreadable { host: host_name(&base), stage: STAGE, problem };
+        let incomplete = |problem| RegistryError::Unreadable {
+            host: host_name(&base),
+            stage: Stage::Tags,
+            problem,
+        };
 
         loop {
             let access = &mut session.access;
-            let mut reply = self.page(&base, &url, image, credential, access).await;
-            if let Some(pause) = self.pause(&reply)
+            let mut reply = self.read_page(&base, &url, image, credential, access).await;
+            if let Some(pause) = self.pause_after(&reply)
                 && !paging.is_at_start()
             {
                 #[expect(
@@ -77,44 +81,34 @@ impl Registry {
                     reason = "the wait that a throttled page asks for"
                 )]
                 sleep_until(Instant::now() + pause).await;
-                reply = self.page(&base, &url, image, credential, access).await;
+                reply = self.read_page(&base, &url, image, credential, access).await;
             }
 
             let reply = reply?;
             if reply.status == StatusCode::NOT_FOUND && paging.is_at_start() {
                 return Ok(None);
             }
-            let reply = reply.ok()?;
+            let reply = reply.require_ok()?;
             let Ok(JsonObject(page)) =
                 serde_json::from_slice::<JsonObject<TagPage<'_>>>(&reply.body)
             else {
                 return Err(incomplete("the answer is no list of tags"));
             };
+            add_to_shortlists(&mut shortlists, &page.tags).await;
 
-            for chunk in page.tags.chunks(PAGE) {
-                for shortlist in &mut shortlists {
-                    for Text(tag) in chunk {
-                        shortlist.add(tag);
-                    }
-                }
-                // Some registries send all tags at once, and reconciles share this thread.
-                tokio::task::yield_now().await;
+            match paging.next_page(&reply, &page).map_err(incomplete)? {
+                Some(next) => url = next,
+                None => break,
             }
-
-            let Some(next) = paging.next(&reply, &page).map_err(incomplete)? else { break };
-            url = next;
         }
 
-        self.sessions.put(
-            image,
-            credential,
-            RepositorySession { page_size: paging.size, ..session },
-        );
+        session.page_size = paging.size;
+        self.sessions.put(image, credential, session);
         Ok(Some(shortlists.into_iter().map(Shortlist::finish).collect()))
     }
 
     /// How long to wait before a throttled page is asked for once more.
-    fn pause(&self, reply: &Result<Reply, RegistryError>) -> Option<Duration> {
+    fn pause_after(&self, reply: &Result<Reply, RegistryError>) -> Option<Duration> {
         let Err(RegistryError::Throttled { until, .. }) = reply else { return None };
         // The margin covers the difference between the clock and the timer.
         let margin = Duration::from_millis(100);
@@ -124,7 +118,7 @@ impl Registry {
 
     /// Reads one page, and authenticates if necessary. Any page may need that, because a token can
     /// expire at any time.
-    async fn page(
+    async fn read_page(
         &self,
         base: &Url,
         url: &Url,
@@ -134,12 +128,9 @@ impl Registry {
     ) -> Result<Reply, RegistryError> {
         let mut reply = self.get_page(url, access).await?;
         // Some registries refuse an expired token without a challenge.
-        let has_challenge = reply.headers.contains_key(http::header::WWW_AUTHENTICATE)
+        let has_challenge = reply.headers.contains_key(header::WWW_AUTHENTICATE)
             && reply.status == StatusCode::UNAUTHORIZED;
-        if reply.status.is_client_error()
-            && !has_challenge
-            && access.auth != RegistryAuth::Anonymous
-        {
+        if reply.status.is_client_error() && !has_challenge && !access.is_anonymous() {
             *access = Access::anonymous(base, credential);
             reply = self.get_page(url, access).await?;
         }
@@ -152,14 +143,18 @@ impl Registry {
     }
 
     async fn get_page(&self, url: &Url, access: &Access) -> Result<Reply, RegistryError> {
-        self.request(RegistryRequest {
-            stage: STAGE,
-            method: Method::GET,
-            url: url.clone(),
-            accept: "application/json",
-            access,
-            follow: true,
-        })
-        .await
+        self.request(RegistryRequest::get(Stage::Tags, url.clone(), access)).await
+    }
+}
+
+async fn add_to_shortlists(shortlists: &mut [Shortlist<'_>], tags: &[BorrowedText<'_>]) {
+    for chunk in tags.chunks(TAGS_PER_TURN) {
+        for shortlist in &mut *shortlists {
+            for BorrowedText(tag) in chunk {
+                shortlist.add(tag);
+            }
+        }
+        // Some registries send all tags at once, and reconciles share this thread.
+        tokio::task::yield_now().await;
     }
 }

@@ -25,30 +25,31 @@ pub(super) enum DelayScope {
     Pulls,
 }
 
-/// The maximum number of entries.
+/// The maximum number of delays, and of paces. Tenants choose the hosts, so there must be a limit.
 const MAX_ENTRIES: usize = 10_000;
 
 /// When each throttled host may be called again, and how fast.
 #[derive(Debug, Default)]
 pub(super) struct Throttles {
-    /// Each entry expires within a day.
-    until: HashMap<(Bucket, DelayScope), Timestamp>,
+    /// When each delay ends, which is within a day.
+    delays: HashMap<(Bucket, DelayScope), Timestamp>,
     paces: HashMap<Bucket, Arc<HostPace>>,
 }
 
 impl Throttles {
     /// Returns the end of the delay, if the host must not be called now.
-    pub(super) fn closed_until(
+    pub(super) fn delayed_until(
         &self,
         bucket: &Bucket,
         scope: DelayScope,
         now: Timestamp,
     ) -> Option<Timestamp> {
-        let until = |scope| self.until.get(&(bucket.clone(), scope)).copied();
-        until(DelayScope::All).max(until(scope)).filter(|until| now < *until)
+        let end_of = |scope| self.delays.get(&(bucket.clone(), scope)).copied();
+        let until = end_of(DelayScope::All).max(end_of(scope))?;
+        if now < until { Some(until) } else { None }
     }
 
-    /// Records a delay.
+    /// Records a delay. It never shortens an earlier one.
     pub(super) fn delay(
         &mut self,
         bucket: Bucket,
@@ -56,11 +57,11 @@ impl Throttles {
         until: Timestamp,
         now: Timestamp,
     ) {
-        if self.until.len() >= MAX_ENTRIES {
-            self.until.retain(|_, until| now < *until);
+        if self.delays.len() >= MAX_ENTRIES {
+            self.delays.retain(|_, until| now < *until);
         }
-        if self.until.len() < MAX_ENTRIES {
-            let entry = self.until.entry((bucket, scope)).or_insert(until);
+        if self.delays.len() < MAX_ENTRIES {
+            let entry = self.delays.entry((bucket, scope)).or_insert(until);
             *entry = until.max(*entry);
         }
     }
@@ -70,6 +71,7 @@ impl Throttles {
         self.paces.get(bucket).filter(|pace| !pace.is_over()).cloned()
     }
 
+    /// Returns the pace of a host that has just refused a request, and creates it if necessary.
     pub(super) fn start_pace(&mut self, bucket: &Bucket) -> Arc<HostPace> {
         if self.paces.len() >= MAX_ENTRIES {
             self.paces.clear();

@@ -1,15 +1,16 @@
-//! Fetches bearer tokens for registries.
+//! Answers a registry's challenge, and fetches bearer tokens.
 
-use http::Method;
 use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
 use serde::Deserialize;
 
 use super::{
     Access, Image, PullCredential, Registry, RegistryError, Stage,
-    challenge::BearerChallenge,
-    exchange::{RegistryRequest, host_name},
+    challenge::{self, BearerChallenge, Challenge},
+    exchange::RegistryRequest,
+    hosts::{have_same_owner, host_name},
     realm::{self, RealmError},
+    reply::Reply,
 };
 use crate::json_object::JsonObject;
 
@@ -17,9 +18,33 @@ use crate::json_object::JsonObject;
 const MAX_TOKEN_BYTES: usize = 64 << 10;
 
 impl Registry {
+    /// Answers the challenge of a 401.
+    pub(super) async fn authenticate(
+        &self,
+        base: &Url,
+        reply: Reply,
+        image: &Image,
+        credential: Option<&PullCredential>,
+    ) -> Result<Access, RegistryError> {
+        let access = Access::anonymous(&reply.url, credential);
+        // After a redirect to another owner's host, fetch only an anonymous token.
+        let credential = if have_same_owner(base, &reply.url) { credential } else { None };
+
+        let auth = match (challenge::parse(&reply.headers), credential) {
+            (Challenge::Bearer(challenge), _) => {
+                self.fetch_token(&reply.url, &challenge, image, credential).await?
+            }
+            (Challenge::Basic, Some(credential)) => credential.basic_auth(),
+            (Challenge::Basic, None) | (Challenge::Unsupported, _) => {
+                return Err(reply.into_error());
+            }
+        };
+        Ok(Access { auth, ..access })
+    }
+
     /// Fetches a token to pull an image. A rejection is an error: Belay never falls back to
     /// anonymous access.
-    pub(crate) async fn token(
+    async fn fetch_token(
         &self,
         registry: &Url,
         challenge: &BearerChallenge,
@@ -54,16 +79,8 @@ impl Registry {
             issued_for: url.clone().into(),
             credential_id: credential.map(PullCredential::fingerprint),
         };
-        let request = RegistryRequest {
-            stage,
-            method: Method::GET,
-            url,
-            accept: "",
-            access: &access,
-            follow: false,
-        };
-        let reply = self.request(request).await?.ok()?;
-        match read(&reply.body) {
+        let reply = self.request(RegistryRequest::get(stage, url, &access)).await?.require_ok()?;
+        match parse_token(&reply.body) {
             Some(token) => Ok(RegistryAuth::Bearer(token)),
             None => Err(reply.unreadable("the answer holds no token")),
         }
@@ -90,24 +107,25 @@ fn read_only_scope(repository: &str, challenge: &BearerChallenge) -> String {
     if needs_metadata { format!("{resource}pull,metadata_read") } else { format!("{resource}pull") }
 }
 
-fn read(body: &[u8]) -> Option<String> {
+fn parse_token(body: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct Body {
         token: Option<String>,
         access_token: Option<String>,
     }
+
     let JsonObject(Body { token, access_token }) = serde_json::from_slice(body).ok()?;
     let token = token.filter(|token| !token.is_empty()).or(access_token)?;
     let is_valid = (1..=MAX_TOKEN_BYTES).contains(&token.len())
         && token.bytes().all(|byte| byte.is_ascii_graphic());
-    is_valid.then_some(token)
+    if is_valid { Some(token) } else { None }
 }
 
 #[cfg(test)]
 mod tests {
     use rstest::rstest;
 
-    use super::read;
+    use super::parse_token;
 
     #[rstest]
     #[case(r#"{"token":"a"}"#, Some("a"))]
@@ -124,6 +142,6 @@ mod tests {
     #[case("[]", None)]
     #[case(r#"["a"]"#, None)]
     fn only_a_valid_token_is_read_from_a_response(#[case] body: &str, #[case] token: Option<&str>) {
-        assert_eq!(read(body.as_bytes()).as_deref(), token);
+        assert_eq!(parse_token(body.as_bytes()).as_deref(), token);
     }
 }

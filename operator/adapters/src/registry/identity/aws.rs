@@ -16,7 +16,7 @@ use tower::BoxError;
 
 use super::{
     Token,
-    call::{TokenClient, element, form, no_token},
+    client::{TokenClient, no_token, with_form, xml_element},
     error::TokenError,
 };
 use crate::clock::after;
@@ -40,22 +40,23 @@ pub(super) struct Region {
 
 impl Region {
     /// Returns `None` unless `host` is an ECR registry.
-    pub(super) fn of(host: &str) -> Option<Self> {
-        let (account, name, api) = match host.split('.').collect::<Vec<_>>()[..] {
-            [account, "dkr", ecr @ ("ecr" | "ecr-fips"), name, "amazonaws", "com"]
-            | [account, "dkr", ecr @ "ecr", name, "amazonaws", "com", "cn"] => {
-                (account, name, format!("https://api.{ecr}.{name}.{}", domain(name)))
+    pub(super) fn of_registry(host: &str) -> Option<Self> {
+        let labels: Vec<_> = host.split('.').collect();
+        let (name, api) = match labels[..] {
+            [_, "dkr", service @ ("ecr" | "ecr-fips"), name, "amazonaws", "com"]
+            | [_, "dkr", service @ "ecr", name, "amazonaws", "com", "cn"] => {
+                (name, format!("https://api.{service}.{name}.{}", domain(name)))
             }
-            [account, ecr @ ("dkr-ecr" | "dkr-ecr-fips"), name, "on", "aws"] => (
-                account,
-                name,
-                format!("https://{}.{name}.api.aws", ecr.trim_start_matches("dkr-")),
-            ),
-            [account, "dkr-ecr", name, "on", "amazonwebservices", "com", "cn"] => {
-                (account, name, format!("https://ecr.{name}.api.amazonwebservices.com.cn"))
+            [_, "dkr-ecr", name, "on", "aws"] => (name, format!("https://ecr.{name}.api.aws")),
+            [_, "dkr-ecr-fips", name, "on", "aws"] => {
+                (name, format!("https://ecr-fips.{name}.api.aws"))
+            }
+            [_, "dkr-ecr", name, "on", "amazonwebservices", "com", "cn"] => {
+                (name, format!("https://ecr.{name}.api.amazonwebservices.com.cn"))
             }
             _ => return None,
         };
+        let account = labels.first()?;
 
         // Check both labels, because anyone can create a bucket under `s3.amazonaws.com`.
         let is_region = matches!(name.as_bytes(), [b'a'..=b'z', b'a'..=b'z', b'-', ..]);
@@ -68,38 +69,42 @@ fn domain(region: &str) -> &'static str {
     if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" }
 }
 
-pub(super) async fn token(client: &TokenClient, region: &Region) -> Result<Token, TokenError> {
-    // IRSA comes first, as in AWS's SDKs.
+pub(super) async fn fetch_token(
+    client: &TokenClient,
+    region: &Region,
+) -> Result<Token, TokenError> {
+    // A web identity token (IRSA) wins over the agent, as in AWS's SDKs.
+    let has_web_identity = client.variable("AWS_WEB_IDENTITY_TOKEN_FILE").is_ok();
     let keys = match client.variable("AWS_CONTAINER_CREDENTIALS_FULL_URI") {
-        Ok(agent) if client.variable("AWS_WEB_IDENTITY_TOKEN_FILE").is_err() => {
-            from_agent(client, agent).await?
-        }
-        _ => from_sts(client, region).await?,
+        Ok(agent) if !has_web_identity => keys_from_agent(client, agent).await?,
+        _ => keys_from_sts(client, region).await?,
     };
 
     let url = client.variable("AWS_ENDPOINT_URL_ECR").unwrap_or(&region.api);
     let headers = signed_headers(url, &region.name, keys, client.clock.now())
         .map_err(|error| TokenError::Signature { service: ECR, error })?;
     let answer: Value =
-        client.json(ECR, client.remote.post(url).headers(headers).body(BODY)).await?;
-    read_token(&answer["authorizationData"][0]).ok_or_else(|| no_token(ECR))
+        client.send_for_json(ECR, client.remote.post(url).headers(headers).body(BODY)).await?;
+    parse_token(&answer["authorizationData"][0]).ok_or_else(|| no_token(ECR))
 }
 
-fn read_token(data: &Value) -> Option<Token> {
+fn parse_token(data: &Value) -> Option<Token> {
     let encoded = data["authorizationToken"].as_str()?;
-    let login = String::from_utf8(BASE64.decode(encoded.as_bytes()).ok()?).ok()?;
+    let decoded = BASE64.decode(encoded.as_bytes()).ok()?;
+    let login = String::from_utf8(decoded).ok()?;
     let (username, password) = login.split_once(':')?;
-    let expires = Duration::try_from_secs_f64(data["expiresAt"].as_f64()?).ok()?;
-    Some(Token::new(username, password, after(Timestamp::UNIX_EPOCH, expires)))
+
+    let since_epoch = Duration::try_from_secs_f64(data["expiresAt"].as_f64()?).ok()?;
+    Some(Token::new(username, password, after(Timestamp::UNIX_EPOCH, since_epoch)))
 }
 
-async fn from_sts(client: &TokenClient, registry: &Region) -> Result<Credentials, TokenError> {
+async fn keys_from_sts(client: &TokenClient, registry: &Region) -> Result<Credentials, TokenError> {
     // Prefer the cluster's region: an isolated network has a private endpoint only there.
     let region = client.variable("AWS_REGION").unwrap_or(&registry.name);
     let regional = format!("https://sts.{region}.{}", domain(region));
-    let token = client.token_in("AWS_WEB_IDENTITY_TOKEN_FILE").await?;
+    let token = client.read_token_file("AWS_WEB_IDENTITY_TOKEN_FILE").await?;
 
-    let request = form(
+    let request = with_form(
         client.remote.post(client.variable("AWS_ENDPOINT_URL_STS").unwrap_or(&regional)),
         &[
             ("Action", "AssumeRoleWithWebIdentity"),
@@ -109,25 +114,37 @@ async fn from_sts(client: &TokenClient, registry: &Region) -> Result<Credentials
             ("WebIdentityToken", &token),
         ],
     );
-    let xml = client.text(STS, request).await?;
-    keys(["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| element(&xml, name)), STS)
+    let xml = client.send(STS, request).await?;
+    let field = |name| xml_element(&xml, name);
+    validate_keys(STS, field("AccessKeyId"), field("SecretAccessKey"), field("SessionToken"))
 }
 
-async fn from_agent(client: &TokenClient, url: &str) -> Result<Credentials, TokenError> {
-    let token = client.token_in("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").await?;
+async fn keys_from_agent(client: &TokenClient, url: &str) -> Result<Credentials, TokenError> {
+    let token = client.read_token_file("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").await?;
     let mut token = HeaderValue::try_from(token)
         .map_err(|_| TokenError::MalformedPodToken { service: AGENT })?;
     token.set_sensitive(true);
+
     let answer: Value =
-        client.json(AGENT, client.local.get(url).header(AUTHORIZATION, token)).await?;
-    keys(["AccessKeyId", "SecretAccessKey", "Token"].map(|name| answer[name].as_str()), AGENT)
+        client.send_for_json(AGENT, client.local.get(url).header(AUTHORIZATION, token)).await?;
+    let field = |name| answer[name].as_str();
+    validate_keys(AGENT, field("AccessKeyId"), field("SecretAccessKey"), field("Token"))
 }
 
-fn keys(parts: [Option<&str>; 3], service: &'static str) -> Result<Credentials, TokenError> {
-    // The signing crate panics on text that is not a valid header value.
-    let parts =
-        parts.map(|part| part.filter(|text| text.bytes().all(|byte| byte.is_ascii_graphic())));
-    let [Some(id), Some(secret), Some(session)] = parts else { return Err(no_token(service)) };
+/// Accepts only visible ASCII, because the signing crate panics on an invalid header value.
+fn validate_keys(
+    service: &'static str,
+    id: Option<&str>,
+    secret: Option<&str>,
+    session: Option<&str>,
+) -> Result<Credentials, TokenError> {
+    let (Some(id), Some(secret), Some(session)) = (id, secret, session) else {
+        return Err(no_token(service));
+    };
+    let mut bytes = [id, secret, session].into_iter().flat_map(str::bytes);
+    if !bytes.all(|byte| byte.is_ascii_graphic()) {
+        return Err(no_token(service));
+    }
     Ok(Credentials::new(id, secret, Some(session.to_owned()), None, service))
 }
 
@@ -137,11 +154,11 @@ fn signed_headers(
     keys: Credentials,
     now: Timestamp,
 ) -> Result<HeaderMap, BoxError> {
-    let url = url
-        .parse::<reqwest::Url>()
-        .ok()
-        .filter(reqwest::Url::has_host)
-        .ok_or("AWS_ENDPOINT_URL_ECR is no URL")?;
+    let url = match url.parse::<reqwest::Url>() {
+        Ok(url) if url.has_host() => url,
+        _ => return Err("AWS_ENDPOINT_URL_ECR is no URL".into()),
+    };
+
     let identity = keys.into();
     let params = SigningParams::builder()
         .identity(&identity)
@@ -164,7 +181,8 @@ fn signed_headers(
     let mut request = request.body(())?;
     let (instructions, _signature) = sign(signable, &params.into())?.into_parts();
     instructions.apply_to_request_http1x(&mut request);
-    Ok(request.into_parts().0.headers)
+    let (head, ()) = request.into_parts();
+    Ok(head.headers)
 }
 
 #[cfg(test)]
@@ -176,7 +194,7 @@ mod tests {
     /// The expected header was computed by botocore, AWS's SDK for Python.
     #[test]
     fn the_signature_matches_that_of_the_python_sdk() {
-        let keys = keys([Some("id"), Some("secret"), Some("session")], STS).unwrap();
+        let keys = validate_keys(STS, Some("id"), Some("secret"), Some("session")).unwrap();
         let now = "2026-03-01T12:00:00Z".parse().unwrap();
         let headers =
             signed_headers("https://api.ecr.eu-west-1.amazonaws.com", "eu-west-1", keys, now)
@@ -196,7 +214,7 @@ mod tests {
     #[case("dkr-ecr.us-east-1.on.aws", "ecr.us-east-1.api.aws")]
     fn the_api_url_follows_from_the_registrys_host(#[case] registry: &str, #[case] api: &str) {
         assert_eq!(
-            Region::of(&format!("123456789012.{registry}")).unwrap().api,
+            Region::of_registry(&format!("123456789012.{registry}")).unwrap().api,
             format!("https://{api}")
         );
     }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{
     Token,
-    call::{TokenClient, form, no_token},
+    client::{TokenClient, no_token, with_form},
     error::TokenError,
 };
 use crate::registry::{Registry, Stage};
@@ -17,22 +17,22 @@ const ENTRA: &str = "Microsoft Entra ID";
 const USER: &str = "00000000-0000-0000-0000-000000000000";
 
 /// Whether `host` is an Azure Container Registry.
-pub(super) fn owns(host: &str) -> bool {
+pub(super) fn is_registry(host: &str) -> bool {
     [".azurecr.io", ".azurecr.cn", ".azurecr.us"].iter().any(|suffix| host.ends_with(suffix))
 }
 
-pub(super) async fn token(
+pub(super) async fn fetch_token(
     client: &TokenClient,
     registry: &Registry,
     host: &str,
 ) -> Result<Token, TokenError> {
-    let mut exchange = registry.base(host, Stage::Token).map_err(TokenError::Registry)?;
-    exchange.set_path("/oauth2/exchange");
+    let mut exchange_url = registry.base_url(host, Stage::Token).map_err(TokenError::Registry)?;
+    exchange_url.set_path("/oauth2/exchange");
 
     let authority = client.variable("AZURE_AUTHORITY_HOST")?.trim_end_matches('/');
     let tenant = client.variable("AZURE_TENANT_ID")?;
-    let assertion = client.token_in("AZURE_FEDERATED_TOKEN_FILE").await?;
-    let request = form(
+    let assertion = client.read_token_file("AZURE_FEDERATED_TOKEN_FILE").await?;
+    let request = with_form(
         client.remote.post(format!("{authority}/{tenant}/oauth2/v2.0/token")),
         &[
             ("grant_type", "client_credentials"),
@@ -43,11 +43,11 @@ pub(super) async fn token(
             ("scope", "https://containerregistry.azure.net/.default"),
         ],
     );
-    let answer: Value = client.json(ENTRA, request).await?;
+    let answer: Value = client.send_for_json(ENTRA, request).await?;
     let access_token = answer["access_token"].as_str().ok_or_else(|| no_token(ENTRA))?;
 
-    let request = form(
-        registry.http.post(exchange),
+    let request = with_form(
+        registry.http.post(exchange_url),
         &[
             ("grant_type", "access_token"),
             ("service", host),
@@ -55,13 +55,14 @@ pub(super) async fn token(
             ("access_token", access_token),
         ],
     );
-    let answer: Value = client.json(host, request).await?;
-    answer["refresh_token"].as_str().and_then(read_token).ok_or_else(|| no_token(host))
+    let answer: Value = client.send_for_json(host, request).await?;
+    answer["refresh_token"].as_str().and_then(parse_token).ok_or_else(|| no_token(host))
 }
 
 /// Reads the expiry from the token, because the response has none. The registry verifies the
 /// signature, so Belay need not.
-fn read_token(token: &str) -> Option<Token> {
-    let expires = insecure_decode::<Value>(token).ok()?.claims["exp"].as_i64()?;
+fn parse_token(token: &str) -> Option<Token> {
+    let jwt = insecure_decode::<Value>(token).ok()?;
+    let expires = jwt.claims["exp"].as_i64()?;
     Some(Token::new(USER, token, Timestamp::from_second(expires).ok()?))
 }

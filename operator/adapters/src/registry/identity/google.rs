@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::{Token, call::TokenClient, error::TokenError};
+use super::{Token, client::TokenClient, error::TokenError};
 use crate::clock::after;
 
 /// Whether `host` belongs to Artifact Registry or to Container Registry.
-pub(super) fn owns(host: &str) -> bool {
+pub(super) fn is_registry(host: &str) -> bool {
     let labels: Vec<_> = host.split('.').collect();
     matches!(labels[..], ["gcr", "io"] | ["docker", _, "rep", "pkg", "dev"])
         || [".gcr.io", "-docker.pkg.dev"].iter().any(|suffix| host.ends_with(suffix))
 }
 
-pub(super) async fn token(client: &TokenClient) -> Result<Token, TokenError> {
+pub(super) async fn fetch_token(client: &TokenClient) -> Result<Token, TokenError> {
     #[derive(Deserialize)]
     struct TokenResponse {
         access_token: String,
@@ -24,7 +24,8 @@ pub(super) async fn token(client: &TokenClient) -> Result<Token, TokenError> {
     let host = client.variable("GCE_METADATA_HOST").unwrap_or("metadata.google.internal");
     let url = format!("http://{host}/computeMetadata/v1/instance/service-accounts/default/token");
     let request = client.local.get(url).header("Metadata-Flavor", "Google");
-    let answer: TokenResponse = client.json("Google's metadata server", request).await?;
+    let answer: TokenResponse = client.send_for_json("Google's metadata server", request).await?;
+
     let expires = after(client.clock.now(), Duration::from_secs(answer.expires_in));
     Ok(Token::new("oauth2accesstoken", &answer.access_token, expires))
 }

@@ -5,7 +5,7 @@
 
 mod aws;
 mod azure;
-mod call;
+mod client;
 mod error;
 mod google;
 
@@ -19,15 +19,22 @@ use std::{
 use belay_connect::Environment;
 use jiff::Timestamp;
 
-use self::{call::TokenClient, error::TokenError};
-use super::{Image, PullCredential, Registry, Settings};
-use crate::clock::{after, between};
+use self::{client::TokenClient, error::TokenError};
+use super::{Image, PullCredential, Registry, Settings, error::OperatorCredentialError};
+use crate::{
+    clock::{after, between},
+    egress::SetupError,
+};
 
-/// The maximum back-off after a failed exchange. It starts at one second and doubles.
+/// The back-off after a failed exchange starts at the minimum, and doubles up to the maximum.
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_mins(1);
 /// A token that expires within this time is not used, because it might expire during a check.
 const MIN_LIFETIME: Duration = Duration::from_secs(30);
+/// The cache is emptied at this size. Tenants choose the registries, so it could grow without end.
 const MAX_TOKENS: usize = 256;
+/// Takes the place of a Secret's name in messages: "the pull secret of the operator".
+const SECRET_NAME: &str = "of the operator (registry.identity)";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cloud {
@@ -63,12 +70,13 @@ enum Audience {
 
 impl Audience {
     /// Returns `None` for a registry outside the cloud, which must never receive a token.
-    fn of(cloud: Cloud, registry: &str) -> Option<Self> {
+    fn for_registry(cloud: Cloud, registry: &str) -> Option<Self> {
         let host = registry.split(':').next()?;
         match cloud {
-            Cloud::Aws => aws::Region::of(host).map(Self::Ecr),
-            Cloud::Google => google::owns(host).then_some(Self::Google),
-            Cloud::Azure => azure::owns(host).then(|| Self::Acr(registry.to_owned())),
+            Cloud::Aws => aws::Region::of_registry(host).map(Self::Ecr),
+            Cloud::Google if google::is_registry(host) => Some(Self::Google),
+            Cloud::Azure if azure::is_registry(host) => Some(Self::Acr(registry.to_owned())),
+            Cloud::Google | Cloud::Azure => None,
         }
     }
 }
@@ -80,14 +88,7 @@ struct Token {
 
 impl Token {
     fn new(username: &str, password: &str, expires: Timestamp) -> Self {
-        Self {
-            credential: PullCredential::new(
-                "of the operator (registry.identity)",
-                username,
-                password,
-            ),
-            expires,
-        }
+        Self { credential: PullCredential::new(SECRET_NAME, username, password), expires }
     }
 }
 
@@ -102,18 +103,30 @@ struct CachedToken {
     problem: String,
 }
 
+impl CachedToken {
+    /// The token is renewed halfway through its lifetime.
+    fn new(token: Token, now: Timestamp) -> Self {
+        let renew_at = after(now, between(now, token.expires) / 2);
+        Self { token: Some(token), renew_at, ..Self::default() }
+    }
+
+    /// Keeps the old token, and postpones the next exchange.
+    fn record_failure(&mut self, problem: String, now: Timestamp) {
+        self.backoff = (self.backoff * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);
+        self.renew_at = after(now, self.backoff);
+        self.problem = problem;
+    }
+}
+
 /// Fetches and caches tokens.
-pub(super) struct Tokens {
+pub(super) struct CloudTokens {
     cloud: Cloud,
     client: TokenClient,
     cached: Mutex<HashMap<Audience, Arc<tokio::sync::Mutex<CachedToken>>>>,
 }
 
-impl Tokens {
-    pub(super) fn new(
-        identity: &Identity,
-        settings: &Settings,
-    ) -> Result<Self, crate::egress::SetupError> {
+impl CloudTokens {
+    pub(super) fn new(identity: &Identity, settings: &Settings) -> Result<Self, SetupError> {
         Ok(Self {
             cloud: identity.cloud,
             client: TokenClient::new(identity.environment.clone(), settings)?,
@@ -127,18 +140,16 @@ impl Tokens {
         &self,
         registry: &Registry,
         image: &Image,
-    ) -> Result<Option<PullCredential>, String> {
-        let Some(audience) = Audience::of(self.cloud, image.registry()) else { return Ok(None) };
+    ) -> Result<Option<PullCredential>, OperatorCredentialError> {
+        let Some(audience) = Audience::for_registry(self.cloud, image.registry()) else {
+            return Ok(None);
+        };
         let mut cached = self.entry(&audience).lock_owned().await;
-        let now = || self.client.clock.now();
+        let clock = &self.client.clock;
 
-        if now() >= cached.renew_at {
+        if clock.now() >= cached.renew_at {
             match self.exchange(registry, &audience).await {
-                Ok(token) => {
-                    let renew_at = after(now(), between(now(), token.expires) / 2);
-                    *cached =
-                        CachedToken { token: Some(token), renew_at, ..CachedToken::default() };
-                }
+                Ok(token) => *cached = CachedToken::new(token, clock.now()),
                 Err(error) => {
                     let problem = error.to_string();
                     tracing::warn!(
@@ -146,22 +157,16 @@ impl Tokens {
                         registry = image.registry(),
                         "get a token with the operator's cloud identity"
                     );
-                    cached.backoff =
-                        (cached.backoff * 2).clamp(Duration::from_secs(1), MAX_BACKOFF);
-                    cached.renew_at = after(now(), cached.backoff);
-                    cached.problem = problem;
+                    cached.record_failure(problem, clock.now());
                 }
             }
         }
 
         match &cached.token {
-            Some(token) if after(now(), MIN_LIFETIME) < token.expires => {
+            Some(token) if after(clock.now(), MIN_LIFETIME) < token.expires => {
                 Ok(Some(token.credential.clone()))
             }
-            _ => Err(format!(
-                "the operator's cloud identity (registry.identity) gets no token: {}",
-                cached.problem
-            )),
+            _ => Err(OperatorCredentialError::NoCloudToken(cached.problem.clone())),
         }
     }
 
@@ -179,10 +184,12 @@ impl Tokens {
         audience: &Audience,
     ) -> Result<Token, TokenError> {
         let token = match audience {
-            Audience::Ecr(region) => aws::token(&self.client, region).await,
-            Audience::Google => google::token(&self.client).await,
-            Audience::Acr(host) => azure::token(&self.client, registry, host).await,
-        }?;
+            Audience::Ecr(region) => aws::fetch_token(&self.client, region).await?,
+            Audience::Google => google::fetch_token(&self.client).await?,
+            Audience::Acr(host) => azure::fetch_token(&self.client, registry, host).await?,
+        };
+
+        // Such a token would become unusable before its renewal is due.
         if token.expires <= after(self.client.clock.now(), 2 * MIN_LIFETIME) {
             return Err(TokenError::ExpiresTooSoon(token.expires));
         }
@@ -219,7 +226,7 @@ mod tests {
         #[case] owner: Option<Cloud>,
     ) {
         for cloud in [Cloud::Aws, Cloud::Google, Cloud::Azure] {
-            assert_eq!(Audience::of(cloud, host).is_some(), owner == Some(cloud));
+            assert_eq!(Audience::for_registry(cloud, host).is_some(), owner == Some(cloud));
         }
     }
 }

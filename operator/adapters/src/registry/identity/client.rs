@@ -11,7 +11,10 @@ use serde_json::Value;
 use super::error::TokenError;
 use crate::{Clock, body, credential_file, egress, registry::Settings};
 
+/// The size limit of a response.
 const MAX_BYTES: usize = 256 << 10;
+/// An error code has fewer bytes than this.
+const ERROR_CODE_LIMIT: usize = 50;
 
 /// The HTTP clients and the environment with which tokens are fetched.
 pub(super) struct TokenClient {
@@ -35,6 +38,7 @@ impl TokenClient {
             remote: egress::builder(&settings.ca, settings.proxy.as_ref())?.build()?,
             clock: settings.clock.clone(),
             environment,
+            // An exchange takes up to two requests, and the image check needs time too.
             timeout: settings.timeout / 3,
         })
     }
@@ -48,7 +52,10 @@ impl TokenClient {
     }
 
     /// Reads the token from the file that `variable` names. The kubelet rotates the file.
-    pub(super) async fn token_in(&self, variable: &'static str) -> Result<String, TokenError> {
+    pub(super) async fn read_token_file(
+        &self,
+        variable: &'static str,
+    ) -> Result<String, TokenError> {
         let path = self.variable(variable)?;
         match credential_file::read(path.as_ref()).await {
             Ok(text) if text.is_empty() => {
@@ -63,7 +70,7 @@ impl TokenClient {
 
     /// Sends a request and returns the body of a successful response. `service` names the server in
     /// errors.
-    pub(super) async fn text(
+    pub(super) async fn send(
         &self,
         service: &str,
         request: RequestBuilder,
@@ -71,6 +78,7 @@ impl TokenClient {
         let response = request.timeout(self.timeout).send().await.map_err(|error| {
             TokenError::Transport { service: service.to_owned(), error: error.without_url() }
         })?;
+
         let (head, body) = http::Response::from(response).into_parts();
         let bytes = body::read(body, MAX_BYTES).await.unwrap_or_default();
         let text = String::from_utf8_lossy(&bytes).into_owned();
@@ -85,12 +93,13 @@ impl TokenClient {
         })
     }
 
-    pub(super) async fn json<T: DeserializeOwned>(
+    pub(super) async fn send_for_json<T: DeserializeOwned>(
         &self,
         service: &str,
         request: RequestBuilder,
     ) -> Result<T, TokenError> {
-        serde_json::from_str(&self.text(service, request).await?).map_err(|_| no_token(service))
+        let text = self.send(service, request).await?;
+        serde_json::from_str(&text).map_err(|_| no_token(service))
     }
 }
 
@@ -98,14 +107,14 @@ pub(super) fn no_token(service: &str) -> TokenError {
     TokenError::NoToken { service: service.to_owned() }
 }
 
-pub(super) fn form(request: RequestBuilder, pairs: &[(&str, &str)]) -> RequestBuilder {
+pub(super) fn with_form(request: RequestBuilder, pairs: &[(&str, &str)]) -> RequestBuilder {
     let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
     request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(body)
 }
 
 /// Returns the text of an XML element. The elements that Belay reads contain only letters or
 /// base64, so no unescaping is needed.
-pub(super) fn element<'x>(xml: &'x str, name: &str) -> Option<&'x str> {
+pub(super) fn xml_element<'x>(xml: &'x str, name: &str) -> Option<&'x str> {
     let (_, rest) = xml.split_once(&format!("<{name}>"))?;
     let (text, _) = rest.split_once(&format!("</{name}>"))?;
     Some(text.trim())
@@ -117,10 +126,12 @@ fn error_code(text: &str) -> Option<String> {
     let in_json = ["/__type", "/error", "/errors/0/code"]
         .iter()
         .find_map(|pointer| json.pointer(pointer)?.as_str());
-    let code = in_json.or_else(|| element(text, "Code"))?.rsplit('#').next()?;
+    let code = in_json.or_else(|| xml_element(text, "Code"))?;
+    // AWS may put a namespace before the code: `com.amazonaws.ecr#AccessDenied`.
+    let code = code.rsplit('#').next()?;
 
     // Anything but a short word might quote a token.
-    let is_word =
-        code.len() < 50 && code.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_');
-    is_word.then(|| code.to_owned())
+    let is_word = code.len() < ERROR_CODE_LIMIT
+        && code.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_');
+    if is_word { Some(code.to_owned()) } else { None }
 }

@@ -3,11 +3,11 @@
 
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 
-use super::{Image, Keyring, PullCredential, PullSecret, Registry, RegistryError};
+use super::{
+    Image, Keyring, PullCredential, PullSecret, Registry, RegistryError,
+    error::{OPERATORS_SECRET, OperatorCredentialError},
+};
 use crate::credential_file;
-
-/// Takes the place of a Secret's name in messages: "the pull secret of the operator".
-const NAME: &str = "of the operator (registry.credentials)";
 
 /// The credentials that a workload may use. Workloads with equal ones get the same responses.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -30,10 +30,13 @@ pub struct Tried<T> {
 
 /// Tries the next credential after a denial or a 404, because some registries hide what a
 /// credential may not read. The request is anonymous only if there are no credentials.
-pub(super) async fn try_each<T, F: Future<Output = Result<Option<T>, RegistryError>>>(
+pub(super) async fn try_each<T, F>(
     mut credentials: impl Stream<Item = PullCredential> + Unpin,
     attempt: impl Fn(Option<PullCredential>) -> F,
-) -> Tried<T> {
+) -> Tried<T>
+where
+    F: Future<Output = Result<Option<T>, RegistryError>>,
+{
     let mut missing = None;
     let mut denied = None;
     while let Some(credential) = credentials.next().await {
@@ -55,21 +58,21 @@ pub(super) async fn try_each<T, F: Future<Output = Result<Option<T>, RegistryErr
 impl Registry {
     /// Runs `attempt` with each credential that the workload may use. A cloud token is fetched only
     /// after all other credentials have failed. If one of the operator's credentials is
-    /// unavailable, the result is an error, unless the attempt succeeded without it.
-    pub(super) async fn with_credentials<
-        T,
-        F: Future<Output = Result<Option<T>, RegistryError>>,
-    >(
+    /// unavailable, the result is a message for users, unless the attempt succeeded without it.
+    pub(super) async fn with_credentials<T, F>(
         &self,
         image: &Image,
         credentials: Credentials,
         attempt: impl Fn(Option<PullCredential>) -> F,
-    ) -> Result<Tried<T>, String> {
+    ) -> Result<Tried<T>, String>
+    where
+        F: Future<Output = Result<Option<T>, RegistryError>>,
+    {
         let Credentials { pod: mut credentials, as_operator } = credentials;
         let mut file_problem = None;
         if as_operator {
-            match self.mounted(image).await {
-                Ok(mounted) => credentials.extend(mounted),
+            match self.credentials_from_file(image).await {
+                Ok(from_file) => credentials.extend(from_file),
                 Err(problem) => file_problem = Some(problem),
             }
         }
@@ -78,7 +81,7 @@ impl Registry {
         let mut identity_problem = None;
         let cloud_token = async {
             let mut token = None;
-            if as_operator && let Some(tokens) = &self.tokens {
+            if as_operator && let Some(tokens) = &self.cloud_tokens {
                 match tokens.credential(self, image).await {
                     Ok(credential) => token = credential,
                     Err(problem) => identity_problem = Some(problem),
@@ -91,18 +94,22 @@ impl Registry {
 
         let has_succeeded = matches!(tried.found, Ok(Some(_)));
         if !has_succeeded && let Some(problem) = file_problem.or(identity_problem) {
-            return Err(problem);
+            return Err(problem.to_string());
         }
         Ok(tried)
     }
 
     /// Returns the matching credentials from the operator's own file. It is read on every call,
     /// because its Secret may be rotated.
-    async fn mounted(&self, image: &Image) -> Result<Vec<PullCredential>, String> {
+    async fn credentials_from_file(
+        &self,
+        image: &Image,
+    ) -> Result<Vec<PullCredential>, OperatorCredentialError> {
         let Some(path) = &self.credentials_file else { return Ok(Vec::new()) };
-        let failed = |why: &str| format!("read the pull secret {NAME}: {why}");
-        let text = credential_file::read(path).await.map_err(|error| failed(&error.to_string()))?;
-        let secret = PullSecret::parse(NAME, &text).map_err(|error| failed(error.problem))?;
+        let text =
+            credential_file::read(path).await.map_err(OperatorCredentialError::UnreadableFile)?;
+        let secret = PullSecret::parse(OPERATORS_SECRET, &text)
+            .map_err(|error| OperatorCredentialError::MalformedFile(error.problem))?;
         Ok(Keyring::new([secret]).lookup(image))
     }
 }
