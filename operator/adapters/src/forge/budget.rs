@@ -22,8 +22,8 @@ const PRIMARY_DELAY: Duration = Duration::from_mins(1);
 const MIN_REJECTED_DELAY: Duration = Duration::from_secs(2);
 /// The maximum delay after a 401. GitHub locks an account out after many requests with a bad token.
 const MAX_REJECTED_DELAY: Duration = Duration::from_mins(10);
-/// The budget is low when the remaining requests, multiplied by this, are fewer than the limit.
-const LOW_QUOTA_FACTOR: u64 = 10;
+/// A quota is low when fewer requests are left than its limit divided by this.
+const LOW_QUOTA_DIVISOR: u64 = 10;
 
 /// The `x-ratelimit-*` headers, with the reset converted to the local clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +33,16 @@ pub struct Quota {
     pub remaining: u64,
     /// When the window ends.
     pub reset: Timestamp,
+}
+
+impl Quota {
+    pub(super) fn is_low(self) -> bool {
+        self.remaining.saturating_mul(LOW_QUOTA_DIVISOR) < self.limit
+    }
+
+    fn is_exhausted(self) -> bool {
+        self.remaining == 0
+    }
 }
 
 /// The rate-limit state of one credential. It does no I/O, and takes the time as an argument.
@@ -63,8 +73,8 @@ impl Budget {
     }
 
     /// Returns the end of the delay, if GitHub must not be called now.
-    pub fn closed_until(&self, now: Timestamp) -> Option<Timestamp> {
-        let quota_reset = self.quota.filter(|quota| quota.remaining == 0).map(|quota| quota.reset);
+    pub fn throttled_until(&self, now: Timestamp) -> Option<Timestamp> {
+        let quota_reset = self.quota.filter(|quota| quota.is_exhausted()).map(|quota| quota.reset);
         self.not_before.max(quota_reset).filter(|until| now < *until)
     }
 
@@ -75,10 +85,7 @@ impl Budget {
 
     /// Whether GitHub may be called, but few requests are left.
     pub fn is_low(&self, now: Timestamp) -> bool {
-        self.closed_until(now).is_none()
-            && self
-                .quota(now)
-                .is_some_and(|quota| quota.remaining.saturating_mul(LOW_QUOTA_FACTOR) < quota.limit)
+        self.throttled_until(now).is_none() && self.quota(now).is_some_and(Quota::is_low)
     }
 
     /// Records a response. `mentions_limit` is whether its body mentions a rate limit, which is all
@@ -86,7 +93,7 @@ impl Budget {
     ///
     /// Returns the time to wait until: the later of `Retry-After` and the reset of an exhausted
     /// quota. Without either, the delay starts at a minute and doubles with each consecutive limit.
-    pub fn note(
+    pub fn record_response(
         &mut self,
         status: StatusCode,
         headers: &HeaderMap,
@@ -114,19 +121,20 @@ impl Budget {
         }
 
         let requested = retry_after::in_headers(headers, now).map(|wait| after(now, wait));
-        // Add a second, because the reset time is in whole seconds.
-        let quota_reset = quota
-            .filter(|quota| quota.remaining == 0)
-            .map(|quota| after(quota.reset.max(now), Duration::from_secs(1)));
+        let quota_reset = match quota {
+            // Add a second, because the reset time is in whole seconds.
+            Some(quota) if quota.is_exhausted() => {
+                Some(after(quota.reset.max(now), Duration::from_secs(1)))
+            }
+            _ => None,
+        };
         let until = match requested.max(quota_reset) {
             Some(until) => until,
-            None if number(headers, "x-ratelimit-remaining") == Some(0) => {
+            None if header_number(headers, "x-ratelimit-remaining") == Some(0) => {
                 after(now, PRIMARY_DELAY)
             }
             None if status == StatusCode::TOO_MANY_REQUESTS || mentions_limit => {
-                let factor = 2_u32.saturating_pow(self.secondary_limits);
-                self.secondary_limits = self.secondary_limits.saturating_add(1);
-                after(now, SECONDARY_DELAY.saturating_mul(factor).min(MAX_SECONDARY_DELAY))
+                after(now, self.next_secondary_delay())
             }
             // Single sign-on, an IP allow list or a missing permission: waiting does not help.
             None => return None,
@@ -136,9 +144,16 @@ impl Budget {
         Some(until)
     }
 
+    /// Counts a secondary limit that names no delay, and returns the delay to use for it.
+    fn next_secondary_delay(&mut self) -> Duration {
+        let factor = 2_u32.saturating_pow(self.secondary_limits);
+        self.secondary_limits = self.secondary_limits.saturating_add(1);
+        SECONDARY_DELAY.saturating_mul(factor).min(MAX_SECONDARY_DELAY)
+    }
+
     /// Forgets the quota, because a new token has its own. A requested delay stays, because
     /// secondary limits apply to the caller, not to the token.
-    pub fn renew(&mut self) {
+    pub fn reset_for_new_token(&mut self) {
         self.quota = None;
         self.rejected = None;
     }
@@ -165,14 +180,14 @@ impl Budget {
     }
 }
 
-fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
+fn header_number(headers: &HeaderMap, name: &str) -> Option<u64> {
     retry_after::parse_unsigned(headers.get(name)?.to_str().ok()?.trim())
 }
 
 fn read_quota(headers: &HeaderMap, now: Timestamp) -> Option<Quota> {
-    let remaining = number(headers, "x-ratelimit-remaining")?;
-    let limit = number(headers, "x-ratelimit-limit").unwrap_or(remaining);
-    let reset = number(headers, "x-ratelimit-reset")?;
+    let remaining = header_number(headers, "x-ratelimit-remaining")?;
+    let limit = header_number(headers, "x-ratelimit-limit").unwrap_or(remaining);
+    let reset = header_number(headers, "x-ratelimit-reset")?;
 
     // Treat a time that is out of range as far in the future.
     let reset = i64::try_from(reset).ok().and_then(|reset| Timestamp::from_second(reset).ok());
@@ -255,22 +270,22 @@ mod tests {
     ) {
         let mut budget = Budget::default();
         let status = StatusCode::from_u16(status).unwrap();
-        let wait = budget.note(status, &headers, mentions_limit, now());
+        let wait = budget.record_response(status, &headers, mentions_limit, now());
         let expected = expected.map(at);
         assert_eq!(wait, expected);
         if let Some(wait) = wait {
-            assert_eq!(budget.closed_until(now()), Some(wait));
-            assert_eq!(budget.closed_until(wait), None);
+            assert_eq!(budget.throttled_until(now()), Some(wait));
+            assert_eq!(budget.throttled_until(wait), None);
         }
     }
 
     #[test]
     fn an_exhausted_quota_blocks_the_next_request() {
         let mut budget = Budget::default();
-        budget.note(StatusCode::OK, &rate(0, 100), false, now());
-        assert_eq!(budget.closed_until(now()), Some(at(100)));
+        budget.record_response(StatusCode::OK, &rate(0, 100), false, now());
+        assert_eq!(budget.throttled_until(now()), Some(at(100)));
         assert!(!budget.is_low(now()));
-        assert_eq!(budget.closed_until(at(100)), None);
+        assert_eq!(budget.throttled_until(at(100)), None);
         assert!(!budget.is_low(at(100)));
     }
 
@@ -280,19 +295,20 @@ mod tests {
         let no_headers = HeaderMap::new();
         let mut waits = Vec::new();
         for _ in 0..8 {
-            let wait = budget.note(StatusCode::FORBIDDEN, &no_headers, true, now()).unwrap();
+            let wait =
+                budget.record_response(StatusCode::FORBIDDEN, &no_headers, true, now()).unwrap();
             waits.push(between(now(), wait).as_secs());
         }
         assert_eq!(waits, [60, 120, 240, 480, 960, 1920, 3600, 3600]);
 
-        budget.note(StatusCode::BAD_GATEWAY, &no_headers, false, now());
-        let wait = budget.note(StatusCode::FORBIDDEN, &no_headers, true, now()).unwrap();
+        budget.record_response(StatusCode::BAD_GATEWAY, &no_headers, false, now());
+        let wait = budget.record_response(StatusCode::FORBIDDEN, &no_headers, true, now()).unwrap();
         assert_eq!(wait, at(3600), "a failure is no success");
 
-        budget.note(StatusCode::NOT_MODIFIED, &no_headers, false, now());
-        let wait = budget.note(StatusCode::FORBIDDEN, &no_headers, true, now()).unwrap();
+        budget.record_response(StatusCode::NOT_MODIFIED, &no_headers, false, now());
+        let wait = budget.record_response(StatusCode::FORBIDDEN, &no_headers, true, now()).unwrap();
         assert_eq!(wait, at(60));
-        assert_eq!(budget.closed_until(now()), Some(at(3600)), "a wait is never shortened");
+        assert_eq!(budget.throttled_until(now()), Some(at(3600)), "a wait is never shortened");
     }
 
     #[test]
@@ -300,7 +316,7 @@ mod tests {
         let mut budget = Budget::default();
         // The server's clock is an hour ahead.
         let headers = with(rate(0, 3600 + 100), "date", "Sun, 01 Mar 2026 13:00:00 GMT");
-        let wait = budget.note(StatusCode::FORBIDDEN, &headers, false, now()).unwrap();
+        let wait = budget.record_response(StatusCode::FORBIDDEN, &headers, false, now()).unwrap();
         assert_eq!(wait, at(101));
     }
 
@@ -311,7 +327,7 @@ mod tests {
         for (remaining, reset, expected) in
             [(10, 100, 10), (11, 100, 10), (9, 100, 9), (50, 20, 9), (60, 200, 60)]
         {
-            budget.note(StatusCode::OK, &rate(remaining, reset), false, now());
+            budget.record_response(StatusCode::OK, &rate(remaining, reset), false, now());
             assert_eq!(left(&budget), expected, "{remaining} until {reset}");
         }
     }
@@ -323,26 +339,31 @@ mod tests {
     #[case(0, false)]
     fn the_budget_is_low_below_a_tenth_of_the_limit(#[case] remaining: u64, #[case] is_low: bool) {
         let mut budget = Budget::default();
-        budget.note(StatusCode::OK, &rate(remaining, 100), false, now());
+        budget.record_response(StatusCode::OK, &rate(remaining, 100), false, now());
         assert_eq!(budget.is_low(now()), is_low);
     }
 
     #[test]
     fn a_server_without_limits_never_closes() {
         let mut budget = Budget::default();
-        budget.note(StatusCode::OK, &HeaderMap::new(), false, now());
-        assert_eq!((budget.closed_until(now()), budget.quota(now())), (None, None));
+        budget.record_response(StatusCode::OK, &HeaderMap::new(), false, now());
+        assert_eq!((budget.throttled_until(now()), budget.quota(now())), (None, None));
     }
 
     #[test]
     fn a_new_token_resets_the_quota_but_keeps_the_delay() {
         let mut budget = Budget::default();
-        budget.note(StatusCode::OK, &rate(0, 100), false, now());
-        budget.renew();
-        assert_eq!(budget.closed_until(now()), None);
+        budget.record_response(StatusCode::OK, &rate(0, 100), false, now());
+        budget.reset_for_new_token();
+        assert_eq!(budget.throttled_until(now()), None);
 
-        budget.note(StatusCode::FORBIDDEN, &headers(&[("retry-after", "30")]), false, now());
-        budget.renew();
-        assert_eq!(budget.closed_until(now()), Some(at(30)));
+        budget.record_response(
+            StatusCode::FORBIDDEN,
+            &headers(&[("retry-after", "30")]),
+            false,
+            now(),
+        );
+        budget.reset_for_new_token();
+        assert_eq!(budget.throttled_until(now()), Some(at(30)));
     }
 }

@@ -5,6 +5,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use http_body_util::BodyExt as _;
 use jiff::Timestamp;
@@ -14,11 +15,12 @@ use tokio::sync::Semaphore;
 
 use super::{
     Answer, Budget, ForgeError, Page, Settings, Unknown,
-    answer::{has_next, moved_to},
-    etags::{EtagCache, Validator},
+    etags::{CachedPage, EtagCache, Validator},
+    response::{has_next_page, redirected_repository_id},
     session::Session,
-    wire::{WireError, mentions_limit},
+    transport::{TransportError, mentions_limit},
 };
+use crate::driver::JsonResponse;
 
 /// A GitHub client for one credential.
 pub struct Client {
@@ -38,7 +40,7 @@ impl Client {
     /// [`ForgeError::Transport`] if the base URL is invalid.
     pub fn new(settings: Settings) -> Result<Self, ForgeError> {
         let base = http::Uri::try_from(settings.base.as_str().trim_end_matches('/'))
-            .map_err(|error| transport(settings.base.as_str(), error))?;
+            .map_err(|error| connection_error(settings.base.as_str(), error))?;
         Ok(Self {
             base,
             session: tokio::sync::Mutex::new(None),
@@ -71,18 +73,20 @@ impl Client {
         let session = self.session().await?;
         // `acquire` fails only on a closed semaphore, and this one is never closed.
         let slot = self.slots.acquire().await;
-        if let Some(until) = self.budget().closed_until(self.now()) {
-            return Ok(Answer::throttled(until, false));
+        if let Some(until) = self.budget().throttled_until(self.now()) {
+            return Ok(Answer::not_sent(Unknown::Throttled { until }));
         }
         if self.budget().is_rejected(self.now()) {
-            return Ok(Answer::Unknown { why: Unknown::Denied { status: 401 }, asked: false });
+            return Ok(Answer::not_sent(Unknown::Denied { status: 401 }));
         }
 
-        let cached = lock(&self.etags).get(session.serial, path);
-        let cached = cached.and_then(|entry| Some((entry.page::<T>()?, entry.validator)));
+        let cached = lock(&self.etags).get::<T>(session.serial, path);
         let mut headers = HeaderMap::new();
         headers.insert(header::ACCEPT, HeaderValue::from_static("application/vnd.github+json"));
-        headers.extend(cached.as_ref().map(|(_, validator)| validator.header(self.now())));
+        if let Some(cached) = &cached {
+            let (name, value) = cached.validator.header(self.now());
+            headers.insert(name, value);
+        }
 
         let sent = match session.ready().await {
             Ok(octocrab) => octocrab._get_with_headers(path, Some(headers)).await,
@@ -90,45 +94,54 @@ impl Client {
         };
         let (head, body) = match sent {
             Ok(response) => response.into_parts(),
-            Err(error) => return self.failed(path, error),
+            Err(error) => return self.classify_error(path, error),
         };
-        // The `wire` layer has already buffered the body.
-        let body = body.collect().await.map(http_body_util::Collected::to_bytes);
-        let body = body.map_err(|error| transport(path, error))?;
+        // The transport has already buffered the body.
+        let body = body.collect().await.map_err(|error| connection_error(path, error))?.to_bytes();
 
-        if let Some(until) = self.update_budget(head.status, &head.headers, mentions_limit(&body)) {
-            return Ok(Answer::throttled(until, true));
+        if let Some(until) = self.update_budget(head.status, &head.headers, &body) {
+            return Ok(Answer::throttled(until));
         }
 
         let status = head.status.as_u16();
         Ok(match status {
             200 => {
-                let value = Arc::new(decode(path, &body)?);
-                let page = Page { value, more: has_next(&head.headers) };
-                let mut etags = lock(&self.etags);
-                match Validator::of(path, &head.headers, self.now()) {
-                    Some(validator) => etags.put(session.serial, path, validator, &page),
-                    None => etags.forget(session.serial, path),
-                }
+                let value = Arc::new(parse_body(path, &body)?);
+                let page = Page { value, more: has_next_page(&head.headers) };
+                self.cache_page(&session, path, &head.headers, &page);
                 Answer::Found { page, fresh: true }
             }
             304 => match cached {
-                Some((_, validator)) if validator.is_contradicted(&head.headers) => {
+                Some(cached) if cached.validator.is_contradicted(&head.headers) => {
                     // The 304 is about another release, so ask again without a condition.
                     lock(&self.etags).forget(session.serial, path);
                     drop(slot);
                     return Box::pin(self.get(path)).await;
                 }
-                Some((page, _)) => Answer::Found { page, fresh: false },
-                None => Answer::refused(status),
+                Some(CachedPage { page, .. }) => Answer::Found { page, fresh: false },
+                None => Answer::from_status(status),
             },
             404 => {
                 lock(&self.etags).forget(session.serial, path);
                 Answer::Missing
             }
-            301 | 302 | 307 | 308 => Answer::Moved(moved_to(&head.headers, &self.settings.base)),
-            _ => Answer::refused(status),
+            301 | 302 | 307 | 308 => {
+                Answer::Moved(redirected_repository_id(&head.headers, &self.settings.base))
+            }
+            _ => Answer::from_status(status),
         })
+    }
+
+    /// Caches a page if its response has an ETag, and otherwise drops the previous one.
+    fn cache_page<T>(&self, session: &Session, path: &str, headers: &HeaderMap, page: &Page<T>)
+    where
+        T: Send + Sync + 'static,
+    {
+        let mut etags = lock(&self.etags);
+        match Validator::from_response(path, headers, self.now()) {
+            Some(validator) => etags.put(session.serial, path, validator, page),
+            None => etags.forget(session.serial, path),
+        }
     }
 
     /// Drops the cached responses whose path begins with `prefix`.
@@ -136,46 +149,26 @@ impl Client {
         lock(&self.etags).forget_below(prefix);
     }
 
-    /// Sends one GET, or one POST if there is a body, without caching or retries. Returns the
-    /// status and the JSON body. Every rate limit is reported as 429.
-    pub(super) async fn send(
+    /// Sends one GET, or one POST if there is a body, without caching or retries. Every rate limit
+    /// is reported as 429.
+    pub(super) async fn send_uncached(
         &self,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<(u16, Value), ForgeError> {
-        let rate_limited =
-            |until| (429, json!({ "message": format!("rate limit until {until:.0}") }));
+    ) -> Result<JsonResponse, ForgeError> {
         let session = self.session().await?;
         let _slot = self.slots.acquire().await;
-        if let Some(until) = self.budget().closed_until(self.now()) {
+        if let Some(until) = self.budget().throttled_until(self.now()) {
             return Ok(rate_limited(until));
         }
 
-        let sent = async {
-            let octocrab = session.ready().await?;
-            let response = if body.is_some() {
-                octocrab._post(path, body).await?
-            } else {
-                octocrab._get(path).await?
-            };
-            let (head, body) = response.into_parts();
-            Ok((head, body.collect().await?.to_bytes()))
+        let response = match get_or_post(&session, path, body).await {
+            Ok(response) => response,
+            Err(error) => return Ok(token_failure(&self.classify_error(path, error)?)),
         };
-        match sent.await {
-            Ok((head, body)) => {
-                if let Some(until) =
-                    self.update_budget(head.status, &head.headers, mentions_limit(&body))
-                {
-                    return Ok(rate_limited(until));
-                }
-                Ok((head.status.as_u16(), serde_json::from_slice(&body).unwrap_or_default()))
-            }
-            Err(error) => match self.failed::<()>(path, error)? {
-                Answer::Unknown { why: Unknown::Denied { status }, .. } => {
-                    Ok((status, Value::Null))
-                }
-                _ => Ok((503, json!({ "message": "no installation token" }))),
-            },
+        match self.update_budget(response.status(), response.headers(), response.body()) {
+            Some(until) => Ok(rate_limited(until)),
+            None => Ok(JsonResponse::parse(response.status().as_u16(), response.body())),
         }
     }
 
@@ -184,10 +177,11 @@ impl Client {
         &self,
         status: StatusCode,
         headers: &HeaderMap,
-        mentions_limit: bool,
+        body: &[u8],
     ) -> Option<Timestamp> {
         let now = self.now();
-        lock(&self.budget).note(status, headers, mentions_limit, now)
+        let mentions_limit = mentions_limit(body);
+        lock(&self.budget).record_response(status, headers, mentions_limit, now)
     }
 
     /// Returns the session for the current credential, and starts a new one if it has changed.
@@ -203,19 +197,24 @@ impl Client {
         };
 
         let session = Session::new(&self.settings, &self.base, loaded, serial)
-            .map_err(|error| transport(self.settings.base.as_str(), error))?;
+            .map_err(|error| connection_error(self.settings.base.as_str(), error))?;
         let session = Arc::new(session);
 
         if current.replace(session.clone()).is_some() {
             tracing::info!("GitHub's credential has changed");
-            lock(&self.budget).renew();
+            lock(&self.budget).reset_for_new_token();
             lock(&self.etags).keep_only(serial);
         }
         Ok(session)
     }
 
-    /// Classifies a failed request.
-    fn failed<T>(&self, path: &str, error: octocrab::Error) -> Result<Answer<T>, ForgeError> {
+    /// Classifies a request that got no response. The result is an [`Answer`] only if GitHub
+    /// refused the installation token that the request needed.
+    fn classify_error<T>(
+        &self,
+        path: &str,
+        error: octocrab::Error,
+    ) -> Result<Answer<T>, ForgeError> {
         let path = path.to_owned();
         let octocrab::Error::Service { source, .. } = error else {
             // This includes a malformed token response. Drop octocrab's error, which may quote it.
@@ -223,29 +222,32 @@ impl Client {
             return Err(ForgeError::Unreadable { path, problem });
         };
 
-        let wire = match source.downcast::<WireError>() {
-            Ok(wire) => *wire,
+        let error = match source.downcast::<TransportError>() {
+            Ok(error) => *error,
             Err(source) => return Err(ForgeError::Transport { path, source }),
         };
-        match wire {
-            WireError::Transport(source) => Err(ForgeError::Transport { path, source }),
-            WireError::Deadline => {
+        match error {
+            TransportError::Connection(source) => Err(ForgeError::Transport { path, source }),
+            TransportError::Deadline => {
                 Err(ForgeError::Deadline { path, timeout: self.settings.timeout })
             }
-            WireError::TooLarge => Err(ForgeError::TooLarge { path, limit: self.settings.limit }),
-            WireError::Token { status, headers, mentions_limit } => {
+            TransportError::TooLarge => {
+                Err(ForgeError::TooLarge { path, limit: self.settings.limit })
+            }
+            TransportError::Token { status, headers, mentions_limit } => {
                 // A rate limit on the token request delays this client too, but its quota headers
                 // are the App's, not the installation's.
                 let now = self.now();
                 let mut budget = lock(&self.budget);
                 let installation_quota = budget.quota(now);
-                let wait = budget.note(status, &headers, mentions_limit, now);
+                let wait = budget.record_response(status, &headers, mentions_limit, now);
                 budget.set_quota(installation_quota);
-                if let Some(until) = wait {
-                    return Ok(Answer::throttled(until, true));
-                }
+
                 // A 404 here means that the installation is gone, not that the resource is missing.
-                Ok(Answer::refused(status.as_u16()))
+                Ok(match wait {
+                    Some(until) => Answer::throttled(until),
+                    None => Answer::from_status(status.as_u16()),
+                })
             }
         }
     }
@@ -257,12 +259,42 @@ impl fmt::Debug for Client {
     }
 }
 
-fn transport(path: &str, source: impl Into<tower::BoxError>) -> ForgeError {
+async fn get_or_post(
+    session: &Session,
+    path: &str,
+    body: Option<&Value>,
+) -> Result<http::Response<Bytes>, octocrab::Error> {
+    let octocrab = session.ready().await?;
+    let response = if body.is_some() {
+        octocrab._post(path, body).await?
+    } else {
+        octocrab._get(path).await?
+    };
+
+    let (head, body) = response.into_parts();
+    Ok(http::Response::from_parts(head, body.collect().await?.to_bytes()))
+}
+
+fn rate_limited(until: Timestamp) -> JsonResponse {
+    JsonResponse { status: 429, body: json!({ "message": format!("rate limit until {until:.0}") }) }
+}
+
+/// The response to report for a request that got no installation token.
+fn token_failure(refusal: &Answer<()>) -> JsonResponse {
+    match *refusal {
+        Answer::Unknown { why: Unknown::Denied { status }, .. } => {
+            JsonResponse { status, body: Value::Null }
+        }
+        _ => JsonResponse { status: 503, body: json!({ "message": "no installation token" }) },
+    }
+}
+
+fn connection_error(path: &str, source: impl Into<tower::BoxError>) -> ForgeError {
     ForgeError::Transport { path: path.to_owned(), source: source.into() }
 }
 
 /// Parses a body. serde_json's message is dropped, because it quotes the response.
-fn decode<T: DeserializeOwned>(path: &str, body: &[u8]) -> Result<T, ForgeError> {
+fn parse_body<T: DeserializeOwned>(path: &str, body: &[u8]) -> Result<T, ForgeError> {
     serde_json::from_slice(body).map_err(|error| {
         let problem = match error.classify() {
             serde_json::error::Category::Data => "its fields are not those GitHub documents",

@@ -25,12 +25,6 @@ pub enum Credential {
     App(AppKey),
 }
 
-impl Credential {
-    pub fn is_anonymous(&self) -> bool {
-        *self == Self::Anonymous
-    }
-}
-
 /// A GitHub App, one of its installations, and the file with its private key (PEM).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppKey {
@@ -43,28 +37,34 @@ pub struct AppKey {
 
 /// A loaded credential, with a hash that shows when it changes.
 pub(crate) struct LoadedCredential {
-    pub(crate) secret: Secret,
+    pub(crate) secret: LoadedSecret,
     pub(crate) fingerprint: [u8; 32],
 }
 
-pub(crate) enum Secret {
+pub(crate) enum LoadedSecret {
     None,
     Token(SecretString),
     Key { app: u64, installation: Option<u64>, key: EncodingKey },
 }
 
 impl Credential {
+    pub fn is_anonymous(&self) -> bool {
+        *self == Self::Anonymous
+    }
+
     /// Reads the credential. An unreadable file is an error, never a reason to go on anonymously.
     pub(crate) async fn load(&self) -> Result<LoadedCredential, ForgeError> {
         match self {
-            Self::Anonymous => Ok(LoadedCredential { secret: Secret::None, fingerprint: [0; 32] }),
+            Self::Anonymous => {
+                Ok(LoadedCredential { secret: LoadedSecret::None, fingerprint: [0; 32] })
+            }
             Self::TokenFile(path) => {
                 let token = read(path).await?;
                 if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
                     return Err(malformed(path, "expected one line of visible ASCII"));
                 }
                 let fingerprint = Sha256::digest(&token).into();
-                Ok(LoadedCredential { secret: Secret::Token(token.into()), fingerprint })
+                Ok(LoadedCredential { secret: LoadedSecret::Token(token.into()), fingerprint })
             }
             Self::App(AppKey { app, installation, key_file }) => {
                 let text = read(key_file).await?;
@@ -72,7 +72,7 @@ impl Credential {
                 let Ok(key) = EncodingKey::from_rsa_pem(text.as_bytes()) else {
                     return Err(malformed(key_file, "expected an RSA private key in PEM"));
                 };
-                let secret = Secret::Key { app: *app, installation: *installation, key };
+                let secret = LoadedSecret::Key { app: *app, installation: *installation, key };
                 Ok(LoadedCredential { secret, fingerprint })
             }
         }

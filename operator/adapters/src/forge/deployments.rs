@@ -11,18 +11,19 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{Client, Forge};
+use crate::driver::retry_later;
 
-/// Why a request about a deployment failed.
-enum DeployFailure {
+/// Why a step of a deployment ended early.
+enum Interruption {
     /// The repository was renamed.
-    Moved,
-    /// Any other failure, with the answer to report.
-    Other(Box<Answer>),
+    Renamed,
+    /// There is nothing more to do than to report this answer.
+    Report(Box<Answer>),
 }
 
-impl From<Answer> for DeployFailure {
+impl From<Answer> for Interruption {
     fn from(answer: Answer) -> Self {
-        Self::Other(Box::new(answer))
+        Self::Report(Box::new(answer))
     }
 }
 
@@ -35,124 +36,122 @@ impl Forge {
         request: &Request,
         may_deploy: impl Fn(&str) -> bool,
     ) -> Answer {
-        if let Some(answer) = self.deploy_to(deployment, request, None).await {
-            return answer;
+        match self.step(deployment, request, None).await {
+            Ok(answer) => return answer,
+            Err(Interruption::Report(answer)) => return *answer,
+            Err(Interruption::Renamed) => {}
         }
 
-        let old = &deployment.repo;
-        let name_unknown = || retry(&format!("{old} was renamed, and its new name cannot be read"));
-        let Some(repo) = self.new_name(old).await else { return name_unknown() };
-        let refusal = if request.withdraw || may_deploy(&repo) {
+        let old_name = &deployment.repo;
+        let Some(new_name) = self.new_name(old_name).await else {
+            return new_name_unknown(old_name);
+        };
+        let refusal = if request.withdraw || may_deploy(&new_name) {
             None
         } else {
-            let why = format!("{old} is now {repo}; add that name to the chart's allowDeployments");
+            let why = format!(
+                "{old_name} is now {new_name}; add that name to the chart's allowDeployments"
+            );
             Some(Answer::new(State::Refused, why))
         };
 
-        let renamed = Deployment { repo, ..deployment.clone() };
-        self.deploy_to(&renamed, request, refusal).await.unwrap_or_else(name_unknown)
+        let renamed = Deployment { repo: new_name, ..deployment.clone() };
+        match self.step(&renamed, request, refusal).await {
+            Ok(answer) => answer,
+            Err(Interruption::Report(answer)) => *answer,
+            Err(Interruption::Renamed) => new_name_unknown(old_name),
+        }
     }
 
-    /// Returns `None` if the repository was renamed. If `refusal` is set, it is returned instead of
-    /// creating a deployment.
-    async fn deploy_to(
+    /// Finds or creates the deployment, and reads its statuses. If `refusal` is set, it is reported
+    /// instead of creating a deployment.
+    async fn step(
         &self,
         deployment: &Deployment,
         request: &Request,
         refusal: Option<Answer>,
-    ) -> Option<Answer> {
+    ) -> Result<Answer, Interruption> {
         let repo = &deployment.repo;
-        let Ok(client) = self.client_of(owner(repo)).await else {
-            return Some(retry(&format!(
-                "no installation of the operator's GitHub App is known for {repo}"
-            )));
+        let Ok(client) = self.client_for(owner(repo)).await else {
+            let why = format!("no installation of the operator's GitHub App is known for {repo}");
+            return Ok(retry_later(&why));
         };
-        match client.deploy(deployment, request, refusal).await {
-            Ok(answer) => Some(answer),
-            Err(DeployFailure::Other(answer)) => Some(*answer),
-            Err(DeployFailure::Moved) => None,
+
+        let path = format!("/repos/{repo}/deployments");
+        let id = match request.id.as_ref().and_then(|id| id.parse().ok()) {
+            Some(id) => id,
+            None => find_or_create(&client, &path, deployment, request, refusal).await?,
+        };
+
+        match list(&client, &format!("{path}/{id}/statuses?per_page=100"), request).await {
+            Ok(statuses) => Ok(deployment.answer(id, &statuses)),
+            // Keep the id, because the list may not show the new deployment yet.
+            Err(Interruption::Report(answer)) => Ok(Answer { id: Some(id.to_string()), ..*answer }),
+            Err(Interruption::Renamed) => Err(Interruption::Renamed),
         }
     }
 
-    /// Returns the current name of a repository that was renamed.
-    async fn new_name(&self, repo: &str) -> Option<String> {
-        let client = self.client_of(owner(repo)).await.ok()?;
-        let Ok(super::Answer::Moved(Some(id))) =
-            client.get::<Value>(&format!("/repos/{repo}")).await
-        else {
-            return None;
-        };
-        let repository: Value = client.call(&format!("/repositories/{id}"), None).await.ok()?;
-        Some(repository["full_name"].as_str()?.parse::<RepoSlug>().ok()?.to_string())
+    /// Returns the current name of a repository that was renamed, if it can be read.
+    async fn new_name(&self, old_name: &str) -> Option<String> {
+        let client = self.client_for(owner(old_name)).await.ok()?;
+        let redirect = client.get::<Value>(&format!("/repos/{old_name}")).await.ok()?;
+        let id = redirect.renamed_id()?;
+
+        let repository: Value = send(&client, &format!("/repositories/{id}"), None).await.ok()?;
+        let new_name: RepoSlug = repository["full_name"].as_str()?.parse().ok()?;
+        Some(new_name.to_string())
     }
 }
 
-impl Client {
-    async fn deploy(
-        &self,
-        deployment: &Deployment,
-        request: &Request,
-        refusal: Option<Answer>,
-    ) -> Result<Answer, DeployFailure> {
-        let path = format!("/repos/{}/deployments", deployment.repo);
-        let id = match request.id.as_ref().and_then(|id| id.parse().ok()) {
-            Some(id) => id,
-            None => self.find_or_create(&path, deployment, request, refusal).await?,
-        };
-
-        match self.list(&format!("{path}/{id}/statuses?per_page=100"), request).await {
-            Ok(statuses) => Ok(deployment.answer(id, &statuses)),
-            // Keep the id, because the list may not show the new deployment yet.
-            Err(DeployFailure::Other(answer)) => Ok(Answer { id: Some(id.to_string()), ..*answer }),
-            Err(DeployFailure::Moved) => Err(DeployFailure::Moved),
-        }
+/// Returns the id of the deployment, and creates it if it does not exist. If it must not be
+/// created, the error holds the answer to report instead.
+async fn find_or_create(
+    client: &Client,
+    path: &str,
+    deployment: &Deployment,
+    request: &Request,
+    refusal: Option<Answer>,
+) -> Result<u64, Interruption> {
+    // List first, because the response to an earlier POST may have been lost.
+    let git_ref = deployment.body["ref"].as_str().unwrap_or_default();
+    let git_ref = utf8_percent_encode(git_ref, NON_ALPHANUMERIC).to_string();
+    let listed = list(client, &format!("{path}?ref={git_ref}&per_page=100"), request).await?;
+    if let Some(existing) = listed.iter().find(|candidate| deployment.is(candidate)) {
+        return existing["id"].as_u64().ok_or_else(|| unreadable(path));
     }
 
-    /// Returns the id of the deployment, and creates it if it does not exist. If it must not be
-    /// created, the error holds the answer to report instead.
-    async fn find_or_create(
-        &self,
-        path: &str,
-        deployment: &Deployment,
-        request: &Request,
-        refusal: Option<Answer>,
-    ) -> Result<u64, DeployFailure> {
-        // List first, because the response to an earlier POST may have been lost.
-        let reference = deployment.body["ref"].as_str().unwrap_or_default();
-        let reference = utf8_percent_encode(reference, NON_ALPHANUMERIC).to_string();
-        let listed = self.list(&format!("{path}?ref={reference}&per_page=100"), request).await?;
-
-        let own = match listed.into_iter().find(|item| deployment.is(item)) {
-            Some(own) => own,
-            None => match refusal.or_else(|| deployment.instead_of_creating(request)) {
-                Some(answer) => return Err(answer.into()),
-                None => self.call(path, Some(&deployment.body)).await?,
-            },
-        };
-        own["id"].as_u64().ok_or_else(|| unreadable(path))
+    if let Some(answer) = refusal.or_else(|| deployment.instead_of_creating(request)) {
+        return Err(answer.into());
     }
+    let created: Value = send(client, path, Some(&deployment.body)).await?;
+    created["id"].as_u64().ok_or_else(|| unreadable(path))
+}
 
-    async fn list(&self, path: &str, request: &Request) -> Result<Vec<Value>, DeployFailure> {
-        self.call(path, None).await.map_err(|failure| match failure {
-            DeployFailure::Other(answer) => request.read_failed(*answer).into(),
-            DeployFailure::Moved => DeployFailure::Moved,
-        })
+async fn list(client: &Client, path: &str, request: &Request) -> Result<Vec<Value>, Interruption> {
+    match send(client, path, None).await {
+        Err(Interruption::Report(answer)) => Err(request.read_failed(*answer).into()),
+        result => result,
     }
+}
 
-    async fn call<T: DeserializeOwned>(
-        &self,
-        path: &str,
-        body: Option<&Value>,
-    ) -> Result<T, DeployFailure> {
-        let method = if body.is_some() { "POST" } else { "GET" };
-        match self.send(path, body).await {
-            Ok((200..300, value)) => T::deserialize(value).map_err(|_| unreadable(path)),
-            Ok((300..400, _)) => Err(DeployFailure::Moved),
-            Ok((status, value)) => {
-                let attempt = format!("{method} {path} on GitHub");
-                Err(Answer::of_status(&attempt, status, &value).into())
-            }
-            Err(error) => Err(retry(&error_chain(&error)).into()),
+/// Sends a GET, or a POST if there is a body, and parses the response.
+async fn send<T: DeserializeOwned>(
+    client: &Client,
+    path: &str,
+    body: Option<&Value>,
+) -> Result<T, Interruption> {
+    let response = client
+        .send_uncached(path, body)
+        .await
+        .map_err(|error| retry_later(&error_chain(&error)))?;
+
+    match response.status {
+        200..300 => T::deserialize(response.body).map_err(|_| unreadable(path)),
+        300..400 => Err(Interruption::Renamed),
+        status => {
+            let method = if body.is_some() { "POST" } else { "GET" };
+            let operation = format!("{method} {path} on GitHub");
+            Err(Answer::of_status(&operation, status, &response.body).into())
         }
     }
 }
@@ -161,10 +160,10 @@ fn owner(repo: &str) -> &str {
     repo.split('/').next().unwrap_or_default()
 }
 
-fn retry(why: &str) -> Answer {
-    Answer::new(State::Pending, format!("{why}; Belay tries again"))
+fn new_name_unknown(old_name: &str) -> Answer {
+    retry_later(&format!("{old_name} was renamed, and its new name cannot be read"))
 }
 
-fn unreadable(path: &str) -> DeployFailure {
-    retry(&format!("GitHub's answer to {path} cannot be read")).into()
+fn unreadable(path: &str) -> Interruption {
+    retry_later(&format!("GitHub's answer to {path} cannot be read")).into()
 }

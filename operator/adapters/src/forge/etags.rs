@@ -19,61 +19,73 @@ const LAST_MODIFIED_TTL: Duration = Duration::from_hours(2);
 #[derive(Clone)]
 pub(crate) struct Validator {
     etag: HeaderValue,
-    /// A release's `Last-Modified`, and until when it may be used. It is preferred because a
-    /// release's ETag changes with every asset download, and each change costs a request of the
-    /// rate limit.
-    modified: Option<(HeaderValue, Timestamp)>,
+    /// A release's date is preferred to its ETag. The ETag changes with every asset download, and
+    /// each change costs a request of the rate limit.
+    last_modified: Option<LastModified>,
+}
+
+#[derive(Clone)]
+struct LastModified {
+    date: HeaderValue,
+    usable_until: Timestamp,
 }
 
 impl Validator {
-    pub(crate) fn of(path: &str, headers: &HeaderMap, now: Timestamp) -> Option<Self> {
-        let modified = headers.get(header::LAST_MODIFIED).filter(|modified| {
+    /// Returns `None` if the response has no ETag.
+    pub(crate) fn from_response(path: &str, headers: &HeaderMap, now: Timestamp) -> Option<Self> {
+        let etag = headers.get(header::ETAG)?.clone();
+
+        let is_release = path.contains("/releases/");
+        let last_modified = match headers.get(header::LAST_MODIFIED) {
             // A release that changed in the same second as the response may change again unnoticed.
-            path.contains("/releases/") && headers.get(header::DATE) != Some(modified)
-        });
-        let modified = modified.map(|date| (date.clone(), after(now, LAST_MODIFIED_TTL)));
-        Some(Self { etag: headers.get(header::ETAG)?.clone(), modified })
+            Some(date) if is_release && headers.get(header::DATE) != Some(date) => {
+                Some(LastModified {
+                    date: date.clone(),
+                    usable_until: after(now, LAST_MODIFIED_TTL),
+                })
+            }
+            _ => None,
+        };
+        Some(Self { etag, last_modified })
     }
 
     /// Returns the header for a conditional request. There is only one, because GitHub ignores the
     /// date if it also gets an ETag.
     pub(crate) fn header(&self, now: Timestamp) -> (HeaderName, HeaderValue) {
-        match &self.modified {
-            Some((date, until)) if now < *until => (header::IF_MODIFIED_SINCE, date.clone()),
+        match &self.last_modified {
+            Some(LastModified { date, usable_until }) if now < *usable_until => {
+                (header::IF_MODIFIED_SINCE, date.clone())
+            }
             _ => (header::IF_NONE_MATCH, self.etag.clone()),
         }
     }
 
     /// Whether a 304 refers to a different release than the cached one.
     pub(crate) fn is_contradicted(&self, headers: &HeaderMap) -> bool {
-        match (&self.modified, headers.get(header::LAST_MODIFIED)) {
-            (Some((cached, _)), Some(reported)) => cached != reported,
+        match (&self.last_modified, headers.get(header::LAST_MODIFIED)) {
+            (Some(cached), Some(reported)) => cached.date != reported,
             _ => false,
         }
     }
 }
 
-/// A cached response.
-#[derive(Clone)]
-pub(crate) struct CachedResponse {
+pub(crate) struct CachedPage<T> {
+    pub(crate) page: Page<T>,
     pub(crate) validator: Validator,
+}
+
+/// A cached response of any type.
+struct CacheEntry {
+    validator: Validator,
     value: Arc<dyn Any + Send + Sync>,
     more: bool,
     /// The value of [`EtagCache::uses`] when the entry was last read or written.
     last_used: u64,
 }
 
-impl CachedResponse {
-    /// Returns the page, if it holds a `T`.
-    pub(crate) fn page<T: Send + Sync + 'static>(&self) -> Option<Page<T>> {
-        let value = self.value.clone().downcast().ok()?;
-        Some(Page { value, more: self.more })
-    }
-}
-
-/// An LRU cache of responses, by credential and path.
+/// An LRU cache of responses, by the serial number of the credential and by path.
 pub(crate) struct EtagCache {
-    entries: HashMap<(u64, String), CachedResponse>,
+    entries: HashMap<(u64, String), CacheEntry>,
     limit: usize,
     /// Counts reads and writes, to order the entries by their last use.
     uses: u64,
@@ -84,11 +96,18 @@ impl EtagCache {
         Self { entries: HashMap::new(), limit: limit.max(1), uses: 0 }
     }
 
-    pub(crate) fn get(&mut self, credential: u64, path: &str) -> Option<CachedResponse> {
+    /// Returns the cached page, if it holds a `T`.
+    pub(crate) fn get<T: Send + Sync + 'static>(
+        &mut self,
+        credential: u64,
+        path: &str,
+    ) -> Option<CachedPage<T>> {
         self.uses += 1;
         let entry = self.entries.get_mut(&(credential, path.to_owned()))?;
         entry.last_used = self.uses;
-        Some(entry.clone())
+
+        let page = Page { value: entry.value.clone().downcast().ok()?, more: entry.more };
+        Some(CachedPage { page, validator: entry.validator.clone() })
     }
 
     pub(crate) fn forget_below(&mut self, prefix: &str) {
@@ -103,7 +122,7 @@ impl EtagCache {
         page: &Page<T>,
     ) {
         self.uses += 1;
-        let entry = CachedResponse {
+        let entry = CacheEntry {
             validator,
             value: page.value.clone(),
             more: page.more,
@@ -133,7 +152,7 @@ mod tests {
     use super::*;
 
     fn validator() -> Validator {
-        Validator { etag: HeaderValue::from_static("tag"), modified: None }
+        Validator { etag: HeaderValue::from_static("tag"), last_modified: None }
     }
 
     fn page(value: u32) -> Page<u32> {
@@ -141,7 +160,7 @@ mod tests {
     }
 
     fn value(etags: &mut EtagCache, credential: u64, path: &str) -> Option<u32> {
-        Some(*etags.get(credential, path)?.page::<u32>()?.value)
+        Some(*etags.get::<u32>(credential, path)?.page.value)
     }
 
     #[test]
@@ -171,6 +190,6 @@ mod tests {
     fn an_entry_of_another_type_is_not_returned() {
         let mut etags = EtagCache::new(2);
         etags.put(1, "/a", validator(), &page(1));
-        assert!(etags.get(1, "/a").unwrap().page::<String>().is_none());
+        assert!(etags.get::<String>(1, "/a").is_none());
     }
 }

@@ -14,6 +14,7 @@ use crate::clock::between;
 
 /// How long the list is cached. Reading an unchanged list costs no rate limit.
 const LIST_TTL: Duration = Duration::from_mins(1);
+/// With 100 installations on each page, this is enough for 1,000.
 const MAX_PAGES: u32 = 10;
 
 #[derive(Debug, Clone, Deserialize)]
@@ -33,6 +34,14 @@ impl Installation {
     fn login(&self) -> Option<&str> {
         self.account.as_ref()?.login.as_deref()
     }
+
+    fn is_of(&self, owner: &str) -> bool {
+        self.login().is_some_and(|login| login.eq_ignore_ascii_case(owner))
+    }
+
+    fn can_read_public_repositories(&self) -> bool {
+        self.login().is_some() && self.suspended_at.is_none()
+    }
 }
 
 /// An installation, and the client that uses its token.
@@ -46,7 +55,7 @@ struct InstallationClient {
 pub(super) struct Installations {
     /// When the list was last requested. The lock is held during the request, so that callers share
     /// it.
-    listed: tokio::sync::Mutex<Option<Timestamp>>,
+    listed_at: tokio::sync::Mutex<Option<Timestamp>>,
     /// The installations, oldest first.
     known: Mutex<Vec<InstallationClient>>,
 }
@@ -54,15 +63,10 @@ pub(super) struct Installations {
 impl Installations {
     /// Returns the client of the owner's installation. If there is none, it returns any active one,
     /// which can still read public repositories.
-    pub(super) fn of(&self, owner: &str) -> Option<Arc<Client>> {
+    pub(super) fn client_for(&self, owner: &str) -> Option<Arc<Client>> {
         let known = self.known();
-        let own = known.iter().find(|entry| {
-            entry.installation.login().is_some_and(|login| login.eq_ignore_ascii_case(owner))
-        });
-        let chosen = own.or_else(|| {
-            known.iter().find(|InstallationClient { installation, .. }| {
-                installation.login().is_some() && installation.suspended_at.is_none()
-            })
+        let chosen = known.iter().find(|entry| entry.installation.is_of(owner)).or_else(|| {
+            known.iter().find(|entry| entry.installation.can_read_public_repositories())
         })?;
         Some(chosen.client.clone())
     }
@@ -73,14 +77,15 @@ impl Installations {
 
     /// Reloads the list if it is stale or empty. After a failure, the previous list stays.
     pub(super) async fn refresh(&self, app: &Client, key: &AppKey) -> Result<(), Unknown> {
-        let mut listed = self.listed.lock().await;
+        let mut listed_at = self.listed_at.lock().await;
         let now = app.now();
-        let is_fresh = listed.is_some_and(|at| at <= now && between(at, now) < LIST_TTL);
+        // A time in the future means that the clock has been set back.
+        let is_fresh = listed_at.is_some_and(|time| time <= now && between(time, now) < LIST_TTL);
         if is_fresh && !self.known().is_empty() {
             return Ok(());
         }
 
-        *listed = Some(now);
+        *listed_at = Some(now);
         let mut installations = list(app).await?;
         installations.sort_by_key(|installation| installation.id);
 

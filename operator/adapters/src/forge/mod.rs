@@ -9,7 +9,7 @@
 //!
 //! Anything that could not be read is an [`Unknown`] with the reason, never an empty value.
 
-mod answer;
+mod bodies;
 mod budget;
 mod client;
 mod credential;
@@ -17,14 +17,17 @@ mod deployments;
 mod error;
 mod etags;
 mod installations;
+mod poll_result;
 mod poller;
-mod reading;
+mod poller_state;
+mod reader;
 mod repository;
+mod response;
 mod schedule;
 mod session;
 mod settings;
+mod transport;
 mod versions;
-mod wire;
 
 pub use belay_engine::{
     annotations::RepoSlug,
@@ -32,14 +35,16 @@ pub use belay_engine::{
 };
 
 pub use self::{
-    answer::{Answer, Page},
+    bodies::ReleaseBody,
     budget::{Budget, Quota},
     client::Client,
     credential::{AppKey, Credential},
     error::ForgeError,
-    poller::{Poller, PollerSettings, Totals, View},
-    reading::{Identity, PollResult, ReleaseBody, Requests, Unknown},
+    poll_result::{Identity, PollResult, Requests, Unknown},
+    poller::{Poller, PollerSettings},
+    poller_state::{Totals, View},
     repository::Forge,
+    response::{Answer, Page},
     schedule::{Outcome, Pace, next_poll},
     settings::Settings,
 };

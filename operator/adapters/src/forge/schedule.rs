@@ -70,8 +70,8 @@ pub fn next_poll(now: Timestamp, outcome: Outcome, pace: &Pace, seed: u64) -> Ti
             after(until.max(now), spread.min(MAX_BACKOFF))
         }
         Outcome::Read | Outcome::Failed { .. } => {
-            let shorter = scaled(interval / 10, random_fraction(seed));
-            after(now, interval.saturating_sub(shorter))
+            let jitter = scaled(interval / 10, random_fraction(seed));
+            after(now, interval.saturating_sub(jitter))
         }
     }
 }
@@ -82,8 +82,7 @@ fn interval_within_quota(now: Timestamp, pace: &Pace) -> Duration {
     let spacing = if pace.anonymous { ANONYMOUS_SPACING } else { SPACING };
     let interval = pace.interval.max(spacing.saturating_mul(requests_per_round));
 
-    let low_quota = pace.quota.filter(|quota| quota.remaining.saturating_mul(10) < quota.limit);
-    let Some(quota) = low_quota else { return interval };
+    let Some(quota) = pace.quota.filter(|quota| quota.is_low()) else { return interval };
     let remaining = u32::try_from(quota.remaining).unwrap_or(u32::MAX).max(1);
     let until_reset = between(now, quota.reset);
     let stretched = until_reset.saturating_mul(requests_per_round) / remaining;

@@ -15,8 +15,8 @@ use tokio::sync::Mutex;
 
 use super::{
     Settings,
-    credential::{LoadedCredential, Secret},
-    wire::{Signer, Wire},
+    credential::{LoadedCredential, LoadedSecret},
+    transport::{AppSigner, LimitedTransport},
 };
 
 /// An octocrab client for one version of the credential.
@@ -41,22 +41,21 @@ impl Session {
     ) -> Result<Self, octocrab::Error> {
         let LoadedCredential { secret, fingerprint } = loaded;
 
-        let (octocrab, token_lock) = match secret {
-            Secret::None => (build(settings, base, AuthState::None, None), None),
-            Secret::Token(token) => {
-                (build(settings, base, AuthState::AccessToken { token }, None), None)
+        let mut token_lock = None;
+        let octocrab = match secret {
+            LoadedSecret::None => build(settings, base, AuthState::None, None),
+            LoadedSecret::Token(token) => {
+                build(settings, base, AuthState::AccessToken { token }, None)
             }
-            Secret::Key { app, installation, key } => {
-                let signer =
-                    Some(Arc::new(Signer { app, key: key.clone(), clock: settings.clock.clone() }));
-                match installation {
-                    None => (build(settings, base, AuthState::None, signer), None),
-                    Some(id) => {
-                        let auth = AuthState::App(AppAuth { app_id: AppId(app), key });
-                        let octocrab = build(settings, base, auth, signer);
-                        (octocrab.installation(InstallationId(id))?, Some(Mutex::new(())))
-                    }
-                }
+            LoadedSecret::Key { app, installation: None, key } => {
+                let signer = AppSigner { app, key, clock: settings.clock.clone() };
+                build(settings, base, AuthState::None, Some(signer))
+            }
+            LoadedSecret::Key { app, installation: Some(id), key } => {
+                token_lock = Some(Mutex::new(()));
+                let signer = AppSigner { app, key: key.clone(), clock: settings.clock.clone() };
+                let auth = AuthState::App(AppAuth { app_id: AppId(app), key });
+                build(settings, base, auth, Some(signer)).installation(InstallationId(id))?
             }
         };
         Ok(Self { octocrab, fingerprint, serial, token_lock })
@@ -76,16 +75,16 @@ fn build(
     settings: &Settings,
     base: &http::Uri,
     auth: AuthState,
-    signer: Option<Arc<Signer>>,
+    signer: Option<AppSigner>,
 ) -> Octocrab {
-    let wire = Wire {
+    let transport = LimitedTransport {
         inner: ReqwestConnector::new(settings.http.clone()),
         timeout: settings.timeout,
         limit: settings.limit,
-        signer,
+        signer: signer.map(Arc::new),
     };
     let Ok(octocrab) = OctocrabBuilder::new_empty()
-        .with_service(wire)
+        .with_service(transport)
         .with_layer(&BaseUriLayer::new(base.clone()))
         .with_auth(auth)
         .build();

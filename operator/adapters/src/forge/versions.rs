@@ -16,19 +16,22 @@ enum Incomplete<'a> {
 impl PollResult {
     /// Returns GitHub's latest release, if the poll read one.
     pub fn latest_version(&self) -> Option<ListedVersion> {
-        self.latest.clone()?.ok()?
+        match &self.latest {
+            Some(Ok(latest)) => latest.clone(),
+            Some(Err(_)) | None => None,
+        }
     }
 
     /// Returns the versions that one follower wants, or `None` if the poll did not read them all.
     pub fn versions(&self, wants: &Wants) -> Option<Result<Versions, &Unknown>> {
-        match self.collect(wants) {
+        match self.collect_versions(wants) {
             Ok(versions) => Some(Ok(versions)),
             Err(Incomplete::Unknown(why)) => Some(Err(why)),
             Err(Incomplete::NotRead) => None,
         }
     }
 
-    fn collect(&self, wants: &Wants) -> Result<Versions, Incomplete<'_>> {
+    fn collect_versions(&self, wants: &Wants) -> Result<Versions, Incomplete<'_>> {
         // A rate limit delays this follower's next poll even if it hit a part that it does not
         // need.
         if let Some(throttled @ Unknown::Throttled { .. }) = self.problem() {
@@ -37,27 +40,27 @@ impl PollResult {
 
         let mut versions = Versions::default();
         if wants.latest {
-            let latest = known(self.latest.as_ref())?;
+            let latest = require(self.latest.as_ref())?;
             versions.latest = latest.as_ref().map(|release| release.tag.to_string());
             versions.items.extend(latest.clone());
         }
         if wants.list {
-            let list = known(self.list.as_ref())?;
+            let list = require(self.list.as_ref())?;
             versions.items.extend_from_slice(&list.items);
             versions.truncated = list.truncated;
         }
         if wants.recent {
-            versions.items.extend_from_slice(known(self.recent.as_ref())?);
+            versions.items.extend_from_slice(require(self.recent.as_ref())?);
         }
         if wants.backport {
-            versions.items.extend_from_slice(known(self.backport.as_ref())?);
+            versions.items.extend_from_slice(require(self.backport.as_ref())?);
         }
         for tag in &wants.tags {
-            versions.items.extend(known(self.tags.get(tag))?.clone());
+            versions.items.extend(require(self.tags.get(tag))?.clone());
         }
 
         if wants.commits {
-            let commits = known(self.commits.as_ref())?;
+            let commits = require(self.commits.as_ref())?;
             for release in &mut versions.items {
                 release.commit = commits.get(release.tag.as_str()).cloned();
             }
@@ -65,12 +68,12 @@ impl PollResult {
 
         // A leftover draft can have the tag of a published release. Keep the published one.
         versions.items.sort_by_key(|release| release.draft);
-        let mut seen = HashSet::new();
-        versions.items.retain(|release| seen.insert(release.tag.clone()));
+        let mut tags = HashSet::new();
+        versions.items.retain(|release| tags.insert(release.tag.clone()));
         Ok(versions)
     }
 }
 
-fn known<T>(part: Option<&Result<T, Unknown>>) -> Result<&T, Incomplete<'_>> {
+fn require<T>(part: Option<&Result<T, Unknown>>) -> Result<&T, Incomplete<'_>> {
     part.ok_or(Incomplete::NotRead)?.as_ref().map_err(Incomplete::Unknown)
 }

@@ -4,13 +4,13 @@
 //! limit. At this layer, the limits cover those too.
 
 use std::{
-    pin::Pin,
     sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
@@ -27,13 +27,13 @@ use crate::{
 
 /// Signs requests as the App. octocrab would use the node's clock, and GitHub rejects the JWT if
 /// that is a minute fast.
-pub(crate) struct Signer {
+pub(crate) struct AppSigner {
     pub(crate) app: u64,
     pub(crate) key: EncodingKey,
     pub(crate) clock: Clock,
 }
 
-impl Signer {
+impl AppSigner {
     /// Creates a JWT that is backdated by a minute, as GitHub advises, and expires within its
     /// ten-minute limit.
     fn bearer(&self) -> Result<HeaderValue, BoxError> {
@@ -47,9 +47,9 @@ impl Signer {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum WireError {
+pub(crate) enum TransportError {
     #[error("send the request")]
-    Transport(#[source] Box<dyn std::error::Error + Send + Sync>),
+    Connection(#[source] Box<dyn std::error::Error + Send + Sync>),
     #[error("wait for the whole answer")]
     Deadline,
     #[error("read an answer that is too large")]
@@ -61,60 +61,66 @@ pub(crate) enum WireError {
 
 /// Sends requests through a [`reqwest::Client`].
 #[derive(Clone)]
-pub(crate) struct Wire {
+pub(crate) struct LimitedTransport {
     pub(crate) inner: ReqwestConnector,
     pub(crate) timeout: Duration,
     pub(crate) limit: usize,
-    pub(crate) signer: Option<Arc<Signer>>,
+    pub(crate) signer: Option<Arc<AppSigner>>,
 }
 
-impl Service<Request<OctoBody>> for Wire {
+impl Service<Request<OctoBody>> for LimitedTransport {
     type Response = Response<Full<Bytes>>;
-    type Error = WireError;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, WireError>> + Send>>;
+    type Error = TransportError;
+    type Future = BoxFuture<'static, Result<Self::Response, TransportError>>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), WireError>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), TransportError>> {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, mut request: Request<OctoBody>) -> Self::Future {
+    fn call(&mut self, request: Request<OctoBody>) -> Self::Future {
+        let mut transport = self.clone();
+        Box::pin(async move {
+            let timeout = transport.timeout;
+            let response = tokio::time::timeout(timeout, transport.send(request)).await;
+            response.unwrap_or(Err(TransportError::Deadline))
+        })
+    }
+}
+
+impl LimitedTransport {
+    async fn send(
+        &mut self,
+        mut request: Request<OctoBody>,
+    ) -> Result<Response<Full<Bytes>>, TransportError> {
         request.headers_mut().insert(header::USER_AGENT, HeaderValue::from_static(USER_AGENT));
-        let is_token_request =
-            request.method() == Method::POST && request.uri().path().ends_with("/access_tokens");
+
         // octocrab signs a token request itself, with the node's clock, so that signature is
         // replaced.
+        let is_token_request =
+            request.method() == Method::POST && request.uri().path().ends_with("/access_tokens");
         let needs_signature =
             is_token_request || !request.headers().contains_key(header::AUTHORIZATION);
-        let signer = if needs_signature { self.signer.clone() } else { None };
-        let mut inner = self.inner.clone();
-        let timeout = self.timeout;
-        let limit = self.limit;
+        if needs_signature && let Some(signer) = &self.signer {
+            let bearer = signer.bearer().map_err(TransportError::Connection)?;
+            request.headers_mut().insert(header::AUTHORIZATION, bearer);
+        }
 
-        Box::pin(async move {
-            if let Some(signer) = signer {
-                let bearer = signer.bearer().map_err(WireError::Transport)?;
-                request.headers_mut().insert(header::AUTHORIZATION, bearer);
-            }
+        let response = self.inner.call(request).await.map_err(connection_error)?;
+        let (head, body) = response.into_parts();
+        let body = match body::read(body, self.limit).await {
+            Ok(body) => body,
+            Err(BodyError::TooLarge) => return Err(TransportError::TooLarge),
+            Err(BodyError::Broken(error)) => return Err(connection_error(error)),
+        };
 
-            let exchange = async {
-                let response = inner.call(request).await.map_err(transport)?;
-                let (head, body) = response.into_parts();
-                let body = match body::read(body, limit).await {
-                    Ok(body) => body,
-                    Err(BodyError::TooLarge) => return Err(WireError::TooLarge),
-                    Err(BodyError::Broken(error)) => return Err(transport(error)),
-                };
-                if is_token_request && !head.status.is_success() {
-                    return Err(WireError::Token {
-                        status: head.status,
-                        headers: head.headers,
-                        mentions_limit: mentions_limit(&body),
-                    });
-                }
-                Ok(Response::from_parts(head, Full::new(body)))
-            };
-            tokio::time::timeout(timeout, exchange).await.unwrap_or(Err(WireError::Deadline))
-        })
+        if is_token_request && !head.status.is_success() {
+            return Err(TransportError::Token {
+                status: head.status,
+                headers: head.headers,
+                mentions_limit: mentions_limit(&body),
+            });
+        }
+        Ok(Response::from_parts(head, Full::new(body)))
     }
 }
 
@@ -130,8 +136,8 @@ pub(crate) fn mentions_limit(body: &[u8]) -> bool {
 }
 
 /// Unwraps the cause, because octocrab's own errors print a backtrace.
-fn transport(error: octocrab::Error) -> WireError {
-    WireError::Transport(match error {
+fn connection_error(error: octocrab::Error) -> TransportError {
+    TransportError::Connection(match error {
         octocrab::Error::Reqwest { source, .. } => Box::new(source.without_url()),
         other => Box::new(other),
     })

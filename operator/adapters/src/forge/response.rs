@@ -38,47 +38,62 @@ pub enum Answer<T> {
 }
 
 impl<T> Answer<T> {
-    pub(super) fn throttled(until: Timestamp, asked: bool) -> Self {
-        Self::Unknown { why: Unknown::Throttled { until }, asked }
+    /// GitHub responded with a rate limit.
+    pub(super) fn throttled(until: Timestamp) -> Self {
+        Self::Unknown { why: Unknown::Throttled { until }, asked: true }
+    }
+
+    /// No request was sent, because of an earlier response.
+    pub(super) fn not_sent(why: Unknown) -> Self {
+        Self::Unknown { why, asked: false }
     }
 
     /// The answer for an unexpected status. A 4xx means a bad credential, a missing permission or
     /// required single sign-on. Any other status is a failure of GitHub.
-    pub(super) fn refused(status: u16) -> Self {
+    pub(super) fn from_status(status: u16) -> Self {
         let why = match status {
             400..=499 => Unknown::Denied { status },
-            _ => upstream(status),
+            _ => server_failure(status),
         };
         Self::Unknown { why, asked: true }
     }
 
     /// Whether GitHub timed out, which it does after ten seconds.
     pub(super) fn took_too_long(&self) -> bool {
-        matches!(self, Self::Unknown { why, .. } if [502, 504].map(upstream).contains(why))
+        let Self::Unknown { why, .. } = self else { return false };
+        *why == server_failure(502) || *why == server_failure(504)
+    }
+
+    /// Returns the repository's id if this is a redirect after a rename.
+    pub(super) fn renamed_id(&self) -> Option<u64> {
+        match self {
+            Self::Moved(id) => *id,
+            _ => None,
+        }
     }
 }
 
-fn upstream(status: u16) -> Unknown {
+fn server_failure(status: u16) -> Unknown {
     Unknown::Failed { why: format!("GitHub answered {status}"), category: "upstream" }
 }
 
 impl<T> From<Result<Self, ForgeError>> for Answer<T> {
-    fn from(answer: Result<Self, ForgeError>) -> Self {
-        answer.unwrap_or_else(|error| Self::Unknown { why: Unknown::from(&error), asked: true })
+    fn from(result: Result<Self, ForgeError>) -> Self {
+        result.unwrap_or_else(|error| Self::Unknown { why: Unknown::from(&error), asked: true })
     }
 }
 
 /// Whether the `Link` header names a next page.
-pub(crate) fn has_next(headers: &HeaderMap) -> bool {
-    let mut links = headers.get_all(header::LINK).iter().filter_map(|link| link.to_str().ok());
-    links.any(|links| links.split(',').any(|link| link.contains("rel=\"next\"")))
+pub(crate) fn has_next_page(headers: &HeaderMap) -> bool {
+    let values = headers.get_all(header::LINK).iter();
+    values.filter_map(|value| value.to_str().ok()).any(|links| links.contains("rel=\"next\""))
 }
 
 /// Returns the id of the repository that a redirect points to.
 ///
 /// Only a location of the form `/repositories/ID…` under `base` is accepted. The id survives a
 /// rename, and a request to another host would have no credential or the wrong one.
-pub(crate) fn moved_to(headers: &HeaderMap, base: &reqwest::Url) -> Option<u64> {
+pub(crate) fn redirected_repository_id(headers: &HeaderMap, base: &reqwest::Url) -> Option<u64> {
     let location = headers.get(header::LOCATION)?.to_str().ok()?;
     let destination = base.join(location).ok()?;
     if destination.origin() != base.origin() {
@@ -116,7 +131,7 @@ mod tests {
     ) {
         let mut headers = HeaderMap::new();
         headers.insert(header::LOCATION, HeaderValue::from_str(location).unwrap());
-        assert_eq!(moved_to(&headers, &base.parse().unwrap()), id);
+        assert_eq!(redirected_repository_id(&headers, &base.parse().unwrap()), id);
     }
 
     #[rstest]
@@ -126,6 +141,6 @@ mod tests {
     fn a_next_page_is_recognised_in_the_link_header(#[case] link: &str, #[case] next: bool) {
         let mut headers = HeaderMap::new();
         headers.insert(header::LINK, HeaderValue::from_str(link).unwrap());
-        assert_eq!(has_next(&headers), next);
+        assert_eq!(has_next_page(&headers), next);
     }
 }

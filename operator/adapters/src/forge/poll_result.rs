@@ -4,72 +4,8 @@ use std::collections::BTreeMap;
 
 use belay_engine::selection::{ListedVersion, Versions, Wants};
 use jiff::Timestamp;
-use serde::{Deserialize, Deserializer, de};
 
 use super::ForgeError;
-use crate::json_object::JsonObject;
-
-/// A release from GitHub's API, without its notes and assets.
-#[derive(Debug)]
-pub struct ReleaseBody(pub ListedVersion);
-
-/// Git accepts no tag that is longer than this.
-const MAX_TAG_BYTES: usize = 1_024;
-
-impl<'de> Deserialize<'de> for ReleaseBody {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        #[derive(Deserialize)]
-        struct ReleaseJson {
-            tag_name: String,
-            draft: bool,
-            prerelease: bool,
-            published_at: Option<Timestamp>,
-            author: Option<JsonObject<Author>>,
-            html_url: Option<String>,
-        }
-        #[derive(Deserialize)]
-        struct Author {
-            login: String,
-        }
-
-        let JsonObject(release) = JsonObject::<ReleaseJson>::deserialize(deserializer)?;
-        if release.tag_name.len() > MAX_TAG_BYTES {
-            return Err(de::Error::custom("a tag is too long"));
-        }
-
-        let url = release.html_url.filter(|url| {
-            url.starts_with("https://")
-                && url.len() <= belay_api::limits::URL
-                && url.bytes().all(|byte| byte.is_ascii_graphic())
-        });
-        let author = release.author.map(|JsonObject(author)| {
-            belay_api::limits::clip(&author.login, belay_api::limits::PRINCIPAL)
-        });
-
-        Ok(Self(ListedVersion {
-            tag: release.tag_name.into(),
-            draft: release.draft,
-            prerelease: release.prerelease,
-            published: release.published_at,
-            author,
-            url,
-            commit: None,
-            pin: None,
-        }))
-    }
-}
-
-/// An item of `/repos/…/tags`. It names the commit even for an annotated tag.
-#[derive(Debug, Deserialize)]
-pub(crate) struct TagBody {
-    pub(crate) name: String,
-    pub(crate) commit: JsonObject<CommitBody>,
-}
-
-#[derive(Debug, Deserialize)]
-pub(crate) struct CommitBody {
-    pub(crate) sha: String,
-}
 
 /// The repository that a name currently refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,14 +17,6 @@ pub struct Identity {
     pub private: bool,
     /// Whether the requested name is an old one, which redirects here or no longer exists.
     pub moved: bool,
-}
-
-/// The response of `/repos/…` and `/repositories/…`.
-#[derive(Debug, Deserialize)]
-pub(crate) struct RepositoryBody {
-    pub(crate) id: u64,
-    pub(crate) full_name: String,
-    pub(crate) private: bool,
 }
 
 /// Why something could not be read. None of the variants means that it does not exist.
@@ -109,6 +37,13 @@ pub enum Unknown {
     },
 }
 
+impl Unknown {
+    /// GitHub's response is well-formed, but Belay cannot use it.
+    pub(super) fn unexpected(why: &str) -> Self {
+        Self::Failed { why: why.to_owned(), category: "unexpected" }
+    }
+}
+
 impl From<&ForgeError> for Unknown {
     fn from(error: &ForgeError) -> Self {
         let why = belay_connect::error_chain(error);
@@ -123,6 +58,7 @@ impl From<&ForgeError> for Unknown {
 /// `None` unless they were requested.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PollResult {
+    /// When the read began.
     pub at: Timestamp,
     /// The repository that the other parts belong to.
     pub identity: Result<Identity, Unknown>,
@@ -152,14 +88,18 @@ pub struct Requests {
 impl PollResult {
     /// Returns a result in which every requested part failed for the same reason.
     pub(crate) fn unknown(at: Timestamp, wants: &Wants, why: &Unknown) -> Self {
+        fn failed_if<T>(is_wanted: bool, why: &Unknown) -> Option<Result<T, Unknown>> {
+            if is_wanted { Some(Err(why.clone())) } else { None }
+        }
+
         Self {
             at,
             identity: Err(why.clone()),
-            latest: wants.latest.then(|| Err(why.clone())),
-            list: wants.list.then(|| Err(why.clone())),
-            recent: wants.recent.then(|| Err(why.clone())),
-            backport: wants.backport.then(|| Err(why.clone())),
-            commits: wants.commits.then(|| Err(why.clone())),
+            latest: failed_if(wants.latest, why),
+            list: failed_if(wants.list, why),
+            recent: failed_if(wants.recent, why),
+            backport: failed_if(wants.backport, why),
+            commits: failed_if(wants.commits, why),
             tags: wants.tags.iter().map(|tag| (tag.clone(), Err(why.clone()))).collect(),
             requests: Requests::default(),
         }
@@ -186,8 +126,13 @@ impl PollResult {
     pub fn has_same_content(&self, other: &Self, wants: &Wants) -> bool {
         let Self { at: _, identity, latest, list, recent, backport, commits, tags, requests: _ } =
             self;
-        (identity, latest, list) == (&other.identity, &other.latest, &other.list)
-            && (recent, backport, commits) == (&other.recent, &other.backport, &other.commits)
+
+        *identity == other.identity
+            && *latest == other.latest
+            && *list == other.list
+            && *recent == other.recent
+            && *backport == other.backport
+            && *commits == other.commits
             && self.problem() == other.problem()
             && wants.tags.iter().all(|tag| tags.get(tag) == other.tags.get(tag))
     }

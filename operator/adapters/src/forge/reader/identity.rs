@@ -1,0 +1,97 @@
+//! Finds out which repository a name refers to.
+//!
+//! After `acme/web` is renamed, GitHub redirects the old name, but only until somebody creates a
+//! new `acme/web`. Only the numeric id tells the two repositories apart.
+
+use jiff::Timestamp;
+
+use super::{RepoReader, Restart, fetched::unfollowed_redirect};
+use crate::{
+    forge::{Answer, Identity, Unknown, bodies::RepositoryBody},
+    json_object::JsonObject,
+};
+
+impl RepoReader<'_> {
+    /// Returns the cached identity if nothing has changed, and otherwise looks the name up.
+    pub(super) async fn identity(
+        &mut self,
+        now: Timestamp,
+    ) -> Result<Result<Identity, Unknown>, Restart> {
+        if self.cache.is_verified(now)
+            && let Some(identity) = &self.cache.identity
+        {
+            return Ok(Ok(identity.clone()));
+        }
+
+        let identity = match self.look_up_name().await? {
+            Ok(identity) => identity,
+            Err(why) => return Ok(Err(why)),
+        };
+
+        let previous = self.cache.identity.replace(identity.clone());
+        if previous.is_some_and(|previous| previous.id != identity.id) {
+            // The content may belong to the previous repository.
+            self.cache.first_page = None;
+            self.cache.non_backport_tag = None;
+            return Err(Restart);
+        }
+        self.cache.verified_at = Some(now);
+        Ok(Ok(identity))
+    }
+
+    async fn look_up_name(&mut self) -> Result<Result<Identity, Unknown>, Restart> {
+        let path = format!("/repos/{}", self.repo);
+        let response = self.get::<JsonObject<RepositoryBody>>(&path).await;
+
+        Ok(match response.into() {
+            Answer::Found { page, .. } => {
+                let JsonObject(repository) = page.value.as_ref();
+                if self.cache.renamed_id.is_some_and(|id| id != repository.id) {
+                    // Someone else has the name now, so the content that was read by id is not
+                    // theirs.
+                    self.cache.reset(None);
+                    return Err(Restart);
+                }
+                self.cache.renamed_id = None;
+                Ok(identity_of(repository))
+            }
+            Answer::Moved(Some(id)) if self.cache.renamed_id != Some(id) => {
+                self.cache.reset(Some(id));
+                return Err(Restart);
+            }
+            Answer::Moved(Some(id)) => self.look_up_id(id).await,
+            Answer::Moved(None) => Err(unfollowed_redirect()),
+            Answer::Missing => match self.cache.renamed_id {
+                Some(id) => self.look_up_id(id).await,
+                None => Err(Unknown::Hidden),
+            },
+            Answer::Unknown { why, .. } => Err(why),
+        })
+    }
+
+    /// Looks up a repository that was renamed.
+    async fn look_up_id(&mut self, id: u64) -> Result<Identity, Unknown> {
+        let response = self.get::<JsonObject<RepositoryBody>>(&format!("/repositories/{id}")).await;
+        let page = match response.into() {
+            Answer::Found { page, .. } => page,
+            Answer::Missing => return Err(Unknown::Hidden),
+            Answer::Moved(_) => return Err(unfollowed_redirect()),
+            Answer::Unknown { why, .. } => return Err(why),
+        };
+
+        let JsonObject(repository) = page.value.as_ref();
+        if repository.id != id {
+            return Err(Unknown::unexpected("GitHub has another repository under the id"));
+        }
+        Ok(Identity { moved: true, ..identity_of(repository) })
+    }
+}
+
+fn identity_of(repository: &RepositoryBody) -> Identity {
+    Identity {
+        id: repository.id,
+        full_name: belay_api::limits::clip(&repository.full_name, belay_api::limits::PRINCIPAL),
+        private: repository.private,
+        moved: false,
+    }
+}

@@ -1,0 +1,181 @@
+//! Reads a GitHub repository: its content first, and its identity second.
+//!
+//! The order matters if the name changes owner in between. The old repository's content then gets
+//! the new one's id, which no target trusts. In the reverse order, a stranger's content would get
+//! the trusted id.
+
+mod cache;
+mod fetched;
+mod identity;
+mod releases;
+
+use std::collections::BTreeMap;
+
+use belay_engine::selection::{ListedVersion, Versions};
+use jiff::Timestamp;
+use serde::de::DeserializeOwned;
+
+pub(super) use self::cache::RepoCache;
+use self::fetched::{Fetched, unfollowed_redirect};
+use super::{Answer, Client, ForgeError, Page, PollResult, RepoSlug, Requests, Unknown, Wants};
+
+/// The maximum number of pages in a list.
+const MAX_PAGES: u32 = 10;
+
+/// Reads one repository, and counts its requests.
+pub(super) struct RepoReader<'a> {
+    client: &'a Client,
+    repo: &'a RepoSlug,
+    pub(super) cache: RepoCache,
+    pub(super) requests: Requests,
+}
+
+/// The repository's name now leads somewhere else, so the read must start over.
+pub(super) struct Restart;
+
+/// The releases of a repository. A part is `None` unless it was wanted.
+#[derive(Default)]
+struct FetchedReleases {
+    latest: Option<Fetched<ListedVersion>>,
+    list: Option<Fetched<Versions>>,
+    recent: Option<Fetched<Vec<ListedVersion>>>,
+    backport: Option<Fetched<Vec<ListedVersion>>>,
+    by_tag: BTreeMap<String, Fetched<ListedVersion>>,
+}
+
+impl FetchedReleases {
+    /// Returns the releases of all parts. A release may occur more than once.
+    fn all(&self) -> impl Iterator<Item = &ListedVersion> {
+        let single = self.latest.iter().chain(self.by_tag.values()).filter_map(Fetched::found);
+        let listed = self.list.iter().filter_map(Fetched::found).flat_map(|list| &list.items);
+        let first_pages = self.recent.iter().chain(&self.backport).filter_map(Fetched::found);
+        single.chain(listed).chain(first_pages.flatten())
+    }
+}
+
+impl<'a> RepoReader<'a> {
+    pub(super) fn new(client: &'a Client, repo: &'a RepoSlug, cache: RepoCache) -> Self {
+        Self { client, repo, cache, requests: Requests::default() }
+    }
+
+    pub(super) async fn read(&mut self, wants: &Wants) -> Result<PollResult, Restart> {
+        let now = self.client.now();
+        // While the repository stays hidden, one request is enough to show that.
+        if self.cache.is_hidden
+            && let Err(why) = self.identity(now).await?
+        {
+            return Ok(PollResult::unknown(now, wants, &why));
+        }
+
+        let base = match self.cache.renamed_id {
+            Some(id) => format!("/repositories/{id}"),
+            None => format!("/repos/{}", self.repo),
+        };
+        let releases = self.releases(&base, wants, now).await?;
+        let commits = if wants.commits {
+            let published = releases.all().filter(|release| !release.draft);
+            let tags = published.map(|release| release.tag.to_string()).collect();
+            Some(self.commits(&base, tags).await?)
+        } else {
+            None
+        };
+
+        let identity = self.identity(now).await?;
+        self.cache.is_hidden = identity == Err(Unknown::Hidden);
+
+        let FetchedReleases { latest, list, recent, backport, by_tag } = releases;
+        let tags = by_tag.into_iter().map(|(tag, release)| (tag, release.into_optional(&identity)));
+        Ok(PollResult {
+            at: now,
+            latest: latest.map(|latest| latest.into_optional(&identity)),
+            list: list.map(|list| list.into_required(&identity)),
+            recent: recent.map(|page| page.into_required(&identity)),
+            backport: backport.map(|page| page.into_required(&identity)),
+            commits: commits.map(|commits| commits.into_required(&identity)),
+            tags: tags.collect(),
+            identity,
+            requests: self.requests,
+        })
+    }
+
+    /// Reads the wanted releases. `base` is the repository's path in the API.
+    async fn releases(
+        &mut self,
+        base: &str,
+        wants: &Wants,
+        now: Timestamp,
+    ) -> Result<FetchedReleases, Restart> {
+        let mut releases = FetchedReleases::default();
+        if wants.latest {
+            releases.latest = Some(self.latest(base).await?);
+        }
+        if wants.list {
+            releases.list = Some(self.list(base, MAX_PAGES).await?);
+        }
+        if wants.recent {
+            releases.recent = Some(self.first_page(base, releases.latest.as_ref()).await?);
+        }
+        if wants.backport {
+            releases.backport = Some(match &releases.latest {
+                Some(Fetched::Found(latest)) => {
+                    self.first_page_if_backport(base, latest, releases.recent.clone()).await?
+                }
+                _ => Fetched::Found(Vec::new()),
+            });
+        }
+
+        // Pages of releases are large, so they are cached only while somebody needs them.
+        let is_backport =
+            matches!(&releases.backport, Some(Fetched::Found(page)) if !page.is_empty());
+        let needs_pages = wants.list || wants.recent || is_backport;
+        if !needs_pages && self.cache.first_page.take().is_some() {
+            self.client.forget_below(&format!("{base}/releases?"));
+        }
+
+        releases.by_tag = self.releases_by_tag(base, wants, releases.latest.as_ref(), now).await?;
+        Ok(releases)
+    }
+
+    /// Requests a part of the repository's content.
+    async fn fetch<T>(&mut self, path: &str) -> Result<Fetched<Page<T>>, Restart>
+    where
+        T: DeserializeOwned + Send + Sync + 'static,
+    {
+        let response = self.get(path).await;
+        self.content_of(response.into())
+    }
+
+    /// Extracts the content of a response, or restarts the read if the repository was renamed.
+    fn content_of<T>(&mut self, response: Answer<T>) -> Result<Fetched<Page<T>>, Restart> {
+        if matches!(response, Answer::Found { fresh: true, .. } | Answer::Missing) {
+            // The content may be another repository's. This stays unset until the identity has been
+            // looked up again, even if all later responses are 304s.
+            self.cache.verified_at = None;
+        }
+
+        match response {
+            Answer::Found { page, .. } => Ok(Fetched::Found(page)),
+            Answer::Missing => Ok(Fetched::NotFound),
+            Answer::Moved(Some(id)) if self.cache.renamed_id != Some(id) => {
+                self.cache.reset(Some(id));
+                Err(Restart)
+            }
+            Answer::Moved(_) => Ok(Fetched::Unknown(unfollowed_redirect())),
+            Answer::Unknown { why, .. } => Ok(Fetched::Unknown(why)),
+        }
+    }
+
+    /// Sends a request, and counts it.
+    async fn get<T>(&mut self, path: &str) -> Result<Answer<T>, ForgeError>
+    where
+        T: DeserializeOwned + Send + Sync + 'static,
+    {
+        let response = self.client.get(path).await;
+
+        let was_sent = !matches!(response, Ok(Answer::Unknown { asked: false, .. }));
+        let is_not_modified = matches!(response, Ok(Answer::Found { fresh: false, .. }));
+        self.requests.all += u32::from(was_sent);
+        self.requests.not_modified += u32::from(is_not_modified);
+        response
+    }
+}
