@@ -45,8 +45,8 @@ pub fn transport(config: &kube::Config) -> kube::Result<Transport> {
     belay_connect::transport(&config, options).map_err(kube::Error::Service)
 }
 
-/// Builds a client on top of `send` that updates `clock` from the `Date` of every response.
-pub fn over<S, B>(config: &kube::Config, clock: &ServerClock, send: S) -> kube::Client
+/// Builds a client on top of `transport` that updates `clock` from the `Date` of every response.
+pub fn over<S, B>(config: &kube::Config, clock: &ServerClock, transport: S) -> kube::Client
 where
     S: Service<Request<Body>, Response = Response<B>> + Clone + Send + 'static,
     S::Future: Send + 'static,
@@ -55,7 +55,7 @@ where
     B::Error: Into<BoxError>,
 {
     let shared_clock = clock.clone();
-    let service = send.map_future(move |response| {
+    let service = transport.map_future(move |response| {
         let clock = shared_clock.clone();
         let sent_at = Instant::now();
         async move {
@@ -80,15 +80,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cluster::fake::{Answer, Server};
+    use crate::cluster::fake::{Scripted, Server};
 
     #[tokio::test]
     async fn the_client_sets_the_clock_from_every_response() {
         let config_map = json!({ "metadata": { "name": "a" } });
         let refused = json!({ "message": "no" });
         let server = Server::answering([
-            Answer::ok(&config_map).with("date", "Sun, 02 Mar 2031 12:00:00 GMT"),
-            Answer::of(500, &refused).with("date", "Sun, 02 Mar 2031 13:00:00 GMT"),
+            Scripted::ok(&config_map).with_header("date", "Sun, 02 Mar 2031 12:00:00 GMT"),
+            Scripted::with_status(500, &refused)
+                .with_header("date", "Sun, 02 Mar 2031 13:00:00 GMT"),
         ]);
         let clock = ServerClock::new();
         let config = kube::Config::new("https://proxy.example/clusters/one".parse().unwrap());

@@ -50,8 +50,13 @@ struct Anchor {
 }
 
 impl Anchor {
-    fn at(self, local: Instant) -> Timestamp {
+    fn server_time_at(self, local: Instant) -> Timestamp {
         clock::after(self.server, local.saturating_duration_since(self.local))
+    }
+
+    /// Whether replacing this anchor with `new` would move the clock by more than a correction.
+    fn is_jump_to(self, new: Self, now: Instant) -> bool {
+        self.server_time_at(now).duration_since(new.server_time_at(now)).abs() > JUMP_THRESHOLD
     }
 
     /// Returns the anchor to use after a response that was requested at `sent_at` and arrived at
@@ -65,11 +70,11 @@ impl Anchor {
         let fresh = Self { local: now, server: date };
         let Some(last) = last else { return fresh };
 
-        let known = last.at(now);
+        let estimate = last.server_time_at(now);
         let round_trip = now.saturating_duration_since(sent_at);
         let slack = MAX_DATE_LAG.saturating_add(round_trip);
-        let is_behind = known < date;
-        let is_too_far_ahead = clock::between(date, known) >= slack;
+        let is_behind = estimate < date;
+        let is_too_far_ahead = clock::between(date, estimate) >= slack;
         if is_behind || is_too_far_ahead { fresh } else { last }
     }
 }
@@ -85,10 +90,7 @@ impl ServerClock {
         let now = Instant::now();
         let new = Anchor::updated(state.anchor, date, sent_at, now);
 
-        let is_jump = state
-            .anchor
-            .is_some_and(|old| old.at(now).duration_since(new.at(now)).abs() > JUMP_THRESHOLD);
-        if is_jump {
+        if state.anchor.is_some_and(|old| old.is_jump_to(new, now)) {
             let is_guarded = Arc::strong_count(&state.jump_guard.0) > 1;
             if is_guarded && state.jump_seen_at.get_or_insert(now).elapsed() < MAX_JUMP_DELAY {
                 return;
@@ -112,14 +114,15 @@ impl ServerClock {
     pub fn now(&self) -> Timestamp {
         let anchor = self.state().anchor;
         match anchor {
-            Some(anchor) => anchor.at(Instant::now()),
+            Some(anchor) => anchor.server_time_at(Instant::now()),
             None => Timestamp::now(),
         }
     }
 
+    /// Returns a [`Clock`] that follows this one.
     pub fn clock(&self) -> Clock {
-        let this = self.clone();
-        Clock::of(move || this.now())
+        let server_clock = self.clone();
+        Clock::of(move || server_clock.now())
     }
 }
 
@@ -157,23 +160,23 @@ mod tests {
         let sent_at = now.checked_sub(Duration::from_secs(round_trip)).unwrap();
 
         let anchor = Anchor::updated(Some(first), day(date), sent_at, now);
-        assert_eq!(anchor.at(now), day(expected));
+        assert_eq!(anchor.server_time_at(now), day(expected));
         let later = now + Duration::from_millis(1500);
-        assert_eq!(anchor.at(later), day(expected) + SignedDuration::from_millis(1500));
+        assert_eq!(anchor.server_time_at(later), day(expected) + SignedDuration::from_millis(1500));
     }
 
     #[test]
     fn truncated_dates_never_turn_the_clock_back() {
         let start = Instant::now();
         let mut anchor = Anchor::updated(None, time("2026-03-01T12:00:00Z"), start, start);
-        let mut last = anchor.at(start);
+        let mut last = anchor.server_time_at(start);
         // The first response arrives 0.9 s into a second of the server's clock.
         for step in 1..200_u32 {
             let now = start + Duration::from_millis(50) * step;
             let seconds = (900 + 50 * i64::from(step)) / 1000;
             let date = time("2026-03-01T12:00:00Z") + SignedDuration::from_secs(seconds);
             anchor = Anchor::updated(Some(anchor), date, now, now);
-            let time = anchor.at(now);
+            let time = anchor.server_time_at(now);
             assert!(time > last && time >= date, "{time} after {last}, {date} noted");
             last = time;
         }

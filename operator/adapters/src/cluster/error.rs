@@ -26,22 +26,22 @@ pub enum Class {
 
 /// A failed request. The message names the operation and the object, and the source is the cause.
 #[derive(Debug, thiserror::Error)]
-#[error("{attempt}")]
+#[error("{operation}")]
 pub struct WriteError {
-    attempt: String,
+    operation: String,
     class: Class,
     #[source]
     cause: Cause,
 }
 
 impl WriteError {
-    pub(super) fn new(attempt: impl Into<String>, class: Class, cause: Cause) -> Self {
-        Self { attempt: attempt.into(), class, cause }
+    pub(super) fn new(operation: impl Into<String>, class: Class, cause: Cause) -> Self {
+        Self { operation: operation.into(), class, cause }
     }
 
     /// The error of a request that could not be built.
-    pub(super) fn unsendable(attempt: &str, why: impl Display) -> Self {
-        Self::new(attempt, Class::Bug, Cause::Unsendable(why.to_string()))
+    pub(super) fn unsendable(operation: &str, why: impl Display) -> Self {
+        Self::new(operation, Class::Bug, Cause::Unsendable(why.to_string()))
     }
 
     /// Reclassifies the error, for a caller who knows that the object has changed although the
@@ -77,8 +77,29 @@ impl WriteError {
             _ => None,
         }
     }
+
+    pub(super) fn is_bad_request(&self) -> bool {
+        self.status().is_some_and(|status| status.code == 400)
+    }
+
+    pub(super) fn is_not_found(&self) -> bool {
+        self.status().is_some_and(|status| status.code == 404)
+    }
+
+    pub(super) fn is_already_exists(&self) -> bool {
+        self.status().is_some_and(|status| status.reason == "AlreadyExists")
+    }
+
+    /// Whether an apply failed because its object is gone. The API server then tries to create the
+    /// object, which the operator is not permitted to do.
+    pub(super) fn is_denied_creation(&self) -> bool {
+        self.status().is_some_and(|status| {
+            status.code == 403 && status.message.contains(" cannot create resource ")
+        })
+    }
 }
 
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Cause {
     #[error("the API server answered {}: {}", .0.code, .0.message)]

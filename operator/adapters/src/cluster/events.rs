@@ -13,6 +13,8 @@ use tokio::sync::mpsc;
 
 /// The API server's limit for an event's note, in bytes.
 const MAX_NOTE: usize = 1024;
+/// The API server's limit for an event's reason.
+const MAX_REASON: usize = 128;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many batches may wait while the API server is slow.
 const QUEUE_LENGTH: usize = 4096;
@@ -41,14 +43,14 @@ impl Events {
         let recorder = Recorder::new(client, reporter);
         let (sender, mut queue) = mpsc::channel(QUEUE_LENGTH);
 
-        let publish = async move {
+        let publisher = async move {
             while let Some(Batch { regarding, notices }) = queue.recv().await {
                 for notice in &notices {
                     publish(&recorder, &regarding, notice).await;
                 }
             }
         };
-        (Self(sender), publish)
+        (Self(sender), publisher)
     }
 
     /// Queues events without waiting. A notice that repeats within six minutes raises the count of
@@ -80,7 +82,7 @@ pub fn regarding(namespace: &str, workload: &WorkloadFacts) -> ObjectReference {
 }
 
 async fn publish(recorder: &Recorder, regarding: &ObjectReference, notice: &Notice) {
-    let event = event(notice);
+    let event = to_event(notice);
     let published = recorder.publish(&event, regarding);
     let why = match tokio::time::timeout(REQUEST_TIMEOUT, published).await {
         Ok(Ok(())) => return,
@@ -101,13 +103,13 @@ fn log_dropped_event(regarding: &ObjectReference, notice: &Notice, why: &str) {
     );
 }
 
-fn event(notice: &Notice) -> Event {
+fn to_event(notice: &Notice) -> Event {
     // The recorder merges events that have the same action, and keeps the first one's note. A hash
     // of the message in the action keeps different messages apart.
     let message_hash = Signature::of(&notice.message, []);
     Event {
         type_: if notice.is_warning { EventType::Warning } else { EventType::Normal },
-        reason: limits::clip(&notice.reason, 128),
+        reason: limits::clip(&notice.reason, MAX_REASON),
         note: Some(clip_bytes(&notice.message, MAX_NOTE)),
         action: format!("Report-{}", message_hash.as_str()),
         secondary: None,
@@ -131,7 +133,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cluster::fake::{Answer, Server};
+    use crate::cluster::fake::{Scripted, Server};
 
     fn notice(message: &str) -> Notice {
         Notice::of(EventReason::Failed, message)
@@ -153,7 +155,7 @@ mod tests {
     #[tokio::test]
     async fn a_repeated_notice_is_counted_and_a_new_message_creates_an_event() {
         let event = json!({ "metadata": { "name": "web.1" } });
-        let server = Server::answering(vec![Answer::ok(&event); 3]);
+        let server = Server::answering(vec![Scripted::ok(&event); 3]);
         send(&server, vec![notice("v2 failed"), notice("v2 failed"), notice("v3 failed")]).await;
 
         let asked = server.requests();
@@ -176,11 +178,11 @@ mod tests {
     }
 
     #[rstest]
-    #[case::refused(Answer::refusal(403, "Forbidden", "no", json!({})))]
-    #[case::never_answered(Answer::Silence)]
+    #[case::refused(Scripted::refusal(403, "Forbidden", "no", json!({})))]
+    #[case::never_answered(Scripted::Silence)]
     #[tokio::test(start_paused = true)]
-    async fn an_event_that_fails_does_not_block_the_next(#[case] first: Answer) {
-        let server = Server::answering([first, Answer::ok(&json!({ "metadata": {} }))]);
+    async fn an_event_that_fails_does_not_block_the_next(#[case] first: Scripted) {
+        let server = Server::answering([first, Scripted::ok(&json!({ "metadata": {} }))]);
         send(&server, vec![notice("one"), notice("two")]).await;
         assert_eq!(server.lines().len(), 2);
     }

@@ -27,30 +27,30 @@ pub(super) struct RecordedRequest {
 
 /// A scripted response. `Silence` never responds.
 #[derive(Debug, Clone)]
-pub(super) enum Answer {
-    Of(u16, Vec<(&'static str, String)>, String),
+pub(super) enum Scripted {
+    Response(u16, Vec<(&'static str, String)>, String),
     Silence,
 }
 
-impl Answer {
+impl Scripted {
     pub(super) fn ok(body: &Value) -> Self {
-        Self::of(200, body)
+        Self::with_status(200, body)
     }
 
-    pub(super) fn of(status: u16, body: &Value) -> Self {
-        Self::Of(status, Vec::new(), body.to_string())
+    pub(super) fn with_status(status: u16, body: &Value) -> Self {
+        Self::Response(status, Vec::new(), body.to_string())
     }
 
     /// An error response in the API server's format.
     pub(super) fn refusal(code: u16, reason: &str, message: &str, details: Value) -> Self {
-        Self::of(code, &refusal(code, reason, message, details))
+        Self::with_status(code, &refusal(code, reason, message, details))
     }
 
-    pub(super) fn with(self, name: &'static str, value: &str) -> Self {
+    pub(super) fn with_header(self, name: &'static str, value: &str) -> Self {
         match self {
-            Self::Of(status, mut headers, body) => {
+            Self::Response(status, mut headers, body) => {
                 headers.push((name, value.to_owned()));
-                Self::Of(status, headers, body)
+                Self::Response(status, headers, body)
             }
             Self::Silence => Self::Silence,
         }
@@ -68,12 +68,12 @@ pub(super) fn refusal(code: u16, reason: &str, message: &str, details: Value) ->
 #[derive(Debug, Clone, Default)]
 pub(super) struct Server {
     requests: Arc<Mutex<Vec<RecordedRequest>>>,
-    answers: Arc<Mutex<VecDeque<Answer>>>,
+    answers: Arc<Mutex<VecDeque<Scripted>>>,
 }
 
 impl Server {
     /// Sends these responses in order. Later requests hang.
-    pub(super) fn answering(answers: impl IntoIterator<Item = Answer>) -> Self {
+    pub(super) fn answering(answers: impl IntoIterator<Item = Scripted>) -> Self {
         let answers = Arc::new(Mutex::new(answers.into_iter().collect()));
         Self { answers, ..Self::default() }
     }
@@ -88,8 +88,8 @@ impl Server {
     }
 
     pub(super) fn client(&self) -> Client {
-        let this = self.clone();
-        let serve = move |request| this.clone().serve(request);
+        let server = self.clone();
+        let serve = move |request| server.clone().serve(request);
         Client::new(tower::service_fn(serve), "default")
     }
 
@@ -116,10 +116,10 @@ impl Server {
             body: serde_json::from_slice(&body).unwrap_or_default(),
         });
 
-        let answer = self.answers.lock().unwrap().pop_front().unwrap_or(Answer::Silence);
+        let answer = self.answers.lock().unwrap().pop_front().unwrap_or(Scripted::Silence);
         match answer {
-            Answer::Silence => std::future::pending().await,
-            Answer::Of(status, headers, body) => {
+            Scripted::Silence => std::future::pending().await,
+            Scripted::Response(status, headers, body) => {
                 let mut answer = Response::new(Full::from(body));
                 *answer.status_mut() = StatusCode::from_u16(status).unwrap();
                 for (name, value) in headers {

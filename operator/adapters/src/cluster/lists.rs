@@ -19,7 +19,7 @@ use tower::{BoxError, Service, ServiceExt as _};
 use super::ServerClock;
 use crate::retry_after;
 
-/// How often a refused page is repeated, as in client-go.
+/// How many times a refused page is requested again, as in client-go.
 const RETRIES: usize = 10;
 
 /// Delays lists and watches until the time that the API server asked for, and repeats a refused
@@ -42,15 +42,14 @@ where
     }
 
     async fn send(mut self, request: Request<Body>) -> Result<Response<B>, BoxError> {
-        let query = request.uri().query().unwrap_or_default();
-        let has_param = |prefix: &str| query.split('&').any(|param| param.starts_with(prefix));
-        let is_list_or_watch =
-            request.method() == Method::GET && (has_param("limit=") || has_param("watch=true"));
+        let is_list_or_watch = request.method() == Method::GET
+            && (has_parameter(&request, "limit=") || has_parameter(&request, "watch=true"));
         if !is_list_or_watch {
             return self.inner.oneshot(request).await.map_err(Into::into);
         }
 
-        let retries = if has_param("continue=") { RETRIES } else { 0 };
+        let is_later_page = has_parameter(&request, "continue=");
+        let retries = if is_later_page { RETRIES } else { 0 };
         let mut backoff = DefaultBackoff::default().take(retries);
         let (head, _) = request.into_parts();
         let path = head.uri.path();
@@ -94,6 +93,12 @@ where
         let mut times = self.not_before.lock().unwrap_or_else(PoisonError::into_inner);
         times.insert(path.to_owned(), Instant::now() + wait);
     }
+}
+
+/// Whether a parameter of the request's query starts with `prefix`.
+fn has_parameter(request: &Request<Body>, prefix: &str) -> bool {
+    let query = request.uri().query().unwrap_or_default();
+    query.split('&').any(|parameter| parameter.starts_with(prefix))
 }
 
 impl<S, B> Service<Request<Body>> for RetryLists<S>

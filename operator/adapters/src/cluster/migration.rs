@@ -15,7 +15,7 @@ use kube::{
 
 use super::{
     WriteError,
-    send::{REQUEST_TIMEOUT, Sender, path},
+    send::{ApiSender, REQUEST_TIMEOUT, request_builder},
 };
 use crate::Clock;
 
@@ -34,25 +34,22 @@ pub async fn read_migration(
     query: &Query,
     prefix: &AnnotationPrefix,
 ) -> Result<Found, String> {
-    let sender = Sender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
+    let sender = ApiSender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
     let reader = MigrationReader { sender, namespace, prefix };
     reader.read(query).await.map_err(|error| error_chain(&error))
 }
 
 struct MigrationReader<'a> {
-    sender: Sender,
+    sender: ApiSender,
     namespace: &'a str,
     prefix: &'a AnnotationPrefix,
 }
 
 impl MigrationReader<'_> {
     async fn read(&self, query: &Query) -> Result<Found, WriteError> {
-        let Self { sender, namespace, prefix } = self;
-        let Some(object) = sender.get_opt::<slim::Job>(namespace, &query.job).await? else {
-            let Some(name) = &query.template else { return Ok(Found::default()) };
-            let template = sender.get_opt::<slim::CronJob>(namespace, name).await?;
-            let template = template.map(|template| Template::of(&template, prefix));
-            return Ok(Found { job: None, template, earlier: self.earlier_pod(&query.job).await? });
+        let Some(object) = self.sender.get_opt::<slim::Job>(self.namespace, &query.job).await?
+        else {
+            return self.read_template(query).await;
         };
 
         let mut job = Job::of(&object);
@@ -68,11 +65,20 @@ impl MigrationReader<'_> {
         Ok(Found { job: Some(job), template: None, earlier })
     }
 
+    /// Reads what is needed to create a Job that does not exist yet.
+    async fn read_template(&self, query: &Query) -> Result<Found, WriteError> {
+        let Some(name) = &query.template else { return Ok(Found::default()) };
+        let cron_job = self.sender.get_opt::<slim::CronJob>(self.namespace, name).await?;
+        let template = cron_job.map(|cron_job| Template::of(&cron_job, self.prefix));
+        let earlier = self.earlier_pod(&query.job).await?;
+        Ok(Found { job: None, template, earlier })
+    }
+
     /// Adds what the Job's pods show and, if no pod is active, what its events show.
     async fn with_details(&self, object: &slim::Job, uid: &str) -> Result<Job, WriteError> {
         let selector = format!("batch.kubernetes.io/controller-uid={uid}");
         let params = ListParams::default().labels(&selector).limit(MAX_PODS);
-        let request = path::<Pod>(self.namespace).list(&params);
+        let request = request_builder::<Pod>(self.namespace).list(&params);
         let pods: ObjectList<Pod> = self.sender.send("list a Job's pods", request).await?;
         let job = Job::with_pods(object, &pods.items, self.prefix);
         if object.status.active > 0 {
@@ -80,10 +86,11 @@ impl MigrationReader<'_> {
         }
 
         let params = ListParams::default().fields(&format!("regarding.uid={uid}"));
-        let request = path::<Event>(self.namespace).list(&params);
+        let request = request_builder::<Event>(self.namespace).list(&params);
         let events = self.sender.send::<ObjectList<Event>>("list a Job's events", request).await;
-        // A Role that was written by hand may not allow this.
-        Ok(job.with_events(&events.map(|list| list.items).unwrap_or_default()))
+        // A Role that was written by hand may not allow this list, so a failure is ignored.
+        let events = events.map(|list| list.items).unwrap_or_default();
+        Ok(job.with_events(&events))
     }
 
     /// Looks for an unfinished pod of an earlier migration, which must not run beside `job`.
@@ -92,7 +99,7 @@ impl MigrationReader<'_> {
         let mut params =
             ListParams::default().labels(JOB_LABEL).fields(unfinished).limit(PAGE_SIZE);
         loop {
-            let request = path::<Pod>(self.namespace).list_metadata(&params);
+            let request = request_builder::<Pod>(self.namespace).list_metadata(&params);
             let page: ObjectList<PartialObjectMeta<Pod>> =
                 self.sender.send("list the pods of earlier migrations", request).await?;
             let earlier = EarlierPod::among(job, page.items.iter().map(|pod| &pod.metadata));

@@ -16,6 +16,7 @@
 //! because of an object's content.
 
 mod analysis;
+mod analysis_templates;
 mod client;
 mod clock;
 mod error;
@@ -37,7 +38,8 @@ pub mod watch;
 mod write;
 
 pub use self::{
-    analysis::{AnalysisRun, TemplatesUnknown, analysis_templates},
+    analysis::AnalysisRun,
+    analysis_templates::{TemplatesUnknown, analysis_templates},
     client::{client, over, transport},
     clock::{JumpGuard, ServerClock},
     error::{Class, WriteError},

@@ -10,28 +10,29 @@ use kube::{
 
 use super::{
     WriteError,
-    send::{REQUEST_TIMEOUT, Sender, workload_path},
+    send::{ApiSender, REQUEST_TIMEOUT, workload_request_builder},
 };
 use crate::Clock;
 
 /// Reads from the API server, for decisions that must not rest on a stale cache.
 #[derive(Debug, Clone)]
 pub struct Reader {
-    pub(super) sender: Sender,
+    pub(super) sender: ApiSender,
 }
 
 impl Reader {
     pub fn new(client: Client, clock: Clock) -> Self {
-        Self { sender: Sender::new(client, clock, REQUEST_TIMEOUT) }
+        Self { sender: ApiSender::new(client, clock, REQUEST_TIMEOUT) }
     }
 
+    /// Returns `None` if the workload does not exist.
     pub async fn workload(
         &self,
         kind: WorkloadKind,
         namespace: &str,
         name: &str,
     ) -> Result<Option<WorkloadObject>, WriteError> {
-        let request = workload_path(kind, namespace).get(name, &GetParams::default());
+        let request = workload_request_builder(kind, namespace).get(name, &GetParams::default());
         self.sender.send_opt(&format!("read {kind} {namespace}/{name}"), request).await
     }
 
@@ -42,9 +43,10 @@ impl Reader {
         namespace: &str,
         page: &ListParams,
     ) -> Result<ObjectList<WorkloadObject>, WriteError> {
-        let attempt = format!("list {} in {namespace}", kind.plural());
-        let request = workload_path(kind, namespace).list(page);
-        let mut list: ObjectList<WorkloadObject> = self.sender.send(&attempt, request).await?;
+        let operation = format!("list {} in {namespace}", kind.plural());
+        let request = workload_request_builder(kind, namespace).list(page);
+        let mut list: ObjectList<WorkloadObject> = self.sender.send(&operation, request).await?;
+
         // The items of a list do not name their kind.
         for workload in &mut list.items {
             workload.kind = kind;
@@ -52,6 +54,7 @@ impl Reader {
         Ok(list)
     }
 
+    /// Returns `None` if the Release does not exist.
     pub async fn release(
         &self,
         namespace: &str,
@@ -59,9 +62,11 @@ impl Reader {
     ) -> Result<Option<Release>, WriteError> {
         // The operator may list Releases, but not get them.
         let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
-        Ok(self.sender.list(namespace, &by_name).await?.items.pop())
+        let mut list = self.sender.list(namespace, &by_name).await?;
+        Ok(list.items.pop())
     }
 
+    /// Lists the Rollbacks of a target.
     pub async fn rollbacks(
         &self,
         namespace: &str,

@@ -13,7 +13,7 @@ use kube::{
 
 use super::{
     WriteError,
-    send::{REQUEST_TIMEOUT, Sender},
+    send::{ApiSender, REQUEST_TIMEOUT},
 };
 use crate::clock::Clock;
 
@@ -51,13 +51,13 @@ fn describe_version(found: Option<u32>) -> String {
 /// # Errors
 /// The first [`SchemaProblem`].
 pub async fn check_crds(client: &Client, prefix: &AnnotationPrefix) -> Result<(), SchemaProblem> {
-    let sender = Sender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
+    let sender = ApiSender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
     for name in crd::names().map(str::to_owned) {
-        let request = Request::new(CustomResourceDefinition::url_path(&(), None));
-        let request = request.get_metadata(&name, &GetParams::default());
-        let attempt = format!("read CustomResourceDefinition {name}");
+        let crds = Request::new(CustomResourceDefinition::url_path(&(), None));
+        let request = crds.get_metadata(&name, &GetParams::default());
+        let operation = format!("read CustomResourceDefinition {name}");
 
-        match sender.send_opt::<PartialObjectMeta>(&attempt, request).await {
+        match sender.send_opt::<PartialObjectMeta>(&operation, request).await {
             Ok(Some(crd)) => {
                 let version = crd::schema_version_in(&crd.metadata, prefix);
                 if version.is_none_or(|version| version < SCHEMA_VERSION) {
@@ -78,14 +78,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cluster::fake::{Answer, Server};
+    use crate::cluster::fake::{Scripted, Server};
 
     fn prefix() -> AnnotationPrefix {
         "example.com".parse().unwrap()
     }
 
     /// Responds with all CRDs, and gives the last one the schema version `last`.
-    fn answers(last: Option<&str>) -> Vec<Answer> {
+    fn answers(last: Option<&str>) -> Vec<Scripted> {
         let mut crds = crd::all(&prefix());
         let annotations = crds.last_mut().unwrap().metadata.annotations.as_mut().unwrap();
         let key = prefix().key(AnnotationKey::Schema);
@@ -93,10 +93,10 @@ mod tests {
             Some(version) => annotations.insert(key, version.to_owned()),
             None => annotations.remove(&key),
         };
-        crds.iter().map(|crd| Answer::ok(&serde_json::to_value(crd).unwrap())).collect()
+        crds.iter().map(|crd| Scripted::ok(&serde_json::to_value(crd).unwrap())).collect()
     }
 
-    async fn check(answers: Vec<Answer>) -> Result<(), String> {
+    async fn check(answers: Vec<Scripted>) -> Result<(), String> {
         let server = Server::answering(answers);
         check_crds(&server.client(), &prefix()).await.map_err(|problem| problem.to_string())
     }
@@ -125,7 +125,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_missing_crd_is_named() {
-        let missing = Answer::refusal(404, "NotFound", "", json!({ "name": "x" }));
+        let missing = Scripted::refusal(404, "NotFound", "", json!({ "name": "x" }));
         let problem = check(vec![missing]).await.unwrap_err();
         let name = "the CustomResourceDefinition releases.belay.dev is not in the cluster: ";
         assert_eq!(problem, format!("{name}{ADVICE}"));
@@ -133,7 +133,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_failed_read_is_not_a_missing_crd() {
-        let unavailable = Answer::refusal(503, "ServiceUnavailable", "later", json!({}));
+        let unavailable = Scripted::refusal(503, "ServiceUnavailable", "later", json!({}));
         let server = Server::answering([unavailable]);
         let problem = check_crds(&server.client(), &prefix()).await.unwrap_err();
         assert!(matches!(problem, SchemaProblem::Unread { .. }), "{problem}");

@@ -5,7 +5,7 @@ use kube::Client;
 
 use super::{
     Class,
-    send::{Namespaced, REQUEST_TIMEOUT, Sender},
+    send::{ApiSender, Namespaced, REQUEST_TIMEOUT},
 };
 use crate::{
     clock::Clock,
@@ -41,18 +41,13 @@ pub async fn keyring(
     pull_secrets: &[String],
     service_account: &str,
 ) -> Result<Keyring, SecretsError> {
-    let sender = Sender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
+    let sender = ApiSender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
     let named = pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
     let pod = PodSpec { image_pull_secrets: Some(named.collect()), ..PodSpec::default() };
 
-    let account: Option<ServiceAccount> = if Keyring::secret_names(&pod, None).is_empty() {
-        let name = if service_account.is_empty() { "default" } else { service_account };
-        match get(&sender, namespace, name).await {
-            // A namespace that does not let the operator read ServiceAccounts can still use public
-            // images.
-            Err(SecretsError::Unread { why: NO_PERMISSION, .. }) => None,
-            read => read?,
-        }
+    let names_no_secrets = Keyring::secret_names(&pod, None).is_empty();
+    let account = if names_no_secrets {
+        get_service_account(&sender, namespace, service_account).await?
     } else {
         None
     };
@@ -67,8 +62,22 @@ pub async fn keyring(
     Ok(Keyring::new(secrets))
 }
 
+async fn get_service_account(
+    sender: &ApiSender,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<ServiceAccount>, SecretsError> {
+    let name = if name.is_empty() { "default" } else { name };
+    match get(sender, namespace, name).await {
+        // A namespace that does not let the operator read ServiceAccounts can still use public
+        // images.
+        Err(SecretsError::Unread { why: NO_PERMISSION, .. }) => Ok(None),
+        result => result,
+    }
+}
+
 async fn get<K: Namespaced>(
-    sender: &Sender,
+    sender: &ApiSender,
     namespace: &str,
     name: &str,
 ) -> Result<Option<K>, SecretsError> {
@@ -90,7 +99,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        cluster::fake::{Answer, Server},
+        cluster::fake::{Scripted, Server},
         registry::Image,
     };
 
@@ -106,12 +115,12 @@ mod tests {
         })
     }
 
-    fn missing() -> Answer {
-        Answer::refusal(404, "NotFound", "not found", json!({ "name": "x" }))
+    fn missing() -> Scripted {
+        Scripted::refusal(404, "NotFound", "not found", json!({ "name": "x" }))
     }
 
     async fn read(
-        answers: Vec<Answer>,
+        answers: Vec<Scripted>,
         named: &[&str],
         account: &str,
     ) -> (Result<Keyring, SecretsError>, Vec<String>) {
@@ -132,9 +141,9 @@ mod tests {
     #[tokio::test]
     async fn pull_secrets_are_read_in_order_and_missing_ones_are_skipped() {
         let answers = vec![
-            Answer::ok(&secret("a", "r.example")),
+            Scripted::ok(&secret("a", "r.example")),
             missing(),
-            Answer::ok(&secret("c", "r.example")),
+            Scripted::ok(&secret("c", "r.example")),
         ];
         let (keyring, requests) = read(answers, &["a", "b", "", "c"], "robot").await;
         assert_eq!(requests, ["secrets/a", "secrets/b", "secrets/c"]);
@@ -150,7 +159,7 @@ mod tests {
         #[case] path: &str,
     ) {
         let account_object = json!({ "imagePullSecrets": [{ "name": "a" }] });
-        let answers = vec![Answer::ok(&account_object), Answer::ok(&secret("a", "r.example"))];
+        let answers = vec![Scripted::ok(&account_object), Scripted::ok(&secret("a", "r.example"))];
         let (keyring, requests) = read(answers, &[], account).await;
         assert_eq!(requests, [path, "secrets/a"]);
         assert_eq!(secrets_for(&keyring.unwrap(), "r.example/web:1"), ["a"]);
@@ -158,9 +167,9 @@ mod tests {
 
     #[rstest]
     #[case::missing(missing())]
-    #[case::not_granted(Answer::refusal(403, "Forbidden", "forbidden", json!({ "name": "robot" })))]
+    #[case::not_granted(Scripted::refusal(403, "Forbidden", "no", json!({ "name": "robot" })))]
     #[tokio::test]
-    async fn the_keyring_is_empty_without_a_readable_service_account(#[case] answer: Answer) {
+    async fn the_keyring_is_empty_without_a_readable_service_account(#[case] answer: Scripted) {
         let (keyring, requests) = read(vec![answer], &[], "robot").await;
         assert_eq!(requests.len(), 1);
         assert!(secrets_for(&keyring.unwrap(), "r.example/web:1").is_empty());
@@ -168,25 +177,25 @@ mod tests {
 
     #[rstest]
     #[case::forbidden(
-        Answer::refusal(403, "Forbidden", "secrets \"a\" is forbidden", json!({ "name": "a" })),
+        Scripted::refusal(403, "Forbidden", "secrets \"a\" is forbidden", json!({ "name": "a" })),
         "read Secret shop/a: the operator lacks the permission, which a RoleBinding to its role \
          pull-secrets grants"
     )]
     #[case::unavailable(
-        Answer::refusal(503, "", "", json!({})),
+        Scripted::refusal(503, "", "", json!({})),
         "read Secret shop/a: unavailable"
     )]
     #[case::no_secret(
-        Answer::Of(200, Vec::new(), r#"{"data":{"x":"hunter2!"}}"#.to_owned()),
+        Scripted::Response(200, Vec::new(), r#"{"data":{"x":"hunter2!"}}"#.to_owned()),
         "read Secret shop/a: unreadable"
     )]
-    #[case::no_pull_secret(Answer::ok(&content("a", "hunter2")), "use Secret shop/a")]
+    #[case::no_pull_secret(Scripted::ok(&content("a", "hunter2")), "use Secret shop/a")]
     #[tokio::test]
     async fn an_unreadable_secret_is_an_error_that_does_not_quote_it(
-        #[case] answer: Answer,
+        #[case] answer: Scripted,
         #[case] expected: &str,
     ) {
-        let answers = vec![answer, Answer::ok(&secret("b", "r.example"))];
+        let answers = vec![answer, Scripted::ok(&secret("b", "r.example"))];
         let (keyring, requests) = read(answers, &["a", "b"], "robot").await;
         let error = keyring.unwrap_err();
         assert_eq!(error.to_string(), expected);

@@ -17,7 +17,7 @@ use kube::{
     client::Body,
     core::{ObjectList, Status, request, response::StatusCause},
 };
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::error::{Cause, Class, WriteError};
 use crate::{
@@ -40,52 +40,60 @@ pub(super) trait Namespaced:
 
 impl<K: Resource<DynamicType = (), Scope = Scope> + DeserializeOwned> Namespaced for K {}
 
+/// A request from kube's request builder, which may have failed to build it.
+type BuiltRequest = Result<Request<Vec<u8>>, request::Error>;
+
 /// Describes an operation for an error: `write the status of Release shop/web-1234567`.
-pub(super) fn attempt<K: Namespaced>(action: &str, namespace: &str, name: &str) -> String {
-    format!("{action} {} {namespace}/{name}", K::kind(&()))
+pub(super) fn describe_operation<K: Namespaced>(verb: &str, namespace: &str, name: &str) -> String {
+    format!("{verb} {} {namespace}/{name}", K::kind(&()))
 }
 
-pub(super) fn path<K: Namespaced>(namespace: &str) -> request::Request {
+/// Returns a builder of requests about the objects of kind `K` in a namespace.
+pub(super) fn request_builder<K: Namespaced>(namespace: &str) -> request::Request {
     request::Request::new(K::url_path(&(), Some(namespace)))
 }
 
-pub(super) fn workload_path(kind: WorkloadKind, namespace: &str) -> request::Request {
+/// Like [`request_builder`], for a kind of workload that is known only at run time.
+pub(super) fn workload_request_builder(kind: WorkloadKind, namespace: &str) -> request::Request {
     let version = kind.api_version();
     request::Request::new(format!("/apis/{version}/namespaces/{namespace}/{}", kind.plural()))
 }
 
+pub(super) fn json_body(operation: &str, object: &impl Serialize) -> Result<Vec<u8>, WriteError> {
+    serde_json::to_vec(object).map_err(|error| WriteError::unsendable(operation, error))
+}
+
 /// Sends requests with a timeout.
 #[derive(Clone)]
-pub(super) struct Sender {
+pub(super) struct ApiSender {
     client: Client,
     clock: Clock,
     timeout: Duration,
 }
 
-impl fmt::Debug for Sender {
+impl fmt::Debug for ApiSender {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sender").field("timeout", &self.timeout).finish_non_exhaustive()
+        f.debug_struct("ApiSender").field("timeout", &self.timeout).finish_non_exhaustive()
     }
 }
 
-impl Sender {
+impl ApiSender {
     pub(super) fn new(client: Client, clock: Clock, timeout: Duration) -> Self {
         Self { client, clock, timeout }
     }
 
-    /// Sends a request. `attempt` names the operation and the object, for errors.
+    /// Sends a request. `operation` describes it in errors.
     pub(super) async fn send<T: DeserializeOwned>(
         &self,
-        attempt: &str,
-        request: Result<Request<Vec<u8>>, request::Error>,
+        operation: &str,
+        request: BuiltRequest,
     ) -> Result<T, WriteError> {
-        let request =
-            request.map_err(|error| WriteError::unsendable(attempt, error))?.map(Body::from);
-        let exchange = self.exchange(attempt, request);
-        match tokio::time::timeout(self.timeout, exchange).await {
+        let request = request.map_err(|error| WriteError::unsendable(operation, error))?;
+        let response = self.send_and_parse(operation, request.map(Body::from));
+        match tokio::time::timeout(self.timeout, response).await {
             Ok(result) => result,
             Err(_) => {
-                Err(WriteError::new(attempt, Class::Transient, Cause::Deadline(self.timeout)))
+                Err(WriteError::new(operation, Class::Transient, Cause::Deadline(self.timeout)))
             }
         }
     }
@@ -93,11 +101,11 @@ impl Sender {
     /// Like `send`, but returns `None` for 404.
     pub(super) async fn send_opt<T: DeserializeOwned>(
         &self,
-        attempt: &str,
-        request: Result<Request<Vec<u8>>, request::Error>,
+        operation: &str,
+        request: BuiltRequest,
     ) -> Result<Option<T>, WriteError> {
-        match self.send(attempt, request).await {
-            Err(error) if error.status().is_some_and(|status| status.code == 404) => Ok(None),
+        match self.send(operation, request).await {
+            Err(error) if error.is_not_found() => Ok(None),
             result => result.map(Some),
         }
     }
@@ -108,8 +116,8 @@ impl Sender {
         namespace: &str,
         name: &str,
     ) -> Result<Option<K>, WriteError> {
-        let request = path::<K>(namespace).get(name, &GetParams::default());
-        self.send_opt(&attempt::<K>("read", namespace, name), request).await
+        let request = request_builder::<K>(namespace).get(name, &GetParams::default());
+        self.send_opt(&describe_operation::<K>("read", namespace, name), request).await
     }
 
     /// Lists namespaced objects. Without a resourceVersion in `params`, the answer is current.
@@ -118,22 +126,22 @@ impl Sender {
         namespace: &str,
         params: &ListParams,
     ) -> Result<ObjectList<K>, WriteError> {
-        let attempt = format!("list {} in {namespace}", K::plural(&()));
-        self.send(&attempt, path::<K>(namespace).list(params)).await
+        let operation = format!("list {} in {namespace}", K::plural(&()));
+        self.send(&operation, request_builder::<K>(namespace).list(params)).await
     }
 
-    async fn exchange<T: DeserializeOwned>(
+    async fn send_and_parse<T: DeserializeOwned>(
         &self,
-        attempt: &str,
+        operation: &str,
         request: Request<Body>,
     ) -> Result<T, WriteError> {
         let transport_error =
-            |error| WriteError::new(attempt, Class::Transient, Cause::Transport(error));
+            |error| WriteError::new(operation, Class::Transient, Cause::Transport(error));
         let response = self.client.send(request).await.map_err(transport_error)?;
         let (head, body) = response.into_parts();
         let body = body.collect().await.map_err(transport_error)?.to_bytes();
         if !head.status.is_success() {
-            return Err(self.refusal(attempt, &head, &body));
+            return Err(self.classify_response(operation, &head, &body));
         }
 
         // kube also parses from text, not bytes. Doing the same compiles only one parser for each
@@ -141,30 +149,34 @@ impl Sender {
         str::from_utf8(&body)
             .map_err(serde::de::Error::custom)
             .and_then(serde_json::from_str)
-            .map_err(|error| WriteError::new(attempt, Class::Bug, Cause::Unreadable(error)))
+            .map_err(|error| WriteError::new(operation, Class::Bug, Cause::Unreadable(error)))
     }
 
     /// Turns an error response into an error of the right class.
-    fn refusal(&self, attempt: &str, head: &Parts, body: &[u8]) -> WriteError {
+    fn classify_response(&self, operation: &str, head: &Parts, body: &[u8]) -> WriteError {
         let now = retry_after::date(&head.headers).unwrap_or_else(|| self.clock.now());
-        let mut status = read_status(body);
+        let mut status = parse_status(body);
         status.code = head.status.as_u16();
 
-        let seconds = status.details.as_ref().map_or(0, |details| details.retry_after_seconds);
-        let wait_in_body = (seconds > 0).then(|| Duration::from_secs(seconds.into()));
-        let requested_wait = retry_after::in_headers(&head.headers, now).or(wait_in_body);
+        let requested_wait =
+            retry_after::in_headers(&head.headers, now).or_else(|| wait_in_body(&status));
 
         let class = class_of(&status, requested_wait, now);
-        WriteError::new(attempt, class, Cause::Refused(Box::new(status)))
+        WriteError::new(operation, class, Cause::Refused(Box::new(status)))
     }
 }
 
 /// Parses an error body as a `Status`. Any other text, such as a proxy's, becomes the message.
-fn read_status(body: &[u8]) -> Status {
+fn parse_status(body: &[u8]) -> Status {
     serde_json::from_slice(body).unwrap_or_else(|_| {
         let text = String::from_utf8_lossy(body);
         Status::failure(&limits::clip(text.trim(), MAX_MESSAGE), "")
     })
+}
+
+fn wait_in_body(status: &Status) -> Option<Duration> {
+    let seconds = status.details.as_ref()?.retry_after_seconds;
+    if seconds > 0 { Some(Duration::from_secs(seconds.into())) } else { None }
 }
 
 /// Classifies an error response. `requested_wait` is the delay that the API server asked for.
@@ -176,10 +188,8 @@ fn class_of(status: &Status, requested_wait: Option<Duration>, now: Timestamp) -
         // A 401 can mean that the token is being rotated. It is reloaded once a minute.
         (401 | 408 | 500.., _) => Class::Transient,
         _ if namespace_is_gone(status) => Class::Gone,
-        // A 404 that names no object means that a CRD is missing, which may be temporary.
-        (404, _) if status.details.as_ref().is_none_or(|details| details.name.is_empty()) => {
-            Class::Transient
-        }
+        // The CRD is missing, which may be temporary.
+        (404, _) if !names_an_object(status) => Class::Transient,
         (404 | 409 | 410, _) => Class::Conflict,
         // The object was deleted and recreated under the same name.
         (422, _) if causes(status).iter().any(|cause| cause.field == "metadata.uid") => {
@@ -188,6 +198,12 @@ fn class_of(status: &Status, requested_wait: Option<Duration>, now: Timestamp) -
         (403, _) => Class::Denied,
         _ => Class::Invalid,
     }
+}
+
+/// Whether an error is about one object. A 404 that names none means that the kind's CRD is not
+/// installed.
+pub(super) fn names_an_object(status: &Status) -> bool {
+    status.details.as_ref().is_some_and(|details| !details.name.is_empty())
 }
 
 fn namespace_is_gone(status: &Status) -> bool {
@@ -204,9 +220,7 @@ pub(super) fn causes(status: &Status) -> &[StatusCause] {
 
 /// Makes the API server reject unknown fields instead of dropping them. kube's request builder
 /// offers this only for patches.
-pub(super) fn strict(
-    request: Result<Request<Vec<u8>>, request::Error>,
-) -> Result<Request<Vec<u8>>, request::Error> {
+pub(super) fn with_strict_validation(request: BuiltRequest) -> BuiltRequest {
     let mut request = request?;
     let uri = request.uri().to_string();
     let separator = match uri.rsplit_once('?') {
@@ -227,7 +241,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::cluster::fake::{Answer, Server, refusal};
+    use crate::cluster::fake::{Scripted, Server, refusal};
 
     const NOW: &str = "2026-03-01T12:00:00Z";
 
@@ -235,9 +249,9 @@ mod tests {
         NOW.parse().unwrap()
     }
 
-    async fn send(answer: Answer) -> Result<Value, WriteError> {
+    async fn send(answer: Scripted) -> Result<Value, WriteError> {
         let server = Server::answering([answer]);
-        let sender = Sender::new(server.client(), Clock::of(now), Duration::from_secs(40));
+        let sender = ApiSender::new(server.client(), Clock::of(now), Duration::from_secs(40));
         let request = request::Request::new("/a").get("b", &GetParams::default());
         sender.send("read b", request).await
     }
@@ -292,7 +306,7 @@ mod tests {
         #[case] class: Class,
         #[case] category: &str,
     ) {
-        let error = send(Answer::refusal(code, reason, "says why", details)).await.unwrap_err();
+        let error = send(Scripted::refusal(code, reason, "says why", details)).await.unwrap_err();
         assert_eq!((error.class(), error.category()), (class, category));
         assert_eq!(error.to_string(), "read b");
         let source = error.source().unwrap().to_string();
@@ -309,7 +323,8 @@ mod tests {
         #[case] wait: &str,
         #[case] class: Class,
     ) {
-        let answer = Answer::Of(code, Vec::new(), text.to_owned()).with("retry-after", wait);
+        let answer =
+            Scripted::Response(code, Vec::new(), text.to_owned()).with_header("retry-after", wait);
         let error = send(answer).await.unwrap_err();
         assert_eq!(error.class(), class);
         assert!(error.source().unwrap().to_string().contains(text));
@@ -318,15 +333,15 @@ mod tests {
     #[tokio::test]
     async fn the_wait_counts_from_the_date_of_the_answer() {
         let answer =
-            Answer::refusal(429, "TooManyRequests", "", json!({ "retryAfterSeconds": 10 }))
-                .with("date", "Sun, 01 Mar 2026 13:00:00 GMT");
+            Scripted::refusal(429, "TooManyRequests", "", json!({ "retryAfterSeconds": 10 }))
+                .with_header("date", "Sun, 01 Mar 2026 13:00:00 GMT");
         let until = "2026-03-01T13:00:10Z".parse().unwrap();
         assert_eq!(send(answer).await.unwrap_err().class(), Class::Throttled { until });
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_call_without_an_answer_ends_at_its_deadline() {
-        let error = send(Answer::Silence).await.unwrap_err();
+        let error = send(Scripted::Silence).await.unwrap_err();
         assert_eq!((error.class(), error.category()), (Class::Transient, "deadline"));
         assert_eq!(error.source().unwrap().to_string(), "no whole answer within 40 s");
     }
@@ -339,7 +354,7 @@ mod tests {
             ))
         };
         let client = Client::new(tower::service_fn(broken), "default");
-        let sender = Sender::new(client, Clock::of(now), Duration::from_secs(40));
+        let sender = ApiSender::new(client, Clock::of(now), Duration::from_secs(40));
         let request = request::Request::new("/a").get("b", &GetParams::default());
         let error = sender.send::<Value>("read b", request).await.unwrap_err();
         assert_eq!((error.class(), error.category()), (Class::Transient, "transport"));
@@ -347,14 +362,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_response_that_is_not_json_is_a_bug() {
-        let error = send(Answer::Of(200, Vec::new(), "no".to_owned())).await.unwrap_err();
+        let error = send(Scripted::Response(200, Vec::new(), "no".to_owned())).await.unwrap_err();
         assert_eq!((error.class(), error.category()), (Class::Bug, "unreadable"));
     }
 
     #[tokio::test]
     async fn a_request_that_cannot_be_built_is_a_bug() {
         let server = Server::default();
-        let sender = Sender::new(server.client(), Clock::of(now), Duration::from_secs(40));
+        let sender = ApiSender::new(server.client(), Clock::of(now), Duration::from_secs(40));
         let request = request::Request::new("/a").get("", &GetParams::default());
         let error = sender.send::<Value>("read nothing", request).await.unwrap_err();
         assert_eq!((error.class(), error.category()), (Class::Bug, "bug"));
@@ -367,15 +382,15 @@ mod tests {
     #[case("/a/b?dryRun=All", "/a/b?dryRun=All&fieldValidation=Strict")]
     fn strict_validation_is_added_to_any_query(#[case] uri: &str, #[case] expected: &str) {
         let request = Request::put(uri).body(Vec::new()).unwrap();
-        assert_eq!(strict(Ok(request)).unwrap().uri().to_string(), expected);
+        assert_eq!(with_strict_validation(Ok(request)).unwrap().uri().to_string(), expected);
     }
 
     #[test]
     fn an_error_body_is_kept_but_truncated() {
-        let status = read_status(refusal(409, "Conflict", "m", json!({})).to_string().as_bytes());
+        let status = parse_status(refusal(409, "Conflict", "m", json!({})).to_string().as_bytes());
         assert_eq!((status.reason.as_str(), status.message.as_str()), ("Conflict", "m"));
         let endless = "x".repeat(5000);
-        assert_eq!(read_status(endless.as_bytes()).message.chars().count(), MAX_MESSAGE);
-        assert_eq!(read_status(&[0xff, 0xfe]).message, "\u{fffd}\u{fffd}");
+        assert_eq!(parse_status(endless.as_bytes()).message.chars().count(), MAX_MESSAGE);
+        assert_eq!(parse_status(&[0xff, 0xfe]).message, "\u{fffd}\u{fffd}");
     }
 }

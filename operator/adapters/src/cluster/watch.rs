@@ -13,8 +13,8 @@ use kube::{
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-/// The server ends each watch after this time, which tells a quiet watch from a dead one. If kube
-/// hears nothing for five seconds more, it closes the connection and resumes on another.
+/// The server ends each watch after this time, so that a quiet watch can be told from a dead
+/// connection. If kube hears nothing for five seconds more, it resumes on a new connection.
 const WATCH_SECONDS: u32 = 45;
 
 /// A set of `(namespace, name)` pairs.
@@ -58,7 +58,9 @@ where
             if matches!(event, Ok(Event::Apply(_) | Event::Delete(_))) {
                 backoff.reset();
             }
-            if listed.is_empty() && matches!(event, Ok(Event::InitApply(_) | Event::InitDone)) {
+            let is_first_page =
+                listed.is_empty() && matches!(event, Ok(Event::InitApply(_) | Event::InitDone));
+            if is_first_page {
                 cache.list_started();
             }
 
@@ -98,7 +100,7 @@ mod tests {
     use super::*;
     use crate::cluster::{
         ServerClock,
-        fake::{Answer, Server},
+        fake::{Scripted, Server},
         over,
     };
 
@@ -116,22 +118,22 @@ mod tests {
         }
     }
 
-    fn page(name: &str, next: &str) -> Answer {
+    fn page(name: &str, next: &str) -> Scripted {
         let metadata = json!({ "resourceVersion": "1", "continue": next });
-        Answer::ok(&json!({ "metadata": metadata, "items": [{ "metadata": { "name": name } }] }))
+        Scripted::ok(&json!({ "metadata": metadata, "items": [{ "metadata": { "name": name } }] }))
     }
 
-    fn refused(status: u16, retry_after: Option<&str>) -> Answer {
-        let answer = Answer::Of(status, Vec::new(), "try again later".to_owned());
+    fn refused(status: u16, retry_after: Option<&str>) -> Scripted {
+        let answer = Scripted::Response(status, Vec::new(), "try again later".to_owned());
         match retry_after {
-            Some(wait) => answer.with("retry-after", wait),
+            Some(wait) => answer.with_header("retry-after", wait),
             None => answer,
         }
     }
 
     /// Watches for `seconds` of virtual time. Returns the requests and the number of listed
     /// objects.
-    async fn watched(answers: Vec<Answer>, seconds: u64) -> (Vec<&'static str>, usize) {
+    async fn watched(answers: Vec<Scripted>, seconds: u64) -> (Vec<&'static str>, usize) {
         let server = Server::answering(answers);
         let served = server.clone();
         let send = tower::service_fn(move |request| served.clone().serve(request));

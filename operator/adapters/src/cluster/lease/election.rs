@@ -15,7 +15,6 @@ use k8s_openapi::{
 use kube::{
     Client,
     api::{ObjectMeta, PostParams},
-    core::request,
 };
 use tokio::{
     sync::{oneshot, watch},
@@ -23,12 +22,15 @@ use tokio::{
     time::Instant,
 };
 
-use super::{Leadership, Role};
+use super::{
+    Leadership, Role,
+    fields::{duration, holder},
+};
 use crate::{
     clock::Clock,
     cluster::{
         WriteError,
-        send::{Sender, path},
+        send::{ApiSender, describe_operation, json_body, request_builder},
     },
 };
 
@@ -47,6 +49,12 @@ pub struct LeaseSettings {
     pub annotations: BTreeMap<String, String>,
 }
 
+impl LeaseSettings {
+    fn renew_interval(&self) -> Duration {
+        self.duration / 3
+    }
+}
+
 /// A running leader election. Dropping it leaves the Lease to expire.
 #[derive(Debug)]
 pub struct Election {
@@ -60,7 +68,7 @@ impl Election {
     pub fn start(client: Client, clock: Clock, settings: LeaseSettings) -> Self {
         let (role, role_receiver) = watch::channel(Role::Unknown);
         let (stop, stopped) = oneshot::channel();
-        let sender = Sender::new(client, clock.clone(), settings.duration / 3);
+        let sender = ApiSender::new(client, clock.clone(), settings.renew_interval());
         let candidate = Candidate { sender, clock, settings, role, other_holder: None };
 
         let mut task = JoinSet::new();
@@ -68,6 +76,7 @@ impl Election {
         Self { leadership: Leadership(role_receiver), stop, task }
     }
 
+    /// Returns a handle that tells whether this process leads.
     pub fn lead(&self) -> Leadership {
         self.leadership.clone()
     }
@@ -85,7 +94,7 @@ impl Election {
 
 /// The task that takes part in the election for this process.
 struct Candidate {
-    sender: Sender,
+    sender: ApiSender,
     clock: Clock,
     settings: LeaseSettings,
     role: watch::Sender<Role>,
@@ -103,11 +112,11 @@ impl Candidate {
     async fn run(mut self, mut stopped: oneshot::Receiver<()>) -> Result<(), WriteError> {
         loop {
             let started = Instant::now();
-            let renew_interval = self.settings.duration / 3;
+            let renew_interval = self.settings.renew_interval();
             let mut wait = LEASE_RETRY.min(renew_interval);
 
             // Never cancel a renewal: it could reach the server after the Lease is released.
-            match self.campaign().await {
+            match self.acquire_or_renew().await {
                 Ok(role) => {
                     self.role.send_replace(role.clone());
                     match role {
@@ -132,42 +141,29 @@ impl Candidate {
 
     /// Removes this process from the Lease, if it is the holder.
     async fn release(&self) -> Result<(), WriteError> {
-        match self.read().await?.and_then(|lease| released(lease, &self.settings)) {
-            Some(lease) => self.write(&lease).await,
+        let Some(lease) = self.read().await? else { return Ok(()) };
+        match without_holder(lease, &self.settings) {
+            Some(released) => self.write(&released).await,
             None => Ok(()),
         }
     }
 
     /// Reads the Lease, and acquires or renews it unless another holder's term is still running.
-    async fn campaign(&mut self) -> Result<Role, WriteError> {
-        let metadata =
-            ObjectMeta { name: Some(self.settings.name.clone()), ..ObjectMeta::default() };
-        let lease = self.read().await?.unwrap_or(Lease { metadata, spec: None });
-        let spec = lease.spec.clone().unwrap_or_default();
-        let version = &lease.metadata.resource_version;
+    async fn acquire_or_renew(&mut self) -> Result<Role, WriteError> {
+        let lease = self.read().await?.unwrap_or_else(|| self.new_lease());
+        let resource_version = &lease.metadata.resource_version;
         let now = Instant::now();
 
-        let other_identity = spec
-            .holder_identity
-            .filter(|holder| !holder.is_empty() && *holder != self.settings.holder);
-        let has_changed =
-            self.other_holder.as_ref().is_none_or(|other| other.resource_version != *version);
-        match other_identity {
-            Some(by) if matches!(*self.role.borrow(), Role::Leader { .. }) => {
-                return Ok(Role::Replaced { by });
+        match holder(&lease) {
+            Some(holder) if holder != self.settings.holder => {
+                if matches!(*self.role.borrow(), Role::Leader { .. }) {
+                    return Ok(Role::Replaced { by: holder.to_owned() });
+                }
+                self.track_other_holder(&lease, now);
             }
-            Some(_) if has_changed => {
-                let seconds =
-                    spec.lease_duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
-                let duration = seconds.map_or(self.settings.duration, Duration::from_secs);
-                self.other_holder = Some(OtherHolder {
-                    resource_version: version.clone(),
-                    term_ends: now + duration,
-                });
-            }
-            None if version.is_some() => self.other_holder = None,
-            // The Lease is unchanged, or was deleted and its holder may not know yet.
-            _ => {}
+            // The Lease was deleted. Its holder may not know yet, so its term still counts.
+            _ if resource_version.is_none() => {}
+            _ => self.other_holder = None,
         }
         if self.other_holder.as_ref().is_some_and(|other| now < other.term_ends) {
             return Ok(Role::Standby);
@@ -178,6 +174,26 @@ impl Candidate {
         Ok(Role::Leader { until: now + self.settings.duration * 4 / 5 })
     }
 
+    /// Starts a new term for the other holder whenever its Lease has changed.
+    fn track_other_holder(&mut self, lease: &Lease, now: Instant) {
+        let resource_version = &lease.metadata.resource_version;
+        if let Some(other) = &self.other_holder
+            && other.resource_version == *resource_version
+        {
+            return;
+        }
+
+        self.other_holder = Some(OtherHolder {
+            resource_version: resource_version.clone(),
+            term_ends: now + duration(lease).unwrap_or(self.settings.duration),
+        });
+    }
+
+    fn new_lease(&self) -> Lease {
+        let name = Some(self.settings.name.clone());
+        Lease { metadata: ObjectMeta { name, ..ObjectMeta::default() }, spec: None }
+    }
+
     async fn read(&self) -> Result<Option<Lease>, WriteError> {
         self.sender.get_opt(&self.settings.namespace, &self.settings.name).await
     }
@@ -185,17 +201,17 @@ impl Candidate {
     /// Creates the Lease, or replaces it if it has not changed since it was read.
     async fn write(&self, lease: &Lease) -> Result<(), WriteError> {
         let LeaseSettings { namespace, name, .. } = &self.settings;
-        let path = path::<Lease>(namespace);
-        let params = PostParams::default();
-        let request =
-            serde_json::to_vec(lease).map_err(request::Error::SerializeBody).and_then(|body| {
-                match lease.metadata.resource_version {
-                    Some(_) => path.replace(name, &params, body),
-                    None => path.create(&params, body),
-                }
-            });
+        let operation = describe_operation::<Lease>("write", namespace, name);
+        let body = json_body(&operation, lease)?;
 
-        self.sender.send::<Lease>(&format!("write Lease {namespace}/{name}"), request).await?;
+        let leases = request_builder::<Lease>(namespace);
+        let params = PostParams::default();
+        let request = if lease.metadata.resource_version.is_some() {
+            leases.replace(name, &params, body)
+        } else {
+            leases.create(&params, body)
+        };
+        self.sender.send::<Lease>(&operation, request).await?;
         Ok(())
     }
 }
@@ -207,8 +223,8 @@ fn renewed(lease: &Lease, settings: &LeaseSettings, now: Timestamp) -> Lease {
 
     let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
     if spec.holder_identity.as_ref() != Some(&settings.holder) {
-        let before = spec.lease_transitions;
-        spec.lease_transitions = Some(before.map_or(0, |count| count.saturating_add(1)));
+        let transitions = spec.lease_transitions;
+        spec.lease_transitions = Some(transitions.map_or(0, |count| count.saturating_add(1)));
         spec.acquire_time = Some(MicroTime(now));
         spec.holder_identity = Some(settings.holder.clone());
     }
@@ -220,7 +236,7 @@ fn renewed(lease: &Lease, settings: &LeaseSettings, now: Timestamp) -> Lease {
 }
 
 /// Returns the Lease without a holder, or `None` if this process does not hold it.
-fn released(mut lease: Lease, settings: &LeaseSettings) -> Option<Lease> {
+fn without_holder(mut lease: Lease, settings: &LeaseSettings) -> Option<Lease> {
     let spec = lease.spec.as_mut()?;
     if spec.holder_identity.as_ref() != Some(&settings.holder) {
         return None;
@@ -290,7 +306,7 @@ mod tests {
     #[case::of_a_successor("pod-3", false)]
     fn only_the_holder_releases_the_lease(#[case] holder: &str, #[case] expected: bool) {
         let held = lease(&json!({ "holderIdentity": holder, "leaseTransitions": 3 }));
-        let released = released(held, &settings());
+        let released = without_holder(held, &settings());
         assert_eq!(released.is_some(), expected);
         if let Some(spec) = released.and_then(|lease| lease.spec) {
             assert_eq!((spec.holder_identity, spec.lease_transitions), (None, Some(3)));

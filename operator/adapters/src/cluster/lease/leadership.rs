@@ -1,8 +1,8 @@
-//! This process's role in the election, and the fence that stops it from writing unless it leads.
+//! This process's role in the election, and a client that writes only while this process leads.
 
 use std::{future::poll_fn, pin::pin, task::Poll};
 
-use http::{Method, Request};
+use http::{Method, Request, Response};
 use kube::{Client, client::Body};
 use tokio::{sync::watch, time::Instant};
 use tower::{BoxError, service_fn};
@@ -43,31 +43,36 @@ impl Leadership {
     /// checked on every poll, because the process may have been suspended in between.
     pub async fn during<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let mut work = pin!(work);
-        poll_fn(
-            |cx| if self.holds() { work.as_mut().poll(cx).map(Some) } else { Poll::Ready(None) },
-        )
-        .await
+        let work_while_leading = poll_fn(|context| {
+            if !self.holds() {
+                return Poll::Ready(None);
+            }
+            work.as_mut().poll(context).map(Some)
+        });
+        work_while_leading.await
     }
 
     /// Wraps `client` so that anything but a GET fails unless this process leads.
     pub fn fence(&self, client: Client) -> Client {
         let leadership = self.clone();
         let namespace = client.default_namespace().to_owned();
-        let send = move |request: Request<Body>| {
-            let leadership = leadership.clone();
-            let client = client.clone();
-            async move {
-                let response = if request.method() == Method::GET {
-                    client.send(request).await
-                } else {
-                    leadership
-                        .during(client.send(request))
-                        .await
-                        .ok_or("the operator's Lease was not renewed in time")?
-                };
-                response.map_err(BoxError::from)
-            }
-        };
-        Client::new(service_fn(send), namespace)
+        let service =
+            service_fn(move |request| leadership.clone().send_fenced(client.clone(), request));
+        Client::new(service, namespace)
+    }
+
+    async fn send_fenced(
+        self,
+        client: Client,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, BoxError> {
+        if request.method() == Method::GET {
+            return Ok(client.send(request).await?);
+        }
+
+        match self.during(client.send(request)).await {
+            Some(response) => Ok(response?),
+            None => Err("the operator's Lease was not renewed in time".into()),
+        }
     }
 }

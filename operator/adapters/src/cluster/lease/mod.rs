@@ -2,6 +2,7 @@
 //! whether another installation is running.
 
 mod election;
+pub(super) mod fields;
 mod leadership;
 mod observer;
 #[cfg(test)]

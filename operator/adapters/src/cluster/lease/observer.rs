@@ -11,9 +11,10 @@ use belay_api::names::is_dns1123_subdomain;
 use k8s_openapi::{api::coordination::v1::Lease, jiff::Timestamp};
 use kube::Client;
 
+use super::fields::{duration, holder};
 use crate::{
     clock::Clock,
-    cluster::send::{REQUEST_TIMEOUT, Sender},
+    cluster::send::{ApiSender, REQUEST_TIMEOUT},
 };
 
 /// Assumed for a Lease without `leaseDurationSeconds`. Kubernetes' own components use the same.
@@ -48,7 +49,7 @@ impl LeaseState {
 /// our monotonic clock.
 #[derive(Debug, Clone)]
 pub struct LeaseObserver {
-    sender: Sender,
+    sender: ApiSender,
     observations: Arc<Mutex<BTreeMap<String, Observation>>>,
     min_duration: Duration,
 }
@@ -60,7 +61,6 @@ struct LeaseSnapshot {
     resource_version: String,
     renewed: Option<Timestamp>,
     duration: Duration,
-    has_holder: bool,
 }
 
 /// What a Lease looked like at the last read, and since when it has looked like that.
@@ -72,7 +72,7 @@ struct Observation {
 
 impl LeaseObserver {
     pub fn new(client: Client) -> Self {
-        let sender = Sender::new(client, Clock::system(), REQUEST_TIMEOUT);
+        let sender = ApiSender::new(client, Clock::system(), REQUEST_TIMEOUT);
         Self { sender, observations: Arc::default(), min_duration: Duration::ZERO }
     }
 
@@ -102,13 +102,12 @@ impl LeaseObserver {
     /// Compares a Lease that was read at `now` with the previous read.
     fn observe(&self, instance: &str, lease: Option<&Lease>, now: Instant) -> LeaseState {
         let mut observations = self.observations.lock().unwrap_or_else(PoisonError::into_inner);
-        let snapshot = lease.map(LeaseSnapshot::of).filter(|snapshot| snapshot.has_holder);
-        let Some(snapshot) = snapshot else {
+        let Some(lease) = lease.filter(|lease| holder(lease).is_some()) else {
             observations.remove(instance);
             return LeaseState::NotHeld;
         };
 
-        let fresh = Observation { snapshot, since: now };
+        let fresh = Observation { snapshot: LeaseSnapshot::new(lease), since: now };
         let last = observations.entry(instance.to_owned()).or_insert_with(|| fresh.clone());
         if last.snapshot != fresh.snapshot {
             *last = fresh;
@@ -124,18 +123,14 @@ impl LeaseObserver {
 }
 
 impl LeaseSnapshot {
-    fn of(lease: &Lease) -> Self {
+    fn new(lease: &Lease) -> Self {
         let metadata = &lease.metadata;
-        let spec = lease.spec.as_ref();
-        let seconds = spec.and_then(|spec| spec.lease_duration_seconds);
-        let seconds = seconds.and_then(|seconds| u64::try_from(seconds).ok());
-        let holder = spec.and_then(|spec| spec.holder_identity.as_deref());
+        let renew_time = lease.spec.as_ref().and_then(|spec| spec.renew_time.as_ref());
         Self {
             uid: metadata.uid.clone().unwrap_or_default(),
             resource_version: metadata.resource_version.clone().unwrap_or_default(),
-            renewed: spec.and_then(|spec| spec.renew_time.as_ref()).map(|time| time.0),
-            duration: seconds.map_or(DEFAULT_DURATION, Duration::from_secs),
-            has_holder: holder.is_some_and(|holder| !holder.is_empty()),
+            renewed: renew_time.map(|time| time.0),
+            duration: duration(lease).unwrap_or(DEFAULT_DURATION),
         }
     }
 }
@@ -146,7 +141,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::cluster::fake::{Answer, Server};
+    use crate::cluster::fake::{Scripted, Server};
 
     fn lease(spec: &Value) -> Lease {
         let metadata = json!({ "uid": "l-1", "resourceVersion": "1" });
@@ -217,7 +212,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_lease_that_cannot_be_read_counts_as_held() {
-        let forbidden = Answer::refusal(403, "Forbidden", "you may not", json!({ "name": "op" }));
+        let forbidden = Scripted::refusal(403, "Forbidden", "you may not", json!({ "name": "op" }));
         let server = Server::answering([forbidden]);
         let state = LeaseObserver::new(server.client()).state("belay/op").await;
 
@@ -235,7 +230,7 @@ mod tests {
     #[case::invalid_name("belay/../op", 0)]
     #[tokio::test]
     async fn a_missing_lease_is_not_held(#[case] instance: &str, #[case] requests: usize) {
-        let missing = Answer::refusal(404, "NotFound", "", json!({ "name": "op" }));
+        let missing = Scripted::refusal(404, "NotFound", "", json!({ "name": "op" }));
         let server = Server::answering([missing]);
         let state = LeaseObserver::new(server.client()).state(instance).await;
         assert_eq!((state.is_held(), server.lines().len()), (false, requests));

@@ -40,10 +40,10 @@ impl LeaseServer {
     }
 
     fn join(&self, holder: &str) -> Pod {
-        let this = self.clone();
+        let server = self.clone();
         let plan = FaultPlan::new();
         let client = Client::new(
-            plan.kubernetes().layer(service_fn(move |request| this.clone().answer(request))),
+            plan.kubernetes().layer(service_fn(move |request| server.clone().answer(request))),
             "belay",
         );
 

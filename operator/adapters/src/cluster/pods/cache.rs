@@ -15,21 +15,21 @@ use belay_engine::{
 use jiff::Timestamp;
 use kube::core::ObjectList;
 
-use super::sets::{self, ReplicaSetFacts};
+use super::replica_sets::{self, ReplicaSetFacts};
 use crate::clock::Clock;
 
 /// The cache, shared between the watches and their readers.
 pub(super) struct PodCache {
     clock: Clock,
     workload_uid: String,
-    changed: Box<dyn Fn() + Send + Sync>,
+    on_change: Box<dyn Fn() + Send + Sync>,
     contents: Mutex<PodsAndSets>,
 }
 
 #[derive(Debug)]
 pub(super) struct PodsAndSets {
     pods: CachedKind<CachedPod>,
-    sets: CachedKind<ReplicaSetFacts>,
+    replica_sets: CachedKind<ReplicaSetFacts>,
 }
 
 /// A cached pod. Whether it is new is computed on each read.
@@ -42,15 +42,17 @@ pub(super) struct CachedPod {
     facts: PodFacts,
 }
 
+/// The objects by name, or a message for users that says why they are unknown.
+type ObjectsByName<T> = Result<BTreeMap<String, T>, String>;
+
 /// The cached objects of one kind.
 #[derive(Debug)]
 pub(super) struct CachedKind<T> {
-    /// The objects by name, or the reason why they are unknown.
-    objects: Result<BTreeMap<String, T>, String>,
+    objects: ObjectsByName<T>,
     /// When the objects were last updated from the API server.
-    read: Timestamp,
-    /// How often the objects were listed, or failed to be.
-    lists: u64,
+    read_at: Timestamp,
+    /// How many lists have ended, with or without success.
+    list_count: u64,
     /// The resourceVersion of the newest event or refresh since the last list.
     version: Option<u128>,
     /// A message for users, if the objects are polled instead of watched.
@@ -64,33 +66,34 @@ enum Origin<'v> {
     List,
     /// A watch event, with its resourceVersion.
     Event(Option<&'v str>),
-    /// A list that was sent while the watch was running. `lists` is the value of
-    /// [`CachedKind::lists`] at that time.
-    Refresh { lists: u64, version: Option<&'v str> },
+    /// A list that was sent while the watch was running, with the [`CachedKind::list_count`] of
+    /// that time.
+    Refresh { list_count: u64, version: Option<&'v str> },
 }
 
 impl<T> CachedKind<T> {
-    fn unlisted(read: Timestamp, kind: &str) -> Self {
+    fn unlisted(read_at: Timestamp, kind: &str) -> Self {
         Self {
             objects: Err(format!("{kind} have not been listed yet")),
-            read,
-            lists: 0,
+            read_at,
+            list_count: 0,
             version: None,
             limitation: None,
         }
     }
 
-    /// Whether to apply a change from this origin. If so, its resourceVersion is recorded. A
-    /// refresh races with the watch, and neither may undo the other, so a change that is older than
-    /// the cache is ignored. The resourceVersions of one resource are increasing numbers
+    /// Decides whether to apply a change from this origin, and if so records its resourceVersion.
+    ///
+    /// A refresh races with the watch, and neither may undo the other, so a change that is older
+    /// than the cache is ignored. The resourceVersions of one resource are increasing numbers
     /// (KEP-5504).
-    fn admit(&mut self, origin: Origin<'_>) -> bool {
+    fn accept_if_newer(&mut self, origin: Origin<'_>) -> bool {
         let version = match origin {
             Origin::List => {
-                self.lists += 1;
+                self.list_count += 1;
                 None
             }
-            Origin::Refresh { lists, .. } if lists != self.lists => return false,
+            Origin::Refresh { list_count, .. } if list_count != self.list_count => return false,
             Origin::Refresh { version, .. } | Origin::Event(version) => version,
         };
 
@@ -126,11 +129,11 @@ impl Watched for Pod {
 
     const PLURAL: &str = "pods";
 
-    fn to_cached(&self, _: &str) -> Option<CachedPod> {
+    fn to_cached(&self, _workload_uid: &str) -> Option<CachedPod> {
         let owners = self.metadata.owner_references.as_deref().unwrap_or_default();
         let owner = owners.iter().find(|owner| owner.controller == Some(true))?;
-        let revision =
-            self.metadata.labels.as_ref().and_then(|labels| labels.get(REVISION_LABEL)).cloned();
+        let labels = self.metadata.labels.as_ref();
+        let revision = labels.and_then(|labels| labels.get(REVISION_LABEL)).cloned();
         Some(CachedPod { owner: owner.uid.clone(), revision, facts: PodFacts::of(self, false) })
     }
 
@@ -149,11 +152,11 @@ impl Watched for ReplicaSet {
     const PLURAL: &str = "ReplicaSets";
 
     fn to_cached(&self, workload_uid: &str) -> Option<ReplicaSetFacts> {
-        ReplicaSetFacts::of(self, workload_uid)
+        ReplicaSetFacts::owned_by(self, workload_uid)
     }
 
     fn cached_kind(contents: &mut PodsAndSets) -> &mut CachedKind<ReplicaSetFacts> {
-        &mut contents.sets
+        &mut contents.replica_sets
     }
 }
 
@@ -161,17 +164,17 @@ impl PodCache {
     pub(super) fn new(
         clock: Clock,
         workload_uid: &str,
-        changed: impl Fn() + Send + Sync + 'static,
+        on_change: impl Fn() + Send + Sync + 'static,
     ) -> Self {
         let now = clock.now();
         let contents = PodsAndSets {
             pods: CachedKind::unlisted(now, Pod::PLURAL),
-            sets: CachedKind::unlisted(now, ReplicaSet::PLURAL),
+            replica_sets: CachedKind::unlisted(now, ReplicaSet::PLURAL),
         };
         Self {
             clock,
             workload_uid: workload_uid.to_owned(),
-            changed: Box::new(changed),
+            on_change: Box::new(on_change),
             contents: Mutex::new(contents),
         }
     }
@@ -181,7 +184,7 @@ impl PodCache {
     }
 
     /// Replaces the cached objects of a kind with the result of a list.
-    pub(super) fn listed<K: Watched>(&self, objects: &[K]) {
+    pub(super) fn replace_all<K: Watched>(&self, objects: &[K]) {
         self.replace(Origin::List, objects);
     }
 
@@ -190,23 +193,24 @@ impl PodCache {
         &self,
         list: impl Future<Output = Result<ObjectList<K>, E>>,
     ) -> Result<(), E> {
-        let lists = K::cached_kind(&mut self.lock()).lists;
+        let list_count = K::cached_kind(&mut self.lock()).list_count;
         let list = list.await?;
         let version = list.metadata.resource_version.as_deref();
-        self.replace(Origin::Refresh { lists, version }, &list.items);
+        self.replace(Origin::Refresh { list_count, version }, &list.items);
         Ok(())
     }
 
     fn replace<K: Watched>(&self, origin: Origin<'_>, objects: &[K]) {
-        let mut listed: BTreeMap<_, _> = objects
-            .iter()
-            .filter_map(|object| {
-                let name = object.meta().name.clone()?;
-                Some((name, object.to_cached(&self.workload_uid)?))
-            })
-            .collect();
+        let mut listed = BTreeMap::new();
+        for object in objects {
+            if let Some(name) = &object.meta().name
+                && let Some(cached) = object.to_cached(&self.workload_uid)
+            {
+                listed.insert(name.clone(), cached);
+            }
+        }
 
-        self.change::<K>(origin, |cached| {
+        self.update::<K>(origin, |cached| {
             for (name, earlier) in cached.iter().flatten() {
                 if let Some(new) = listed.get_mut(name) {
                     K::carry_over(new, earlier);
@@ -219,12 +223,12 @@ impl PodCache {
     }
 
     /// Handles an object that was created or updated.
-    pub(super) fn applied<K: Watched>(&self, object: &K) {
+    pub(super) fn put<K: Watched>(&self, object: &K) {
         let Some(name) = object.meta().name.clone() else { return };
         let new = object.to_cached(&self.workload_uid);
         let origin = Origin::Event(object.meta().resource_version.as_deref());
 
-        self.change::<K>(origin, |cached| {
+        self.update::<K>(origin, |cached| {
             let Ok(objects) = cached else { return false };
             let Some(mut new) = new else { return objects.remove(&name).is_some() };
             if let Some(earlier) = objects.get(&name) {
@@ -238,41 +242,43 @@ impl PodCache {
         });
     }
 
-    pub(super) fn deleted<K: Watched>(&self, object: &K) {
+    pub(super) fn remove<K: Watched>(&self, object: &K) {
         let name = object.meta().name.clone().unwrap_or_default();
-        self.change::<K>(Origin::Event(object.meta().resource_version.as_deref()), |cached| {
+        let origin = Origin::Event(object.meta().resource_version.as_deref());
+
+        self.update::<K>(origin, |cached| {
             cached.as_mut().is_ok_and(|objects| objects.remove(&name).is_some())
         });
     }
 
     /// Marks the objects of a kind as unknown after a failed list.
-    pub(super) fn failed<K: Watched>(&self, why: String) {
-        self.change::<K>(Origin::List, |cached| {
+    pub(super) fn mark_unknown<K: Watched>(&self, why: String) {
+        self.update::<K>(Origin::List, |cached| {
             let differs = cached.as_ref().err() != Some(&why);
             *cached = Err(why);
             differs
         });
     }
 
-    /// Runs `change` under the lock. If it returns true, calls the callback after releasing the
-    /// lock.
-    fn change<K: Watched>(
+    /// Runs `change` under the lock. It returns whether it has changed anything, in which case
+    /// `on_change` is called after the lock is released.
+    fn update<K: Watched>(
         &self,
         origin: Origin<'_>,
-        change: impl FnOnce(&mut Result<BTreeMap<String, K::Cached>, String>) -> bool,
+        change: impl FnOnce(&mut ObjectsByName<K::Cached>) -> bool,
     ) {
         let now = self.clock.now();
         let differs = {
             let mut contents = self.lock();
             let kind = K::cached_kind(&mut contents);
-            if !kind.admit(origin) {
+            if !kind.accept_if_newer(origin) {
                 return;
             }
-            kind.read = now;
+            kind.read_at = now;
             change(&mut kind.objects)
         };
         if differs {
-            (self.changed)();
+            (self.on_change)();
         }
     }
 
@@ -283,48 +289,49 @@ impl PodCache {
 
     pub(super) fn is_pending(&self) -> bool {
         let contents = self.lock();
-        contents.pods.lists == 0 || contents.sets.lists == 0
+        contents.pods.list_count == 0 || contents.replica_sets.list_count == 0
     }
 
     pub(super) fn limitation(&self) -> Option<String> {
         let contents = self.lock();
-        contents.pods.limitation.clone().or_else(|| contents.sets.limitation.clone())
+        contents.pods.limitation.clone().or_else(|| contents.replica_sets.limitation.clone())
     }
 
     pub(super) fn facts(&self, workload: &WorkloadFacts) -> Fact<Vec<PodFacts>> {
         let contents = self.lock();
-        let read = contents.pods.read.min(contents.sets.read);
-        let (pods, sets) = match (&contents.pods.objects, &contents.sets.objects) {
-            (Ok(pods), Ok(sets)) => (pods, sets),
+        let read = contents.pods.read_at.min(contents.replica_sets.read_at);
+        let (pods, replica_sets) = match (&contents.pods.objects, &contents.replica_sets.objects) {
+            (Ok(pods), Ok(replica_sets)) => (pods, replica_sets),
             (Err(why), _) | (_, Err(why)) => return Fact::Unknown { why: why.clone(), read },
         };
 
-        let current = sets::current(sets.values(), workload);
-        let rollout = &workload.rollout;
+        let current = replica_sets::current(replica_sets.values(), workload);
         let previous_revision = current.map(|set| set.revision.saturating_sub(1));
-        let previous = sets.values().find(|set| Some(set.revision) == previous_revision);
+        let previous = replica_sets.values().find(|set| Some(set.revision) == previous_revision);
 
-        let facts = pods.values().filter_map(|pod| {
+        let rollout = &workload.rollout;
+        let mut facts = Vec::new();
+        for pod in pods.values() {
             // A pod that matches the selector but has another owner is left out.
             let is_new = match &rollout.kind {
                 KindFacts::StatefulSet(set) => {
                     if pod.owner != self.workload_uid {
-                        return None;
+                        continue;
                     }
                     rollout.observed_generation >= rollout.generation
                         && pod.revision.as_ref() == Some(&set.update_revision)
                 }
                 KindFacts::Deployment | KindFacts::CronJob => {
-                    if !sets.values().any(|set| set.uid == pod.owner) {
-                        return None;
+                    if !replica_sets.values().any(|set| set.uid == pod.owner) {
+                        continue;
                     }
                     current.is_some_and(|set| set.uid == pod.owner)
                 }
             };
             let is_previous = previous.is_some_and(|set| set.uid == pod.owner);
-            Some(PodFacts { is_new, is_previous, ..pod.facts.clone() })
-        });
-        Fact::known(facts.collect(), read)
+            facts.push(PodFacts { is_new, is_previous, ..pod.facts.clone() });
+        }
+        Fact::known(facts, read)
     }
 }
 

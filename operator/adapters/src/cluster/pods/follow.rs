@@ -26,48 +26,48 @@ pub(super) async fn follow<K>(api: Api<K>, selector: &str, cache: &PodCache)
 where
     K: Watched + Clone + DeserializeOwned + fmt::Debug + Send + 'static,
 {
-    let follower = Follower {
+    let updater = CacheUpdater {
         api: api.clone(),
         selector,
         cache,
-        listing: Some(Vec::new()),
+        unfinished_list: Some(Vec::new()),
         backoff: DefaultBackoff::default(),
     };
-    watch(api, watcher::Config::default().labels(selector), follower).await;
+    watch(api, watcher::Config::default().labels(selector), updater).await;
 }
 
-struct Follower<'a, K> {
+struct CacheUpdater<'a, K> {
     api: Api<K>,
     selector: &'a str,
     cache: &'a PodCache,
     /// Buffers a list until it is complete, so that no rollout is judged by only some of its pods.
-    listing: Option<Vec<K>>,
+    unfinished_list: Option<Vec<K>>,
     backoff: DefaultBackoff,
 }
 
-impl<K: Watched + Clone + DeserializeOwned + fmt::Debug + Send> Cache<K> for Follower<'_, K> {
+impl<K: Watched + Clone + DeserializeOwned + fmt::Debug + Send> Cache<K> for CacheUpdater<'_, K> {
     fn put(&mut self, object: K) {
-        match &mut self.listing {
-            Some(listing) => listing.push(object),
-            None => self.cache.applied(&object),
+        match &mut self.unfinished_list {
+            Some(unfinished_list) => unfinished_list.push(object),
+            None => self.cache.put(&object),
         }
     }
 
     fn remove(&mut self, object: &K) {
-        self.cache.deleted(object);
+        self.cache.remove(object);
     }
 
     fn retain(&mut self, _: &Names) {
-        if let Some(listing) = self.listing.take() {
-            self.cache.listed(&listing);
+        if let Some(unfinished_list) = self.unfinished_list.take() {
+            self.cache.replace_all(&unfinished_list);
         }
     }
 
     async fn failed(&mut self, error: watcher::Error) -> Recovery {
-        self.listing = Some(Vec::new());
+        self.unfinished_list = Some(Vec::new());
         match &error {
             watcher::Error::InitialListFailed(error) => {
-                self.cache.failed::<K>(failure_message::<K>(error));
+                self.cache.mark_unknown::<K>(failure_message::<K>(error));
             }
             watcher::Error::WatchStartFailed(kube::Error::Api(status)) if status.code == 403 => {
                 poll(&self.api, self.selector, self.cache).await;
@@ -96,11 +96,11 @@ where
 
     let params = ListParams::default().labels(selector);
     for _ in 0..POLLS_BEFORE_WATCH {
-        #[expect(clippy::disallowed_methods, reason = "the wait after a watch that failed")]
+        #[expect(clippy::disallowed_methods, reason = "the interval between two lists")]
         tokio::time::sleep_until(Instant::now() + POLL_INTERVAL).await;
         match api.list(&params).await {
-            Ok(list) => cache.listed(&list.items),
-            Err(error) => cache.failed::<K>(failure_message::<K>(&error)),
+            Ok(list) => cache.replace_all(&list.items),
+            Err(error) => cache.mark_unknown::<K>(failure_message::<K>(&error)),
         }
     }
 

@@ -2,7 +2,7 @@
 
 mod cache;
 mod follow;
-mod sets;
+mod replica_sets;
 #[cfg(test)]
 mod tests;
 
@@ -27,7 +27,8 @@ pub struct PodSelector {
     kind: WorkloadKind,
     namespace: String,
     uid: String,
-    selector: String,
+    /// The label selector, as a query.
+    labels: String,
 }
 
 /// The workload's label selector is empty or invalid.
@@ -40,33 +41,39 @@ pub struct NoSelector {
     problem: String,
 }
 
+impl NoSelector {
+    fn new(workload: &WorkloadObject, problem: String) -> Self {
+        Self {
+            kind: workload.kind,
+            namespace: workload.metadata.namespace.clone().unwrap_or_default(),
+            name: workload.metadata.name.clone().unwrap_or_default(),
+            problem,
+        }
+    }
+}
+
 impl PodSelector {
     /// Selects the pods of a workload.
     ///
     /// # Errors
     /// [`NoSelector`], only for an object that the API server would reject too.
     pub fn of(workload: &WorkloadObject) -> Result<Self, NoSelector> {
-        let kind = workload.kind;
-        let metadata = &workload.metadata;
-        let namespace = metadata.namespace.clone().unwrap_or_default();
-        let no_selector = |problem: String| NoSelector {
-            kind,
-            namespace: namespace.clone(),
-            name: metadata.name.clone().unwrap_or_default(),
-            problem,
+        let selector = workload.spec.selector.clone().unwrap_or_default();
+        let selector = match Selector::try_from(selector) {
+            Ok(selector) => selector.to_string(),
+            Err(error) => return Err(NoSelector::new(workload, error.to_string())),
         };
-
-        let selector = workload.spec.selector.clone();
-        let selector = Selector::try_from(selector.unwrap_or_default())
-            .map_err(|error| no_selector(error.to_string()))?
-            .to_string();
         // An empty selector would match every pod in the namespace.
         if selector.is_empty() {
-            return Err(no_selector("its selector is empty".to_owned()));
+            return Err(NoSelector::new(workload, "its selector is empty".to_owned()));
         }
 
-        let uid = metadata.uid.clone().unwrap_or_default();
-        Ok(Self { kind, namespace, uid, selector })
+        Ok(Self {
+            kind: workload.kind,
+            namespace: workload.metadata.namespace.clone().unwrap_or_default(),
+            uid: workload.metadata.uid.clone().unwrap_or_default(),
+            labels: selector,
+        })
     }
 }
 
@@ -84,33 +91,33 @@ impl Drop for PodWatch {
 }
 
 impl PodWatch {
-    /// Starts the watch. A task on the current runtime calls `changed` whenever the result of
-    /// [`PodWatch::facts`] changes, so `changed` must not block.
+    /// Starts the watch. A task on the current runtime calls `on_change` whenever the result of
+    /// [`PodWatch::facts`] changes, so `on_change` must not block.
     ///
     /// Without permission to watch, it lists every 10 s and reports that in
     /// [`PodWatch::limitation`].
     pub fn open(
         client: &Client,
         clock: Clock,
-        pods_of: &PodSelector,
-        changed: impl Fn() + Send + Sync + 'static,
+        selector: &PodSelector,
+        on_change: impl Fn() + Send + Sync + 'static,
     ) -> Self {
-        let cache = Arc::new(PodCache::new(clock, &pods_of.uid, changed));
-        let pods: Api<Pod> = Api::namespaced(client.clone(), &pods_of.namespace);
-        let sets: Api<ReplicaSet> = Api::namespaced(client.clone(), &pods_of.namespace);
-        let selector = pods_of.selector.clone();
-        let shared = Arc::clone(&cache);
-        let has_sets = pods_of.kind == WorkloadKind::Deployment;
+        let cache = Arc::new(PodCache::new(clock, &selector.uid, on_change));
+        let pods: Api<Pod> = Api::namespaced(client.clone(), &selector.namespace);
+        let replica_sets: Api<ReplicaSet> = Api::namespaced(client.clone(), &selector.namespace);
+        let labels = selector.labels.clone();
+        let task_cache = Arc::clone(&cache);
+        let has_replica_sets = selector.kind == WorkloadKind::Deployment;
 
         let task = tokio::spawn(async move {
-            let sets = async {
-                if has_sets {
-                    follow(sets, &selector, &shared).await;
+            let follow_replica_sets = async {
+                if has_replica_sets {
+                    follow(replica_sets, &labels, &task_cache).await;
                 } else {
-                    shared.listed::<ReplicaSet>(&[]);
+                    task_cache.replace_all::<ReplicaSet>(&[]);
                 }
             };
-            futures::join!(follow(pods, &selector, &shared), sets);
+            futures::join!(follow(pods, &labels, &task_cache), follow_replica_sets);
         });
         Self { cache, task }
     }
@@ -129,17 +136,17 @@ impl PodWatch {
     pub fn refresh(
         &self,
         reader: &Reader,
-        pods_of: &PodSelector,
+        selector: &PodSelector,
     ) -> impl Future<Output = Result<(), WriteError>> + use<> {
         let cache = Arc::clone(&self.cache);
         let sender = reader.sender.clone();
-        let pods_of = pods_of.clone();
+        let selector = selector.clone();
         async move {
-            let params = ListParams::default().labels(&pods_of.selector);
-            cache.refresh(sender.list::<Pod>(&pods_of.namespace, &params)).await?;
+            let params = ListParams::default().labels(&selector.labels);
+            cache.refresh(sender.list::<Pod>(&selector.namespace, &params)).await?;
             // The ReplicaSets are listed after the pods, so that the owner of each pod is known.
-            if pods_of.kind == WorkloadKind::Deployment {
-                cache.refresh(sender.list::<ReplicaSet>(&pods_of.namespace, &params)).await?;
+            if selector.kind == WorkloadKind::Deployment {
+                cache.refresh(sender.list::<ReplicaSet>(&selector.namespace, &params)).await?;
             }
             Ok(())
         }

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use super::{PodSelector, cache::PodCache, follow::follow};
 use crate::{
     Clock,
-    cluster::fake::{Answer, Server},
+    cluster::fake::{Scripted, Server},
 };
 
 fn deployment(image: &str, is_observed: bool) -> WorkloadFacts {
@@ -78,8 +78,8 @@ fn read<K: serde::de::DeserializeOwned>(objects: &[Value]) -> Vec<K> {
 
 fn cache_with(sets: &[Value], pods: &[Value]) -> PodCache {
     let cache = PodCache::new(Clock::system(), "d-1", || {});
-    cache.listed(&read::<ReplicaSet>(sets));
-    cache.listed(&read::<Pod>(pods));
+    cache.replace_all(&read::<ReplicaSet>(sets));
+    cache.replace_all(&read::<Pod>(pods));
     cache
 }
 
@@ -142,13 +142,13 @@ fn nothing_is_known_until_both_kinds_are_listed() {
     let why =
         |cache: &PodCache| cache.facts(&deployment("i:1", true)).get().unwrap_err().to_owned();
     assert_eq!(why(&cache), "pods have not been listed yet");
-    cache.listed(&read::<Pod>(&[pod("a", "one")]));
+    cache.replace_all(&read::<Pod>(&[pod("a", "one")]));
     assert_eq!(why(&cache), "ReplicaSets have not been listed yet");
 
-    cache.listed(&read::<ReplicaSet>(&[set("one", "1", "i:1")]));
+    cache.replace_all(&read::<ReplicaSet>(&[set("one", "1", "i:1")]));
     assert_eq!(pod_names(&cache.facts(&deployment("i:1", true))), "a+");
 
-    cache.failed::<Pod>("list pods: no".to_owned());
+    cache.mark_unknown::<Pod>("list pods: no".to_owned());
     assert_eq!(why(&cache), "list pods: no");
 }
 
@@ -165,24 +165,24 @@ fn the_callback_runs_only_for_a_change() {
     let mut unready = ready.clone();
     unready["status"]["conditions"][0]["status"] = json!("False");
 
-    cache.listed(&pods(from_ref(&ready)));
+    cache.replace_all(&pods(from_ref(&ready)));
     assert_eq!(changes(), 1);
-    cache.listed(&pods(from_ref(&ready)));
-    cache.applied(&pods(from_ref(&ready))[0]);
-    cache.deleted(&pods(&[pod("b", "one")])[0]);
+    cache.replace_all(&pods(from_ref(&ready)));
+    cache.put(&pods(from_ref(&ready))[0]);
+    cache.remove(&pods(&[pod("b", "one")])[0]);
     assert_eq!(changes(), 0, "nothing has changed");
-    cache.applied(&pods(&[unready])[0]);
+    cache.put(&pods(&[unready])[0]);
     assert_eq!(changes(), 1);
-    cache.deleted(&pods(&[ready])[0]);
+    cache.remove(&pods(&[ready])[0]);
     assert_eq!(changes(), 1);
-    cache.failed::<Pod>("no".to_owned());
-    cache.failed::<Pod>("no".to_owned());
+    cache.mark_unknown::<Pod>("no".to_owned());
+    cache.mark_unknown::<Pod>("no".to_owned());
     assert_eq!(changes(), 1);
 }
 
 #[rstest]
 #[case::labels(
-        json!({ "matchLabels": { "app": "web", "tier": "front" } }), Some("app=web,tier=front")
+    json!({ "matchLabels": { "app": "web", "tier": "front" } }), Some("app=web,tier=front")
 )]
 #[case::expressions(
     json!({ "matchExpressions": [{ "key": "app", "operator": "In", "values": ["a", "b"] }] }),
@@ -198,24 +198,24 @@ fn a_selector_becomes_a_query_or_an_error(#[case] selector: Value, #[case] expec
         "spec": { "selector": selector, "template": {} },
     }))
     .unwrap();
-    let of = PodSelector::of(&deployment);
-    assert_eq!(of.as_ref().ok().map(|of| of.selector.as_str()), expected);
-    if let Err(error) = of {
+    let selector = PodSelector::of(&deployment);
+    assert_eq!(selector.as_ref().ok().map(|selector| selector.labels.as_str()), expected);
+    if let Err(error) = selector {
         let text = error.to_string();
         assert!(text.starts_with("watch the pods of Deployment shop/web: "), "{text}");
     }
 }
 
-fn list(pods: &[Value]) -> Answer {
-    Answer::ok(&json!({
+fn list(pods: &[Value]) -> Scripted {
+    Scripted::ok(&json!({
         "apiVersion": "v1", "kind": "PodList", "metadata": { "resourceVersion": "1" },
         "items": pods,
     }))
 }
 
-fn forbidden(verb: &str) -> Answer {
+fn forbidden(verb: &str) -> Scripted {
     let message = format!("pods is forbidden: User \"op\" cannot {verb} resource \"pods\"");
-    Answer::refusal(403, "Forbidden", &message, json!({}))
+    Scripted::refusal(403, "Forbidden", &message, json!({}))
 }
 
 #[tokio::test(start_paused = true)]
@@ -231,7 +231,7 @@ async fn pods_that_may_not_be_watched_are_listed_instead() {
     let cache = Arc::new(PodCache::new(Clock::system(), "d-1", move || {
         let _ = sender.send(());
     }));
-    cache.listed(&read::<ReplicaSet>(&[set("one", "1", "i:1")]));
+    cache.replace_all(&read::<ReplicaSet>(&[set("one", "1", "i:1")]));
     changes.recv().await.unwrap();
     let start = tokio::time::Instant::now();
     let api = Api::<Pod>::namespaced(server.client(), "shop");
@@ -276,7 +276,7 @@ async fn pods_that_may_not_even_be_listed_are_unknown() {
     let cache = Arc::new(PodCache::new(Clock::system(), "d-1", move || {
         let _ = sender.send(());
     }));
-    cache.listed(&read::<ReplicaSet>(&[]));
+    cache.replace_all(&read::<ReplicaSet>(&[]));
     changes.recv().await.unwrap();
     let api = Api::<Pod>::namespaced(server.client(), "shop");
     let shared = Arc::clone(&cache);
@@ -301,7 +301,9 @@ async fn pods_that_may_not_even_be_listed_are_unknown() {
 #[case::an_older_event_comes_late(|_: &PodCache| {}, |cache: &PodCache| add(cache, "9"), "b+")]
 #[case::a_newer_event_comes_first(|cache: &PodCache| add(cache, "11"), |_: &PodCache| {}, "a+ c+")]
 #[case::a_newer_event_follows(|_: &PodCache| {}, |cache: &PodCache| add(cache, "11"), "b+ c+")]
-#[case::the_watch_lists_again(|cache: &PodCache| cache.listed::<Pod>(&[]), |_: &PodCache| {}, "")]
+#[case::the_watch_lists_again(
+    |cache: &PodCache| cache.replace_all::<Pod>(&[]), |_: &PodCache| {}, ""
+)]
 #[tokio::test]
 async fn a_refresh_and_the_watch_do_not_undo_each_other(
     #[case] during: fn(&PodCache),
@@ -322,5 +324,5 @@ async fn a_refresh_and_the_watch_do_not_undo_each_other(
 fn add(cache: &PodCache, version: &str) {
     let mut added = pod("c", "one");
     added["metadata"]["resourceVersion"] = json!(version);
-    cache.applied(&read::<Pod>(&[added])[0]);
+    cache.put(&read::<Pod>(&[added])[0]);
 }

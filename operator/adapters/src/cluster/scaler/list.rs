@@ -30,15 +30,15 @@ impl Scalers {
     /// # Errors
     /// The list request failed.
     pub async fn claimed(&self, namespace: Option<&str>) -> Result<Vec<Found>, WriteError> {
-        let path = Request::new(ScaledObject::url_path(&(), namespace));
+        let scaled_objects = Request::new(ScaledObject::url_path(&(), namespace));
         let mut params = ListParams::default().limit(PAGE_SIZE);
         let mut claimed = Vec::new();
         loop {
-            let request = path.list(&params);
-            let page =
-                self.sender.send_opt::<ObjectList<ScaledObject>>("list ScaledObjects", request);
-            // The path names no object, so 404 means that the CRD is not installed.
-            let Some(page) = page.await? else { return Ok(Vec::new()) };
+            let request = scaled_objects.list(&params);
+            let page: Option<ObjectList<ScaledObject>> =
+                self.sender.send_opt("list ScaledObjects", request).await?;
+            // The request names no object, so 404 means that the CRD is not installed.
+            let Some(page) = page else { return Ok(Vec::new()) };
 
             claimed.extend(page.items.iter().filter_map(|object| self.keys.find_claim(object)));
             match page.metadata.continue_.filter(|token| !token.is_empty()) {
@@ -58,8 +58,8 @@ impl PauseKeys {
             return Some(Found { namespace, claim, is_owned, left_over: Vec::new() });
         }
 
-        let left_over = self.left_over(metadata);
-        let claim = self.facts(metadata)?;
+        let left_over = self.left_over_keys(metadata);
+        let claim = self.read_annotations(metadata)?;
         if left_over.is_empty() {
             return None;
         }

@@ -3,13 +3,10 @@
 
 mod list;
 mod object;
+mod pause_keys;
 mod read;
 #[cfg(test)]
 mod tests;
 
-pub(super) use self::object::{KINDS, holds_scale_in};
-pub use self::{
-    list::Found,
-    object::{PauseKeys, ScaledObject},
-    read::Scalers,
-};
+pub(super) use self::pause_keys::SCALE_IN_PAUSES;
+pub use self::{list::Found, object::ScaledObject, pause_keys::PauseKeys, read::Scalers};

@@ -14,7 +14,7 @@ use crate::{
     clock::Clock,
     cluster::{
         WriteError,
-        send::{REQUEST_TIMEOUT, Sender, path},
+        send::{ApiSender, REQUEST_TIMEOUT, describe_operation, names_an_object, request_builder},
     },
 };
 
@@ -24,7 +24,7 @@ const MAX_NAME: usize = 253;
 /// Reads ScaledObjects and their HPAs.
 #[derive(Debug, Clone)]
 pub struct Scalers {
-    pub(super) sender: Sender,
+    pub(super) sender: ApiSender,
     pub(super) keys: PauseKeys,
 }
 
@@ -40,7 +40,7 @@ struct UntypedObject {
 
 impl Scalers {
     pub fn new(client: Client, clock: Clock, keys: PauseKeys) -> Self {
-        Self { sender: Sender::new(client, clock, REQUEST_TIMEOUT), keys }
+        Self { sender: ApiSender::new(client, clock, REQUEST_TIMEOUT), keys }
     }
 
     /// Reads a ScaledObject, then the HPA that its status names. In this order, the HPA is at least
@@ -49,19 +49,15 @@ impl Scalers {
     /// # Errors
     /// Either read failed. A failed read is never reported as a missing object.
     pub async fn read(&self, namespace: &str, name: &str) -> Result<Scaler, WriteError> {
-        let request = path::<ScaledObject>(namespace).get(name, &GetParams::default());
-        let attempt = format!("read ScaledObject {namespace}/{name}");
-        let object: UntypedObject = match self.sender.send(&attempt, request).await {
+        let request = request_builder::<ScaledObject>(namespace).get(name, &GetParams::default());
+        let operation = describe_operation::<ScaledObject>("read", namespace, name);
+        let object: UntypedObject = match self.sender.send(&operation, request).await {
             Ok(object) => object,
-            Err(error) => {
-                let Some(status) = error.status().filter(|status| status.code == 404) else {
-                    return Err(error);
-                };
-                // A 404 that names no object means that the CRD is not installed.
-                let is_served =
-                    status.details.as_ref().is_some_and(|details| !details.name.is_empty());
-                return Ok(if is_served { Scaler::Missing } else { Scaler::NoKeda });
+            Err(error) if error.is_not_found() => {
+                let has_crd = error.status().is_some_and(names_an_object);
+                return Ok(if has_crd { Scaler::Missing } else { Scaler::NoKeda });
             }
+            Err(error) => return Err(error),
         };
 
         let hpa = match string_at(&object.status, "/hpaName") {
@@ -72,9 +68,10 @@ impl Scalers {
     }
 
     async fn read_hpa(&self, namespace: &str, name: &str) -> Result<Option<HpaFacts>, WriteError> {
-        let request = path::<HorizontalPodAutoscaler>(namespace).get(name, &GetParams::default());
-        let attempt = format!("read HorizontalPodAutoscaler {namespace}/{name}");
-        let Some(hpa) = self.sender.send_opt::<UntypedObject>(&attempt, request).await? else {
+        let request =
+            request_builder::<HorizontalPodAutoscaler>(namespace).get(name, &GetParams::default());
+        let operation = describe_operation::<HorizontalPodAutoscaler>("read", namespace, name);
+        let Some(hpa) = self.sender.send_opt::<UntypedObject>(&operation, request).await? else {
             return Ok(None);
         };
 
@@ -99,7 +96,7 @@ impl Scalers {
             uid: metadata.uid.clone().unwrap_or_default(),
             resource_version: metadata.resource_version.clone().unwrap_or_default(),
             deleting: metadata.deletion_timestamp.is_some(),
-            scales_kind: scales_kind(spec),
+            scales_kind: scale_target_kind(spec),
             scales_name: string_at(spec, "/scaleTargetRef/name").unwrap_or_default(),
             pauses: self.keys.pauses(metadata),
             claim: self.keys.claim(metadata),
@@ -115,7 +112,7 @@ impl Scalers {
 
 /// Returns the kind that the ScaledObject scales, by default `Deployment`. A `Deployment` of
 /// another API group is prefixed with its apiVersion, so that it does not match.
-fn scales_kind(spec: &Value) -> String {
+fn scale_target_kind(spec: &Value) -> String {
     let kind = string_at(spec, "/scaleTargetRef/kind").unwrap_or_else(|| "Deployment".to_owned());
     match string_at(spec, "/scaleTargetRef/apiVersion") {
         Some(version) if kind == "Deployment" && !version.starts_with("apps/") => {

@@ -14,7 +14,7 @@ use crate::{
     Clock,
     cluster::{
         Class, WriteError,
-        fake::{Answer, Server},
+        fake::{Scripted, Server},
     },
 };
 
@@ -149,15 +149,15 @@ fn a_pause_reports_whether_we_or_others_own_it(
     assert_eq!(keys().pauses(&meta(metadata(&[SCALE_IN, "team"], entries))), [expected]);
 }
 
-async fn read(answers: Vec<Answer>) -> (Result<Scaler, WriteError>, Vec<String>) {
+async fn read(answers: Vec<Scripted>) -> (Result<Scaler, WriteError>, Vec<String>) {
     let server = Server::answering(answers);
     let scalers = Scalers::new(server.client(), Clock::system(), keys());
     let scaler = scalers.read("shop", "web-scaler").await;
     (scaler, server.lines())
 }
 
-fn not_found(name: &str) -> Answer {
-    Answer::refusal(404, "NotFound", "not found", json!({ "name": name }))
+fn not_found(name: &str) -> Scripted {
+    Scripted::refusal(404, "NotFound", "not found", json!({ "name": name }))
 }
 
 fn scaled_object() -> Value {
@@ -193,7 +193,7 @@ async fn the_scaled_object_is_read_and_then_the_hpa_that_it_names() {
         "spec": { "minReplicas": 2, "behavior": { "scaleDown": { "selectPolicy": "Disabled" } } },
         "status": { "observedGeneration": 2 },
     });
-    let (scaler, lines) = read(vec![Answer::ok(&scaled_object()), Answer::ok(&hpa)]).await;
+    let (scaler, lines) = read(vec![Scripted::ok(&scaled_object()), Scripted::ok(&hpa)]).await;
     assert_eq!(
         lines,
         [
@@ -218,11 +218,11 @@ async fn the_scaled_object_is_read_and_then_the_hpa_that_it_names() {
 
 #[tokio::test]
 async fn a_missing_hpa_is_absent_and_a_failed_read_is_an_error() {
-    let (scaler, _) = read(vec![Answer::ok(&scaled_object()), not_found("keda-hpa-web")]).await;
+    let (scaler, _) = read(vec![Scripted::ok(&scaled_object()), not_found("keda-hpa-web")]).await;
     assert_eq!(expect_facts(scaler.unwrap()).hpa, None);
 
-    let forbidden = Answer::refusal(403, "Forbidden", "no", json!({ "name": "keda-hpa-web" }));
-    let (scaler, _) = read(vec![Answer::ok(&scaled_object()), forbidden]).await;
+    let forbidden = Scripted::refusal(403, "Forbidden", "no", json!({ "name": "keda-hpa-web" }));
+    let (scaler, _) = read(vec![Scripted::ok(&scaled_object()), forbidden]).await;
     let error = scaler.unwrap_err();
     assert_eq!(error.class(), Class::Denied);
     assert_eq!(error.to_string(), "read HorizontalPodAutoscaler shop/keda-hpa-web");
@@ -233,11 +233,11 @@ async fn a_missing_object_a_missing_crd_and_a_failed_read_are_told_apart() {
     let (scaler, _) = read(vec![not_found("web-scaler")]).await;
     assert_eq!(scaler.unwrap(), Scaler::Missing);
 
-    let page = Answer::Of(404, Vec::new(), "404 page not found\n".to_owned());
+    let page = Scripted::Response(404, Vec::new(), "404 page not found\n".to_owned());
     let (scaler, _) = read(vec![page]).await;
     assert_eq!(scaler.unwrap(), Scaler::NoKeda);
 
-    let (scaler, _) = read(vec![Answer::refusal(503, "", "later", json!({}))]).await;
+    let (scaler, _) = read(vec![Scripted::refusal(503, "", "later", json!({}))]).await;
     let error = scaler.unwrap_err();
     assert_eq!(error.class(), Class::Transient);
     assert_eq!(error.to_string(), "read ScaledObject shop/web-scaler");
@@ -269,7 +269,7 @@ async fn a_scaled_object_of_any_shape_is_read(
     #[case] kind: &str,
     #[case] name: &str,
 ) {
-    let (scaler, lines) = read(vec![Answer::ok(&object)]).await;
+    let (scaler, lines) = read(vec![Scripted::ok(&object)]).await;
     let facts = expect_facts(scaler.unwrap());
     assert_eq!((facts.scales_kind.as_str(), facts.scales_name.as_str()), (kind, name));
     assert_eq!((facts.hpa, facts.claim, facts.pauses.len()), (None, None, 0));

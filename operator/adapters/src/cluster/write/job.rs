@@ -7,12 +7,12 @@ use belay_engine::{
     slim::{CronJob, Job},
 };
 use kube::{Resource as _, api::GetParams};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-use super::{Done, Place, Writer, apply::refused};
+use super::{Done, Writer, refusal::into_refusal};
 use crate::cluster::{
     WriteError,
-    send::{attempt, path},
+    send::{describe_operation, request_builder},
 };
 
 impl Writer {
@@ -20,44 +20,56 @@ impl Writer {
     /// [`Done::Refused`].
     pub(super) async fn write_job(
         &self,
-        place: Place<'_>,
+        namespace: &str,
         write: &JobWrite,
     ) -> Result<Done, WriteError> {
         let written = match write {
             JobWrite::Create { job, template, images, release, release_uid } => {
-                // The CronJob is read as plain JSON, so that the Job keeps fields that Belay does
-                // not know.
-                let reading = attempt::<CronJob>("read", place.namespace, &template.name);
-                let request =
-                    path::<CronJob>(place.namespace).get(&template.name, &GetParams::default());
-                let cron_job: Value = self.sender.send(&reading, request).await?;
-                if cron_job["metadata"]["resourceVersion"] != template.resource_version {
-                    return Err(WriteError::unsendable(&reading, "it has changed").into_conflict());
-                }
+                let cron_job = self
+                    .read_cron_job(namespace, &template.name, &template.resource_version)
+                    .await?;
 
                 let owner = json!({
                     "apiVersion": Release::api_version(&()), "kind": Release::kind(&()),
                     "name": release, "uid": release_uid, "controller": true,
                 });
-                let object = job_from(&cron_job, job, images, &owner, &self.settings.prefix);
-                self.post::<Job>(place, job, &object).await.map(drop)
+                let object = build_job(&cron_job, job, images, &owner, &self.settings.prefix);
+                self.create_named::<Job>(namespace, job, &object).await.map(drop)
             }
             JobWrite::Start { job, uid } => {
                 let patch = json!({ "metadata": { "uid": uid }, "spec": { "suspend": false } });
-                self.merge::<Job>("start", place, job, &patch).await.map(drop)
+                self.merge_patch::<Job>("start", namespace, job, &patch).await.map(drop)
             }
         };
 
         match written {
             Ok(()) => Ok(Done::Job),
-            Err(error) => refused(error),
+            Err(error) => into_refusal(error).map(Done::Refused),
         }
+    }
+
+    /// Reads a CronJob as plain JSON, so that its Job keeps the fields that Belay does not know. It
+    /// is a conflict if the CronJob no longer has the `resource_version` that the plan saw.
+    async fn read_cron_job(
+        &self,
+        namespace: &str,
+        name: &str,
+        resource_version: &str,
+    ) -> Result<Value, WriteError> {
+        let operation = describe_operation::<CronJob>("read", namespace, name);
+        let request = request_builder::<CronJob>(namespace).get(name, &GetParams::default());
+        let cron_job: Value = self.sender.send(&operation, request).await?;
+
+        if cron_job["metadata"]["resourceVersion"] != resource_version {
+            return Err(WriteError::unsendable(&operation, "it has changed").into_conflict());
+        }
+        Ok(cron_job)
     }
 }
 
 /// Builds the Job that the CronJob controller would create, but suspended and with the release's
 /// images.
-fn job_from(
+fn build_job(
     cron_job: &Value,
     name: &str,
     images: &[LiveContainer],
@@ -65,7 +77,6 @@ fn job_from(
     prefix: &AnnotationPrefix,
 ) -> Value {
     let template = &cron_job["spec"]["jobTemplate"];
-    let fields_of = |value: &Value| value.as_object().cloned().unwrap_or_default();
     let mut labels = fields_of(&template["metadata"]["labels"]);
     labels.insert(prefix.key(AnnotationKey::Migration), "true".into());
 
@@ -95,4 +106,9 @@ fn job_from(
         }
     }
     job
+}
+
+/// Copies the fields of a JSON object. Any other value has none.
+fn fields_of(value: &Value) -> Map<String, Value> {
+    value.as_object().cloned().unwrap_or_default()
 }

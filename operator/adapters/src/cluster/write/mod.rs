@@ -6,6 +6,7 @@ mod pause;
 #[cfg(test)]
 mod pause_tests;
 mod records;
+mod refusal;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -13,20 +14,21 @@ mod tests;
 use std::time::Duration;
 
 use belay_api::{
-    AnnotationPrefix, AutomatedRollbackPolicy, Release, Rollback,
-    annotations::AnnotationKey::{self, SavedStatus},
-    names,
+    AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback,
+    annotations::AnnotationKey, names,
 };
 use belay_engine::{
     observed::{Refusal, WorkloadFacts},
-    plan::{RecordKind, Step},
+    plan::Step,
     settings::Settings,
     slim::Pod,
     workload::WorkloadObject,
 };
 use kube::Client;
+use serde_json::json;
 
-use super::{AnalysisRun, PauseKeys, ScaledObject, WriteError, send::Sender};
+use self::apply::ApplyMode;
+use super::{AnalysisRun, PauseKeys, ScaledObject, WriteError, send::ApiSender};
 use crate::clock::Clock;
 
 /// The field managers and annotation keys that the operator writes with.
@@ -68,7 +70,8 @@ pub enum Done {
     Release(Box<Release>),
     /// A Rollback was created or updated.
     Rollback(Box<Rollback>),
-    Target(Box<belay_api::ReleaseTarget>),
+    /// The ReleaseTarget was annotated.
+    Target(Box<ReleaseTarget>),
     /// A policy's status was written.
     Policy(Box<AutomatedRollbackPolicy>),
     /// An AnalysisRun was created.
@@ -97,14 +100,14 @@ pub enum Done {
 /// Carries out the steps of plans.
 #[derive(Debug, Clone)]
 pub struct Writer {
-    sender: Sender,
+    sender: ApiSender,
     settings: WriterSettings,
 }
 
 impl Writer {
     /// `clock` must give the API server's time, from which throttling delays are measured.
     pub fn new(client: Client, clock: Clock, settings: WriterSettings) -> Self {
-        Self { sender: Sender::new(client, clock, settings.timeout), settings }
+        Self { sender: ApiSender::new(client, clock, settings.timeout), settings }
     }
 
     /// Carries out one step with exactly one request, and never retries.
@@ -112,80 +115,87 @@ impl Writer {
     /// # Errors
     /// [`WriteError`], whose [`Class`](super::Class) says whether to retry. After
     /// [`Class::Transient`](super::Class::Transient), the write may have been committed.
-    pub async fn act(&self, place: Place<'_>, step: &Step) -> Result<Done, WriteError> {
+    pub async fn act(&self, scope: Place<'_>, step: &Step) -> Result<Done, WriteError> {
+        let namespace = scope.namespace;
         match step {
             Step::CreateRelease(release) => {
-                Ok(self.create(place, &**release).await?.map_or(Done::Exists, Done::Release))
+                let created = self.create(namespace, release.as_ref()).await?;
+                Ok(created.map_or(Done::Exists, Done::Release))
             }
             Step::CreateRollback(rollback) => {
-                Ok(self.create(place, &**rollback).await?.map_or(Done::Exists, Done::Rollback))
-            }
-            Step::ReleaseStatus { name, from, status } => {
-                self.write_status(place, name, from, status).await.map(Done::Release)
-            }
-            Step::RollbackStatus { name, from, status } => {
-                self.write_status(place, name, from, status).await.map(Done::Rollback)
-            }
-            Step::BlockRelease { name, from, value } => self
-                .annotate(place, name, from, AnnotationKey::Blocked, Some(value))
-                .await
-                .map(Done::Release),
-            Step::SaveStatus { kind: RecordKind::Release, name, from, value } => {
-                self.annotate(place, name, from, SavedStatus, Some(value)).await.map(Done::Release)
-            }
-            Step::SaveStatus { kind: RecordKind::Rollback, name, from, value } => {
-                self.annotate(place, name, from, SavedStatus, Some(value)).await.map(Done::Rollback)
-            }
-            Step::Annotate { kind: RecordKind::Release, name, from, key, value } => {
-                self.annotate(place, name, from, *key, Some(value)).await.map(Done::Release)
-            }
-            Step::Annotate { kind: RecordKind::Rollback, name, from, key, value } => {
-                self.annotate(place, name, from, *key, Some(value)).await.map(Done::Rollback)
-            }
-            Step::MarkActive { name, from, active } => self
-                .annotate(place, name, from, AnnotationKey::Active, active.then_some("true"))
-                .await
-                .map(Done::Release),
-            Step::PolicyStatus { name, from, status } => {
-                self.write_status(place, name, from, status).await.map(Done::Policy)
+                let created = self.create(namespace, rollback.as_ref()).await?;
+                Ok(created.map_or(Done::Exists, Done::Rollback))
             }
             Step::CreateAnalysisRun(run) => {
                 let name = run["metadata"]["name"].as_str().unwrap_or_default();
-                Ok(self.post(place, name, run).await?.map_or(Done::Exists, Done::AnalysisRun))
+                let created = self.create_named(namespace, name, run).await?;
+                Ok(created.map_or(Done::Exists, Done::AnalysisRun))
             }
-            Step::WriteJob(write) => self.write_job(place, write).await,
-            Step::RecordMigration { name, from, value } => self
-                .annotate(place, name, from, AnnotationKey::Migration, Some(value))
-                .await
-                .map(Done::Release),
-            Step::Apply(intent) => self.apply(place, intent, false).await,
-            Step::AnnotateWorkload { kind, name, from, annotations } => {
-                self.annotate_workload(place, kind, name, from, annotations).await
+            Step::WriteJob(write) => self.write_job(namespace, write).await,
+
+            Step::ReleaseStatus { name, from, status } => {
+                self.write_status(namespace, name, from, status).await.map(Done::Release)
             }
-            Step::ClaimPause(intent) => self.claim_pause(place, intent).await,
-            Step::DropPause { scaled_object, from } => {
-                self.drop_pause(place, scaled_object, from).await
+            Step::RollbackStatus { name, from, status } => {
+                self.write_status(namespace, name, from, status).await.map(Done::Rollback)
             }
-            Step::RemovePause { scaled_object, from, marks } => {
-                self.remove_pause(place, scaled_object, from, marks).await
+            Step::PolicyStatus { name, from, status } => {
+                self.write_status(namespace, name, from, status).await.map(Done::Policy)
             }
-            Step::DeleteRelease { name, from } => {
-                self.delete::<Release>(place, name, &from.uid, Some(&from.resource_version)).await
+
+            Step::BlockRelease { name, from, value } => {
+                let key = AnnotationKey::Blocked;
+                self.annotate(namespace, name, from, key, Some(value)).await.map(Done::Release)
             }
-            Step::DeleteRollback { name, from } => {
-                self.delete::<Rollback>(place, name, &from.uid, Some(&from.resource_version)).await
+            Step::RecordMigration { name, from, value } => {
+                let key = AnnotationKey::Migration;
+                self.annotate(namespace, name, from, key, Some(value)).await.map(Done::Release)
             }
-            Step::DeletePod { name, uid } => self.delete::<Pod>(place, name, uid, None).await,
+            Step::MarkActive { name, from, active } => {
+                let key = AnnotationKey::Active;
+                let value = if *active { Some("true") } else { None };
+                self.annotate(namespace, name, from, key, value).await.map(Done::Release)
+            }
+            Step::SaveStatus { kind, name, from, value } => {
+                let key = AnnotationKey::SavedStatus;
+                self.annotate_record(*kind, namespace, name, from, key, value).await
+            }
+            Step::Annotate { kind, name, from, key, value } => {
+                self.annotate_record(*kind, namespace, name, from, *key, value).await
+            }
             Step::RecordSightings { uid, value } => {
                 // Only the leader writes this annotation, so the patch needs no resourceVersion.
                 // With one, every change of the status would make it fail.
                 let key = self.settings.prefix.key(AnnotationKey::Sightings);
-                let metadata = serde_json::json!({ "uid": uid, "annotations": { key: value } });
-                let patch = serde_json::json!({ "metadata": metadata });
-                self.merge("annotate", place, place.target, &patch).await.map(Done::Target)
+                let patch = json!({ "metadata": { "uid": uid, "annotations": { key: value } } });
+                let target = self.merge_patch("annotate", namespace, scope.target, &patch).await?;
+                Ok(Done::Target(target))
             }
+
+            Step::Apply(intent) => self.apply(scope, intent, ApplyMode::Store).await,
+            Step::AnnotateWorkload { kind, name, from, annotations } => {
+                self.annotate_workload(namespace, kind, name, from, annotations).await
+            }
+
+            Step::ClaimPause(intent) => self.claim_pause(namespace, intent).await,
+            Step::DropPause { scaled_object, from } => {
+                self.drop_pause(namespace, scaled_object, from).await
+            }
+            Step::RemovePause { scaled_object, from, marks } => {
+                self.remove_pause(scope, scaled_object, from, marks).await
+            }
+
+            Step::DeleteRelease { name, from } => {
+                self.delete::<Release>(namespace, name, &from.uid, Some(&from.resource_version))
+                    .await
+            }
+            Step::DeleteRollback { name, from } => {
+                self.delete::<Rollback>(namespace, name, &from.uid, Some(&from.resource_version))
+                    .await
+            }
+            Step::DeletePod { name, uid } => self.delete::<Pod>(namespace, name, uid, None).await,
             Step::DeleteTarget { uid } => {
-                self.delete::<belay_api::ReleaseTarget>(place, place.target, uid, None).await
+                self.delete::<ReleaseTarget>(namespace, scope.target, uid, None).await
             }
         }
     }

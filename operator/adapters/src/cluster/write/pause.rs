@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 
 use super::{
     Done, Place, Writer,
-    apply::{refused, would_create},
-    records::{metadata_patch, object_with_preconditions},
+    records::{merge_params, metadata_patch, object_with_preconditions},
+    refusal::into_refusal,
 };
 use crate::cluster::{
     ScaledObject, WriteError,
-    scaler::{KINDS, holds_scale_in},
-    send::{attempt, path},
+    scaler::SCALE_IN_PAUSES,
+    send::{describe_operation, request_builder},
 };
 
 impl Writer {
@@ -23,13 +23,13 @@ impl Writer {
     /// should own, so the same write claims a pause, renews it and changes its mode.
     pub(super) async fn claim_pause(
         &self,
-        place: Place<'_>,
+        namespace: &str,
         intent: &PauseIntent,
     ) -> Result<Done, WriteError> {
-        let attempt =
-            attempt::<ScaledObject>("claim the pause of", place.namespace, &intent.scaled_object);
+        let name = &intent.scaled_object;
+        let operation = describe_operation::<ScaledObject>("claim the pause of", namespace, name);
         let Some(key) = PauseKind::of(intent.mode).map(PauseKind::key) else {
-            return Err(WriteError::unsendable(&attempt, "the mode none pauses nothing"));
+            return Err(WriteError::unsendable(&operation, "the mode none pauses nothing"));
         };
 
         let keys = &self.settings.pause;
@@ -38,41 +38,42 @@ impl Writer {
             keys.owner.as_str(): intent.claim.to_annotation(),
             keys.expires.as_str(): intent.expires.to_string(),
         });
-        self.apply_pause(&attempt, place, &intent.scaled_object, &intent.from, Some(annotations))
-            .await
-            .or_else(refused)
+        match self.apply_pause(&operation, namespace, name, &intent.from, Some(annotations)).await {
+            Err(error) => into_refusal(error).map(Done::Refused),
+            paused => paused,
+        }
     }
 
     /// Applies an empty body. The API server then removes the annotations that no other manager
     /// owns, so a pause that a user also applied stays.
     pub(super) async fn drop_pause(
         &self,
-        place: Place<'_>,
+        namespace: &str,
         name: &str,
-        from: &Precondition,
+        precondition: &Precondition,
     ) -> Result<Done, WriteError> {
-        let attempt = attempt::<ScaledObject>("drop the pause of", place.namespace, name);
-        self.apply_pause(&attempt, place, name, from, None).await
+        let operation = describe_operation::<ScaledObject>("drop the pause of", namespace, name);
+        self.apply_pause(&operation, namespace, name, precondition, None).await
     }
 
     async fn apply_pause(
         &self,
-        attempt: &str,
-        place: Place<'_>,
+        operation: &str,
+        namespace: &str,
         name: &str,
-        from: &Precondition,
+        precondition: &Precondition,
         annotations: Option<Value>,
     ) -> Result<Done, WriteError> {
-        let mut body = object_with_preconditions::<ScaledObject>(place, name, from);
+        let mut body = object_with_preconditions::<ScaledObject>(namespace, name, precondition);
         if let Some(annotations) = annotations {
             body["metadata"]["annotations"] = annotations;
         }
 
         let params = PatchParams::apply(&self.settings.pause.manager).validation_strict();
         let request =
-            path::<ScaledObject>(place.namespace).patch(name, &params, &Patch::Apply(&body));
-        match self.sender.send(attempt, request).await {
-            Err(error) if error.status().is_some_and(would_create) => Err(error.into_conflict()),
+            request_builder::<ScaledObject>(namespace).patch(name, &params, &Patch::Apply(&body));
+        match self.sender.send(operation, request).await {
+            Err(error) if error.is_denied_creation() => Err(error.into_conflict()),
             result => result.map(Done::Paused),
         }
     }
@@ -81,33 +82,35 @@ impl Writer {
     /// pause stays, because no operator uses it to protect a rollout.
     pub(super) async fn remove_pause(
         &self,
-        place: Place<'_>,
+        scope: Place<'_>,
         name: &str,
-        from: &Precondition,
+        precondition: &Precondition,
         marks: &[String],
     ) -> Result<Done, WriteError> {
-        let pauses = KINDS.into_iter().filter(|kind| holds_scale_in(*kind));
-        let mut keys: Vec<String> = pauses.map(|kind| kind.key().to_owned()).collect();
-        keys.extend(marks.iter().cloned());
-        let object = self.remove_annotations(place, name, from, &keys).await?;
+        let mut keys = SCALE_IN_PAUSES.map(|kind| kind.key().to_owned()).to_vec();
+        keys.extend_from_slice(marks);
+
+        let object = self.remove_annotations(scope, name, precondition, &keys).await?;
         Ok(Done::Paused(Box::new(object)))
     }
 
     /// Removes annotations from a ScaledObject, whoever owns them.
     pub async fn remove_annotations(
         &self,
-        place: Place<'_>,
+        scope: Place<'_>,
         name: &str,
-        from: &Precondition,
+        precondition: &Precondition,
         keys: &[String],
     ) -> Result<ScaledObject, WriteError> {
-        let attempt = attempt::<ScaledObject>("remove annotations of", place.namespace, name);
+        let operation =
+            describe_operation::<ScaledObject>("remove annotations of", scope.namespace, name);
+
         let removals: Value = keys.iter().map(|key| (key.clone(), Value::Null)).collect();
-        let patch = metadata_patch(from, "annotations", &removals);
-        let field_manager = Some(self.settings.pause.manager.clone());
-        let params = PatchParams { field_manager, ..PatchParams::default() };
-        let request =
-            path::<ScaledObject>(place.namespace).patch(name, &params, &Patch::Merge(&patch));
-        self.sender.send(&attempt, request).await
+        let patch = metadata_patch(precondition, "annotations", &removals);
+        let params = merge_params(&self.settings.pause.manager);
+
+        let scaled_objects = request_builder::<ScaledObject>(scope.namespace);
+        let request = scaled_objects.patch(name, &params, &Patch::Merge(&patch));
+        self.sender.send(&operation, request).await
     }
 }

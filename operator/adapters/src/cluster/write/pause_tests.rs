@@ -15,7 +15,7 @@ use crate::{
     Clock,
     cluster::{
         Class, PauseKeys,
-        fake::{Answer, RecordedRequest, Server},
+        fake::{RecordedRequest, Scripted, Server},
     },
 };
 
@@ -33,24 +33,24 @@ fn writer(server: &Server) -> Writer {
 }
 
 async fn act(
-    answer: Answer,
+    answer: Scripted,
     step: Step,
 ) -> (Result<Done, crate::cluster::WriteError>, Option<RecordedRequest>) {
     let server = Server::answering([answer]);
     // A claim can outlive its workload.
-    let place = Place { namespace: "shop", target: "web", workload: None };
-    let done = writer(&server).act(place, &step).await;
-    (done, server.requests().into_iter().next())
+    let scope = Place { namespace: "shop", target: "web", workload: None };
+    let result = writer(&server).act(scope, &step).await;
+    (result, server.requests().into_iter().next())
 }
 
-fn from() -> Precondition {
+fn precondition() -> Precondition {
     Precondition { uid: "s-1".to_owned(), resource_version: "12".to_owned() }
 }
 
 fn claim(mode: PauseMode) -> Step {
     Step::ClaimPause(PauseIntent {
         scaled_object: "web-scaler".to_owned(),
-        from: from(),
+        from: precondition(),
         mode,
         claim: Claim {
             instance: "belay/op".to_owned(),
@@ -62,9 +62,9 @@ fn claim(mode: PauseMode) -> Step {
     })
 }
 
-fn answer() -> Answer {
+fn answer() -> Scripted {
     let metadata = json!({ "name": "web-scaler", "namespace": "shop", "resourceVersion": "13" });
-    Answer::ok(&json!({ "metadata": metadata, "spec": { "whatever": [1] }, "status": 5 }))
+    Scripted::ok(&json!({ "metadata": metadata, "spec": { "whatever": [1] }, "status": 5 }))
 }
 
 fn metadata(annotations: Option<Value>) -> Value {
@@ -82,8 +82,8 @@ fn metadata(annotations: Option<Value>) -> Value {
 #[case::full(PauseMode::Full, "autoscaling.keda.sh/paused")]
 #[tokio::test]
 async fn a_claim_is_three_annotations_and_never_forced(#[case] mode: PauseMode, #[case] key: &str) {
-    let (done, request) = act(answer(), claim(mode)).await;
-    let Done::Paused(object) = done.unwrap() else { panic!("another kind") };
+    let (result, request) = act(answer(), claim(mode)).await;
+    let Done::Paused(object) = result.unwrap() else { panic!("another kind") };
     assert_eq!(object.metadata.resource_version.as_deref(), Some("13"));
     let request = request.unwrap();
     assert_eq!(request.line, SCALED_OBJECT);
@@ -102,16 +102,16 @@ async fn a_claim_is_three_annotations_and_never_forced(#[case] mode: PauseMode, 
 
 #[tokio::test]
 async fn a_claim_that_pauses_nothing_is_not_sent() {
-    let (done, request) = act(answer(), claim(PauseMode::None)).await;
-    assert_eq!(done.unwrap_err().class(), Class::Bug);
+    let (result, request) = act(answer(), claim(PauseMode::None)).await;
+    assert_eq!(result.unwrap_err().class(), Class::Bug);
     assert_eq!(request, None);
 }
 
 #[tokio::test]
 async fn dropping_a_pause_applies_only_the_preconditions() {
-    let step = Step::DropPause { scaled_object: "web-scaler".to_owned(), from: from() };
-    let (done, request) = act(answer(), step).await;
-    assert!(matches!(done, Ok(Done::Paused(_))), "{done:?}");
+    let step = Step::DropPause { scaled_object: "web-scaler".to_owned(), from: precondition() };
+    let (result, request) = act(answer(), step).await;
+    assert!(matches!(result, Ok(Done::Paused(_))), "{result:?}");
     let request = request.unwrap();
     assert_eq!((request.line.as_str(), &request.body), (SCALED_OBJECT, &metadata(None)));
     assert_eq!(request.query, ["fieldManager=pauser", "fieldValidation=Strict"]);
@@ -120,10 +120,11 @@ async fn dropping_a_pause_applies_only_the_preconditions() {
 #[tokio::test]
 async fn removing_an_earlier_operators_pause_removes_its_marks_too() {
     let marks = vec!["old.example/by".to_owned()];
-    let step = Step::RemovePause { scaled_object: "web-scaler".to_owned(), from: from(), marks };
+    let step =
+        Step::RemovePause { scaled_object: "web-scaler".to_owned(), from: precondition(), marks };
 
-    let (done, request) = act(answer(), step).await;
-    assert!(matches!(done, Ok(Done::Paused(_))), "{done:?}");
+    let (result, request) = act(answer(), step).await;
+    assert!(matches!(result, Ok(Done::Paused(_))), "{result:?}");
     let request = request.unwrap();
     assert_eq!(request.line, SCALED_OBJECT);
     assert_eq!(request.content_type, "application/merge-patch+json");
@@ -167,12 +168,12 @@ async fn a_refused_claim_is_a_refusal_or_a_conflict(
     #[case] details: Value,
     #[case] expected: Option<Refusal>,
 ) {
-    let answer = Answer::refusal(code, reason, message, details);
-    let (done, _) = act(answer, claim(PauseMode::ScaleIn)).await;
+    let answer = Scripted::refusal(code, reason, message, details);
+    let (result, _) = act(answer, claim(PauseMode::ScaleIn)).await;
     if let Some(refusal) = expected {
-        assert_eq!(done.unwrap(), Done::Refused(refusal));
+        assert_eq!(result.unwrap(), Done::Refused(refusal));
     } else {
-        let error = done.unwrap_err();
+        let error = result.unwrap_err();
         assert_eq!(error.class(), Class::Conflict, "{error}");
         assert_eq!(error.to_string(), "claim the pause of ScaledObject shop/web-scaler");
     }
@@ -180,8 +181,8 @@ async fn a_refused_claim_is_a_refusal_or_a_conflict(
 
 #[tokio::test]
 async fn a_write_without_keda_is_a_transient_error() {
-    let answer = Answer::Of(404, Vec::new(), "404 page not found".to_owned());
-    let step = Step::DropPause { scaled_object: "web-scaler".to_owned(), from: from() };
-    let (done, _) = act(answer, step).await;
-    assert_eq!(done.unwrap_err().class(), Class::Transient);
+    let answer = Scripted::Response(404, Vec::new(), "404 page not found".to_owned());
+    let step = Step::DropPause { scaled_object: "web-scaler".to_owned(), from: precondition() };
+    let (result, _) = act(answer, step).await;
+    assert_eq!(result.unwrap_err().class(), Class::Transient);
 }

@@ -1,40 +1,49 @@
-//! Writes to Belay's own kinds.
+//! The requests that create, patch and delete an object of any kind, such as a Release or a Job.
 
 use belay_api::{annotations::AnnotationKey, names::STATUS_FIELD_MANAGER};
-use belay_engine::plan::Precondition;
+use belay_engine::plan::{Precondition, RecordKind};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use serde::{Serialize, de::IgnoredAny};
 use serde_json::{Value, json};
 
-use super::{Done, Place, Writer};
+use super::{Done, Writer};
 use crate::cluster::{
     WriteError,
-    send::{Namespaced, attempt, path, strict},
+    send::{Namespaced, describe_operation, json_body, request_builder, with_strict_validation},
 };
 
-/// Returns an object skeleton with the kind, the name, and the preconditions in `from`.
+/// Returns an object that has only its kind, its name, and the uid and resourceVersion that it must
+/// still have.
 pub(super) fn object_with_preconditions<K: Namespaced>(
-    place: Place<'_>,
+    namespace: &str,
     name: &str,
-    from: &Precondition,
+    precondition: &Precondition,
 ) -> Value {
     json!({
         "apiVersion": K::api_version(&()),
         "kind": K::kind(&()),
         "metadata": {
             "name": name,
-            "namespace": place.namespace,
-            "uid": from.uid,
-            "resourceVersion": from.resource_version,
+            "namespace": namespace,
+            "uid": precondition.uid,
+            "resourceVersion": precondition.resource_version,
         },
     })
 }
 
-/// Returns a merge patch of one metadata field, with the preconditions in `from`.
-pub(super) fn metadata_patch(from: &Precondition, field: &str, value: &Value) -> Value {
+/// Returns a merge patch of one metadata field, which fails unless `precondition` holds.
+pub(super) fn metadata_patch(precondition: &Precondition, field: &str, value: &Value) -> Value {
     json!({
-        "metadata": { "uid": from.uid, "resourceVersion": from.resource_version, field: value },
+        "metadata": {
+            "uid": precondition.uid,
+            "resourceVersion": precondition.resource_version,
+            field: value,
+        },
     })
+}
+
+pub(super) fn merge_params(field_manager: &str) -> PatchParams {
+    PatchParams { field_manager: Some(field_manager.to_owned()), ..PatchParams::default() }
 }
 
 fn post_params() -> PostParams {
@@ -45,27 +54,26 @@ impl Writer {
     /// Creates an object. Returns `None` if the name is taken.
     pub(super) async fn create<K: Namespaced + Serialize + Sync>(
         &self,
-        place: Place<'_>,
+        namespace: &str,
         object: &K,
     ) -> Result<Option<Box<K>>, WriteError> {
-        self.post(place, object.meta().name.as_deref().unwrap_or_default(), object).await
+        let name = object.meta().name.as_deref().unwrap_or_default();
+        self.create_named(namespace, name, object).await
     }
 
     /// Like [`Writer::create`], for a body that need not have the type `K`, such as plain JSON.
-    pub(super) async fn post<K: Namespaced>(
+    pub(super) async fn create_named<K: Namespaced>(
         &self,
-        place: Place<'_>,
+        namespace: &str,
         name: &str,
         object: &(impl Serialize + Sync),
     ) -> Result<Option<Box<K>>, WriteError> {
-        let attempt = attempt::<K>("create", place.namespace, name);
-        let body = body(&attempt, object)?;
-        let request = path::<K>(place.namespace).create(&post_params(), body);
-        match self.sender.send(&attempt, strict(request)).await {
+        let operation = describe_operation::<K>("create", namespace, name);
+        let body = json_body(&operation, object)?;
+        let request = request_builder::<K>(namespace).create(&post_params(), body);
+        match self.sender.send(&operation, with_strict_validation(request)).await {
             Ok(created) => Ok(Some(created)),
-            Err(error) if error.status().is_some_and(|status| status.reason == "AlreadyExists") => {
-                Ok(None)
-            }
+            Err(error) if error.is_already_exists() => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -77,70 +85,87 @@ impl Writer {
     /// unseen change is overwritten. The `/status` subresource ignores the spec, so it is not sent.
     pub(super) async fn write_status<K: Namespaced>(
         &self,
-        place: Place<'_>,
+        namespace: &str,
         name: &str,
-        from: &Precondition,
+        precondition: &Precondition,
         status: &(impl Serialize + Sync),
     ) -> Result<Box<K>, WriteError> {
-        let attempt = attempt::<K>("write the status of", place.namespace, name);
-        let mut object = object_with_preconditions::<K>(place, name, from);
+        let operation = describe_operation::<K>("write the status of", namespace, name);
+        let mut object = object_with_preconditions::<K>(namespace, name, precondition);
         object["status"] = serde_json::to_value(status)
-            .map_err(|error| WriteError::unsendable(&attempt, error))?;
+            .map_err(|error| WriteError::unsendable(&operation, error))?;
 
-        let body = body(&attempt, &object)?;
+        let body = json_body(&operation, &object)?;
         let params = post_params();
-        let request = path::<K>(place.namespace).replace_subresource("status", name, &params, body);
-        self.sender.send(&attempt, strict(request)).await
+        let request =
+            request_builder::<K>(namespace).replace_subresource("status", name, &params, body);
+        self.sender.send(&operation, with_strict_validation(request)).await
     }
 
     /// Sets or removes one annotation.
     pub(super) async fn annotate<K: Namespaced>(
         &self,
-        place: Place<'_>,
+        namespace: &str,
         name: &str,
-        from: &Precondition,
+        precondition: &Precondition,
         key: AnnotationKey,
         value: Option<&str>,
     ) -> Result<Box<K>, WriteError> {
         let key = self.settings.prefix.key(key);
-        let patch = metadata_patch(from, "annotations", &json!({ key: value }));
-        self.merge("annotate", place, name, &patch).await
+        let patch = metadata_patch(precondition, "annotations", &json!({ key: value }));
+        self.merge_patch("annotate", namespace, name, &patch).await
     }
 
-    /// Sends a merge patch, which must contain its own preconditions. `action` names it in errors.
-    pub(super) async fn merge<K: Namespaced>(
+    /// Sets one annotation of a Release or of a Rollback.
+    pub(super) async fn annotate_record(
         &self,
-        action: &str,
-        place: Place<'_>,
+        kind: RecordKind,
+        namespace: &str,
+        name: &str,
+        precondition: &Precondition,
+        key: AnnotationKey,
+        value: &str,
+    ) -> Result<Done, WriteError> {
+        let value = Some(value);
+        match kind {
+            RecordKind::Release => {
+                self.annotate(namespace, name, precondition, key, value).await.map(Done::Release)
+            }
+            RecordKind::Rollback => {
+                self.annotate(namespace, name, precondition, key, value).await.map(Done::Rollback)
+            }
+        }
+    }
+
+    /// Sends a merge patch, which must contain its own preconditions. `verb` names it in errors.
+    pub(super) async fn merge_patch<K: Namespaced>(
+        &self,
+        verb: &str,
+        namespace: &str,
         name: &str,
         patch: &Value,
     ) -> Result<Box<K>, WriteError> {
-        let attempt = attempt::<K>(action, place.namespace, name);
-        let field_manager = Some(STATUS_FIELD_MANAGER.to_owned());
-        let params = PatchParams { field_manager, ..PatchParams::default() }.validation_strict();
-        let request = path::<K>(place.namespace).patch(name, &params, &Patch::Merge(patch));
-        self.sender.send(&attempt, request).await
+        let operation = describe_operation::<K>(verb, namespace, name);
+        let params = merge_params(STATUS_FIELD_MANAGER).validation_strict();
+        let request = request_builder::<K>(namespace).patch(name, &params, &Patch::Merge(patch));
+        self.sender.send(&operation, request).await
     }
 
     /// Deletes an object if it still has this uid and, if given, this resourceVersion.
     pub(super) async fn delete<K: Namespaced>(
         &self,
-        place: Place<'_>,
+        namespace: &str,
         name: &str,
         uid: &str,
         resource_version: Option<&str>,
     ) -> Result<Done, WriteError> {
-        let attempt = attempt::<K>("delete", place.namespace, name);
+        let operation = describe_operation::<K>("delete", namespace, name);
         let params = DeleteParams::default().preconditions(Preconditions {
             uid: Some(uid.to_owned()),
             resource_version: resource_version.map(str::to_owned),
         });
-        let request = path::<K>(place.namespace).delete(name, &params);
-        self.sender.send_opt::<IgnoredAny>(&attempt, request).await?;
+        let request = request_builder::<K>(namespace).delete(name, &params);
+        self.sender.send_opt::<IgnoredAny>(&operation, request).await?;
         Ok(Done::Deleted)
     }
-}
-
-fn body(attempt: &str, object: &impl Serialize) -> Result<Vec<u8>, WriteError> {
-    serde_json::to_vec(object).map_err(|error| WriteError::unsendable(attempt, error))
 }

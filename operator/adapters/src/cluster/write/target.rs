@@ -10,11 +10,7 @@ use kube::api::ObjectMeta;
 use serde_json::json;
 
 use super::{Place, Writer, records::metadata_patch};
-use crate::cluster::{
-    WriteError,
-    error::{Cause, Class},
-    send::attempt,
-};
+use crate::cluster::{WriteError, send::describe_operation};
 
 impl Writer {
     /// Replaces the status of the target's ReleaseTarget. If needed, it first creates the object or
@@ -28,57 +24,72 @@ impl Writer {
     /// [`Conflict`](super::super::Class::Conflict).
     pub async fn write_target(
         &self,
-        place: Place<'_>,
+        scope: Place<'_>,
         existing: Option<&ReleaseTarget>,
         status: &TargetStatus,
     ) -> Result<Box<ReleaseTarget>, WriteError> {
-        let name = place.target;
-        let Some(workload) = place.workload else {
-            let attempt = attempt::<ReleaseTarget>("write", place.namespace, name);
-            return Err(WriteError::unsendable(&attempt, "there is no workload that could own it"));
+        let name = scope.target;
+        let Some(workload) = scope.workload else {
+            let operation = describe_operation::<ReleaseTarget>("write", scope.namespace, name);
+            return Err(WriteError::unsendable(
+                &operation,
+                "there is no workload that could own it",
+            ));
         };
 
-        let from = match existing {
-            None => precondition(&self.create_target(place, workload).await?.metadata),
-            Some(existing) if is_owned_by(existing, workload) => precondition(&existing.metadata),
+        let precondition = match existing {
+            Some(existing) if is_owned_by(existing, workload) => precondition_of(existing),
             Some(existing) => {
-                let from = precondition(&existing.metadata);
-                let patch = metadata_patch(&from, "ownerReferences", &json!([owner(workload)]));
-                let owned =
-                    self.merge::<ReleaseTarget>("change the owner of", place, name, &patch).await?;
-                precondition(&owned.metadata)
+                let updated = self.change_owner(scope, existing, workload).await?;
+                precondition_of(&updated)
+            }
+            None => {
+                let created = self.create_target(scope, workload).await?;
+                precondition_of(&created)
             }
         };
-        self.write_status(place, name, &from, status).await
+        self.write_status(scope.namespace, name, &precondition, status).await
+    }
+
+    /// Hands the ReleaseTarget of an earlier workload over to the one that has replaced it.
+    async fn change_owner(
+        &self,
+        scope: Place<'_>,
+        target: &ReleaseTarget,
+        workload: &WorkloadFacts,
+    ) -> Result<Box<ReleaseTarget>, WriteError> {
+        let owners = json!([owner_reference(workload)]);
+        let patch = metadata_patch(&precondition_of(target), "ownerReferences", &owners);
+        self.merge_patch("change the owner of", scope.namespace, scope.target, &patch).await
     }
 
     async fn create_target(
         &self,
-        place: Place<'_>,
+        scope: Place<'_>,
         workload: &WorkloadFacts,
     ) -> Result<Box<ReleaseTarget>, WriteError> {
         let target = ReleaseTarget {
             metadata: ObjectMeta {
-                name: Some(place.target.to_owned()),
-                namespace: Some(place.namespace.to_owned()),
-                owner_references: Some(vec![owner(workload)]),
+                name: Some(scope.target.to_owned()),
+                namespace: Some(scope.namespace.to_owned()),
+                owner_references: Some(vec![owner_reference(workload)]),
                 ..ObjectMeta::default()
             },
             spec: TargetFields {},
             status: None,
         };
 
-        self.create(place, &target).await?.ok_or_else(|| {
-            let attempt = attempt::<ReleaseTarget>("create", place.namespace, place.target);
-            let cause = Cause::Unsendable("it exists, although none was seen".to_owned());
-            WriteError::new(attempt, Class::Conflict, cause)
+        self.create(scope.namespace, &target).await?.ok_or_else(|| {
+            let operation =
+                describe_operation::<ReleaseTarget>("create", scope.namespace, scope.target);
+            WriteError::unsendable(&operation, "it exists, although none was seen").into_conflict()
         })
     }
 }
 
 /// Returns an owner reference to the workload. It omits `blockOwnerDeletion`, which would need
 /// permissions on the workload's finalizers.
-fn owner(workload: &WorkloadFacts) -> OwnerReference {
+fn owner_reference(workload: &WorkloadFacts) -> OwnerReference {
     OwnerReference {
         api_version: workload.api_version.clone(),
         kind: workload.kind.clone(),
@@ -93,9 +104,9 @@ fn is_owned_by(target: &ReleaseTarget, workload: &WorkloadFacts) -> bool {
     owners.iter().any(|owner| owner.uid == workload.uid)
 }
 
-fn precondition(metadata: &ObjectMeta) -> Precondition {
+fn precondition_of(target: &ReleaseTarget) -> Precondition {
     Precondition {
-        uid: metadata.uid.clone().unwrap_or_default(),
-        resource_version: metadata.resource_version.clone().unwrap_or_default(),
+        uid: target.metadata.uid.clone().unwrap_or_default(),
+        resource_version: target.metadata.resource_version.clone().unwrap_or_default(),
     }
 }

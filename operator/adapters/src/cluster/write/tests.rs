@@ -24,7 +24,7 @@ use crate::{
     Clock,
     cluster::{
         Class,
-        fake::{Answer, RecordedRequest, Server},
+        fake::{RecordedRequest, Scripted, Server},
     },
 };
 
@@ -49,11 +49,11 @@ fn workload() -> WorkloadFacts {
     WorkloadFacts::of(&deployment, "example.com/release")
 }
 
-fn place(workload: &WorkloadFacts) -> Place<'_> {
+fn scope(workload: &WorkloadFacts) -> Place<'_> {
     Place { namespace: "shop", target: "web-target", workload: Some(workload) }
 }
 
-fn from() -> Precondition {
+fn precondition() -> Precondition {
     Precondition { uid: "r-1".to_owned(), resource_version: "12".to_owned() }
 }
 
@@ -87,13 +87,13 @@ fn intent(force: bool) -> Intent {
     }
 }
 
-async fn act(answer: Answer, step: Step) -> (Result<Done, super::WriteError>, RecordedRequest) {
+async fn act(answer: Scripted, step: Step) -> (Result<Done, super::WriteError>, RecordedRequest) {
     let server = Server::answering([answer]);
     let workload = workload();
-    let done = writer(&server).act(place(&workload), &step).await;
+    let result = writer(&server).act(scope(&workload), &step).await;
     let mut requests = server.requests();
     assert_eq!(requests.len(), 1, "{requests:?}");
-    (done, requests.remove(0))
+    (result, requests.remove(0))
 }
 
 fn release_answer() -> Value {
@@ -105,19 +105,19 @@ fn release_answer() -> Value {
 #[tokio::test]
 async fn a_release_is_created_in_its_namespace_with_strict_validation() {
     let step = Step::CreateRelease(Box::new(release()));
-    let (done, request) = act(Answer::of(201, &release_answer()), step).await;
+    let (result, request) = act(Scripted::with_status(201, &release_answer()), step).await;
     assert_eq!(request.line, format!("POST {RELEASES}"));
     assert_eq!(request.query, ["fieldManager=belay-operator-status", "fieldValidation=Strict"]);
     assert_eq!(request.body, serde_json::to_value(release()).unwrap());
-    let Done::Release(created) = done.unwrap() else { panic!("another kind") };
+    let Done::Release(created) = result.unwrap() else { panic!("another kind") };
     assert_eq!(created.metadata.resource_version.as_deref(), Some("13"));
 }
 
 #[tokio::test]
 async fn creating_an_existing_release_is_no_error() {
-    let answer = Answer::refusal(409, "AlreadyExists", "exists", json!({}));
-    let (done, _) = act(answer, Step::CreateRelease(Box::new(release()))).await;
-    assert_eq!(done.unwrap(), Done::Exists);
+    let answer = Scripted::refusal(409, "AlreadyExists", "exists", json!({}));
+    let (result, _) = act(answer, Step::CreateRelease(Box::new(release()))).await;
+    assert_eq!(result.unwrap(), Done::Exists);
 }
 
 #[tokio::test]
@@ -125,10 +125,10 @@ async fn a_status_is_replaced_whole_with_preconditions() {
     let status = ReleaseStatus { repository_id: Some(5), ..ReleaseStatus::default() };
     let expected = serde_json::to_value(&status).unwrap();
     let name = "web-target-1234567".to_owned();
-    let step = Step::ReleaseStatus { name, from: from(), status: Box::new(status) };
+    let step = Step::ReleaseStatus { name, from: precondition(), status: Box::new(status) };
 
-    let (done, request) = act(Answer::ok(&release_answer()), step).await;
-    assert!(matches!(done, Ok(Done::Release(_))), "{done:?}");
+    let (result, request) = act(Scripted::ok(&release_answer()), step).await;
+    assert!(matches!(result, Ok(Done::Release(_))), "{result:?}");
     assert_eq!(request.line, format!("PUT {RELEASES}/web-target-1234567/status"));
     assert_eq!(request.query, ["fieldManager=belay-operator-status", "fieldValidation=Strict"]);
 
@@ -146,11 +146,11 @@ async fn a_status_is_replaced_whole_with_preconditions() {
 #[tokio::test]
 async fn a_stale_status_is_a_conflict_that_names_the_object() {
     let status = Box::new(RollbackStatus::default());
-    let step = Step::RollbackStatus { name: "back".to_owned(), from: from(), status };
-    let answer = Answer::refusal(409, "Conflict", "the object has been modified", json!({}));
-    let (done, request) = act(answer, step).await;
+    let step = Step::RollbackStatus { name: "back".to_owned(), from: precondition(), status };
+    let answer = Scripted::refusal(409, "Conflict", "the object has been modified", json!({}));
+    let (result, request) = act(answer, step).await;
 
-    let error = done.unwrap_err();
+    let error = result.unwrap_err();
     assert_eq!(error.class(), Class::Conflict);
     assert_eq!(error.to_string(), "write the status of Rollback shop/back");
     assert!(error.source().unwrap().to_string().contains("has been modified"));
@@ -159,9 +159,10 @@ async fn a_stale_status_is_a_conflict_that_names_the_object() {
 
 #[tokio::test]
 async fn a_block_is_one_annotation_under_the_prefix() {
-    let step = Step::BlockRelease { name: "r".to_owned(), from: from(), value: "{}".to_owned() };
-    let (done, request) = act(Answer::ok(&release_answer()), step).await;
-    assert!(matches!(done, Ok(Done::Release(_))), "{done:?}");
+    let step =
+        Step::BlockRelease { name: "r".to_owned(), from: precondition(), value: "{}".to_owned() };
+    let (result, request) = act(Scripted::ok(&release_answer()), step).await;
+    assert!(matches!(result, Ok(Done::Release(_))), "{result:?}");
     assert_eq!(request.line, format!("PATCH {RELEASES}/r"));
     assert_eq!(request.content_type, "application/merge-patch+json");
     let body = json!({ "metadata": {
@@ -171,13 +172,13 @@ async fn a_block_is_one_annotation_under_the_prefix() {
 }
 
 #[rstest]
-#[case::gone_now(Answer::ok(&json!({ "kind": "Status", "status": "Success" })))]
-#[case::gone_before(Answer::refusal(404, "NotFound", "", json!({ "name": "r" })))]
+#[case::gone_now(Scripted::ok(&json!({ "kind": "Status", "status": "Success" })))]
+#[case::gone_before(Scripted::refusal(404, "NotFound", "", json!({ "name": "r" })))]
 #[tokio::test]
-async fn a_delete_has_preconditions_and_accepts_a_missing_object(#[case] answer: Answer) {
-    let step = Step::DeleteRelease { name: "r".to_owned(), from: from() };
-    let (done, request) = act(answer, step).await;
-    assert_eq!(done.unwrap(), Done::Deleted);
+async fn a_delete_has_preconditions_and_accepts_a_missing_object(#[case] answer: Scripted) {
+    let step = Step::DeleteRelease { name: "r".to_owned(), from: precondition() };
+    let (result, request) = act(answer, step).await;
+    assert_eq!(result.unwrap(), Done::Deleted);
     assert_eq!(request.line, format!("DELETE {RELEASES}/r"));
     assert_eq!(request.body, json!({ "preconditions": { "uid": "r-1", "resourceVersion": "12" } }));
 }
@@ -185,8 +186,8 @@ async fn a_delete_has_preconditions_and_accepts_a_missing_object(#[case] answer:
 #[tokio::test]
 async fn a_target_is_deleted_by_its_uid_alone() {
     let step = Step::DeleteTarget { uid: "t-1".to_owned() };
-    let (done, request) = act(Answer::ok(&json!({})), step).await;
-    assert_eq!(done.unwrap(), Done::Deleted);
+    let (result, request) = act(Scripted::ok(&json!({})), step).await;
+    assert_eq!(result.unwrap(), Done::Deleted);
     assert_eq!(request.line, format!("DELETE {TARGETS}/web-target"));
     assert_eq!(request.body, json!({ "preconditions": { "uid": "t-1" } }));
 }
@@ -200,7 +201,7 @@ async fn an_apply_contains_only_the_images_and_the_annotation(
     #[case] query: &[&str],
 ) {
     let (_, request) =
-        act(Answer::ok(&applied(intended_fields())), Step::Apply(intent(force))).await;
+        act(Scripted::ok(&applied(intended_fields())), Step::Apply(intent(force))).await;
     assert_eq!(request.line, format!("PATCH {DEPLOYMENTS}/web"));
     assert_eq!(request.content_type, "application/apply-patch+yaml");
     assert_eq!(request.query, query);
@@ -222,7 +223,7 @@ async fn an_apply_contains_only_the_images_and_the_annotation(
 async fn an_apply_omits_an_empty_list_of_containers() {
     let mut intent = intent(false);
     intent.images.truncate(1);
-    let (_, request) = act(Answer::ok(&applied(intended_fields())), Step::Apply(intent)).await;
+    let (_, request) = act(Scripted::ok(&applied(intended_fields())), Step::Apply(intent)).await;
     let pod = &request.body["spec"]["template"]["spec"];
     assert_eq!(*pod, json!({ "containers": [{ "name": "app", "image": "r/web:2" }] }));
 }
@@ -257,8 +258,8 @@ fn with_entries(entries: Vec<Value>) -> Value {
 }
 
 async fn surprise_in(answer: &Value) -> Option<String> {
-    let (done, _) = act(Answer::ok(answer), Step::Apply(intent(false))).await;
-    let Done::Applied { workload, surprise } = done.unwrap() else { panic!("not applied") };
+    let (result, _) = act(Scripted::ok(answer), Step::Apply(intent(false))).await;
+    let Done::Applied { workload, surprise } = result.unwrap() else { panic!("not applied") };
     assert_eq!(workload.metadata.name.as_deref(), Some("web"));
     surprise
 }
@@ -351,12 +352,12 @@ async fn a_refused_apply_is_a_refusal_or_a_conflict(
     #[case] details: Value,
     #[case] expected: Option<Refusal>,
 ) {
-    let answer = Answer::refusal(code, reason, message, details);
-    let (done, _) = act(answer, Step::Apply(intent(false))).await;
+    let answer = Scripted::refusal(code, reason, message, details);
+    let (result, _) = act(answer, Step::Apply(intent(false))).await;
     if let Some(refusal) = expected {
-        assert_eq!(done.unwrap(), Done::Refused(refusal));
+        assert_eq!(result.unwrap(), Done::Refused(refusal));
     } else {
-        let error = done.unwrap_err();
+        let error = result.unwrap_err();
         assert_eq!(error.class(), Class::Conflict, "{error}");
         assert_eq!(error.to_string(), "apply images to Deployment shop/web");
     }
@@ -368,21 +369,21 @@ async fn a_refused_apply_is_a_refusal_or_a_conflict(
 #[case::of_a_webhook_that_cannot_be_reached(500, "unavailable")]
 #[tokio::test]
 async fn a_temporary_failure_of_an_apply_is_an_error(#[case] code: u16, #[case] category: &str) {
-    let answer = Answer::refusal(code, "", "failed calling webhook", json!({}));
-    let (done, _) = act(answer, Step::Apply(intent(false))).await;
-    assert_eq!(done.unwrap_err().category(), category);
+    let answer = Scripted::refusal(code, "", "failed calling webhook", json!({}));
+    let (result, _) = act(answer, Step::Apply(intent(false))).await;
+    assert_eq!(result.unwrap_err().category(), category);
 }
 
 #[tokio::test]
 async fn without_a_workload_nothing_is_sent() {
     let server = Server::default();
-    let place = Place { namespace: "shop", target: "web-target", workload: None };
+    let scope = Place { namespace: "shop", target: "web-target", workload: None };
     let writer = writer(&server);
 
-    let error = writer.act(place, &Step::Apply(intent(false))).await.unwrap_err();
+    let error = writer.act(scope, &Step::Apply(intent(false))).await.unwrap_err();
     assert_eq!(error.class(), Class::Bug);
     let status = TargetStatus::default();
-    let error = writer.write_target(place, None, &status).await.unwrap_err();
+    let error = writer.write_target(scope, None, &status).await.unwrap_err();
     assert_eq!(error.class(), Class::Bug);
     assert!(server.lines().is_empty());
 }
@@ -410,7 +411,7 @@ async fn a_target_is_owned_by_its_workload_before_its_status_is_written(
 ) {
     let versions = ["20", "21"];
     let answers =
-        verbs.iter().zip(versions).map(|(_, version)| Answer::ok(&target("u-1", version)));
+        verbs.iter().zip(versions).map(|(_, version)| Scripted::ok(&target("u-1", version)));
     let server = Server::answering(answers);
     let existing: Option<ReleaseTarget> =
         owner.map(|owner| serde_json::from_value(target(owner, "19")).unwrap());
@@ -418,7 +419,7 @@ async fn a_target_is_owned_by_its_workload_before_its_status_is_written(
     let workload = workload();
 
     let written =
-        writer(&server).write_target(place(&workload), existing.as_ref(), &status).await.unwrap();
+        writer(&server).write_target(scope(&workload), existing.as_ref(), &status).await.unwrap();
 
     let requests = server.requests();
     let sent_verbs: Vec<_> =
@@ -446,9 +447,9 @@ async fn a_target_is_owned_by_its_workload_before_its_status_is_written(
 
 #[tokio::test]
 async fn a_target_that_appears_meanwhile_is_a_conflict() {
-    let server = Server::answering([Answer::refusal(409, "AlreadyExists", "exists", json!({}))]);
+    let server = Server::answering([Scripted::refusal(409, "AlreadyExists", "exists", json!({}))]);
     let workload = workload();
     let status = TargetStatus::default();
-    let written = writer(&server).write_target(place(&workload), None, &status).await;
+    let written = writer(&server).write_target(scope(&workload), None, &status).await;
     assert_eq!(written.unwrap_err().class(), Class::Conflict);
 }

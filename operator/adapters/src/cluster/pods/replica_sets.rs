@@ -17,16 +17,18 @@ pub(super) struct ReplicaSetFacts {
 
 impl ReplicaSetFacts {
     /// Returns `None` if the Deployment does not own the ReplicaSet.
-    pub(super) fn of(set: &ReplicaSet, deployment_uid: &str) -> Option<Self> {
+    pub(super) fn owned_by(set: &ReplicaSet, deployment_uid: &str) -> Option<Self> {
         let metadata = &set.metadata;
         let owners = metadata.owner_references.as_deref().unwrap_or_default();
-        if !owners.iter().any(|owner| owner.controller == Some(true) && owner.uid == deployment_uid)
-        {
+        let is_owned = owners
+            .iter()
+            .any(|owner| owner.controller == Some(true) && owner.uid == deployment_uid);
+        if !is_owned {
             return None;
         }
 
-        let revision =
-            metadata.annotations.as_ref().and_then(|annotations| annotations.get(REVISION));
+        let annotations = metadata.annotations.as_ref();
+        let revision = annotations.and_then(|annotations| annotations.get(REVISION));
         let containers = set.spec.pod()?.containers().into_iter();
         Some(Self {
             uid: metadata.uid.clone()?,
