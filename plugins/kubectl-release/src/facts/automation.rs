@@ -5,11 +5,14 @@ use belay_api::{
     conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, find},
     reasons::{AnalysisStartedReason, AutomatedReason, HealthyReason, RollbackBlockedReason},
 };
-use belay_engine::history::condition;
+use belay_engine::{
+    advice::{Explanation, explain},
+    history::condition,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 
-use super::explanation::{Explanation, explain};
+use super::history::is_active;
 use crate::{print::Icon, read::Snapshot};
 
 /// One labelled line about a target.
@@ -23,7 +26,8 @@ pub struct Row {
 }
 
 impl Row {
-    pub(super) fn of(
+    /// Shows a condition's message, or the explanation if the message is empty.
+    pub(super) fn of_condition(
         label: &'static str,
         icon: Icon,
         condition: &Condition,
@@ -38,17 +42,14 @@ impl Row {
     }
 
     /// Puts the name of the object that the row describes before its text.
-    pub(super) fn about(self, name: &str) -> Self {
+    pub(super) fn with_name(self, name: &str) -> Self {
         Self { text: format!("{name} {}", self.text), ..self }
     }
 }
 
 /// Returns the Release whose condition `Active` is true.
 pub fn active(snapshot: &Snapshot) -> Option<&Release> {
-    snapshot
-        .releases
-        .values()
-        .find(|release| condition(release, "Active").is_some_and(|active| active.status == "True"))
+    snapshot.releases.values().find(|release| is_active(release))
 }
 
 /// Returns the rows about analysis and policies. A target without either has none.
@@ -59,7 +60,7 @@ pub fn rows(snapshot: &Snapshot) -> Vec<Row> {
         rows.extend(analysis_result(release));
     }
     for policy in snapshot.policies.values() {
-        rows.push(policy_row(policy).about(&policy.name_any()));
+        rows.push(policy_row(policy).with_name(&policy.name_any()));
     }
     rows
 }
@@ -71,7 +72,7 @@ fn analysis_not_started(release: &Release) -> Option<Row> {
     }
 
     let explanation = explain::<AnalysisStartedReason>(&started.reason);
-    Some(Row::of("Analysis", Icon::Warn, started, explanation))
+    Some(Row::of_condition("Analysis", Icon::Warn, started, explanation))
 }
 
 fn analysis_result(release: &Release) -> Option<Row> {
@@ -90,34 +91,31 @@ fn analysis_result(release: &Release) -> Option<Row> {
 
 fn policy_row(policy: &AutomatedRollbackPolicy) -> Row {
     let label = "Policy";
-    let trigger = &policy.spec.trigger;
-    let condition = |kind| find(&policy.status.as_ref()?.conditions, kind);
+    let conditions =
+        policy.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
 
-    let (icon, text) = match (condition("Automated"), condition("RollbackBlocked")) {
-        (_, Some(blocked)) if blocked.status == "True" => {
-            return Row::of(
-                label,
-                Icon::Bad,
-                blocked,
-                explain::<RollbackBlockedReason>(&blocked.reason),
-            );
+    if let Some(blocked) = find(conditions, "RollbackBlocked")
+        && blocked.status == "True"
+    {
+        let explanation = explain::<RollbackBlockedReason>(&blocked.reason);
+        return Row::of_condition(label, Icon::Bad, blocked, explanation);
+    }
+
+    let (icon, text) = match find(conditions, "Automated") {
+        None => (Icon::Warn, "has not been seen by an operator".to_owned()),
+        Some(automated) if automated.status != "True" => {
+            let explanation = explain::<AutomatedReason>(&automated.reason);
+            return Row::of_condition(label, Icon::Warn, automated, explanation);
         }
-        (Some(automated), _) if automated.status != "True" => {
-            return Row::of(
-                label,
-                Icon::Warn,
-                automated,
-                explain::<AutomatedReason>(&automated.reason),
-            );
-        }
-        (Some(automated), _) if !automated.message.is_empty() => {
+        Some(automated) if !automated.message.is_empty() => {
             (Icon::Warn, format!("may not be able to roll back: {}", automated.message))
         }
-        (Some(_), _) => (
-            Icon::Good,
-            format!("rolls back on {}={}", trigger.condition_type, trigger.condition_status),
-        ),
-        (None, _) => (Icon::Warn, "has not been seen by an operator".to_owned()),
+        Some(_) => {
+            let trigger = &policy.spec.trigger;
+            let text =
+                format!("rolls back on {}={}", trigger.condition_type, trigger.condition_status);
+            (Icon::Good, text)
+        }
     };
     Row { label, icon, text, explanation: None }
 }

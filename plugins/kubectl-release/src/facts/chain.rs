@@ -4,12 +4,13 @@
 //! shown as passed, the cause's own step explains it, and later steps are shown as not reached.
 
 use belay_api::{
-    AnnotationPrefix, NamedValue as _, Release,
+    AnnotationPrefix, NamedValue as _,
     annotations::AnnotationKey,
     reasons::HealthyReason,
     target::{CandidateStatus, Gate, Note, ProgressingReason, TargetStatus, UpdateStep as Step},
 };
 use belay_engine::{
+    advice::{Explanation, explain, is_block},
     annotations::Source,
     history::{condition, last_activation, tag},
 };
@@ -18,16 +19,18 @@ use jiff::Timestamp;
 use super::{
     age,
     diagnosis::{Cause, Diagnosis, Origin, Severity},
-    explanation::{Explanation, explain},
     history::has_never_started,
-    live::{Live, LiveContainer, short_digest},
-    obstacle::{is_block, selected, selection_note},
+    live::{Live, short_digest},
+    obstacle::{selected, selection_note},
     pause,
     plan::followed,
 };
 use crate::{print::Icon, read::Snapshot};
 
 const UNREAD: &str = "unknown: the workload could not be read";
+
+/// How many of the versions that the settings rule out are named.
+const MAX_RULED_OUT: usize = 2;
 
 /// The state of one step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,6 +41,7 @@ pub struct Link {
     pub text: String,
 }
 
+/// All steps of a target's update, in their order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chain {
     /// A one-line summary of the target's state.
@@ -79,9 +83,9 @@ struct ChainInputs<'a> {
 
 impl ChainInputs<'_> {
     fn title(&self) -> String {
-        let place = format!("{}/{}", self.snapshot.namespace, self.snapshot.name);
+        let target = format!("{}/{}", self.snapshot.namespace, self.snapshot.name);
         if let Some(outage) = self.snapshot.outage() {
-            return format!("{place} is Unknown: {}.", outage.fact);
+            return format!("{target} is Unknown: {}.", outage.fact);
         }
 
         let current = self.status.current.as_ref();
@@ -91,7 +95,7 @@ impl ChainInputs<'_> {
         let active = self.snapshot.active_release();
         let verb = if has_never_started(active) { "is set to" } else { "runs" };
         let Some(cause) = &self.diagnosis.cause else {
-            return format!("{place} {verb} {running} and is up to date.");
+            return format!("{target} {verb} {running} and is up to date.");
         };
 
         if cause.origin == Origin::Observing {
@@ -99,32 +103,31 @@ impl ChainInputs<'_> {
                 Some(candidate) => format!("an update to {}", candidate.tag),
                 None => "no update".to_owned(),
             };
-            return format!("{place} is only observed; Belay would start {update}.");
+            return format!("{target} is only observed; Belay would start {update}.");
         }
 
         let state = &self.diagnosis.state;
-        let is_running =
-            |wanted: &str| is_same_tag(wanted, running) || active.map(tag) == Some(wanted);
-        match self.wanted() {
+        let active_tag = active.map(tag);
+        match self.wanted_version() {
             Some(wanted) if cause.severity == Severity::Busy => {
-                format!("{place} is moving to {wanted}.")
+                format!("{target} is moving to {wanted}.")
             }
             Some(wanted) if !is_same_tag(wanted, running) && self.was_rolled_back(wanted) => {
-                format!("{place} {verb} {running}; it went back from {wanted}.")
+                format!("{target} {verb} {running}; it went back from {wanted}.")
             }
-            Some(wanted) if !is_running(wanted) => {
+            Some(wanted) if !is_same_tag(wanted, running) && active_tag != Some(wanted) => {
                 let lasting = self.duration_suffix(self.first_seen(wanted).or(state.since));
-                format!("{place} has not moved to {wanted}{lasting}; it {verb} {running}.")
+                format!("{target} has not moved to {wanted}{lasting}; it {verb} {running}.")
             }
             _ => {
                 let lasting = self.duration_suffix(state.since);
-                format!("{place} {verb} {running} and is {}{lasting}.", state.word)
+                format!("{target} {verb} {running} and is {}{lasting}.", state.word)
             }
         }
     }
 
     /// Returns the version that the target is moving to, or would move to if nothing stopped it.
-    fn wanted(&self) -> Option<&str> {
+    fn wanted_version(&self) -> Option<&str> {
         let intended = self.status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
         let selected = selected(self.status).map(|candidate| candidate.tag.as_str());
 
@@ -143,15 +146,17 @@ impl ChainInputs<'_> {
 
     /// Whether a version has run, has been replaced, and is now blocked.
     fn was_rolled_back(&self, version: &str) -> bool {
-        let is_blocked = |candidate: &CandidateStatus| {
+        let is_blocked = self.status.candidates.iter().any(|candidate| {
             candidate.tag == version && candidate.known_gate().is_some_and(is_block)
-        };
-        let has_ended = |release: &Release| {
-            is_same_tag(tag(release), version)
-                && last_activation(release).is_some_and(|run| run.end_time.is_some())
-        };
-        self.status.candidates.iter().any(is_blocked)
-            && self.snapshot.releases.values().any(has_ended)
+        });
+        let has_ended = self
+            .snapshot
+            .releases
+            .values()
+            .filter(|release| is_same_tag(tag(release), version))
+            .filter_map(last_activation)
+            .any(|activation| activation.end_time.is_some());
+        is_blocked && has_ended
     }
 
     fn duration_suffix(&self, since: Option<Timestamp>) -> String {
@@ -160,28 +165,37 @@ impl ChainInputs<'_> {
 
     /// The earliest time at which Belay is known to have seen a version.
     fn first_seen(&self, version: &str) -> Option<Timestamp> {
-        let candidates = self.status.candidates.iter();
-        let candidates = candidates.map(|candidate| (&*candidate.tag, &candidate.since));
-        let wanted = self.status.wanted.iter();
-        let wanted = wanted.filter_map(|wanted| Some((wanted.tag.as_deref()?, &wanted.since)));
-        let releases = self.snapshot.releases.values();
-        let releases = releases.map(|release| (tag(release), &release.metadata.creation_timestamp));
-
-        let sightings = candidates.chain(wanted).chain(releases);
-        let of_version = sightings.filter(|(seen, _)| is_same_tag(seen, version));
-        of_version.filter_map(|(_, since)| Some(since.as_ref()?.0)).min()
+        let mut times = Vec::new();
+        for candidate in &self.status.candidates {
+            if is_same_tag(&candidate.tag, version) {
+                times.extend(&candidate.since);
+            }
+        }
+        if let Some(wanted) = &self.status.wanted
+            && wanted.tag.as_ref().is_some_and(|tag| is_same_tag(tag, version))
+        {
+            times.extend(&wanted.since);
+        }
+        for release in self.snapshot.releases.values() {
+            if is_same_tag(tag(release), version) {
+                times.extend(&release.metadata.creation_timestamp);
+            }
+        }
+        times.into_iter().map(|time| time.0).min()
     }
 
     fn link(&self, step: Step) -> Link {
         let unread = selection_note(self.status, Note::SourceUnread);
         let (icon, text) = match (&self.diagnosis.cause, unread) {
-            (Some(cause), _) if cause.step == step => (icon(cause.severity), self.at_cause(cause)),
-            (Some(cause), _) if cause.step < step => (Icon::None, self.not_reached(step)),
+            (Some(cause), _) if cause.step == step => {
+                (icon(cause.severity), self.describe_cause(cause))
+            }
+            (Some(cause), _) if cause.step < step => (Icon::None, self.describe_not_reached(step)),
             // If the source could not be read, "no newer release" would be a guess.
             (_, Some(why)) if step == Step::Policy => {
                 (Icon::Warn, format!("{}: {why}", Note::SourceUnread))
             }
-            _ => (Icon::Good, self.passed(step)),
+            _ => (Icon::Good, self.describe_passed(step)),
         };
 
         // While no operator runs, nobody looks for newer releases.
@@ -191,7 +205,7 @@ impl ChainInputs<'_> {
         Link { step, icon, text }
     }
 
-    fn at_cause(&self, cause: &Cause) -> String {
+    fn describe_cause(&self, cause: &Cause) -> String {
         let pod = if cause.step == Step::Rollout { self.pod_suffix() } else { String::new() };
         cause.sentence() + &pod
     }
@@ -206,9 +220,9 @@ impl ChainInputs<'_> {
         format!("; {}", pod.line.sentence())
     }
 
-    fn passed(&self, step: Step) -> String {
+    fn describe_passed(&self, step: Step) -> String {
         match step {
-            Step::Policy => self.selection(),
+            Step::Policy => self.describe_selection(),
             Step::Release => match &self.status.wanted {
                 Some(wanted) => {
                     let version = wanted.tag.as_deref().or(wanted.image.as_deref()).unwrap_or("-");
@@ -222,35 +236,40 @@ impl ChainInputs<'_> {
                     None => "no known problem".to_owned(),
                 }
             }
-            Step::Apply => self.owners(),
-            Step::Rollout => self.replicas(),
-            Step::Health => self.health(true),
+            Step::Apply => self.describe_owners(),
+            Step::Rollout => self.describe_replicas(),
+            Step::Health => match self.health_details() {
+                Some(details) => format!("{}: {details}", self.describe_health()),
+                None => self.describe_health(),
+            },
         }
     }
 
-    fn not_reached(&self, step: Step) -> String {
+    fn describe_not_reached(&self, step: Step) -> String {
         match step {
-            Step::Apply => self.owners(),
-            Step::Rollout => self.replicas(),
-            Step::Health => self.health(false),
+            Step::Apply => self.describe_owners(),
+            Step::Rollout => self.describe_replicas(),
+            Step::Health => self.describe_health(),
             Step::Policy | Step::Release | Step::Image => "not reached".to_owned(),
         }
     }
 
     /// For example `selected v1.9.3 (GitHub acme/web, range ^1.9; v2.0.0 is outside the range)`.
-    fn selection(&self) -> String {
-        let mut details = self.source();
-        let ignored: Vec<_> = self.status.candidates.iter().filter_map(ignored).take(2).collect();
-        if !ignored.is_empty() {
-            details = format!("{details}; {}", ignored.join(", "));
+    fn describe_selection(&self) -> String {
+        let mut details = self.describe_source();
+        let ruled_out = self.status.candidates.iter().filter_map(why_ruled_out);
+        let ruled_out: Vec<_> = ruled_out.take(MAX_RULED_OUT).collect();
+        if !ruled_out.is_empty() {
+            details = format!("{details}; {}", ruled_out.join(", "));
         }
+
         match selected(self.status) {
             Some(candidate) => format!("selected {} ({details})", candidate.tag),
             None => format!("no newer release ({details})"),
         }
     }
 
-    fn source(&self) -> String {
+    fn describe_source(&self) -> String {
         let Some(live) = self.live else { return "the workload could not be read".to_owned() };
         let setting = |key| live.annotation(self.prefix, key);
 
@@ -272,22 +291,23 @@ impl ChainInputs<'_> {
         parts.join(", ")
     }
 
-    fn owners(&self) -> String {
+    fn describe_owners(&self) -> String {
         let Some(live) = self.live else { return UNREAD.to_owned() };
-        let describe = |container: &LiveContainer| {
-            let owners = container.managers().join(", ");
-            let owners = if owners.is_empty() { "nobody" } else { &owners };
-            format!("{} {} owned by {owners}", container.name, container.tag())
-        };
-
         let containers = followed(self.snapshot, live, self.prefix);
         if containers.is_empty() {
             return "no followed container".to_owned();
         }
-        containers.into_iter().map(describe).collect::<Vec<_>>().join("; ")
+
+        let mut parts = Vec::new();
+        for container in containers {
+            let owners = container.managers().join(", ");
+            let owners = if owners.is_empty() { "nobody" } else { &owners };
+            parts.push(format!("{} {} owned by {owners}", container.name, container.tag()));
+        }
+        parts.join("; ")
     }
 
-    fn replicas(&self) -> String {
+    fn describe_replicas(&self) -> String {
         let Some(live) = self.live else { return UNREAD.to_owned() };
         if !live.has_replicas() {
             return "none: the next Job runs the image".to_owned();
@@ -303,9 +323,8 @@ impl ChainInputs<'_> {
         )
     }
 
-    /// Describes the verdict on the active Release. Callers leave out the details if the update
-    /// stops at an earlier step.
-    fn health(&self, with_details: bool) -> String {
+    /// Describes the verdict on the active Release.
+    fn describe_health(&self) -> String {
         let Some(release) = self.snapshot.active_release() else {
             return "no active Release is known".to_owned();
         };
@@ -315,16 +334,16 @@ impl ChainInputs<'_> {
             Some("False") => "has failed",
             _ => "has not been judged",
         };
+        format!("{} {verdict}", tag(release))
+    }
 
-        let details = match healthy {
-            Some(healthy) if with_details && healthy.message.is_empty() => {
-                explain::<HealthyReason>(&healthy.reason).map(Explanation::why)
-            }
-            Some(healthy) if with_details => Some(healthy.message.clone()),
-            _ => None,
-        };
-        let details = details.map(|details| format!(": {details}")).unwrap_or_default();
-        format!("{} {verdict}{details}", tag(release))
+    /// Says what led to the verdict on the active Release.
+    fn health_details(&self) -> Option<String> {
+        let healthy = condition(self.snapshot.active_release()?, "Healthy")?;
+        if healthy.message.is_empty() {
+            return explain::<HealthyReason>(&healthy.reason).map(Explanation::why);
+        }
+        Some(healthy.message.clone())
     }
 }
 
@@ -338,7 +357,7 @@ fn icon(severity: Severity) -> Icon {
 }
 
 /// Says why the target's settings rule a candidate out. Returns `None` if they do not.
-fn ignored(candidate: &CandidateStatus) -> Option<String> {
+fn why_ruled_out(candidate: &CandidateStatus) -> Option<String> {
     let gate = candidate.known_gate()?;
     if gate.step() != Some(Step::Policy) {
         return None;

@@ -1,4 +1,7 @@
-//! Finds the names that the commands in a target's next steps need. The engine fills them in.
+//! Finds out which commands can be suggested for a target, and the names that they need.
+//!
+//! The next steps of a reason are templates, which the engine fills in. A step that would be
+//! refused, such as a rollback without an earlier Release, must not be suggested.
 
 use belay_api::AnnotationPrefix;
 pub use belay_engine::advice::{Explanation, NO_WAY_BACK, Names, explain};
@@ -23,20 +26,18 @@ const NO_DRIVER: &str =
 pub fn can_roll_back(
     snapshot: &Snapshot,
     prefix: &AnnotationPrefix,
-    to: &Destination,
+    destination: &Destination,
     now: Timestamp,
 ) -> bool {
-    let request = RollbackRequest { to, force: false, hold: false };
-    let planned = match snapshot.workload() {
-        _ if snapshot.is_from_pipeline(Some(prefix)) => {
-            pipeline::plan(snapshot, prefix.clone(), &request).map(drop)
-        }
-        Some(workload) => {
-            way_back(snapshot, &Live::of(workload, prefix), prefix, &request, now).map(drop)
-        }
-        None => return true,
+    let request = RollbackRequest { to: destination, force: false, hold: false };
+    let error = if snapshot.is_from_pipeline(Some(prefix)) {
+        pipeline::plan(snapshot, prefix.clone(), &request).err()
+    } else if let Some(workload) = snapshot.workload() {
+        way_back(snapshot, &Live::of(workload, prefix), prefix, &request, now).err()
+    } else {
+        return true;
     };
-    matches!(planned, Ok(()) | Err(PlanError::Unknown(_)))
+    matches!(error, None | Some(PlanError::Unknown(_)))
 }
 
 /// Collects the names for a target's suggested commands. `namespace` is set if they need `-n`.
@@ -49,10 +50,6 @@ pub fn names_in<'a>(
     let status = snapshot.status();
     let summary = Summary::of(status);
     let workload = status.and_then(|status| status.workload.as_ref());
-    let held_tag = status.and_then(|status| status.hold.as_deref()).filter(|hold| {
-        *hold != "true"
-            && can_roll_back(snapshot, prefix, &Destination::Named((*hold).to_owned()), now)
-    });
     let job = snapshot.job.as_ref().map(|job| JobName {
         namespace: &job.namespace,
         name: &job.name,
@@ -64,13 +61,27 @@ pub fn names_in<'a>(
         namespace,
         workload: workload.map(|workload| workload.name.as_str()),
         candidate: status.and_then(selected).map(|candidate| candidate.tag.as_str()),
-        held: held_tag,
+        held: held_tag(snapshot, prefix, now),
         pod: None,
         job,
         no_rollback: instead_of_rollback(snapshot, prefix, now),
         holder: holder(snapshot, prefix, &summary),
         is_idle: status.is_some() && summary.progressing.is_none() && summary.is_final(),
     }
+}
+
+/// Returns the version that the hold names, if the target can be rolled back to it.
+fn held_tag<'s>(
+    snapshot: &'s Snapshot,
+    prefix: &AnnotationPrefix,
+    now: Timestamp,
+) -> Option<&'s str> {
+    let hold = snapshot.status()?.hold.as_deref()?;
+    if hold == "true" {
+        return None;
+    }
+    let destination = Destination::Named(hold.to_owned());
+    if can_roll_back(snapshot, prefix, &destination, now) { Some(hold) } else { None }
 }
 
 /// Whether `rollback` needs `--driver`, because a pipeline deploys the target and it has no policy
@@ -94,6 +105,7 @@ fn instead_of_rollback(
     None
 }
 
+/// Tells whose hold a suggested `resume` must lift.
 fn holder(snapshot: &Snapshot, prefix: &AnnotationPrefix, summary: &Summary) -> Holder {
     if !snapshot.is_frozen || summary.stalled.is_some() {
         return Holder::Workload;
@@ -121,7 +133,7 @@ mod tests {
         let page = belay_api::reference::conditions_page();
         assert!(!page.contains("what the message names"));
         let commands = page.split('`').filter(|code| code.starts_with("kubectl "));
-        // A description mentions this one's column.
+        // This command appears in a description, and is not a next step.
         let commands = commands.filter(|code| *code != "kubectl get releases");
         commands.map(|command| command.replace(" NAME", " {t}")).collect()
     }

@@ -54,33 +54,37 @@ impl Neighbour {
 
         let name = object.name_any();
         let annotations = object.annotations();
-        let value = |key: String| annotations.get(&key).cloned();
-        let repo = value(prefix.key(AnnotationKey::Repo));
+        let repo = annotations.get(&prefix.key(AnnotationKey::Repo)).cloned();
+        let range = annotations.get(&prefix.key(AnnotationKey::Range)).cloned();
+        let group = annotations.get(&prefix.key(AnnotationKey::Group)).cloned();
         let target = if repo.is_some() {
             target_name(prefix, kind.as_str(), &name, annotations)
         } else {
             None
         };
 
+        let containers =
+            WorkloadObject::from_parts(kind, object.metadata, &object.data).containers();
+        let images = containers.iter().filter_map(|container| container.image.parse().ok());
         Some(Self {
             name: format!("{}/{name}", kind.as_str().to_lowercase()),
             target: target.map(|target| target.to_string()),
             repo,
-            range: value(prefix.key(AnnotationKey::Range)),
-            group: value(prefix.key(AnnotationKey::Group)),
-            images: (WorkloadObject::from_parts(kind, object.metadata, &object.data).containers())
-                .into_iter()
-                .filter_map(|container| container.image.parse().ok())
-                .collect(),
+            range,
+            group,
+            images: images.collect(),
         })
     }
 
     /// Returns the tag that the workload runs in place of `image`. Returns `None` if it also runs
     /// `image`, or has no image of the same repository and variant.
-    fn instead_of(&self, image: &ImageRef) -> Option<&str> {
-        let own =
-            self.images.iter().filter(|own| own.repository().is_mirror_of(image.repository()));
-        let mut tags = own.filter(|own| !own.is_other_variant(image)).filter_map(ImageRef::tag);
+    fn tag_instead_of(&self, image: &ImageRef) -> Option<&str> {
+        let mut tags = self
+            .images
+            .iter()
+            .filter(|running| running.repository().is_mirror_of(image.repository()))
+            .filter(|running| !running.is_other_variant(image))
+            .filter_map(ImageRef::tag);
         if tags.clone().any(|tag| Some(tag) == image.tag()) {
             return None;
         }
@@ -103,9 +107,9 @@ impl fmt::Display for LeftBehind {
 /// Whether any workload runs another version of a target's image. If none does, the caller need not
 /// read any Release.
 pub fn versions_differ(workloads: &[Neighbour]) -> bool {
-    let images = || workloads.iter().flat_map(|workload| &workload.images);
+    let images = workloads.iter().flat_map(|workload| &workload.images);
     let mut targets = workloads.iter().filter(|workload| workload.target.is_some());
-    targets.any(|target| images().any(|image| target.instead_of(image).is_some()))
+    targets.any(|target| images.clone().any(|image| target.tag_instead_of(image).is_some()))
 }
 
 /// An image that a followed workload has run.
@@ -136,8 +140,9 @@ pub fn find(
     for behind in workloads {
         let mut ahead = moved_on_from(behind, &past_images);
         ahead.retain(|moved| !reported.contains(&(&moved.workload.name, &behind.name)));
-        reported
-            .extend(ahead.iter().map(|moved| (behind.name.as_str(), moved.workload.name.as_str())));
+        for moved in &ahead {
+            reported.insert((&behind.name, &moved.workload.name));
+        }
         let Some(first) = ahead.first() else { continue };
 
         let involved = ahead.iter().map(|moved| moved.workload).chain([behind]);
@@ -191,7 +196,7 @@ fn moved_on_from<'a>(
         for past in past_images.get(old_tag).into_iter().flatten() {
             if past.image.repository().is_mirror_of(image.repository())
                 && should_agree(past.workload, behind)
-                && let Some(new_tag) = past.workload.instead_of(image)
+                && let Some(new_tag) = past.workload.tag_instead_of(image)
             {
                 moved.push(MovedOn { workload: past.workload, old_tag, new_tag });
             }
@@ -209,23 +214,20 @@ fn should_agree(target: &Neighbour, other: &Neighbour) -> bool {
         && (other.target.is_none() || other.range == target.range)
 }
 
+/// Says how to keep two workloads on one version.
 fn advice(target: &Neighbour, other: &Neighbour, prefix: &AnnotationPrefix) -> String {
-    let group = target.group.as_ref().or(other.group.as_ref()).map_or("app", String::as_str);
-    let mut text = format!(
-        "to keep them on one version, give both {}: {group}",
-        prefix.key(AnnotationKey::Group)
-    );
+    let group_key = prefix.key(AnnotationKey::Group);
+    let group = target.group.as_deref().or(other.group.as_deref()).unwrap_or("app");
+    let advice = format!("to keep them on one version, give both {group_key}: {group}");
+
     if other.repo.is_none()
         && let Some(repo) = &target.repo
     {
+        let repo_key = prefix.key(AnnotationKey::Repo);
         let range = if target.range.is_some() { " and the same range" } else { "" };
-        text = format!(
-            "{text}, and {} {}: {repo}{range}",
-            other.name,
-            prefix.key(AnnotationKey::Repo)
-        );
+        return format!("{advice}, and {} {repo_key}: {repo}{range}", other.name);
     }
-    text
+    advice
 }
 
 #[cfg(test)]
@@ -266,13 +268,28 @@ mod tests {
 
     #[rstest]
     #[case::cron_job("r.io/api:3.0", json!({}), json!({}), &["api"])]
-    #[case::followed("r.io/api:3.0", json!({}), json!({ "belay.dev/repo": "acme/api" }), &["api", "cronjob.tidy"])]
+    #[case::followed(
+        "r.io/api:3.0",
+        json!({}),
+        json!({ "belay.dev/repo": "acme/api" }),
+        &["api", "cronjob.tidy"]
+    )]
     #[case::up_to_date("r.io/api:3.1", json!({}), json!({}), &[])]
     #[case::never_the_same("r.io/api:2.0", json!({}), json!({}), &[])]
     #[case::another_program("r.io/db:3.0", json!({}), json!({}), &[])]
     #[case::template("r.io/api:3.0", json!({ "suspend": true }), json!({}), &[])]
-    #[case::member("r.io/api:3.0", json!({}), json!({ "belay.dev/repo": "acme/api", "belay.dev/group": "pay" }), &[])]
-    #[case::own_range("r.io/api:3.0", json!({}), json!({ "belay.dev/repo": "acme/api", "belay.dev/range": "~3.0" }), &[])]
+    #[case::member(
+        "r.io/api:3.0",
+        json!({}),
+        json!({ "belay.dev/repo": "acme/api", "belay.dev/group": "pay" }),
+        &[]
+    )]
+    #[case::own_range(
+        "r.io/api:3.0",
+        json!({}),
+        json!({ "belay.dev/repo": "acme/api", "belay.dev/range": "~3.0" }),
+        &[]
+    )]
     fn workload_on_an_earlier_image_is_reported_to_both_targets(
         #[case] image: &str,
         #[case] spec: Value,

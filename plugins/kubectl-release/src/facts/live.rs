@@ -11,7 +11,7 @@ use belay_engine::{
     annotations::{self, ContainerName, Source},
     hold::HoldRecord,
     image::ImageRef,
-    version::VersionId,
+    version::{TagPattern, VersionId},
     workload::{Applied, ContainerChoice, WorkloadKind, WorkloadObject},
 };
 use belay_ownership::{FieldPath, Identity, Operation, Ownership};
@@ -19,9 +19,11 @@ use kube::{
     ResourceExt as _,
     api::{DynamicObject, TypeMeta},
 };
+use serde_json::Value;
 
 use crate::print::object;
 
+/// A workload as it is in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Live {
     /// As kubectl prints it: `deployment.apps/web`.
@@ -76,23 +78,21 @@ impl Live {
         let name = object.name_any();
         let ownership = Ownership::decode(object.managed_fields());
         let workload = workload(object);
-        let source = source(object.annotations(), prefix);
-
-        let container = |live: annotations::LiveContainer| {
-            let owners = ownership.at(&workload.kind.image_path(&live.name)).owners;
-            let owners = owners.iter().map(|owner| owner.entry.identity().clone()).collect();
-            let version = version(&live.image, source.as_ref());
-            LiveContainer { name: live.name, image: live.image, version, owners }
-        };
+        let source = parse_source(object.annotations(), prefix);
+        let release_key = prefix.key(AnnotationKey::Release);
 
         let pod_containers = workload.containers();
-        let applied = Applied::of(
-            workload.kind,
-            &pod_containers,
-            &ownership,
-            &prefix.key(AnnotationKey::Release),
-        );
-        let containers = pod_containers.into_iter().map(container).collect();
+        let applied = Applied::of(workload.kind, &pod_containers, &ownership, &release_key);
+        let mut containers = Vec::new();
+        for container in pod_containers {
+            let owners = ownership.at(&workload.kind.image_path(&container.name)).owners;
+            containers.push(LiveContainer {
+                owners: owners.iter().map(|owner| owner.entry.identity().clone()).collect(),
+                version: version(&container.image, source.as_ref()),
+                name: container.name,
+                image: container.image,
+            });
+        }
 
         let rollout = workload.rollout();
         Self {
@@ -102,7 +102,7 @@ impl Live {
             containers,
             applied,
             has_owners: ownership.has_entries(),
-            operator: operator(&ownership, prefix),
+            operator: operator_manager(&ownership, &release_key),
             replicas: Replicas {
                 wanted: rollout.wanted.into(),
                 updated: rollout.updated.into(),
@@ -122,7 +122,13 @@ impl Live {
 
     /// Returns the repository or registry whose releases the workload follows.
     pub fn source(&self, prefix: &AnnotationPrefix) -> Option<Source> {
-        source(&self.annotations, prefix)
+        parse_source(&self.annotations, prefix)
+    }
+
+    /// Returns the pattern of the releases' tags, or the default if there is no valid one.
+    pub fn tag_pattern(&self, prefix: &AnnotationPrefix) -> TagPattern {
+        let pattern = self.annotation(prefix, AnnotationKey::TagPattern);
+        pattern.and_then(|text| text.parse().ok()).unwrap_or_default()
     }
 
     /// Whether the workload itself is on hold. A freeze of its namespace does not count.
@@ -145,20 +151,19 @@ impl Live {
     /// Returns the followed containers. `names` come from the ReleaseTarget, and if there are none,
     /// the annotations decide. The first container's image gives the running version.
     pub fn followed(&self, names: &[String], prefix: &AnnotationPrefix) -> Vec<&LiveContainer> {
-        let plain = |container: &LiveContainer| annotations::LiveContainer {
-            name: container.name.clone(),
-            image: container.image.clone(),
-        };
         let names = if names.is_empty() {
-            let containers: Vec<_> = self.containers.iter().map(plain).collect();
+            let containers: Vec<_> =
+                self.containers.iter().map(LiveContainer::without_owners).collect();
             let choice = ContainerChoice::of(|key| self.annotation(prefix, key));
             choice.followed(&containers, &self.applied).unwrap_or_default()
         } else {
             names.iter().filter_map(|name| name.parse().ok()).collect()
         };
 
-        let named = |name| self.containers.iter().find(|container| container.name == name);
-        names.into_iter().filter_map(named).collect()
+        names
+            .iter()
+            .filter_map(|name| self.containers.iter().find(|container| container.name == *name))
+            .collect()
     }
 
     /// Returns the kind that says where the pod template is. An unknown kind is assumed to have it
@@ -178,10 +183,22 @@ pub fn workload(object: &DynamicObject) -> WorkloadObject {
     WorkloadObject::from_parts(kind.unwrap_or_default(), object.metadata.clone(), &object.data)
 }
 
+/// Returns the `metadata` of a workload's pod template.
+pub fn pod_metadata(object: &DynamicObject) -> Option<&Value> {
+    let (_, template_path) = workload(object).kind.pod_spec_path().split_last()?;
+    let template = template_path.iter().fold(&object.data, |parent, key| &parent[*key]);
+    Some(&template["metadata"])
+}
+
 impl LiveContainer {
     /// Returns the image's [`version`].
     pub fn tag(&self) -> String {
         self.version.clone()
+    }
+
+    /// Returns the container in the form that the engine's and the post-renderer's rules take.
+    pub(super) fn without_owners(&self) -> annotations::LiveContainer {
+        annotations::LiveContainer { name: self.name.clone(), image: self.image.clone() }
     }
 
     /// The names of the field managers that own the image, each once.
@@ -209,7 +226,10 @@ pub fn tag(image: &str) -> String {
     parsed.as_ref().and_then(ImageRef::tag).unwrap_or(image).to_owned()
 }
 
-fn source(annotations: &BTreeMap<String, String>, prefix: &AnnotationPrefix) -> Option<Source> {
+fn parse_source(
+    annotations: &BTreeMap<String, String>,
+    prefix: &AnnotationPrefix,
+) -> Option<Source> {
     annotations.get(&prefix.key(AnnotationKey::Repo))?.parse().ok()
 }
 
@@ -251,10 +271,9 @@ pub fn short_digest(digest: &str) -> String {
 }
 
 /// Returns the manager that applied the `release` annotation, which only the operator does.
-fn operator(ownership: &Ownership, prefix: &AnnotationPrefix) -> String {
-    let key = prefix.key(AnnotationKey::Release);
-    let answer = ownership.at(&FieldPath::of_fields(["metadata", "annotations", key.as_str()]));
-    let mut owners = answer.owners.iter().map(|owner| owner.entry.identity());
+fn operator_manager(ownership: &Ownership, release_key: &str) -> String {
+    let field = ownership.at(&FieldPath::of_fields(["metadata", "annotations", release_key]));
+    let mut owners = field.owners.iter().map(|owner| owner.entry.identity());
     match owners.find(|owner| owner.operation() == Operation::Apply) {
         Some(applier) => applier.manager().to_owned(),
         None => IMAGE_FIELD_MANAGER.to_owned(),
@@ -264,7 +283,7 @@ fn operator(ownership: &Ownership, prefix: &AnnotationPrefix) -> String {
 #[cfg(test)]
 mod tests {
     use rstest::rstest;
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 
@@ -343,7 +362,11 @@ mod tests {
     )]
     #[case("localhost:5000/web", "localhost:5000/web", "web")]
     #[case("", "", "")]
-    fn an_image_is_shortened(#[case] image: &str, #[case] tagged: &str, #[case] name: &str) {
+    fn an_image_is_shortened_to_its_tag_or_its_last_segment(
+        #[case] image: &str,
+        #[case] tagged: &str,
+        #[case] name: &str,
+    ) {
         assert_eq!((tag(image).as_str(), short(image)), (tagged, name));
     }
 
@@ -352,7 +375,7 @@ mod tests {
     #[case("sha256:4f1", "sha256:4f1")]
     #[case("sha256:ééééééééé", "sha256:ééééééééé")]
     #[case("odd", "odd")]
-    fn a_digest_is_shortened(#[case] digest: &str, #[case] expected: &str) {
+    fn only_a_long_ascii_digest_is_shortened(#[case] digest: &str, #[case] expected: &str) {
         assert_eq!(short_digest(digest), expected);
     }
 

@@ -1,15 +1,17 @@
 //! Finds problems that keep a newer release from running although the target's status looks fine.
+//!
+//! For example, a target is Ready on 1.0.0 while 1.1.0 is blocked, or it is Progressing while its
+//! new pod cannot pull the image.
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _,
-    annotations::AnnotationKey,
     conditions::find,
     reasons::{BlockedReason, HealthyReason},
     target::{Attention, CandidateStatus, Gate, Note, ProgressingReason, TargetStatus, UpdateStep},
 };
 pub use belay_engine::advice::is_block;
 use belay_engine::{
-    advice::{PUBLISH, PodName, stuck_candidate},
+    advice::{Explanation, Names, PUBLISH, PodName, explain, stuck_candidate},
     judge::PodFacts,
     reverted::reverted,
     slim::Pod,
@@ -17,12 +19,7 @@ use belay_engine::{
 };
 use kube::ResourceExt as _;
 
-use super::{
-    explanation::{Explanation, Names},
-    live::Live,
-    pods::PodLine,
-    summary::Summary,
-};
+use super::{live::Live, pods::PodLine, summary::Summary};
 use crate::read::{Snapshot, slim::ReplicaSet};
 
 /// Returns the best candidate that the target's settings do not rule out.
@@ -45,14 +42,15 @@ impl Stuck {
     /// Returns the best candidate if it is stuck. Waiting for a rollout slot or for `min-age` does
     /// not count.
     pub fn of(status: &TargetStatus) -> Option<Self> {
-        Self::at_gate(status).or_else(|| {
-            let line = selection_note(status, Note::NextReleaseUnclear)?.to_owned();
-            Some(Self { line, gated: None })
-        })
+        if let Some(stuck) = Self::at_gate(status) {
+            return Some(stuck);
+        }
+        let line = selection_note(status, Note::NextReleaseUnclear)?.to_owned();
+        Some(Self { line, gated: None })
     }
 
     fn at_gate(status: &TargetStatus) -> Option<Self> {
-        let (gate, tag, line) = newer(stuck_candidate(status)?)?;
+        let (gate, tag, line) = describe_gated(stuck_candidate(status)?)?;
         Some(Self { line, gated: Some((gate, tag.to_owned())) })
     }
 
@@ -75,17 +73,19 @@ impl Stuck {
 /// A newer version, its gate, and a line about both.
 pub type Newer<'s> = (Gate, &'s str, String);
 
-fn newer(candidate: &CandidateStatus) -> Option<Newer<'_>> {
+fn describe_gated(candidate: &CandidateStatus) -> Option<Newer<'_>> {
     let gate = candidate.known_gate()?;
     let tag = candidate.tag.as_str();
-    Some((gate, tag, format!("{tag} {gate}: {}", candidate.message.as_deref().unwrap_or_default())))
+    let message = candidate.message.as_deref().unwrap_or_default();
+    Some((gate, tag, format!("{tag} {gate}: {message}")))
 }
 
 /// Returns the candidates that wait for a harmless reason but still deserve a line. Those are the
 /// best candidate at each gate, and every candidate that waits for a person.
 pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = Newer<'_>> {
     let mut shown = Vec::new();
-    status.candidates.iter().filter_map(newer).filter(move |(gate, ..)| match gate.attention() {
+    let gated = status.candidates.iter().filter_map(describe_gated);
+    gated.filter(move |(gate, ..)| match gate.attention() {
         Attention::Requested => true,
         Attention::Shown | Attention::Mentioned if !shown.contains(gate) => {
             shown.push(*gate);
@@ -102,15 +102,16 @@ pub fn outside_range<'s>(
     live: Option<&Live>,
     prefix: &AnnotationPrefix,
 ) -> Option<Newer<'s>> {
-    let pattern = live.and_then(|live| live.annotation(prefix, AnnotationKey::TagPattern));
-    let pattern = pattern.and_then(|text| text.parse().ok()).unwrap_or_default();
+    let pattern = live.map(|live| live.tag_pattern(prefix)).unwrap_or_default();
+    let running_tag = status.current.as_ref()?.tag.as_ref()?;
 
     // An image's tag need not fit the pattern of the releases' tags.
-    let ranks = [&pattern, &TagPattern::default()]
-        .map(|pattern| Some(Rank::of(status.current.as_ref()?.tag.as_ref()?, pattern, None)));
-    let running = ranks.into_iter().flatten().find(|rank| rank.version.is_some())?;
+    let running = [&pattern, &TagPattern::default()]
+        .into_iter()
+        .map(|pattern| Rank::of(running_tag, pattern, None))
+        .find(|rank| rank.version.is_some())?;
 
-    status.candidates.iter().filter_map(newer).find(|(gate, tag, _)| {
+    status.candidates.iter().filter_map(describe_gated).find(|(gate, tag, _)| {
         *gate == Gate::Range && Rank::of(tag, &pattern, None).is_above(&running)
     })
 }
@@ -135,8 +136,8 @@ impl Reverted {
         let image = current.tag.as_ref().or(current.image.as_ref())?;
         let block = reverted(target, status)?;
         let by_helm = block.reason.known() == Some(BlockedReason::RolledBackByHelm);
-        let who = if by_helm { "Helm" } else { "a person" };
-        Some(Self { by_helm, line: format!("{who} put {image} back; {} is blocked", block.from) })
+        let actor = if by_helm { "Helm" } else { "a person" };
+        Some(Self { by_helm, line: format!("{actor} put {image} back; {} is blocked", block.from) })
     }
 }
 
@@ -189,7 +190,7 @@ impl TroubledPod {
             "CreateContainerError" => {
                 Some(Explanation::of(HealthyReason::CreateContainerConfigError))
             }
-            word => super::explanation::explain::<HealthyReason>(word),
+            word => explain::<HealthyReason>(word),
         }
     }
 }

@@ -1,25 +1,23 @@
 //! Describes Belay's pause of a ScaledObject.
 
 use belay_api::{
-    NamedValue,
     annotations::PauseMode,
-    conditions::find,
     target::{Note, PauseStatus, TargetStatus},
 };
 use jiff::Timestamp;
 
-use super::age;
+use super::{age, summary::find_true};
 
 /// Says what is paused for which Release: `ScaledObject web, scale-in held for web-abc1234`.
 pub fn held(pause: &PauseStatus) -> String {
-    let what = match pause.mode.known() {
+    let effect = match pause.mode.known() {
         Some(PauseMode::ScaleIn) => "scale-in held".to_owned(),
         Some(PauseMode::Full) => "scaling held both ways".to_owned(),
         // The operator never claims a pause in this mode.
         Some(PauseMode::None) => "nothing held".to_owned(),
         None => format!("held ({})", pause.mode.as_str()),
     };
-    format!("ScaledObject {}, {what} for {}", pause.scaled_object, pause.release)
+    format!("ScaledObject {}, {effect} for {}", pause.scaled_object, pause.release)
 }
 
 /// Describes the expiry, and returns whether it has passed.
@@ -40,9 +38,7 @@ pub fn sentence(status: &TargetStatus, now: Timestamp) -> Option<String> {
         parts.push(format!("{}, {expiry}", held(pause)));
     }
     for note in [Note::RolledUnpaused, Note::ResumeUnproven, Note::PauseOverdue] {
-        if let Some(condition) = find(&status.conditions, NamedValue::as_str(note))
-            && condition.status == "True"
-        {
+        if let Some(condition) = find_true(&status.conditions, note) {
             parts.push(format!("{}: {}", condition.reason, condition.message));
         }
     }

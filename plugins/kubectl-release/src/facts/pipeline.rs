@@ -7,6 +7,7 @@ use belay_api::{
     reasons::{AnnotationsValidReason, RollbackRequiredReason, SucceededReason},
 };
 use belay_engine::{
+    advice::{Explanation, explain},
     history::{condition, last_activation, name, tag},
     observed::PipelineFacts,
     plan::foresee_pipeline_rollback,
@@ -16,8 +17,8 @@ use kube::ResourceExt as _;
 
 use super::{
     automation::{self, Row, active},
-    explanation::{Explanation, explain},
-    plan::{Plan, PlanError, RollbackRequest, route},
+    history::signature,
+    plan::{Plan, PlanError, RollbackRequest, choose_route},
 };
 use crate::{print::Icon, read::Snapshot};
 
@@ -59,7 +60,7 @@ fn invalid_annotations_row(release: &Release) -> Option<Row> {
     }
 
     let explanation = explain::<AnnotationsValidReason>(&valid.reason);
-    Some(Row::of("Release", Icon::Warn, valid, explanation).about(name(release)))
+    Some(Row::of_condition("Release", Icon::Warn, valid, explanation).with_name(name(release)))
 }
 
 /// Returns the newest Rollback that had not ended when the active Release started.
@@ -77,7 +78,7 @@ fn unfinished_deployment_row(
 ) -> Option<Row> {
     let settings = Settings { prefix: snapshot.prefix(prefix), ..Settings::default() };
     let target = snapshot.name.parse().ok()?;
-    let facts = facts(snapshot);
+    let facts = engine_input(snapshot);
     let (release, start) = facts.unfinished_deployment(&target, &settings)?;
 
     let text = format!(
@@ -90,7 +91,7 @@ fn unfinished_deployment_row(
     Some(Row { label: "Deployment", icon: Icon::Warn, text, explanation: None })
 }
 
-fn facts(snapshot: &Snapshot) -> PipelineFacts {
+fn engine_input(snapshot: &Snapshot) -> PipelineFacts {
     PipelineFacts {
         releases: snapshot.releases.values().cloned().collect(),
         rollbacks: snapshot.rollbacks.values().cloned().collect(),
@@ -110,7 +111,7 @@ fn rollback_row(rollback: &Rollback) -> Row {
     let message = status.message.as_deref().unwrap_or("it has not started");
     let url = status.deployment_url.as_deref().unwrap_or_default();
     let text = format!("{} by {}: {message} {url}", rollback.name_any(), rollback.spec.driver);
-    let text = format!("{} (asked for {})", text.trim_end(), super::history::signature(rollback));
+    let text = format!("{} (asked for {})", text.trim_end(), signature(rollback));
     let explanation = end.and_then(|end| explain::<SucceededReason>(&end.reason));
     Row { label: "Rollback", icon, text, explanation }
 }
@@ -125,11 +126,11 @@ pub fn plan(
         .name
         .parse::<TargetName>()
         .map_err(|error| PlanError::Unknown(error.to_string()))?;
-    let facts = facts(snapshot);
+    let facts = engine_input(snapshot);
     let settings = Settings { prefix, ..Settings::default() };
 
-    let foresee = |named: Option<&str>| {
-        Ok(foresee_pipeline_rollback(&target, &facts, &settings, named, request.force))
-    };
-    Ok(route(snapshot, request, foresee)?.plan)
+    let route = choose_route(snapshot, request.to, |release| {
+        Ok(foresee_pipeline_rollback(&target, &facts, &settings, release, request.force))
+    })?;
+    Ok(route.plan)
 }

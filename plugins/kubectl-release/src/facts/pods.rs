@@ -26,7 +26,7 @@ const NORMAL_WAITING_REASONS: [&str; 3] = ["ContainerCreating", "PodInitializing
 impl PodLine {
     pub fn of(pod: &Pod) -> Self {
         let facts = PodFacts::of(pod, true);
-        let (icon, word, info) = describe(pod, &facts);
+        let PodState { icon, word, info } = PodState::of(pod, &facts);
         let created = pod.metadata.creation_timestamp.as_ref().map(|time| time.0);
         let container = first_problem(&facts).map(|problem| problem.container);
         Self { name: facts.name, icon, word, created, info, container }
@@ -81,38 +81,59 @@ fn first_problem(facts: &PodFacts) -> Option<ContainerProblem<'_>> {
     None
 }
 
-/// Returns the `icon`, `word` and `info` of a [`PodLine`].
-fn describe(pod: &Pod, facts: &PodFacts) -> (Icon, String, String) {
-    let ready = ready(pod);
-    if facts.deleting {
-        return (Icon::Busy, "Terminating".to_owned(), ready);
-    }
-    if let Some(message) = &facts.unschedulable {
-        return (Icon::Bad, "Unschedulable".to_owned(), message.clone());
-    }
-    if let Some(ContainerProblem { container, reason, details }) = first_problem(facts) {
-        let info = if details.is_empty() { container } else { format!("{container}: {details}") };
-        return (Icon::Bad, reason.to_owned(), info);
+/// The part of a [`PodLine`] that depends on the pod's status.
+struct PodState {
+    icon: Icon,
+    word: String,
+    info: String,
+}
+
+impl PodState {
+    fn new(icon: Icon, word: &str, info: String) -> Self {
+        Self { icon, word: word.to_owned(), info }
     }
 
-    let status = pod.status.as_ref();
-    let phase = status.and_then(|status| status.phase.as_deref()).unwrap_or("Unknown");
-    let word = status.and_then(|status| status.reason.as_deref()).unwrap_or(phase).to_owned();
-    let most_restarts = facts.containers.iter().map(|container| container.restarts).max();
-    let restarts = restarts_suffix(most_restarts.unwrap_or_default());
-    match phase {
-        "Failed" => {
-            let message = status.and_then(|status| status.message.clone()).unwrap_or_default();
-            // An evicted pod is replaced, so no one needs to act.
-            let icon = if facts.disrupted { Icon::Warn } else { Icon::Bad };
-            (icon, word, message)
+    fn of(pod: &Pod, facts: &PodFacts) -> Self {
+        if facts.deleting {
+            return Self::new(Icon::Busy, "Terminating", ready_count(pod));
         }
-        "Succeeded" => (Icon::Idle, word, ready),
-        "Running" if facts.ready => (Icon::Good, word, format!("{ready}{restarts}")),
-        "Running" => (Icon::Busy, word, format!("{ready}{restarts}")),
-        _ => {
-            let waiting = facts.containers.iter().find_map(|container| container.waiting.clone());
-            (Icon::Busy, waiting.filter(|word| !word.is_empty()).unwrap_or(word), ready)
+        if let Some(message) = &facts.unschedulable {
+            return Self::new(Icon::Bad, "Unschedulable", message.clone());
+        }
+        if let Some(ContainerProblem { container, reason, details }) = first_problem(facts) {
+            let info =
+                if details.is_empty() { container } else { format!("{container}: {details}") };
+            return Self::new(Icon::Bad, reason, info);
+        }
+        Self::of_phase(pod, facts)
+    }
+
+    fn of_phase(pod: &Pod, facts: &PodFacts) -> Self {
+        let status = pod.status.as_ref();
+        let phase = status.and_then(|status| status.phase.as_deref()).unwrap_or("Unknown");
+        let word = status.and_then(|status| status.reason.as_deref()).unwrap_or(phase);
+
+        match phase {
+            "Failed" => {
+                let message = status.and_then(|status| status.message.clone()).unwrap_or_default();
+                // An evicted pod is replaced, so no one needs to act.
+                let icon = if facts.disrupted { Icon::Warn } else { Icon::Bad };
+                Self::new(icon, word, message)
+            }
+            "Succeeded" => Self::new(Icon::Idle, word, ready_count(pod)),
+            "Running" => {
+                let icon = if facts.ready { Icon::Good } else { Icon::Busy };
+                let most_restarts =
+                    facts.containers.iter().map(|container| container.restarts).max();
+                let restarts = restarts_suffix(most_restarts.unwrap_or_default());
+                Self::new(icon, word, ready_count(pod) + &restarts)
+            }
+            _ => {
+                let waiting =
+                    facts.containers.iter().find_map(|container| container.waiting.as_deref());
+                let word = waiting.filter(|reason| !reason.is_empty()).unwrap_or(word);
+                Self::new(Icon::Busy, word, ready_count(pod))
+            }
         }
     }
 }
@@ -125,7 +146,7 @@ fn restarts_suffix(count: i32) -> String {
     }
 }
 
-fn ready(pod: &Pod) -> String {
+fn ready_count(pod: &Pod) -> String {
     let status = pod.status.as_ref().and_then(|status| status.container_statuses.as_deref());
     let ready = status.unwrap_or_default().iter().filter(|container| container.ready).count();
     let total = pod.spec.as_ref().map_or(0, |spec| spec.containers.len());
@@ -170,8 +191,8 @@ mod tests {
 
     #[rstest]
     #[case::pull(
-        json!({"phase": "Pending",
-            "containerStatuses": container(waits("ImagePullBackOff", Some("manifest unknown")), json!({}), 0)}),
+        json!({"phase": "Pending", "containerStatuses": container(
+            waits("ImagePullBackOff", Some("manifest unknown")), json!({}), 0)}),
         Icon::Bad, "ImagePullBackOff", "app: manifest unknown"
     )]
     #[case::crash(
@@ -198,11 +219,13 @@ mod tests {
     )]
     #[case::no_node(
         json!({"phase": "Pending", "conditions": [
-            {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3 nodes"}]}),
+            {"type": "PodScheduled", "status": "False",
+                "reason": "Unschedulable", "message": "0/3 nodes"}]}),
         Icon::Bad, "Unschedulable", "0/3 nodes"
     )]
     #[case::unready(
-        json!({"phase": "Running", "containerStatuses": container(json!({"running": {}}), json!({}), 0)}),
+        json!({"phase": "Running",
+            "containerStatuses": container(json!({"running": {}}), json!({}), 0)}),
         Icon::Busy, "Running", "ready 0/1"
     )]
     #[case::evicted(

@@ -1,7 +1,7 @@
 //! Summarizes a target's conditions: its STATUS, since when it has had it, and the cause.
 
 use belay_api::{
-    NamedValue as _,
+    NamedValue,
     conditions::{TargetCondition, find},
     reasons::{PassiveReason, TargetReadyReason},
     target::{ProgressingReason, StalledReason, TargetStatus},
@@ -12,6 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::print::Icon;
 
+/// The state of a target.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Summary {
     /// The reason of `Ready` as the operator wrote it, or `Unknown` if there is none.
@@ -41,32 +42,30 @@ impl Summary {
     /// Summarizes a status. A missing one counts as `Unknown`.
     pub fn of(status: Option<&TargetStatus>) -> Self {
         let conditions = status.map(|status| status.conditions.as_slice()).unwrap_or_default();
-        let condition = |kind: TargetCondition| find(conditions, kind.as_str());
-        let Some(ready) = condition(TargetCondition::Ready) else {
+        let Some(ready) = find(conditions, TargetCondition::Ready.as_str()) else {
             return Self::unknown("the operator has not written a status yet");
         };
 
         let reason = parse::<TargetReadyReason>(&ready.reason).ok();
+        let stalled = find_true(conditions, TargetCondition::Stalled);
+        let progressing = find_true(conditions, TargetCondition::Progressing);
+
         // The transition time of `Ready` does not change when only its reason does, so prefer the
         // condition that matches the reason.
         let matching = match reason {
-            Some(TargetReadyReason::Progressing) => condition(TargetCondition::Progressing),
-            Some(TargetReadyReason::Stalled) => condition(TargetCondition::Stalled),
-            Some(TargetReadyReason::Held) => condition(TargetCondition::Held),
+            Some(TargetReadyReason::Progressing) => progressing,
+            Some(TargetReadyReason::Stalled) => stalled,
+            Some(TargetReadyReason::Held) => find_true(conditions, TargetCondition::Held),
             _ => None,
         };
-        let is_true = |condition: &&Condition| condition.status == "True";
-        let matching = matching.filter(is_true);
 
         Self {
             word: ready.reason.clone(),
             reason,
             since: Some(matching.unwrap_or(ready).last_transition_time.0),
             message: ready.message.clone(),
-            stalled: condition(TargetCondition::Stalled).filter(is_true).map(TrueCondition::of),
-            progressing: condition(TargetCondition::Progressing)
-                .filter(is_true)
-                .map(TrueCondition::of),
+            stalled: stalled.map(TrueCondition::of),
+            progressing: progressing.map(TrueCondition::of),
         }
     }
 
@@ -112,7 +111,7 @@ impl Summary {
 
     /// Whether Belay waits for a rollout that began before it knew the workload.
     pub fn is_first_rollout(&self) -> bool {
-        let reason = self.progressing.as_ref().and_then(|cause| cause.reason);
+        let reason = self.progressing.as_ref().and_then(|progressing| progressing.reason);
         reason == Some(ProgressingReason::FirstSight)
     }
 
@@ -135,22 +134,29 @@ impl Summary {
 
     /// The condition `Progressing`, while a migration is under way.
     pub fn migrating(&self) -> Option<&TrueCondition<ProgressingReason>> {
-        self.progressing.as_ref().filter(|cause| cause.reason == Some(ProgressingReason::Migrating))
+        self.progressing
+            .as_ref()
+            .filter(|progressing| progressing.reason == Some(ProgressingReason::Migrating))
     }
 
     /// Whether every replica runs the desired image. The bake may still be in progress.
     pub fn is_rolled_out(&self) -> bool {
         match &self.progressing {
             None => self.is_final() && !self.is_bad(),
-            Some(cause) => matches!(
-                cause.reason,
+            Some(progressing) => matches!(
+                progressing.reason,
                 Some(ProgressingReason::Baking | ProgressingReason::Resuming)
             ),
         }
     }
 }
 
-impl<T: belay_api::NamedValue> TrueCondition<T> {
+/// Returns the condition of this type if its status is true.
+pub(super) fn find_true(conditions: &[Condition], kind: impl NamedValue) -> Option<&Condition> {
+    find(conditions, kind.as_str()).filter(|condition| condition.status == "True")
+}
+
+impl<T: NamedValue> TrueCondition<T> {
     /// Formats the reason, followed by the message if there is one.
     pub fn sentence(&self) -> String {
         let Self { word, message, .. } = self;

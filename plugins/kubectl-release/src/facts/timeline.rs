@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde::Serialize;
 
-use super::history::{Entry, given_reason, rollback_to};
+use super::history::{Entry, find_by_name, given_reason, rollback_to};
 use crate::print::Paint;
 
 /// One row. Scripts read these fields.
@@ -78,21 +78,33 @@ impl Change {
 
     /// The row for a hold that a Release has logged. It is `None` if the hold still lasts.
     fn of_ended_hold(release: &Release, hold: LoggedHold) -> Option<Self> {
-        let target = (!hold.freeze).then(|| release.spec.config.target_name.clone());
-        let version = target.as_ref().map(|_| history::tag(release).to_owned());
-        let row = Self::of_hold(release.namespace().unwrap_or_default(), target, None, hold.start);
-        Some(Self { until: Some(hold.end?), version, by: hold.by, note: hold.reason, ..row })
+        let until = Some(hold.end?);
+        let namespace = release.namespace().unwrap_or_default();
+
+        let row = if hold.freeze {
+            Self::of_hold(namespace, None, None, hold.start)
+        } else {
+            let target = release.spec.config.target_name.clone();
+            let version = Some(history::tag(release).to_owned());
+            Self { version, ..Self::of_hold(namespace, Some(target), None, hold.start) }
+        };
+        Some(Self { until, by: hold.by, note: hold.reason, ..row })
     }
 
-    /// Whether two rows describe the same freeze. Every target of a namespace records it, each at a
-    /// slightly different time.
-    fn is_same_freeze(&self, other: &Self) -> bool {
-        let starts_in = |row: &Self, period: &Self| {
-            row.time >= period.time && period.until.is_none_or(|until| row.time <= until)
-        };
+    fn is_freeze(&self) -> bool {
         self.target.is_none()
-            && (&self.object, &self.by, &self.note) == (&other.object, &other.by, &other.note)
-            && (starts_in(self, other) || starts_in(other, self))
+    }
+
+    /// Whether two freezes of one namespace are the same. Every target of the namespace records a
+    /// freeze, each at a slightly different time.
+    fn is_same_freeze(&self, other: &Self) -> bool {
+        self.by == other.by
+            && self.note == other.note
+            && (self.starts_during(other) || other.starts_during(self))
+    }
+
+    fn starts_during(&self, period: &Self) -> bool {
+        self.time >= period.time && period.until.is_none_or(|until| self.time <= until)
     }
 
     pub fn paint(&self) -> Paint {
@@ -111,11 +123,34 @@ struct TargetRecords<'a> {
     rollbacks: Vec<&'a Rollback>,
 }
 
-/// Lists the changes that these objects record together with the `holds` in force, newest first.
+/// Collects the rows of holds and freezes, with one row for each freeze.
+#[derive(Default)]
+struct HoldRows {
+    rows: Vec<Change>,
+    /// A copy of the freezes among `rows`, so that a new freeze is compared with only a few.
+    freezes_by_namespace: BTreeMap<String, Vec<Change>>,
+}
+
+impl HoldRows {
+    fn add(&mut self, row: Change) {
+        if row.is_freeze() {
+            self.freezes_by_namespace.entry(row.namespace.clone()).or_default().push(row.clone());
+        }
+        self.rows.push(row);
+    }
+
+    fn is_known_freeze(&self, row: &Change) -> bool {
+        let mut known = self.freezes_by_namespace.get(&row.namespace).into_iter().flatten();
+        row.is_freeze() && known.any(|freeze| freeze.is_same_freeze(row))
+    }
+}
+
+/// Lists the changes that these objects record together with the `current_holds`, newest first.
+/// `prefix_of` takes the namespace and name of a target.
 pub fn timeline(
     releases: &[Release],
     rollbacks: &[Rollback],
-    mut holds: Vec<Change>,
+    current_holds: Vec<Change>,
     prefix_of: impl Fn(&str, &str) -> AnnotationPrefix,
 ) -> Vec<Change> {
     let mut targets = BTreeMap::<_, TargetRecords<'_>>::new();
@@ -128,24 +163,29 @@ pub fn timeline(
         targets.entry(key).or_default().rollbacks.push(rollback);
     }
 
+    let mut holds = HoldRows::default();
+    for hold in current_holds {
+        holds.add(hold);
+    }
+
     let mut changes = Vec::new();
     for ((namespace, target), TargetRecords { releases, rollbacks }) in &targets {
         let prefix = prefix_of(namespace, target);
         for release in releases {
             for activation in activations(release) {
-                changes.extend(of_activation(release, activation, rollbacks, &prefix));
+                changes.extend(activation_rows(release, activation, rollbacks, &prefix));
             }
 
             let logged = LoggedHold::all(release, &prefix).into_iter();
             for ended in logged.filter_map(|hold| Change::of_ended_hold(release, hold)) {
-                if !holds.iter().any(|known| known.is_same_freeze(&ended)) {
-                    holds.push(ended);
+                if !holds.is_known_freeze(&ended) {
+                    holds.add(ended);
                 }
             }
         }
-        changes.extend(rollbacks.iter().filter_map(|rollback| of_rollback(rollback, releases)));
+        changes.extend(rollbacks.iter().filter_map(|rollback| rollback_row(rollback, releases)));
     }
-    changes.extend(holds);
+    changes.extend(holds.rows);
 
     // Times have whole seconds. The stable sort keeps failure, rollback and hold in that order.
     changes.sort_by_key(|change| change.time);
@@ -155,7 +195,7 @@ pub fn timeline(
 
 /// Returns a row for the start of an activation, and another if it failed. The first is left out
 /// if a Rollback began the activation, because the Rollback has its own row.
-fn of_activation(
+fn activation_rows(
     release: &Release,
     activation: &Activation,
     rollbacks: &[&Rollback],
@@ -181,53 +221,92 @@ fn of_activation(
         changes.push(start.clone());
     }
     if history::verdict(activation) == Some(Verdict::Failed) {
-        // The conditions describe only the last activation.
-        let is_last = history::last_activation(release) == Some(activation);
-        let healthy = history::condition(release, "Healthy").filter(|_| is_last);
-        let judged = healthy.map(|healthy| &healthy.last_transition_time);
-        let time = judged.or(activation.end_time.as_ref()).map_or(start.time, |time| time.0);
-        let note = if is_last {
-            Entry::of(release, [].into_iter()).note
-        } else {
-            activation.message.clone()
-        };
-        changes.push(Change { time, event: FAILED, by: None, note, ..start });
+        changes.push(failure_row(release, activation, start));
     }
     changes
 }
 
-fn of_rollback(rollback: &Rollback, releases: &[&Release]) -> Option<Change> {
-    let version = |name: &str| {
-        let release = releases.iter().find(|release| history::name(release) == name);
-        release.map_or(name, |release| history::tag(release)).to_owned()
-    };
+/// `start` is the row for the start of the activation that has failed.
+fn failure_row(release: &Release, activation: &Activation, start: Change) -> Change {
+    let mut time = activation.end_time.as_ref().map_or(start.time, |end| end.0);
+    let mut note = activation.message.clone();
 
+    // The conditions know more, but they describe only the last activation.
+    if history::last_activation(release) == Some(activation) {
+        note = Entry::without_rollbacks(release).note;
+        if let Some(healthy) = history::condition(release, "Healthy") {
+            time = healthy.last_transition_time.0;
+        }
+    }
+    Change { time, event: FAILED, by: None, note, ..start }
+}
+
+fn rollback_row(rollback: &Rollback, releases: &[&Release]) -> Option<Change> {
     let status = rollback.status.clone().unwrap_or_default();
-    let result = find(&status.conditions, "Succeeded").filter(|_| status.is_terminal());
+    let start = status.start_time.as_ref().or(rollback.metadata.creation_timestamp.as_ref())?;
+
+    let result = if status.is_terminal() { find(&status.conditions, "Succeeded") } else { None };
     let failure = result.filter(|result| result.status == "False");
-    let event = match (failure, &status.completion_time) {
-        (Some(_), _) => NOT_ROLLED_BACK,
-        (None, Some(_)) => ROLLED_BACK,
-        (None, None) => ROLLING_BACK,
+    let event = if failure.is_some() {
+        NOT_ROLLED_BACK
+    } else if status.completion_time.is_some() {
+        ROLLED_BACK
+    } else {
+        ROLLING_BACK
     };
 
     let notes = [
-        history::from_release(rollback).map(|from| format!("from {}", version(from))),
+        history::from_release(rollback).map(|name| format!("from {}", version_of(releases, name))),
         given_reason(rollback).map(str::to_owned),
         failure.map(|failure| failure.reason.clone()),
     ];
     let notes: Vec<_> = notes.into_iter().flatten().collect();
 
     Some(Change {
-        time: status.start_time.as_ref().or(rollback.metadata.creation_timestamp.as_ref())?.0,
+        time: start.0,
         until: None,
         namespace: rollback.namespace().unwrap_or_default(),
         target: Some(rollback.spec.to_release_ref.target.clone()),
         event,
-        version: history::to_release(rollback).map(version),
+        version: history::to_release(rollback).map(|name| version_of(releases, name).to_owned()),
         by: Some(rollback.spec.initiated_by.principal.clone()),
-        note: (!notes.is_empty()).then(|| notes.join("; ")),
+        note: if notes.is_empty() { None } else { Some(notes.join("; ")) },
         url: status.deployment_url.clone(),
         object: format!("rollback.belay.dev/{}", rollback.name_any()),
     })
+}
+
+/// Returns the version of the Release with this name, or the name if that Release is gone.
+fn version_of<'a>(releases: &[&'a Release], name: &'a str) -> &'a str {
+    find_by_name(releases, name).map_or(name, history::tag)
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    /// A hold that lasts for 100 seconds, or a freeze if there is no `target`.
+    fn hold(namespace: &str, target: Option<&str>, start: i64) -> Change {
+        let since = Timestamp::from_second(start).unwrap();
+        let until = Some(Timestamp::from_second(start + 100).unwrap());
+        Change { until, ..Change::of_hold(namespace.into(), target.map(Into::into), None, since) }
+    }
+
+    #[rstest]
+    #[case::logged_later(hold("shop", None, 1002), true)]
+    #[case::logged_earlier(hold("shop", None, 998), true)]
+    #[case::next_freeze(hold("shop", None, 1200), false)]
+    #[case::another_namespace(hold("pay", None, 1000), false)]
+    #[case::hold_of_a_target(hold("shop", Some("web"), 1000), false)]
+    fn only_overlapping_freezes_of_one_namespace_share_a_row(
+        #[case] row: Change,
+        #[case] expected: bool,
+    ) {
+        let mut holds = HoldRows::default();
+        holds.add(hold("shop", None, 1000));
+        holds.add(hold("pay", Some("api"), 1000));
+        assert_eq!(holds.is_known_freeze(&row), expected);
+    }
 }

@@ -1,6 +1,6 @@
 //! Detects version skew between the plugin and the operator.
 
-use std::fmt;
+use std::{cmp::Ordering, fmt};
 
 use belay_engine::image::ImageRef;
 use kube::ResourceExt as _;
@@ -8,9 +8,9 @@ use kube::ResourceExt as _;
 use crate::read::slim::Deployment;
 
 /// The version label that the chart sets.
-const VERSION: &str = "app.kubernetes.io/version";
+const VERSION_LABEL: &str = "app.kubernetes.io/version";
 /// The name of the operator's container in the chart.
-const CONTAINER: &str = "operator";
+const CONTAINER_NAME: &str = "operator";
 
 /// How the plugin's version compares to the operator's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,13 +23,13 @@ pub enum Skew {
 
 /// Compares the major and minor versions.
 pub fn skew(plugin: &str, operator: &str) -> Skew {
-    let (Some(plugin), Some(operator)) = (minor(plugin), minor(operator)) else {
+    let (Some(plugin), Some(operator)) = (major_minor(plugin), major_minor(operator)) else {
         return Skew::None;
     };
     match plugin.cmp(&operator) {
-        std::cmp::Ordering::Less => Skew::PluginIsOlder,
-        std::cmp::Ordering::Equal => Skew::None,
-        std::cmp::Ordering::Greater => Skew::PluginIsNewer,
+        Ordering::Less => Skew::PluginIsOlder,
+        Ordering::Equal => Skew::None,
+        Ordering::Greater => Skew::PluginIsNewer,
     }
 }
 
@@ -51,10 +51,11 @@ impl Build {
 
     /// Whether the two are known to be different builds.
     pub fn differs_from(&self, other: &Self) -> bool {
-        let commits = self.commit.as_ref().zip(other.commit.as_ref());
-        let are_versions = minor(&self.version).is_some() && minor(&other.version).is_some();
-        (are_versions && self.version != other.version)
-            || commits.is_some_and(|(ours, theirs)| ours != theirs)
+        if is_version(&self.version) && is_version(&other.version) && self.version != other.version
+        {
+            return true;
+        }
+        self.commit.is_some() && other.commit.is_some() && self.commit != other.commit
     }
 }
 
@@ -69,10 +70,15 @@ impl fmt::Display for Build {
 }
 
 /// Parses the major and minor numbers of a version.
-fn minor(version: &str) -> Option<(u64, u64)> {
+fn major_minor(version: &str) -> Option<(u64, u64)> {
     let mut parts = version.trim_start_matches('v').split('.');
-    let number = |part: Option<&str>| part?.parse().ok();
-    Some((number(parts.next())?, number(parts.next())?))
+    let major = parts.next()?.parse().ok()?;
+    let minor = parts.next()?.parse().ok()?;
+    Some((major, minor))
+}
+
+fn is_version(text: &str) -> bool {
+    major_minor(text).is_some()
 }
 
 /// Returns an operator's version without a leading `v`. The image tag is preferred to the chart's
@@ -80,14 +86,14 @@ fn minor(version: &str) -> Option<(u64, u64)> {
 pub fn of_operator(deployment: &Deployment) -> Option<String> {
     let containers = &deployment.spec.template.spec.containers;
     let container =
-        containers.iter().find(|container| container.name == CONTAINER).or(containers.first());
-    let tag = container
-        .and_then(|container| container.image.as_deref()?.parse::<ImageRef>().ok())
-        .and_then(|image| image.tag().map(ToOwned::to_owned));
+        containers.iter().find(|container| container.name == CONTAINER_NAME).or(containers.first());
+    let image = container.and_then(|container| container.image.as_deref());
+    let image = image.and_then(|image| image.parse::<ImageRef>().ok());
 
-    let is_version = |text: &String| minor(text).is_some();
-    let label = || deployment.labels().get(VERSION).cloned();
-    let version = tag.filter(is_version).or_else(label)?;
+    let version = match image.as_ref().and_then(ImageRef::tag) {
+        Some(tag) if is_version(tag) => tag,
+        _ => deployment.labels().get(VERSION_LABEL)?,
+    };
     Some(version.trim_start_matches('v').to_owned())
 }
 
@@ -104,7 +110,7 @@ mod tests {
     #[case("0.3.2", "0.4.0", Skew::PluginIsOlder)]
     #[case("1.0.0", "0.9.0", Skew::PluginIsNewer)]
     #[case("0.3.2", "main", Skew::None)]
-    fn minor_versions_must_agree(
+    fn skew_depends_only_on_the_major_and_minor_versions(
         #[case] plugin: &str,
         #[case] operator: &str,
         #[case] expected: Skew,
@@ -140,7 +146,7 @@ mod tests {
         #[case] expected: Option<&str>,
     ) {
         let deployment = serde_json::from_value(json!({
-            "metadata": {"labels": label.map(|label| json!({VERSION: label}))},
+            "metadata": {"labels": label.map(|label| json!({VERSION_LABEL: label}))},
             "spec": {"selector": {}, "template": {"spec": {"containers": [
                 {"name": "operator", "image": image}]}}},
         }))

@@ -5,16 +5,20 @@ use std::time::Duration;
 use belay_engine::workload::WorkloadKind;
 use kube::{
     Api, Resource,
-    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, TypeMeta},
+    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, ObjectList, TypeMeta},
     core::NamespaceResourceScope,
 };
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::fact::Fact;
 use crate::{
     Cluster,
     error::{Class, Error},
 };
+
+/// How many objects one request of a paged list asks for.
+const PAGE_SIZE: u32 = 500;
 
 impl Cluster {
     /// Runs one request with the timeout from `--request-timeout`. `attempt` names it in errors,
@@ -22,11 +26,11 @@ impl Cluster {
     pub async fn within<T>(
         &self,
         attempt: &str,
-        read: impl Future<Output = kube::Result<T>>,
+        request: impl Future<Output = kube::Result<T>>,
     ) -> Result<T, Error> {
         let result = match self.timeout {
-            None => read.await,
-            Some(limit) => tokio::time::timeout(limit, read)
+            None => request.await,
+            Some(limit) => tokio::time::timeout(limit, request)
                 .await
                 .map_err(|_| self.no_answer(attempt, limit))?,
         };
@@ -76,23 +80,67 @@ impl Cluster {
         namespace: Option<&str>,
         params: &ListParams,
     ) -> Result<Vec<DynamicObject>, Error> {
-        Ok(self.page(kind, namespace, params).await?.0)
+        Ok(self.page(kind, namespace, params).await?.items)
     }
 
-    /// Returns one page of a list and its continue token. Errors are as for [`Cluster::get`].
-    pub async fn page(
+    /// Lists a kind page by page. Errors are as for [`Cluster::get`].
+    pub async fn pages(
+        &self,
+        kind: &ApiResource,
+        namespace: Option<&str>,
+        selector: Option<&str>,
+    ) -> Result<Vec<DynamicObject>, Error> {
+        let mut params = ListParams::default().limit(PAGE_SIZE);
+        params.label_selector = selector.map(str::to_owned);
+
+        let mut objects = Vec::new();
+        loop {
+            let page = self.page(kind, namespace, &params).await?;
+            objects.extend(page.items);
+            match page.metadata.continue_ {
+                Some(token) if !token.is_empty() => params = params.continue_token(&token),
+                _ => return Ok(objects),
+            }
+        }
+    }
+
+    async fn page(
         &self,
         kind: &ApiResource,
         namespace: Option<&str>,
         params: &ListParams,
-    ) -> Result<(Vec<DynamicObject>, Option<String>), Error> {
+    ) -> Result<ObjectList<DynamicObject>, Error> {
         let attempt = format!("list {}", resource(kind));
-        let list = self.within(&attempt, async { self.api(kind, namespace).list(params).await });
-        match list.await {
-            Ok(list) => Ok((with_types(list.items, kind), list.metadata.continue_)),
+        match self.within(&attempt, self.api(kind, namespace).list(params)).await {
+            Ok(page) => Ok(ObjectList { items: with_types(page.items, kind), ..page }),
             Err(error) if error.class == Class::NotFound => Err(unserved(kind)),
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns the API resource of a kind. Built-in workload kinds need no discovery request.
+    pub(super) async fn resource_of(
+        &self,
+        api_version: &str,
+        kind: &str,
+    ) -> Result<ApiResource, Error> {
+        if let Some(kind) = WorkloadKind::of(api_version, kind) {
+            return Ok(workload_resource(kind));
+        }
+
+        let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+        let gvk = GroupVersionKind::gvk(group, version, kind);
+        let attempt = format!("look up the resource of {kind} in {api_version}");
+        let discovery = kube::discovery::pinned_kind(&self.client, &gvk);
+        let (resource, _) = self.within(&attempt, discovery).await?;
+        Ok(resource)
+    }
+
+    /// Reads the Kubernetes version.
+    pub async fn server_version(&self) -> Fact<String> {
+        let request = self.client.apiserver_version();
+        let version = self.within("get the version of the API server", request).await;
+        Fact::from(version).map(|version| version.git_version)
     }
 
     pub fn namespaced<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
@@ -137,11 +185,9 @@ fn is_unserved(error: &Error) -> bool {
 }
 
 fn unserved(kind: &ApiResource) -> Error {
-    Error::new(
-        Class::NotFound,
-        format!("the server does not serve {} in version {}", resource(kind), kind.version),
-    )
-    .reason("NotServed")
+    let message =
+        format!("the server does not serve {} in version {}", resource(kind), kind.version);
+    Error::new(Class::NotFound, message).reason("NotServed")
 }
 
 /// Deserializes an object into this version's type.

@@ -1,4 +1,7 @@
 //! A value that was read, or the reason why it is unknown.
+//!
+//! A user may be allowed to read a target but not its pods. The plugin then shows what it can, and
+//! must not claim that there are no pods.
 
 use crate::error::{Class, Error};
 
@@ -9,6 +12,7 @@ pub enum Fact<T> {
     Unknown(Why),
 }
 
+/// Why a value is unknown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Why {
     /// It was not requested.
@@ -21,6 +25,7 @@ pub enum Why {
     NotServed(String),
     /// It depends on another value that is unknown.
     Depends(String),
+    /// Any other error, with this message.
     Failed(String),
 }
 

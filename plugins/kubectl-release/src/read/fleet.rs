@@ -5,30 +5,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use belay_api::{AnnotationPrefix, Release, ReleaseTarget, target::TargetStatus};
 use belay_engine::{plan::pipeline_label, workload::WorkloadKind};
 use futures::{StreamExt as _, future::join_all, stream};
-use kube::{
-    ResourceExt,
-    api::{ApiResource, DynamicObject, ListParams},
-};
+use k8s_openapi::api::core::v1::Secret;
+use kube::{ResourceExt, api::DynamicObject};
 
 use super::{
     api::{kind_of, workload_resource},
     fact::{Fact, Why},
     lease::Operators,
-    snapshot::Object,
+    object::Object,
 };
 use crate::{
     Cluster,
     error::Error,
     facts::{
         helm::{Declared, RELEASE_NAME, RELEASE_NAMESPACE, Source},
-        history::Entry,
+        history::is_active,
         live::Live,
         summary::Summary,
     },
 };
-
-/// The page size of lists.
-const PAGE_SIZE: u32 = 500;
 
 /// Up to this many workloads are read one by one, because the namespace may hold many unrelated
 /// ones.
@@ -58,6 +53,7 @@ impl Member {
     }
 }
 
+/// The targets of a namespace or of the cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Fleet {
     /// Sorted by namespace and name.
@@ -71,10 +67,9 @@ pub struct Fleet {
 impl Fleet {
     /// Summarizes a member. Its state is `Unknown` while no operator updates its status.
     pub fn summary(&self, member: &Member) -> Summary {
-        let summary = Summary::of(member.status());
         match self.operators.outage(member.status()) {
             Some(outage) => Summary::unknown(&outage.fact),
-            None => summary,
+            None => Summary::of(member.status()),
         }
     }
 }
@@ -90,6 +85,34 @@ pub enum Depth {
     Chart,
 }
 
+/// Identifies a workload among those of its kind, or a Helm release.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct NamespacedName {
+    namespace: String,
+    name: String,
+}
+
+impl NamespacedName {
+    fn of_object(object: &DynamicObject) -> Self {
+        Self { namespace: object.namespace().unwrap_or_default(), name: object.name_any() }
+    }
+
+    fn of_workload(member: &Member) -> Option<Self> {
+        let name = member.status()?.workload.as_ref()?.name.clone();
+        Some(Self { namespace: member.target.value.namespace().unwrap_or_default(), name })
+    }
+
+    fn of_helm_release(member: &Member) -> Option<Self> {
+        let annotations = &member.live()?.annotations;
+        let name = annotations.get(RELEASE_NAME)?.clone();
+        let namespace = match annotations.get(RELEASE_NAMESPACE) {
+            Some(namespace) => namespace.clone(),
+            None => member.target.value.namespace().unwrap_or_default(),
+        };
+        Some(Self { namespace, name })
+    }
+}
+
 impl Cluster {
     /// Reads the targets of a namespace, or of all. It fails only if ReleaseTargets cannot be
     /// listed.
@@ -101,6 +124,7 @@ impl Cluster {
         prefix: Option<&AnnotationPrefix>,
     ) -> Result<Fleet, Error> {
         let listed = self.targets(namespace, selector).await?;
+
         let mut fleet = Fleet::default();
         for object in listed {
             let name = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
@@ -116,15 +140,15 @@ impl Cluster {
             self.workloads(namespace, &mut fleet.members, prefix).await;
         }
         if depth == Depth::Chart {
-            self.charts(&mut fleet.members, prefix).await;
+            self.read_charts(&mut fleet.members, prefix).await;
         }
         Ok(fleet)
     }
 
     /// Reads the Leases of a fleet's operators, and returns the notes about what has changed.
     pub async fn check_operators(&self, fleet: &mut Fleet) -> Vec<String> {
-        let read = self.operators_of(fleet.members.iter().filter_map(Member::status)).await;
-        fleet.operators.update(read)
+        let latest = self.operators_of(fleet.members.iter().filter_map(Member::status)).await;
+        fleet.operators.update(latest)
     }
 
     /// Lists ReleaseTargets. `selector` matches the labels of a target's workload, or those that
@@ -138,58 +162,30 @@ impl Cluster {
         let mut targets = self.pages(&resource, namespace, None).await?;
         let Some(labels) = selector else { return Ok(targets) };
 
-        let labelled =
-            self.pages(&resource, namespace, selector).await.map_err(|error| {
-                match error.reason.as_deref() {
-                    Some("BadRequest") => Error::usage(format!("-l {labels:?}: {}", error.message)),
-                    _ => error,
-                }
-            })?;
-
+        let labelled = match self.pages(&resource, namespace, selector).await {
+            Err(error) if error.reason.as_deref() == Some("BadRequest") => {
+                return Err(Error::usage(format!("-l {labels:?}: {}", error.message)));
+            }
+            listed => listed?,
+        };
+        // A selector such as `tier!=web` matches every ReleaseTarget without labels. For those,
+        // only the workload's labels count.
         let labelled = labelled.iter().filter(|target| !target.labels().is_empty());
-        let labelled: BTreeSet<_> = labelled.map(ResourceExt::uid).collect();
+        let labelled_uids: BTreeSet<_> = labelled.map(ResourceExt::uid).collect();
 
-        let mut workloads = BTreeSet::new();
+        let mut matching_by_kind = BTreeMap::new();
         for kind in WorkloadKind::FOLLOWABLE {
-            if targets.iter().filter_map(workload_of).any(|(own_kind, _)| own_kind == kind.as_str())
-            {
-                let matching = self.pages(&workload_resource(kind), namespace, selector).await?;
-                for workload in matching {
-                    workloads.insert((
-                        kind.as_str().to_owned(),
-                        workload.namespace(),
-                        workload.name_any(),
-                    ));
-                }
+            if targets.iter().filter_map(workload_of).any(|(used, _)| used == kind.as_str()) {
+                let listed = self.pages(&workload_resource(kind), namespace, selector).await?;
+                let matching: BTreeSet<_> = listed.iter().map(NamespacedName::of_object).collect();
+                matching_by_kind.insert(kind.as_str(), matching);
             }
         }
 
         targets.retain(|target| {
-            let key = workload_of(target)
-                .map(|(kind, name)| (kind.to_owned(), target.namespace(), name.to_owned()));
-            labelled.contains(&target.uid()) || key.is_some_and(|key| workloads.contains(&key))
+            labelled_uids.contains(&target.uid()) || has_workload_in(target, &matching_by_kind)
         });
         Ok(targets)
-    }
-
-    /// Lists a kind page by page.
-    pub async fn pages(
-        &self,
-        kind: &ApiResource,
-        namespace: Option<&str>,
-        selector: Option<&str>,
-    ) -> Result<Vec<DynamicObject>, Error> {
-        let mut params = ListParams::default().limit(PAGE_SIZE);
-        params.label_selector = selector.map(str::to_owned);
-        let mut objects = Vec::new();
-        loop {
-            let (mut items, next) = self.page(kind, namespace, &params).await?;
-            objects.append(&mut items);
-            match next.filter(|next| !next.is_empty()) {
-                Some(next) => params = params.continue_token(&next),
-                None => return Ok(objects),
-            }
-        }
     }
 
     /// Lists the active Release of each target that a pipeline deploys.
@@ -201,7 +197,7 @@ impl Cluster {
         let label = pipeline_label(prefix);
         let listed = self.pages(&kind_of::<Release>(), namespace, Some(&label)).await?;
         let releases = listed.into_iter().filter_map(|object| object.try_parse::<Release>().ok());
-        Ok(releases.filter(|release| Entry::of(release, [].into_iter()).is_active).collect())
+        Ok(releases.filter(is_active).collect())
     }
 
     /// Reads the workloads of these members.
@@ -211,29 +207,30 @@ impl Cluster {
         members: &mut [Member],
         prefix: Option<&AnnotationPrefix>,
     ) {
-        let mut kinds: BTreeMap<(String, String), Vec<&mut Member>> = BTreeMap::new();
+        let mut by_kind: BTreeMap<_, Vec<&mut Member>> = BTreeMap::new();
         for member in members {
-            let status = member.target.value.status.as_ref();
-            if let Some(recorded) = status.and_then(|status| status.workload.as_ref()) {
-                let kind = (recorded.api_version.clone(), recorded.kind.clone());
-                kinds.entry(kind).or_default().push(member);
+            if let Some(workload) = member.status().and_then(|status| status.workload.as_ref()) {
+                let key = (workload.api_version.clone(), workload.kind.clone());
+                by_kind.entry(key).or_default().push(member);
             } else {
                 let why = "the operator has not named its workload yet".to_owned();
                 member.live = Fact::Unknown(Why::Depends(why));
             }
         }
 
-        let read = |(api_version, kind): (String, String), members: &[&mut Member]| {
-            let wanted = members.iter().filter_map(|member| workload_key(member)).collect();
-            async move { self.read_workloads(&api_version, &kind, namespace, &wanted).await }
-        };
-        let results =
-            join_all(kinds.iter().map(|(kind, members)| read(kind.clone(), members))).await;
-        for (members, result) in kinds.into_values().zip(results) {
+        let mut reads = Vec::new();
+        for ((api_version, kind), members) in &by_kind {
+            let wanted = members.iter().filter_map(|member| NamespacedName::of_workload(member));
+            reads.push(self.read_workloads(api_version, kind, namespace, wanted.collect()));
+        }
+        let results = join_all(reads).await;
+
+        for (members, result) in by_kind.into_values().zip(results) {
             for member in members {
                 member.live = match &result {
                     Ok(objects) => {
-                        let object = workload_key(member).and_then(|key| objects.get(&key));
+                        let key = NamespacedName::of_workload(member);
+                        let object = key.and_then(|key| objects.get(&key));
                         let prefix = prefix_of(&member.target.value, prefix);
                         Fact::Known(object.map(|object| Live::of(object, &prefix)))
                     }
@@ -243,74 +240,86 @@ impl Cluster {
         }
     }
 
-    /// Reads the record of each Helm release once.
-    async fn charts(&self, members: &mut [Member], prefix: Option<&AnnotationPrefix>) {
-        let mut releases: BTreeMap<(String, String), Vec<&mut Member>> = BTreeMap::new();
+    /// Fills in each member's `chart`. It reads the record of each Helm release only once.
+    async fn read_charts(&self, members: &mut [Member], prefix: Option<&AnnotationPrefix>) {
+        let mut by_release: BTreeMap<_, Vec<&mut Member>> = BTreeMap::new();
         for member in members {
-            let Some(live) = member.live() else { continue };
-            let Some(name) = live.annotations.get(RELEASE_NAME).cloned() else { continue };
-            let namespace = live.annotations.get(RELEASE_NAMESPACE).cloned();
-            let namespace = namespace.or_else(|| member.target.value.namespace());
-            releases.entry((namespace.unwrap_or_default(), name)).or_default().push(member);
+            if let Some(release) = NamespacedName::of_helm_release(member) {
+                by_release.entry(release).or_default().push(member);
+            }
         }
 
         let mut reads = Vec::new();
-        for ((namespace, name), members) in releases {
+        for (release, members) in by_release {
             reads.push(async move {
-                let records = Fact::from(self.helm_records(&namespace, &name).await);
+                let records =
+                    Fact::from(self.helm_records(&release.namespace, &release.name).await);
                 for member in members {
                     let prefix = prefix_of(&member.target.value, prefix);
-                    member.chart = member.live().and_then(|live| {
-                        let followed = live.followed(&member.status()?.containers, &prefix);
-                        Declared::of(&Source::of(live, &records), live, followed.first()?, &prefix)
-                    });
+                    member.chart = declared_image(member, &records, &prefix);
                 }
             });
         }
         stream::iter(reads).buffer_unordered(CONCURRENT_RELEASES).collect::<()>().await;
     }
 
-    /// Reads the `wanted` workloads of one kind. Both they and the result are keyed by namespace
-    /// and name.
+    /// Reads the `wanted` workloads of one kind.
     async fn read_workloads(
         &self,
         api_version: &str,
         kind: &str,
         namespace: Option<&str>,
-        wanted: &BTreeSet<(String, String)>,
-    ) -> Result<BTreeMap<(String, String), DynamicObject>, Why> {
+        wanted: BTreeSet<NamespacedName>,
+    ) -> Result<BTreeMap<NamespacedName, DynamicObject>, Why> {
         let resource = self.resource_of(api_version, kind).await?;
         let objects = if wanted.len() <= MAX_SINGLE_GETS {
             let reads =
-                wanted.iter().map(|(namespace, name)| self.get(&resource, Some(namespace), name));
-            let read: Result<Vec<_>, Error> = join_all(reads).await.into_iter().collect();
-            read?.into_iter().flatten().collect()
+                wanted.iter().map(|key| self.get(&resource, Some(&key.namespace), &key.name));
+            let results: Result<Vec<_>, Error> = join_all(reads).await.into_iter().collect();
+            results?.into_iter().flatten().collect()
         } else {
             self.pages(&resource, namespace, None).await?
         };
 
-        let keyed = objects
-            .into_iter()
-            .map(|object| ((object.namespace().unwrap_or_default(), object.name_any()), object));
+        let keyed = objects.into_iter().map(|object| (NamespacedName::of_object(&object), object));
         Ok(keyed.filter(|(key, _)| wanted.contains(key)).collect())
     }
 }
 
 /// Returns a target's annotation prefix: from the flag, then from its status, then the default.
-pub fn prefix_of(target: &ReleaseTarget, asked: Option<&AnnotationPrefix>) -> AnnotationPrefix {
+pub fn prefix_of(target: &ReleaseTarget, flag: Option<&AnnotationPrefix>) -> AnnotationPrefix {
+    if let Some(prefix) = flag {
+        return prefix.clone();
+    }
     let recorded = target.status.as_ref().and_then(|status| status.annotation_prefix.as_ref());
-    asked.cloned().or_else(|| recorded?.parse().ok()).unwrap_or_default()
+    recorded.and_then(|prefix| prefix.parse().ok()).unwrap_or_default()
 }
 
 /// The kind and name of a ReleaseTarget's workload.
 pub fn workload_of(target: &DynamicObject) -> Option<(&str, &str)> {
     let workload = &target.data["status"]["workload"];
-    workload["kind"].as_str().zip(workload["name"].as_str())
+    Some((workload["kind"].as_str()?, workload["name"].as_str()?))
 }
 
-/// The namespace and name of a member's workload.
-fn workload_key(member: &Member) -> Option<(String, String)> {
-    let target = &member.target.value;
-    let workload = target.status.as_ref()?.workload.as_ref()?;
-    Some((target.namespace().unwrap_or_default(), workload.name.clone()))
+fn has_workload_in(
+    target: &DynamicObject,
+    workloads_by_kind: &BTreeMap<&str, BTreeSet<NamespacedName>>,
+) -> bool {
+    let Some((kind, name)) = workload_of(target) else { return false };
+    let namespace = target.namespace().unwrap_or_default();
+    let workload = NamespacedName { namespace, name: name.to_owned() };
+    workloads_by_kind.get(kind).is_some_and(|workloads| workloads.contains(&workload))
+}
+
+/// Returns the chart's image for the member's first followed container.
+fn declared_image(
+    member: &Member,
+    helm_records: &Fact<Vec<Secret>>,
+    prefix: &AnnotationPrefix,
+) -> Option<Declared> {
+    let live = member.live()?;
+    let status = member.status()?;
+    let followed = live.followed(&status.containers, prefix);
+    let container = followed.first()?;
+    Declared::of(&Source::of(live, helm_records), live, container, prefix)
 }

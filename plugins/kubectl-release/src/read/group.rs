@@ -1,13 +1,13 @@
 //! Reads the members of a target's group.
 
-use belay_api::annotations::AnnotationKey;
-use kube::ResourceExt as _;
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::{
-    Fact, Snapshot,
+    fact::Fact,
     fleet::{Depth, Member},
 };
-use crate::{Cluster, Error};
+use crate::Cluster;
 
 /// The targets of a namespace whose workloads have the same `group`.
 #[derive(Debug, Clone)]
@@ -18,13 +18,17 @@ pub struct Group {
 }
 
 impl Cluster {
-    /// Returns `None` if the snapshot's workload is in no group.
-    pub(super) async fn group_of(&self, snapshot: &Snapshot) -> Option<Group> {
-        let prefix = snapshot.prefix(None);
+    /// Returns `None` if the workload is in no group.
+    pub(super) async fn group_of(
+        &self,
+        namespace: &str,
+        workload: &DynamicObject,
+        prefix: &AnnotationPrefix,
+    ) -> Option<Group> {
         let key = prefix.key(AnnotationKey::Group);
-        let name = snapshot.workload()?.annotations().get(&key)?.clone();
+        let name = workload.annotations().get(&key)?.clone();
 
-        let fleet = self.fleet(Some(&snapshot.namespace), None, Depth::Workload, None).await;
+        let fleet = self.fleet(Some(namespace), None, Depth::Workload, None).await;
         let mut members = Fact::from(fleet).map(|fleet| fleet.members);
 
         // A target whose workload cannot be read may be a member, so the members are then unknown.
@@ -33,30 +37,12 @@ impl Cluster {
             members = Fact::Unknown(why);
         }
 
-        let is_member = |member: &Member| {
-            let live = member.live.value().and_then(Option::as_ref);
-            live.is_some_and(|live| live.annotations.get(&key) == Some(&name))
-        };
-        let members = members.map(|targets| targets.into_iter().filter(is_member).collect());
+        if let Fact::Known(targets) = &mut members {
+            targets.retain(|target| {
+                target.live().is_some_and(|live| live.annotations.get(&key) == Some(&name))
+            });
+        }
         Some(Group { name, members })
-    }
-}
-
-impl Snapshot {
-    /// Returns the target itself, and then the other members of its group. It fails if a member or
-    /// its Releases could not be read.
-    pub fn members(&self) -> Result<&[Self], Error> {
-        if let Some(group) = &self.group {
-            group.members.get().map_err(|why| {
-                Error::other(format!("read the group {}: {}", group.name, why.describe()))
-            })?;
-        }
-        for member in &self.members {
-            member.releases.get().map_err(|why| {
-                Error::other(format!("read the Releases of {}: {}", member.name, why.describe()))
-            })?;
-        }
-        Ok(&self.members)
     }
 }
 
@@ -67,10 +53,8 @@ impl Group {
         let members = match self.members.get() {
             Ok(members) => members,
             Err(why) => {
-                return Some(format!(
-                    "the rest of the group {group} (unknown: {})",
-                    why.describe()
-                ));
+                let why = why.describe();
+                return Some(format!("the rest of the group {group} (unknown: {why})"));
             }
         };
 

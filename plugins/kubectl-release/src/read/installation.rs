@@ -7,7 +7,7 @@ use belay_render_rules::record::Record;
 use futures::{StreamExt as _, stream};
 use kube::ResourceExt as _;
 
-use super::{Parts, fleet::workload_of};
+use super::{fleet::workload_of, snapshot::Parts};
 use crate::{
     Class, Cluster, Error,
     facts::{
@@ -33,6 +33,7 @@ impl Cluster {
             let hint = format!("helm list -n {} shows the names", quote(namespace));
             return Err(Error::new(Class::NotFound, message).hint(hint));
         };
+
         let unreadable = |why| Error::other(format!("read the Helm release {release}: {why}"));
         let record: Record = record::read(secret).map_err(unreadable)?;
         let chart = record::read_as(secret).map_err(unreadable)?;

@@ -10,6 +10,7 @@ use std::{
 
 use belay_api::{NamedValue as _, annotations::AnnotationKey, shell::quote, target::TargetStatus};
 use futures::future::join_all;
+use http::StatusCode;
 use jiff::{SignedDuration, Timestamp, fmt::rfc2822::DateTimeParser};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{
@@ -19,13 +20,14 @@ use kube::{
     core::{Request, Status},
 };
 
-use super::{Fact, Why};
+use super::fact::{Fact, Why};
 use crate::Cluster;
 
 /// The operators of some targets, by their Leases as `NAMESPACE/NAME`.
 #[derive(Debug, Clone, Default)]
 pub struct Operators(BTreeMap<String, Fact<Operator>>);
 
+/// What an operator's Lease says about it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Operator {
     pub outage: Option<Outage>,
@@ -76,10 +78,13 @@ impl Operators {
             let before = self.0.get(&instance);
             let was_down =
                 before.and_then(Fact::value).is_some_and(|operator| operator.outage.is_some());
-            match current.value().map(|operator| &operator.outage) {
+
+            match current.value() {
                 None if before.is_some() => continue,
-                Some(Some(outage)) if !was_down => notes.extend(outage.notes()),
-                Some(None) if was_down => {
+                Some(Operator { outage: Some(outage), .. }) if !was_down => {
+                    notes.extend(outage.notes());
+                }
+                Some(Operator { outage: None, .. }) if was_down => {
                     notes.push(format!("note: the operator's Lease {instance} is renewed again"));
                 }
                 _ => {}
@@ -105,38 +110,50 @@ impl Outage {
 
 impl Operator {
     /// `now` is the API server's time, because this machine's clock may differ from the cluster's.
-    fn of(instance: &str, lease: Option<&Lease>, now: Timestamp) -> Self {
+    fn from_lease(instance: &str, lease: Option<&Lease>, now: Timestamp) -> Self {
         let namespace = instance.split('/').next().unwrap_or_default();
-        let outage = |fact| Some(Outage::new(namespace, fact));
-        let name = format!("the operator's Lease {instance}");
-        let Some(lease) = lease else {
-            return Self { outage: outage(format!("{name} does not exist")), poll_interval: None };
-        };
-
-        let spec = lease.spec.clone().unwrap_or_default();
-        // An operator that shuts down clears `renewTime`, but `managedFields` dates that write.
-        let written =
-            lease.managed_fields().iter().filter_map(|entry| Some(entry.time.as_ref()?.0));
-        let renewed = spec.renew_time.map(|time| time.0).or(written.max());
-        let since = renewed.map(|time| format!(" since {time:.0}")).unwrap_or_default();
-
-        let duration = SignedDuration::from_secs(spec.lease_duration_seconds.unwrap_or(0).into());
-        let outage = if spec.holder_identity.is_none_or(|holder| holder.is_empty()) {
-            outage(format!("nobody has held {name}{since}"))
-        } else if renewed.is_none_or(|renewed| now.duration_since(renewed) > duration) {
-            outage(format!("{name} was not renewed{since}"))
-        } else {
-            None
-        };
-
-        let key = format!("/{}", AnnotationKey::PollInterval.as_str());
-        let interval = lease.annotations().iter().find(|(name, _)| name.ends_with(&key));
-        let interval = interval.and_then(|(_, text)| text.parse::<belay_api::Duration>().ok());
+        let outage = describe_outage(instance, lease, now);
         Self {
-            outage,
-            poll_interval: interval.map(|interval| Duration::from_secs(interval.as_secs())),
+            outage: outage.map(|description| Outage::new(namespace, description)),
+            poll_interval: lease.and_then(poll_interval),
         }
     }
+}
+
+/// Says how the Lease shows that no operator runs. Returns `None` if one does.
+fn describe_outage(instance: &str, lease: Option<&Lease>, now: Timestamp) -> Option<String> {
+    let name = format!("the operator's Lease {instance}");
+    let Some(lease) = lease else { return Some(format!("{name} does not exist")) };
+    let spec = lease.spec.clone().unwrap_or_default();
+
+    // An operator that shuts down clears `renewTime`, but `managedFields` dates that write.
+    let writes = lease.managed_fields().iter().filter_map(|entry| entry.time.as_ref());
+    let last_write = writes.map(|time| time.0).max();
+    let renewed = spec.renew_time.map(|time| time.0).or(last_write);
+    let since = renewed.map(|time| format!(" since {time:.0}")).unwrap_or_default();
+
+    if spec.holder_identity.is_none_or(|holder| holder.is_empty()) {
+        return Some(format!("nobody has held {name}{since}"));
+    }
+
+    let duration = SignedDuration::from_secs(spec.lease_duration_seconds.unwrap_or(0).into());
+    if renewed.is_none_or(|renewed| now.duration_since(renewed) > duration) {
+        return Some(format!("{name} was not renewed{since}"));
+    }
+    None
+}
+
+fn poll_interval(lease: &Lease) -> Option<Duration> {
+    let text = annotation(lease, AnnotationKey::PollInterval)?;
+    let interval: belay_api::Duration = text.parse().ok()?;
+    Some(Duration::from_secs(interval.as_secs()))
+}
+
+/// Returns an annotation of an operator's Lease, whichever prefix that operator uses.
+pub(super) fn annotation(lease: &Lease, key: AnnotationKey) -> Option<&str> {
+    let suffix = format!("/{}", key.as_str());
+    let (_, value) = lease.annotations().iter().find(|(name, _)| name.ends_with(&suffix))?;
+    Some(value)
 }
 
 impl Cluster {
@@ -150,7 +167,7 @@ impl Cluster {
 
         let reads = instances.into_iter().map(async |instance| {
             let attempt = format!("get the Lease {instance}");
-            let operator = self.within(&attempt, self.lease(&instance)).await;
+            let operator = self.within(&attempt, self.read_lease(&instance)).await;
             (instance, operator.into())
         });
         Operators(join_all(reads).await.into_iter().collect())
@@ -168,17 +185,18 @@ impl Cluster {
     }
 
     /// Reads a Lease with a raw request, because the header `Date` gives the API server's time.
-    async fn lease(&self, instance: &str) -> kube::Result<Operator> {
+    async fn read_lease(&self, instance: &str) -> kube::Result<Operator> {
         let (namespace, name) = instance.split_once('/').unwrap_or_default();
         let path = Request::new(Lease::url_path(&(), Some(namespace)));
         let request = path.get(name, &GetParams::default()).map_err(kube::Error::BuildRequest)?;
         let (head, body) = self.client.send(request.map(Body::from)).await?.into_parts();
         let body = body.collect_bytes().await?;
 
-        let lease = match head.status.as_u16() {
-            200 => Some(serde_json::from_slice(&body).map_err(kube::Error::SerdeError)?),
-            404 => None,
-            code => {
+        let lease = match head.status {
+            StatusCode::OK => Some(serde_json::from_slice(&body).map_err(kube::Error::SerdeError)?),
+            StatusCode::NOT_FOUND => None,
+            other => {
+                let code = other.as_u16();
                 let status = Status { code, ..serde_json::from_slice(&body).unwrap_or_default() };
                 return Err(kube::Error::Api(status.into()));
             }
@@ -186,7 +204,7 @@ impl Cluster {
 
         let date = head.headers.get(http::header::DATE);
         let now = date.and_then(|date| DateTimeParser::new().parse_timestamp(date.as_bytes()).ok());
-        Ok(Operator::of(instance, lease.as_ref(), now.unwrap_or_else(Timestamp::now)))
+        Ok(Operator::from_lease(instance, lease.as_ref(), now.unwrap_or_else(Timestamp::now)))
     }
 }
 
@@ -206,7 +224,7 @@ mod tests {
             "spec": spec,
         });
         let lease = serde_json::from_value(lease).unwrap();
-        Operator::of("ops/belay", Some(&lease), "2026-03-01T12:00:00Z".parse().unwrap())
+        Operator::from_lease("ops/belay", Some(&lease), "2026-03-01T12:00:00Z".parse().unwrap())
     }
 
     fn renewed(time: &str) -> Value {

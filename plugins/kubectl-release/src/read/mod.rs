@@ -2,14 +2,17 @@
 //! [`Fact::Unknown`] with the reason, never absent.
 
 pub mod api;
-mod build;
 pub mod collect;
 pub mod fact;
 pub mod fleet;
 pub mod group;
+mod helm_records;
 pub mod helm_release;
 mod installation;
 pub mod lease;
+mod object;
+mod operator;
+mod records;
 pub mod slim;
 pub mod snapshot;
 mod surroundings;
@@ -17,6 +20,6 @@ pub mod unsupported;
 
 pub use self::{
     fact::{Fact, Why},
-    snapshot::{Object, Parts, Snapshot},
-    surroundings::MigrationJob,
+    object::Object,
+    snapshot::{Parts, Snapshot},
 };

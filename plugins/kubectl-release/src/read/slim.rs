@@ -14,8 +14,8 @@ use serde_json::Value;
 pub struct ReplicaSet {
     #[serde(deserialize_with = "without_managed_fields")]
     pub metadata: ObjectMeta,
-    pub spec: Spec<Value>,
-    pub status: Status,
+    pub spec: ReplicatedSpec<Value>,
+    pub status: ReplicaCounts,
 }
 
 /// The operator's Deployment.
@@ -25,20 +25,21 @@ pub struct ReplicaSet {
 pub struct Deployment {
     #[serde(deserialize_with = "without_managed_fields")]
     pub metadata: ObjectMeta,
-    pub spec: Spec<PodTemplate>,
-    pub status: Status,
+    pub spec: ReplicatedSpec<PodTemplate>,
+    pub status: ReplicaCounts,
 }
 
+/// The part of `spec` that a Deployment and a ReplicaSet have in common.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Spec<T: Default> {
+pub struct ReplicatedSpec<T: Default> {
     pub replicas: Option<i32>,
     pub template: T,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Status {
+pub struct ReplicaCounts {
     pub replicas: i32,
     pub ready_replicas: i32,
 }
@@ -62,12 +63,12 @@ pub struct Container {
     pub name: String,
     pub image: Option<String>,
     pub args: Option<Vec<String>>,
-    pub env: Option<Vec<Variable>>,
+    pub env: Option<Vec<EnvVar>>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Variable {
+pub struct EnvVar {
     pub name: String,
     pub value: Option<String>,
 }

@@ -7,34 +7,19 @@ use belay_api::{
 use belay_engine::{plan::is_from_pipeline, slim::Pod};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ApiResource, DynamicObject};
-use serde_json::Value;
 
 use super::{
     fact::{Fact, Why},
+    fleet::prefix_of,
     group::Group,
     lease::{Operators, Outage},
+    object::Object,
     slim::{Deployment, ReplicaSet},
-    surroundings::MigrationJob,
 };
 use crate::{
     error::{Class, Error},
-    facts::{autoscaler::AtMaximum, left_behind::LeftBehind},
+    facts::{autoscaler::AtMaximum, left_behind::LeftBehind, setup::operator::INSTALL},
 };
-
-/// An object in both typed and raw form.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Object<T> {
-    pub value: T,
-    /// Includes fields that only another version knows, but not `managedFields`.
-    pub raw: Value,
-}
-
-impl<T> Fact<Vec<Object<T>>> {
-    /// Iterates over the objects, or over none if they are unknown.
-    pub fn values(&self) -> impl DoubleEndedIterator<Item = &T> {
-        self.value().into_iter().flatten().map(|object| &object.value)
-    }
-}
 
 /// What to read into a [`Snapshot`], besides the ReleaseTarget and the workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -100,6 +85,14 @@ pub struct Snapshot {
     pub unread: Vec<String>,
 }
 
+/// The Job of a migration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MigrationJob {
+    pub namespace: String,
+    pub name: String,
+    pub has_pod: bool,
+}
+
 impl Snapshot {
     /// Returns the ReleaseTarget, if it was read and exists.
     pub fn target(&self) -> Option<&ReleaseTarget> {
@@ -127,7 +120,7 @@ impl Snapshot {
     pub fn required_target(&self) -> Result<&ReleaseTarget, Error> {
         match &self.target {
             Fact::Known(Some(target)) => Ok(&target.value),
-            Fact::Known(None) => Err(self.no_target()),
+            Fact::Known(None) => Err(self.missing_target_error()),
             Fact::Unknown(Why::NotServed(message)) => Err(not_installed(message)),
             Fact::Unknown(Why::Forbidden(message)) => {
                 Err(Error::new(Class::Forbidden, message.as_str()).reason("Forbidden"))
@@ -145,7 +138,7 @@ impl Snapshot {
             && self.releases.values().any(|release| is_from_pipeline(release, &prefix))
     }
 
-    fn no_target(&self) -> Error {
+    fn missing_target_error(&self) -> Error {
         let Self { name, namespace, .. } = self;
         let message =
             format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}");
@@ -155,9 +148,8 @@ impl Snapshot {
             let cause = format!(
                 "a pipeline deploys {name}, and this command needs a workload that Belay follows"
             );
-            return error
-                .cause(cause)
-                .hint(format!("kubectl release status {name} -n {namespace}"));
+            let hint = format!("kubectl release status {name} -n {namespace}");
+            return error.cause(cause).hint(hint);
         }
         if self.workload().is_none() {
             return error.hint("kubectl release status -A");
@@ -176,12 +168,29 @@ impl Snapshot {
     }
 
     /// Returns the annotation prefix: from the flag, then from the ReleaseTarget, then the default.
-    pub fn prefix(&self, asked: Option<&AnnotationPrefix>) -> AnnotationPrefix {
-        if let Some(asked) = asked {
-            return asked.clone();
+    pub fn prefix(&self, flag: Option<&AnnotationPrefix>) -> AnnotationPrefix {
+        match self.target() {
+            Some(target) => prefix_of(target, flag),
+            None => flag.cloned().unwrap_or_default(),
         }
-        let recorded = self.status().and_then(|status| status.annotation_prefix.as_ref());
-        recorded.and_then(|prefix| prefix.parse().ok()).unwrap_or_default()
+    }
+
+    /// Returns the target itself, and then the other members of its group. It fails if a member or
+    /// its Releases could not be read.
+    pub fn members(&self) -> Result<&[Self], Error> {
+        if let Some(group) = &self.group
+            && let Some(why) = group.members.why()
+        {
+            return Err(Error::other(format!("read the group {}: {}", group.name, why.describe())));
+        }
+
+        for member in &self.members {
+            if let Some(why) = member.releases.why() {
+                let message = format!("read the Releases of {}: {}", member.name, why.describe());
+                return Err(Error::other(message));
+            }
+        }
+        Ok(&self.members)
     }
 }
 
@@ -194,7 +203,5 @@ pub fn installed(error: Error) -> Error {
 }
 
 fn not_installed(cause: &str) -> Error {
-    Error::new(Class::NotFound, "Belay is not installed in this cluster")
-        .cause(cause)
-        .hint(crate::facts::setup::INSTALL)
+    Error::new(Class::NotFound, "Belay is not installed in this cluster").cause(cause).hint(INSTALL)
 }

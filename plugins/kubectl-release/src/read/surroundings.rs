@@ -12,28 +12,41 @@ use k8s_openapi::api::{
 use kube::api::ListParams;
 
 use super::{
-    Object, Snapshot,
     api::{kind_of, workload_resource},
+    object::Object,
+    snapshot::{MigrationJob, Snapshot},
 };
 use crate::{
     Cluster,
     facts::{
         autoscaler::AtMaximum,
-        left_behind::{LeftBehind, Neighbour, find, versions_differ},
+        left_behind::{self, LeftBehind, Neighbour, versions_differ},
     },
 };
 
-/// The Job of a migration.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MigrationJob {
-    pub namespace: String,
-    pub name: String,
-    pub has_pod: bool,
-}
+/// How many workloads that are left behind one target shows. `status` without a name lists all.
+const MAX_LEFT_BEHIND: usize = 5;
 
 impl Cluster {
+    pub(super) async fn add_surroundings(&self, snapshot: &mut Snapshot) {
+        let prefix = snapshot.prefix(None);
+        let (job, at_maximum, mut left_behind, is_frozen) = join!(
+            self.migration_job(snapshot),
+            self.autoscaler_at_maximum(snapshot),
+            self.left_behind(&snapshot.namespace, &prefix),
+            self.is_frozen(&snapshot.namespace, &prefix)
+        );
+        left_behind.retain(|workload| workload.concerns(&snapshot.name));
+        left_behind.truncate(MAX_LEFT_BEHIND);
+
+        snapshot.job = job;
+        snapshot.at_maximum = at_maximum;
+        snapshot.left_behind = left_behind;
+        snapshot.is_frozen = is_frozen == Some(true);
+    }
+
     /// Returns the migration's Job that the status names, unless it is known to be gone.
-    pub(super) async fn job_of(&self, snapshot: &Snapshot) -> Option<MigrationJob> {
+    async fn migration_job(&self, snapshot: &Snapshot) -> Option<MigrationJob> {
         let status = snapshot.status()?;
         let conditions = status.conditions.iter().map(|condition| &condition.message);
         let candidates =
@@ -56,7 +69,7 @@ impl Cluster {
         Some(MigrationJob { namespace: namespace.clone(), name: name.to_owned(), has_pod })
     }
 
-    pub(super) async fn autoscaler_at_maximum(&self, snapshot: &Snapshot) -> Option<AtMaximum> {
+    async fn autoscaler_at_maximum(&self, snapshot: &Snapshot) -> Option<AtMaximum> {
         let workload = snapshot.status()?.workload.as_ref()?;
         let kind = kind_of::<HorizontalPodAutoscaler>();
         let autoscalers =
@@ -69,9 +82,8 @@ impl Cluster {
     /// Whether the namespace has the annotation `hold`. Returns `None` if it cannot be read.
     pub async fn is_frozen(&self, namespace: &str, prefix: &AnnotationPrefix) -> Option<bool> {
         let object = self.get(&kind_of::<Namespace>(), None, namespace).await.ok()?;
-        let hold = object.and_then(|object| {
-            object.metadata.annotations?.remove(&prefix.key(AnnotationKey::Hold))
-        });
+        let annotations = object.and_then(|object| object.metadata.annotations).unwrap_or_default();
+        let hold = annotations.get(&prefix.key(AnnotationKey::Hold));
         Some(hold.is_some_and(|hold| hold != "false"))
     }
 
@@ -79,18 +91,21 @@ impl Cluster {
     pub async fn left_behind(&self, namespace: &str, prefix: &AnnotationPrefix) -> Vec<LeftBehind> {
         let all = ListParams::default();
         let lists = WorkloadKind::FOLLOWABLE.map(async |kind| {
-            let listed = self.list(&workload_resource(kind), Some(namespace), &all).await;
-            let listed = listed.into_iter().flatten();
-            listed.filter_map(|object| Neighbour::of(kind, object, prefix)).collect::<Vec<_>>()
+            let resource = workload_resource(kind);
+            let listed = self.list(&resource, Some(namespace), &all).await.unwrap_or_default();
+            let neighbours =
+                listed.into_iter().filter_map(|object| Neighbour::of(kind, object, prefix));
+            neighbours.collect::<Vec<_>>()
         });
         let workloads: Vec<_> = join_all(lists).await.into_iter().flatten().collect();
         if !versions_differ(&workloads) {
             return Vec::new();
         }
 
-        let releases = self.list(&kind_of::<Release>(), Some(namespace), &all).await;
-        let releases =
-            releases.into_iter().flatten().filter_map(|release| Object::read(release).ok());
-        find(&workloads, &releases.map(|release| release.value).collect::<Vec<Release>>(), prefix)
+        let listed =
+            self.list(&kind_of::<Release>(), Some(namespace), &all).await.unwrap_or_default();
+        let parsed = listed.into_iter().filter_map(|object| Object::<Release>::read(object).ok());
+        let releases: Vec<_> = parsed.map(|release| release.value).collect();
+        left_behind::find(&workloads, &releases, prefix)
     }
 }

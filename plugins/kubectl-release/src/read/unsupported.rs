@@ -11,19 +11,24 @@ use belay_render_rules::review::kind_limit;
 use futures::future::join_all;
 use kube::{
     ResourceExt as _,
-    api::{ApiResource, GroupVersionKind, ListParams},
+    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
 };
 
 use super::{
-    Fact, Snapshot,
     api::{kind_of, resource, workload_resource},
+    fact::Fact,
+    snapshot::Snapshot,
 };
 use crate::{
     Cluster,
     error::{Class, Error},
-    facts::setup::{Problem, misplaced, pod_annotations},
+    facts::{
+        live::pod_metadata,
+        setup::{Problem, misplaced_annotations},
+    },
 };
 
+/// A workload that is not followed although it has the annotation `repo`.
 #[derive(Debug, Clone)]
 pub struct Unsupported {
     pub namespace: String,
@@ -33,7 +38,7 @@ pub struct Unsupported {
 }
 
 /// An annotated workload that is not a Deployment.
-struct Annotated {
+struct AnnotatedWorkload {
     kind: ApiResource,
     namespace: String,
     name: String,
@@ -41,15 +46,16 @@ struct Annotated {
     target: Option<String>,
 }
 
-impl Annotated {
-    fn unsupported(self, prefix: &AnnotationPrefix) -> Unsupported {
+impl AnnotatedWorkload {
+    fn into_unsupported(self, prefix: &AnnotationPrefix) -> Unsupported {
         let Self { kind, namespace, name, .. } = self;
         let key = prefix.key(AnnotationKey::Repo);
         let kind_name = &kind.kind;
         let why = kind_limit(kind_name).unwrap_or_default();
 
-        let fix = if kind_name.parse().is_ok_and(|known| WorkloadKind::FOLLOWABLE.contains(&known))
-        {
+        let is_followable =
+            kind_name.parse().is_ok_and(|known| WorkloadKind::FOLLOWABLE.contains(&known));
+        let fix = if is_followable {
             format!("add {kind_name} to `kinds`; if it is there, check that the operator runs")
         } else {
             let remove = format!("kubectl annotate {} {name} -n {namespace}", resource(&kind));
@@ -70,9 +76,9 @@ impl Cluster {
         name: Option<&str>,
         prefix: &AnnotationPrefix,
     ) -> (Vec<Unsupported>, Vec<Error>) {
-        let (annotated, errors) = self.annotated(namespace, name, prefix).await;
+        let (annotated, errors) = self.list_annotated(namespace, name, prefix).await;
         let annotated = annotated.into_iter().filter(|workload| workload.target.is_none());
-        (annotated.map(|workload| workload.unsupported(prefix)).collect(), errors)
+        (annotated.map(|workload| workload.into_unsupported(prefix)).collect(), errors)
     }
 
     /// Finds the workloads that have `repo` only on their pod template. `name` may be a workload's
@@ -84,9 +90,9 @@ impl Cluster {
         prefix: &AnnotationPrefix,
     ) -> Vec<Unsupported> {
         let lists = WorkloadKind::FOLLOWABLE.map(async |kind| {
-            let without_kind =
-                |name: &str| name.trim_start_matches(&format!("{}.", kind.singular())).to_owned();
-            let field_selector = name.map(|name| format!("metadata.name={}", without_kind(name)));
+            let kind_prefix = format!("{}.", kind.singular());
+            let name = name.map(|name| name.trim_start_matches(&kind_prefix));
+            let field_selector = name.map(|name| format!("metadata.name={name}"));
             let params = ListParams { field_selector, ..ListParams::default() };
             self.list(&workload_resource(kind), namespace, &params).await.unwrap_or_default()
         });
@@ -94,11 +100,12 @@ impl Cluster {
         let key = prefix.key(AnnotationKey::Repo);
         let mut unsupported = Vec::new();
         for workload in join_all(lists).await.into_iter().flatten() {
-            let is_on_template = pod_annotations(&workload)
-                .is_some_and(|annotations| annotations.get(&key).is_some());
+            let is_on_template = pod_metadata(&workload)
+                .is_some_and(|metadata| metadata["annotations"].get(&key).is_some());
             if is_on_template
                 && !workload.annotations().contains_key(&key)
-                && let Some(Problem { message, fixes, .. }) = misplaced(&workload, prefix)
+                && let Some(Problem { message, fixes, .. }) =
+                    misplaced_annotations(&workload, prefix)
                 && let Some(namespace) = workload.namespace()
             {
                 let name = workload.name_any();
@@ -108,18 +115,20 @@ impl Cluster {
         unsupported
     }
 
-    /// Lists the workloads other than Deployments that have the annotation `repo`.
-    async fn annotated(
+    /// Lists the workloads other than Deployments that have the annotation `repo`. Also returns the
+    /// errors of the lists that failed.
+    async fn list_annotated(
         &self,
         namespace: Option<&str>,
         name: Option<&str>,
         prefix: &AnnotationPrefix,
-    ) -> (Vec<Annotated>, Vec<Error>) {
-        let custom = [("argoproj.io", "Rollout"), ("keda.sh", "ScaledJob")].map(|(group, kind)| {
-            ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1alpha1", kind))
-        });
+    ) -> (Vec<AnnotatedWorkload>, Vec<Error>) {
+        let custom_kinds =
+            [("argoproj.io", "Rollout"), ("keda.sh", "ScaledJob")].map(|(group, kind)| {
+                ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1alpha1", kind))
+            });
         let others = WorkloadKind::ALL.into_iter().filter(|kind| *kind != WorkloadKind::Deployment);
-        let kinds: Vec<_> = others.map(workload_resource).chain(custom.clone()).collect();
+        let kinds: Vec<_> = others.map(workload_resource).chain(custom_kinds.clone()).collect();
 
         let field_selector = name.map(|name| format!("metadata.name={name}"));
         let params = ListParams { field_selector, ..ListParams::default() };
@@ -134,16 +143,16 @@ impl Cluster {
         let mut errors = Vec::new();
         for (kind, listed) in kinds.iter().zip(join_all(lists).await) {
             match listed {
-                Ok(listed) => annotated.extend(
-                    listed
-                        .items
-                        .into_iter()
-                        .filter(|workload| workload.annotations().contains_key(&key))
-                        .map(|workload| (kind, workload)),
-                ),
+                Ok(listed) => {
+                    for workload in listed {
+                        if workload.annotations().contains_key(&key) {
+                            annotated.push((kind, workload));
+                        }
+                    }
+                }
                 // Authorization runs before routing, so a 403 does not show that the CRD is
                 // installed.
-                Err(error) if error.class == Class::NotFound || custom.contains(kind) => {}
+                Err(error) if error.class == Class::NotFound || custom_kinds.contains(kind) => {}
                 Err(error) => errors.push(error),
             }
         }
@@ -158,15 +167,21 @@ impl Cluster {
             Err(error) => return (Vec::new(), vec![error]),
         };
 
-        let by_uid: HashMap<_, _> = targets
-            .iter()
-            .filter_map(|target| Some((target.data["status"]["workload"]["uid"].as_str()?, target)))
-            .collect();
-        let annotated = annotated.into_iter().map(|(kind, workload)| Annotated {
-            kind: kind.clone(),
-            namespace: workload.namespace().unwrap_or_default(),
-            name: workload.name_any(),
-            target: workload.uid().and_then(|uid| Some(by_uid.get(uid.as_str())?.name_any())),
+        let mut by_workload_uid = HashMap::new();
+        for target in &targets {
+            if let Some(uid) = target.data["status"]["workload"]["uid"].as_str() {
+                by_workload_uid.insert(uid, target);
+            }
+        }
+
+        let annotated = annotated.into_iter().map(|(kind, workload)| {
+            let target = workload.uid().and_then(|uid| by_workload_uid.get(uid.as_str()).copied());
+            AnnotatedWorkload {
+                kind: kind.clone(),
+                namespace: workload.namespace().unwrap_or_default(),
+                name: workload.name_any(),
+                target: target.map(DynamicObject::name_any),
+            }
         });
         (annotated.collect(), errors)
     }
@@ -197,15 +212,9 @@ impl Cluster {
         prefix: &AnnotationPrefix,
     ) -> Option<Error> {
         let namespace = &snapshot.namespace;
-        // The argument `daemonset/agent` has already been converted to `daemonset.agent`.
-        let is_kind = |word| WorkloadKind::ALL.iter().any(|kind| kind.singular() == word);
-        let name = match snapshot.name.split_once('.') {
-            Some((kind, name)) if is_kind(kind) => name,
-            _ => snapshot.name.as_str(),
-        };
-        let not_found = |message: String| Error::new(Class::NotFound, message).reason("NotFound");
+        let name = without_kind(&snapshot.name);
 
-        let (mut annotated, _) = self.annotated(Some(namespace), Some(name), prefix).await;
+        let (mut annotated, _) = self.list_annotated(Some(namespace), Some(name), prefix).await;
         if let Some(workload) = annotated.pop() {
             if let Some(target) = &workload.target {
                 let kind = &workload.kind.kind;
@@ -213,7 +222,7 @@ impl Cluster {
                     not_found(format!("the target of the {kind} {name} is called {target}"));
                 return Some(error.hint(format!("kubectl release status {target} -n {namespace}")));
             }
-            let Unsupported { message, fix, .. } = workload.unsupported(prefix);
+            let Unsupported { message, fix, .. } = workload.into_unsupported(prefix);
             return Some(not_found(message).hint(fix));
         }
 
@@ -226,4 +235,16 @@ impl Cluster {
         let workload = left_behind.iter().find(|workload| workload.name == name)?;
         Some(not_followed.cause(workload.to_string()))
     }
+}
+
+/// Returns the workload's name in a target's name. An argument such as `daemonset/agent` has
+/// already been converted to `daemonset.agent`.
+fn without_kind(target: &str) -> &str {
+    let Some((prefix, name)) = target.split_once('.') else { return target };
+    let is_kind = WorkloadKind::ALL.iter().any(|kind| kind.singular() == prefix);
+    if is_kind { name } else { target }
+}
+
+fn not_found(message: String) -> Error {
+    Error::new(Class::NotFound, message).reason("NotFound")
 }

@@ -6,18 +6,21 @@
 use belay_api::{
     NamedValue,
     annotations::Mode,
-    conditions::find as find_condition,
+    conditions::TargetCondition,
     gates::WaitReason,
     reasons::{HeldReason, TargetReadyReason},
     target::{Attention, Gate, Note, ProgressingReason, StalledReason, UpdateStep},
 };
-use belay_engine::history::{is_unavailable, last_activation, tag};
+use belay_engine::{
+    advice::{Explanation, explain},
+    history::{is_unavailable, last_activation, tag},
+};
 
-use super::Evidence;
+use super::evidence::Evidence;
 use crate::facts::{
     age,
-    explanation::{Explanation, explain},
     obstacle::{TroubledPod, is_held_up, selected, selection_note},
+    summary::find_true,
 };
 
 /// How much a cause needs a person.
@@ -36,30 +39,32 @@ pub enum Severity {
 /// Where a cause was found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
+    /// The target's condition `Stalled`.
     Stall,
     /// The target's state is `Failed` or `Unknown`.
     State,
+    /// The target's condition `Progressing`.
     Progress,
+    /// A pod of the newest revision has a problem.
     Pod,
+    /// The target's condition `Held`.
     Hold,
     /// The last update was rolled back.
     Rollback,
     /// A newer version does not deploy. `gate` is `None` if only a newer operator knows it.
-    Candidate {
-        tag: String,
-        gate: Option<Gate>,
-    },
+    Candidate { tag: String, gate: Option<Gate> },
     /// Belay is not sure which release is next.
     Selection,
     /// The workload is in `observe` mode.
     Observing,
 }
 
+/// Why a target is not simply running its newest version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cause {
     pub origin: Origin,
     pub severity: Severity,
-    /// The step of an update at which the target stands.
+    /// The step that the update has reached.
     pub step: UpdateStep,
     /// The reason or the gate, as the reference of conditions lists it.
     pub reason: String,
@@ -72,12 +77,11 @@ pub struct Cause {
 
 impl Cause {
     fn new(origin: Origin, severity: Severity, step: UpdateStep, reason: &str) -> Self {
-        let reason = reason.to_owned();
         Self {
             origin,
             severity,
             step,
-            reason,
+            reason: reason.to_owned(),
             message: String::new(),
             wait: None,
             explanation: None,
@@ -96,8 +100,10 @@ impl Cause {
     /// Returns the message, or the general meaning of the reason if there is no message. The
     /// meaning lists everything that can lead to the reason, so it is never shown beside a message.
     pub fn text(&self) -> String {
+        if !self.message.is_empty() {
+            return self.message.clone();
+        }
         match self.explanation {
-            _ if !self.message.is_empty() => self.message.clone(),
             Some(explanation) => explanation.why(),
             None => self.reason.clone(),
         }
@@ -114,27 +120,28 @@ impl Cause {
     }
 }
 
+/// Returns the most important cause, or `None` if all is well.
 pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
-    let cause = stall(evidence)
-        .or_else(|| state(evidence))
-        .or_else(|| progress(evidence))
-        .or_else(|| hold(evidence))
-        .or_else(|| rollback(evidence))
-        .or_else(|| candidate(evidence))
-        .or_else(|| selection(evidence))
-        .or_else(|| evidence.pod.map(of_pod))
-        .or_else(|| observing(evidence))?;
-    Some(Cause { wait: wait(evidence), ..cause })
+    let cause = from_stall(evidence)
+        .or_else(|| from_state(evidence))
+        .or_else(|| from_progress(evidence))
+        .or_else(|| from_hold(evidence))
+        .or_else(|| from_rollback(evidence))
+        .or_else(|| from_candidate(evidence))
+        .or_else(|| from_selection(evidence))
+        .or_else(|| evidence.pod.map(from_pod))
+        .or_else(|| from_observe_mode(evidence))?;
+    Some(Cause { wait: describe_wait(evidence), ..cause })
 }
 
-fn stall(evidence: &Evidence<'_>) -> Option<Cause> {
+fn from_stall(evidence: &Evidence<'_>) -> Option<Cause> {
     let stalled = evidence.state.stalled.as_ref()?;
     let step = stalled.reason.map_or(UpdateStep::Apply, StalledReason::step);
     let cause = Cause::new(Origin::Stall, Severity::Broken, step, &stalled.word);
     Some(cause.with_message(&stalled.message).explained_by::<StalledReason>())
 }
 
-fn state(evidence: &Evidence<'_>) -> Option<Cause> {
+fn from_state(evidence: &Evidence<'_>) -> Option<Cause> {
     let state = evidence.state;
     let active = evidence.snapshot.active_release();
     let is_down = active.is_some_and(is_unavailable);
@@ -149,7 +156,7 @@ fn state(evidence: &Evidence<'_>) -> Option<Cause> {
     Some(cause.with_message(&state.message).explained_by::<TargetReadyReason>())
 }
 
-fn progress(evidence: &Evidence<'_>) -> Option<Cause> {
+fn from_progress(evidence: &Evidence<'_>) -> Option<Cause> {
     use ProgressingReason::{Baking, FirstSight, Restoring, Rolling, RollingBack};
 
     let progressing = evidence.state.progressing.as_ref()?;
@@ -160,7 +167,7 @@ fn progress(evidence: &Evidence<'_>) -> Option<Cause> {
     if let Some(pod) = evidence.pod
         && matches!(reason, FirstSight | Rolling | Baking | RollingBack | Restoring)
     {
-        return Some(of_pod(pod));
+        return Some(from_pod(pod));
     }
 
     let severity = if is_held_up(evidence.state) { Severity::Broken } else { Severity::Busy };
@@ -168,26 +175,24 @@ fn progress(evidence: &Evidence<'_>) -> Option<Cause> {
     Some(cause.with_message(&progressing.message).explained_by::<ProgressingReason>())
 }
 
-fn of_pod(pod: &TroubledPod) -> Cause {
+fn from_pod(pod: &TroubledPod) -> Cause {
     let step = if pod.cannot_pull() { UpdateStep::Image } else { UpdateStep::Rollout };
     let cause = Cause::new(Origin::Pod, Severity::Broken, step, &pod.line.word);
     Cause { explanation: pod.explanation(), ..cause.with_message(&pod.line.brief()) }
 }
 
-fn hold(evidence: &Evidence<'_>) -> Option<Cause> {
-    let held = find_condition(&evidence.status.conditions, "Held")?;
-    if held.status != "True" {
-        return None;
-    }
+fn from_hold(evidence: &Evidence<'_>) -> Option<Cause> {
+    let held = find_true(&evidence.status.conditions, TargetCondition::Held)?;
     let cause = Cause::new(Origin::Hold, Severity::Waiting, UpdateStep::Release, &held.reason);
     Some(cause.with_message(&held.message).explained_by::<HeldReason>())
 }
 
-fn rollback(evidence: &Evidence<'_>) -> Option<Cause> {
+fn from_rollback(evidence: &Evidence<'_>) -> Option<Cause> {
     let why = evidence.rolled_back?;
     if waits_for_something_else(evidence) {
         return None;
     }
+
     let reason = &evidence.state.word;
     let cause = Cause::new(Origin::Rollback, Severity::Broken, UpdateStep::Rollout, reason);
     Some(cause.with_message(why).explained_by::<TargetReadyReason>())
@@ -207,11 +212,14 @@ fn waits_for_something_else(evidence: &Evidence<'_>) -> bool {
     is_untried || candidate.known_gate().map(Gate::attention) == Some(Attention::Shown)
 }
 
-fn candidate(evidence: &Evidence<'_>) -> Option<Cause> {
+fn from_candidate(evidence: &Evidence<'_>) -> Option<Cause> {
     let candidate = selected(evidence.status)?;
     let reason = candidate.gate()?;
     let gate = reason.known();
-    let step = gate.map_or(Some(UpdateStep::Release), Gate::step)?;
+    let step = match gate {
+        Some(gate) => gate.step()?,
+        None => UpdateStep::Release,
+    };
     let severity = match gate {
         Some(Gate::WaitingForMigration) => Severity::Busy,
         Some(gate) if gate.attention() != Attention::Needed => Severity::Waiting,
@@ -223,18 +231,18 @@ fn candidate(evidence: &Evidence<'_>) -> Option<Cause> {
         Some(Gate::InFlight) if is_paused => Some(Explanation::of(ProgressingReason::TargetPaused)),
         gate => gate.map(Explanation::of),
     };
+
     let origin = Origin::Candidate { tag: candidate.tag.clone(), gate };
     let message = candidate.message.as_deref().unwrap_or_default();
-    Some(Cause {
-        explanation,
-        ..Cause::new(origin, severity, step, reason.as_str()).with_message(message)
-    })
+    let cause = Cause::new(origin, severity, step, reason.as_str());
+    Some(Cause { explanation, ..cause.with_message(message) })
 }
 
-fn selection(evidence: &Evidence<'_>) -> Option<Cause> {
+fn from_selection(evidence: &Evidence<'_>) -> Option<Cause> {
     if selected(evidence.status).is_some() {
         return None;
     }
+
     let note = Note::NextReleaseUnclear;
     let message = selection_note(evidence.status, note)?;
     let cause = Cause::new(Origin::Selection, Severity::Unclear, UpdateStep::Policy, note.as_str());
@@ -242,22 +250,26 @@ fn selection(evidence: &Evidence<'_>) -> Option<Cause> {
 }
 
 /// In `observe` mode the operator stops after it has selected a release.
-fn observing(evidence: &Evidence<'_>) -> Option<Cause> {
+fn from_observe_mode(evidence: &Evidence<'_>) -> Option<Cause> {
     if !evidence.live?.is_observed(evidence.prefix) {
         return None;
     }
+
     let reason = Mode::Observe.as_str();
     let cause = Cause::new(Origin::Observing, Severity::Waiting, UpdateStep::Release, reason);
     Some(cause.with_message("Belay does not change the workload"))
 }
 
-fn wait(evidence: &Evidence<'_>) -> Option<String> {
+fn describe_wait(evidence: &Evidence<'_>) -> Option<String> {
     let waiting = evidence.status.waiting.as_ref()?;
     let until = waiting.until.as_ref()?.0;
     if until <= evidence.now {
         return None;
     }
-    let explanation = explain::<WaitReason>(waiting.reason.as_str());
-    let what = explanation.map_or_else(|| waiting.reason.to_string(), Explanation::why);
-    Some(format!("In {}: {what}.", age::between(evidence.now, until)))
+
+    let meaning = match explain::<WaitReason>(waiting.reason.as_str()) {
+        Some(explanation) => explanation.why(),
+        None => waiting.reason.to_string(),
+    };
+    Some(format!("In {}: {meaning}.", age::between(evidence.now, until)))
 }

@@ -8,6 +8,7 @@
 //! engine's module `advice`.
 
 mod cause;
+mod evidence;
 mod remark;
 mod steps;
 
@@ -16,6 +17,7 @@ pub use belay_engine::advice::Retry;
 use belay_engine::advice::Steps;
 use jiff::Timestamp;
 
+use self::evidence::Evidence;
 pub use self::{
     cause::{Cause, Origin, Severity},
     remark::Remark,
@@ -50,20 +52,6 @@ pub struct Diagnosis {
     pub retry: Option<Retry>,
 }
 
-/// What a diagnosis is made from.
-struct Evidence<'a> {
-    snapshot: &'a Snapshot,
-    prefix: &'a AnnotationPrefix,
-    status: &'a TargetStatus,
-    state: &'a Summary,
-    live: Option<&'a Live>,
-    rolled_back: Option<&'a str>,
-    stuck: Option<&'a Stuck>,
-    pod: Option<&'a TroubledPod>,
-    names: Names<'a>,
-    now: Timestamp,
-}
-
 impl Diagnosis {
     /// Diagnoses a target. `namespace` is set if suggested commands need `-n`. The more parts the
     /// snapshot has, the more exact the result is.
@@ -79,8 +67,11 @@ impl Diagnosis {
         let live = snapshot.workload().map(|workload| Live::of(workload, prefix));
         let pod = TroubledPod::all(snapshot).into_iter().next();
         let stuck = Stuck::of(status);
-        let rolled_back = (state.reason == Some(TargetReadyReason::RolledBack))
-            .then(|| rollback_cause(snapshot).unwrap_or_else(|| state.message.clone()));
+        let rolled_back = if state.reason == Some(TargetReadyReason::RolledBack) {
+            Some(rollback_cause(snapshot).unwrap_or_else(|| state.message.clone()))
+        } else {
+            None
+        };
 
         let evidence = Evidence {
             snapshot,
@@ -97,6 +88,7 @@ impl Diagnosis {
             },
             now,
         };
+
         let cause = cause::find(&evidence);
         let setup = setup::problems(snapshot, prefix);
         let remarks = remark::all(&evidence);

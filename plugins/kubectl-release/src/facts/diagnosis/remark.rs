@@ -2,10 +2,10 @@
 //! first kind is a warning, so that a healthy target is quiet.
 
 use belay_api::target::Note;
+use belay_engine::advice::Explanation;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::Evidence;
-use crate::facts::explanation::Explanation;
+use super::evidence::Evidence;
 
 /// Updates work as they should despite these.
 const GOOD_TO_KNOW: [Note; 6] = [
@@ -21,6 +21,7 @@ const GOOD_TO_KNOW: [Note; 6] = [
 const SHOWN_ELSEWHERE: [Note; 3] =
     [Note::NextCommand, Note::NextReleaseUnclear, Note::TagFormDerived];
 
+/// A note of the status, ready to be shown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remark {
     /// `None` if only a newer operator knows it.
@@ -28,6 +29,7 @@ pub struct Remark {
     pub reason: String,
     pub message: String,
     pub is_warning: bool,
+    /// A suggested step.
     pub next: Option<String>,
 }
 
@@ -41,6 +43,7 @@ pub(super) fn all(evidence: &Evidence<'_>) -> Vec<Remark> {
     evidence.status.conditions.iter().filter_map(|condition| remark(evidence, condition)).collect()
 }
 
+/// Returns `None` if the condition is not a note, or is shown elsewhere.
 fn remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
     // A note is a condition whose reason equals its type. Among the other conditions, that is true
     // only of `Ready`.

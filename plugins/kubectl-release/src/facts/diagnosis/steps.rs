@@ -4,15 +4,19 @@
 use belay_api::{annotations::AnnotationKey, shell::quote, target::StalledReason};
 use belay_engine::advice::{Adviser, Steps, is_block};
 
-use super::{Cause, Evidence, Origin};
+use super::{
+    cause::{Cause, Origin},
+    evidence::Evidence,
+};
 use crate::facts::{
     helm::{Source, review},
     history::before,
     setup::Problem,
 };
 
-const WITH_HELM: &str = "if the chart's hook migrates data, set the chart's tag to the new version \
-    and upgrade with --post-renderer-args=--accept-image; otherwise:";
+/// Precedes an approval if the update would skip a Helm hook.
+const UPGRADE_WITH_HELM: &str = "if the chart's hook migrates data, set the chart's tag to the \
+    new version and upgrade with --post-renderer-args=--accept-image; otherwise:";
 
 pub(super) fn find(evidence: &Evidence<'_>, cause: Option<&Cause>, setup: &[Problem]) -> Steps {
     if let Some(outage) = evidence.snapshot.outage() {
@@ -43,7 +47,7 @@ pub(super) fn find(evidence: &Evidence<'_>, cause: Option<&Cause>, setup: &[Prob
     if let Some(approval) = steps.approval()
         && skips_a_hook(evidence)
     {
-        steps.next.insert(approval, WITH_HELM.to_owned());
+        steps.next.insert(approval, UPGRADE_WITH_HELM.to_owned());
     }
     steps
 }
@@ -61,7 +65,7 @@ fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> V
             adviser.after_block(active.and_then(|active| before(adviser.releases, active)))
         }
         Origin::Candidate { gate: Some(gate), .. } if is_block(*gate) => adviser.after_block(None),
-        Origin::Observing => end_observing(evidence).into_iter().collect(),
+        Origin::Observing => command_to_end_observing(evidence).into_iter().collect(),
         _ => match cause.explanation {
             Some(explanation) => explanation.commands_for(&evidence.names),
             None => Vec::new(),
@@ -69,7 +73,7 @@ fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> V
     }
 }
 
-fn end_observing(evidence: &Evidence<'_>) -> Option<String> {
+fn command_to_end_observing(evidence: &Evidence<'_>) -> Option<String> {
     let workload = evidence.status.workload.as_ref()?;
     Some(format!(
         "kubectl annotate -n {} {} {}-",

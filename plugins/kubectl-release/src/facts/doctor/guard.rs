@@ -7,7 +7,6 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::Value;
 
-use super::{Finding, Level};
 use crate::{
     facts::live::{Live, LiveContainer},
     read::{Fact, Why},
@@ -70,7 +69,7 @@ pub struct Guards {
 
 impl Guards {
     /// Returns the guard that applies to one container of a workload in `namespace`.
-    pub fn of(
+    pub fn guard_for(
         &self,
         namespace: &str,
         live: &Live,
@@ -87,75 +86,52 @@ impl Guards {
             _ => return Guard::Unknown,
         };
 
-        let repo_key = format!("'{}'", prefix.key(AnnotationKey::Repo));
-        let resource = format!("\"{}s\"", live.kind.to_lowercase());
-        let is_guard = |policy: &&DynamicObject| {
-            policy.name_any().ends_with(".helm-guard")
-                && policy.data["spec"]["matchConditions"].to_string().contains(&repo_key)
-                && policy.data["spec"]["matchConstraints"].to_string().contains(&resource)
-        };
-        let names: Vec<_> = policies.iter().filter(is_guard).map(DynamicObject::name_any).collect();
+        let guards = policies.iter().filter(|policy| is_guard_for(policy, &live.kind, prefix));
+        let guard_names: Vec<_> = guards.map(DynamicObject::name_any).collect();
+        let binding_specs: Vec<_> = bindings
+            .iter()
+            .map(|binding| &binding.data["spec"])
+            .filter(|spec| guard_names.iter().any(|name| spec["policyName"] == **name))
+            .filter(|spec| covers_namespace(spec, namespace))
+            .collect();
 
-        let applies = |spec: &&Value| {
-            let labels = &spec["matchResources"]["namespaceSelector"]["matchLabels"];
-            names.iter().any(|name| spec["policyName"] == **name)
-                && labels.get("kubernetes.io/metadata.name").is_none_or(|only| only == namespace)
-        };
-        let specs = bindings.iter().map(|binding| &binding.data["spec"]).filter(applies);
-
+        // Only the policy of the mode `keep` validates the annotation `kept`.
         let kept_key = prefix.key(AnnotationKey::Kept);
         let keeps = policies.iter().any(|policy| {
-            specs.clone().any(|spec| spec["policyName"] == policy.name_any())
+            binding_specs.iter().any(|spec| spec["policyName"] == policy.name_any())
                 && policy.data["spec"]["validations"].to_string().contains(&kept_key)
         });
 
-        let actions: Vec<_> =
-            specs.filter_map(|spec| spec["validationActions"].as_array()).flatten().collect();
-        let has = |action: &str| actions.iter().any(|listed| *listed == action);
+        if !keeps && !has_action(&binding_specs, "Deny") {
+            return if has_action(&binding_specs, "Warn") { Guard::Warn } else { Guard::Off };
+        }
 
         let is_updated = live.annotations.contains_key(&prefix.key(AnnotationKey::Release))
             || container.is_owned_by(&live.operator);
-        match (keeps || has("Deny"), has("Warn")) {
-            (true, _) if is_updated && keeps => Guard::Keep,
-            (true, _) if is_updated => Guard::Deny,
-            (true, _) => Guard::Pending,
-            (false, true) => Guard::Warn,
-            (false, false) => Guard::Off,
+        if !is_updated {
+            return Guard::Pending;
         }
+        if keeps { Guard::Keep } else { Guard::Deny }
     }
+}
 
-    /// Adds the guard to a Helm release's findings about the followed images of `workload`.
-    pub fn amend(
-        &self,
-        findings: &mut [Finding],
-        workload: &DynamicObject,
-        prefix: &AnnotationPrefix,
-    ) {
-        let live = Live::of(workload, prefix);
-        if live.annotation(prefix, AnnotationKey::Repo).is_none() {
-            return;
-        }
+/// Whether a policy is the chart's guard for workloads of this kind and annotation prefix.
+fn is_guard_for(policy: &DynamicObject, kind: &str, prefix: &AnnotationPrefix) -> bool {
+    let repo_key = format!("'{}'", prefix.key(AnnotationKey::Repo));
+    let resource = format!("\"{}s\"", kind.to_lowercase());
+    policy.name_any().ends_with(".helm-guard")
+        && policy.data["spec"]["matchConditions"].to_string().contains(&repo_key)
+        && policy.data["spec"]["matchConstraints"].to_string().contains(&resource)
+}
 
-        for container in live.followed(&[], prefix) {
-            let path = live.layout().image_path(&container.name).to_string();
-            let is_this_image = |field: &Value| {
-                field["kind"] == live.kind && field["name"] == live.name && field["path"] == path
-            };
-            for finding in
-                findings.iter_mut().filter(|finding| finding.field.iter().any(is_this_image))
-            {
-                let guard =
-                    self.of(&workload.namespace().unwrap_or_default(), &live, container, prefix);
-                if guard.protects() {
-                    finding.message = format!("{} {} {path}", live.kind, live.name);
-                    finding.level = Level::Ok;
-                    finding.fix = None;
-                }
-                finding.message = format!("{}; {}", finding.message, guard.describe());
-                finding.guard = Some(guard);
-            }
-        }
-    }
+fn covers_namespace(binding_spec: &Value, namespace: &str) -> bool {
+    let labels = &binding_spec["matchResources"]["namespaceSelector"]["matchLabels"];
+    labels.get("kubernetes.io/metadata.name").is_none_or(|only| only == namespace)
+}
+
+fn has_action(binding_specs: &[&Value], action: &str) -> bool {
+    let lists = binding_specs.iter().filter_map(|spec| spec["validationActions"].as_array());
+    lists.flatten().any(|listed| listed == action)
 }
 
 #[cfg(test)]
@@ -199,18 +175,20 @@ mod tests {
         let workload = object(json!({
             "apiVersion": "apps/v1", "kind": "Deployment",
             "metadata": { "name": "web", "annotations": { "belay.dev/repo": "a/b", other: "r" } },
-            "spec": { "template": { "spec": { "containers": [{ "name": "app", "image": "a:1" }] } } },
+            "spec": { "template": { "spec": { "containers": [
+                { "name": "app", "image": "a:1" }] } } },
         }));
 
         let prefix = AnnotationPrefix::default();
         let live = Live::of(&workload, &prefix);
-        let of = |guards: &Guards| guards.of("shop", &live, &live.containers[0], &prefix);
-        assert_eq!(of(&guards), expected);
+        let container = &live.containers[0];
+        assert_eq!(guards.guard_for("shop", &live, container, &prefix), expected);
 
         let unguarded = Live { kind: "StatefulSet".to_owned(), ..live.clone() };
-        assert_eq!(guards.of("shop", &unguarded, &live.containers[0], &prefix), Guard::Off);
+        assert_eq!(guards.guard_for("shop", &unguarded, container, &prefix), Guard::Off);
 
-        let bindings = Fact::Unknown(Why::Forbidden(String::new()));
-        assert_eq!(of(&Guards { bindings, ..guards }), Guard::Unknown);
+        let unreadable =
+            Guards { bindings: Fact::Unknown(Why::Forbidden(String::new())), ..guards };
+        assert_eq!(unreadable.guard_for("shop", &live, container, &prefix), Guard::Unknown);
     }
 }

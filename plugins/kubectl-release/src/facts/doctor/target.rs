@@ -2,92 +2,69 @@
 //! `helm upgrade` would do to that image.
 
 use belay_api::{
-    AnnotationPrefix,
-    annotations::AnnotationKey,
     reasons::TargetReadyReason,
     target::{TargetStatus, UpdateStep},
 };
-use belay_engine::annotations::{DeploymentTools, is_gitops, is_helm, is_kubectl};
-use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Identity, Operation, Ownership};
 use jiff::Timestamp;
-use kube::{ResourceExt as _, api::DynamicObject};
+use kube::api::DynamicObject;
 
-use super::{Check, Finding, Guard, Guards, Level, labels};
+use super::{
+    check::Check,
+    finding::{Finding, Level},
+    guard::Guard,
+    labels,
+    owners::{check_overwritten, check_owners},
+    target_inputs::{TargetInputs, USE_POST_RENDERER},
+};
 use crate::{
     facts::{
         diagnosis::{Diagnosis, Origin, Remark, Severity},
         helm::{Forecast, Outcome, Source, chart::used_belay, review},
-        live::{Live, LiveContainer},
+        live::{Live, LiveContainer, pod_metadata},
         obstacle::{Reverted, Stuck},
         plan::followed,
-        setup::{operator_of, pod_metadata},
     },
-    read::{Fact, Snapshot},
+    read::Fact,
 };
-
-const USE_BELAY: &str = "run Helm with --post-renderer belay";
-
-/// The inputs of one target's checks.
-#[derive(Debug, Clone, Copy)]
-pub struct TargetInputs<'a> {
-    /// Includes the ReleaseTarget, the workload and Helm's records.
-    pub snapshot: &'a Snapshot,
-    pub prefix: &'a AnnotationPrefix,
-    /// Set if suggested commands need `-n`.
-    pub namespace: Option<&'a str>,
-    /// The cluster's `helmGuard` policies.
-    pub guards: &'a Guards,
-}
-
-impl TargetInputs<'_> {
-    fn object(&self) -> String {
-        format!("{}/{}", self.snapshot.namespace, self.snapshot.name)
-    }
-
-    /// Formats a suggested command for this target.
-    fn command(&self, verb: &str, rest: &str) -> String {
-        let place = self.namespace.map(|namespace| format!(" -n {namespace}")).unwrap_or_default();
-        format!("kubectl release {verb} {}{place}{rest}", self.snapshot.name)
-    }
-
-    fn guard(&self, live: &Live, container: &LiveContainer) -> Guard {
-        self.guards.of(&self.snapshot.namespace, live, container, self.prefix)
-    }
-
-    fn finding(&self, check: Check, level: Level, message: impl Into<String>) -> Finding {
-        Finding::new(check, level, self.object(), message)
-    }
-}
 
 /// Runs all checks of one target.
 pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
     let status = target.snapshot.status().cloned().unwrap_or_default();
     let diagnosis = Diagnosis::of(target.snapshot, target.prefix, target.namespace, now);
 
-    let mut findings = vec![state(target, &diagnosis)];
-    findings.extend(diagnosis.stuck.as_ref().map(|release| stuck(target, release)));
-    findings.extend(diagnosis.remarks.iter().map(|remark| note(target, remark)));
+    let mut findings = vec![check_state(target, &diagnosis)];
+    findings.extend(diagnosis.stuck.as_ref().map(|stuck| report_stuck(target, stuck)));
+    findings.extend(diagnosis.remarks.iter().map(|remark| report_remark(target, remark)));
     for problem in &diagnosis.setup {
-        findings.push(Finding::of_setup(Check::Setup, target.object(), problem.clone()));
+        findings.push(Finding::of_setup(Check::Setup, target.qualified_name(), problem.clone()));
     }
-    findings.extend(pause(target, &status, now));
+    findings.extend(check_pause(target, &status, now));
 
-    let workload = match &target.snapshot.workload {
-        Fact::Known(Some(workload)) => workload,
+    match &target.snapshot.workload {
+        Fact::Known(Some(workload)) => {
+            let is_accepted = is_image_accepted(target, &diagnosis, &status);
+            findings.extend(check_workload(target, workload, is_accepted));
+        }
         Fact::Known(None) => {
-            let message = "its workload is gone";
-            findings.push(target.finding(Check::Workload, Level::Error, message));
-            return findings;
+            findings.push(target.finding(Check::Workload, Level::Error, "its workload is gone"));
         }
         Fact::Unknown(why) => {
             let message = format!("its workload cannot be read: {}", why.describe());
             findings.push(target.finding(Check::Workload, Level::Warning, message));
-            return findings;
         }
-    };
+    }
+    findings
+}
 
+fn check_workload(
+    target: &TargetInputs<'_>,
+    workload: &DynamicObject,
+    is_image_accepted: bool,
+) -> Vec<Finding> {
     let live = Live::of(workload, target.prefix);
     let containers = followed(target.snapshot, &live, target.prefix);
+
+    let mut findings = Vec::new();
     if !live.has_owners {
         let message = "has no managedFields (they were cleared): ownership is unknown until the \
                        next server-side apply";
@@ -100,20 +77,20 @@ pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
         findings.push(finding.fix(hook.fix));
     }
     findings.extend(
-        containers.iter().find_map(|container| version_labels(target, workload, container)),
+        containers.iter().find_map(|container| check_version_labels(target, workload, container)),
     );
 
     for container in containers {
-        findings.extend(owners(target, &live, container));
-        if !has_accepted(target, &diagnosis, &status) {
-            findings.extend(overwritten(target, &live, workload, container));
+        findings.extend(check_owners(target, &live, container));
+        if !is_image_accepted {
+            findings.extend(check_overwritten(target, &live, workload, container));
         }
-        findings.extend(helm(target, &source, &live, container));
+        findings.extend(check_helm_upgrade(target, &source, &live, container));
     }
     findings
 }
 
-fn version_labels(
+fn check_version_labels(
     target: &TargetInputs<'_>,
     workload: &DynamicObject,
     container: &LiveContainer,
@@ -135,7 +112,7 @@ fn version_labels(
     Some(target.finding(Check::VersionLabel, Level::Note, message).shared(shared).fix(fix))
 }
 
-fn state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
+fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
     let state = &diagnosis.state;
     // Another check reports a newer release that is stuck.
     let cause = diagnosis
@@ -168,26 +145,32 @@ fn state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
 
     // Skip the fixes that the check of the setup prints. A step that ends in a colon only
     // introduces the step after it, so it cannot stand alone.
-    let is_own =
-        |step: &&String| diagnosis.setup.iter().all(|problem| !problem.fixes.contains(step));
-    match diagnosis.next.iter().find(is_own) {
+    let step = diagnosis
+        .next
+        .iter()
+        .find(|step| diagnosis.setup.iter().all(|problem| !problem.fixes.contains(step)));
+    match step {
         Some(step) if !step.ends_with(':') => finding.fix(step),
-        _ => finding.fix(target.command("why", "")),
+        _ => finding.fix(target.command("why")),
     }
 }
 
-fn stuck(target: &TargetInputs<'_>, release: &Stuck) -> Finding {
-    let fix = release.next_step(&target.snapshot.name, target.namespace);
-    let finding = target.finding(Check::Stuck, Level::Warning, &release.line);
-    finding.fix(fix.unwrap_or_else(|| target.command("why", "")))
+fn report_stuck(target: &TargetInputs<'_>, stuck: &Stuck) -> Finding {
+    let fix = stuck.next_step(&target.snapshot.name, target.namespace);
+    let finding = target.finding(Check::Stuck, Level::Warning, &stuck.line);
+    finding.fix(fix.unwrap_or_else(|| target.command("why")))
 }
 
-fn note(target: &TargetInputs<'_>, remark: &Remark) -> Finding {
+fn report_remark(target: &TargetInputs<'_>, remark: &Remark) -> Finding {
     let level = if remark.is_warning { Level::Warning } else { Level::Note };
     Finding { fix: remark.next.clone(), ..target.finding(Check::Notes, level, remark.sentence()) }
 }
 
-fn pause(target: &TargetInputs<'_>, status: &TargetStatus, now: Timestamp) -> Option<Finding> {
+fn check_pause(
+    target: &TargetInputs<'_>,
+    status: &TargetStatus,
+    now: Timestamp,
+) -> Option<Finding> {
     let pause = status.pause.as_ref()?;
     let name = &pause.scaled_object;
     let until = pause.expires.0;
@@ -201,67 +184,13 @@ fn pause(target: &TargetInputs<'_>, status: &TargetStatus, now: Timestamp) -> Op
     Some(target.finding(Check::Pause, Level::Ok, message))
 }
 
-/// Checks whether the image's owners will conflict with the operator's next update.
-fn owners(target: &TargetInputs<'_>, live: &Live, container: &LiveContainer) -> Option<Finding> {
-    if !live.has_owners {
-        return None;
-    }
-    let field = format!("{}.image", container.name);
-    let operator = live.operator.as_str();
-    let others: Vec<_> =
-        container.owners.iter().filter(|owner| owner.manager() != operator).collect();
-
-    if let Some(gitops) = others.iter().find(|owner| is_gitops(owner.manager())) {
-        let message = format!("{} owns {field}, so Belay does not update it", gitops.manager());
-        let finding = target.finding(Check::GitOps, Level::Error, message);
-        return Some(finding.fix(target.command("why", "")));
-    }
-
-    if let Some(owner) = others.iter().find(|owner| !gives_way(target, live, container, owner)) {
-        let manager = owner.manager();
-        let mut message = format!("{manager} owns {field}, so Belay will not update it");
-        let mut level = Level::Error;
-        if operator_of(target.snapshot).is_none() && !is_kubectl(manager) {
-            message += ", unless the operator's migrateFrom names that manager";
-            level = Level::Warning;
-        }
-        return Some(target.finding(Check::Owner, level, message).fix(target.command("adopt", "")));
-    }
-
-    let owners = container.managers().join(", ");
-    let message = match (others.is_empty(), owners.is_empty()) {
-        (false, _) => format!("{field} is owned by {owners}, and the next update takes it over"),
-        (true, false) => {
-            format!("{field} is owned by {owners}, so the next update has no conflict")
-        }
-        (true, true) => format!("nobody owns {field}, so the next update has no conflict"),
-    };
-    Some(target.finding(Check::Owner, Level::Ok, message))
-}
-
-/// Whether the operator takes the image from this owner at the next update.
-fn gives_way(
-    target: &TargetInputs<'_>,
-    live: &Live,
-    container: &LiveContainer,
-    owner: &Identity,
-) -> bool {
-    let setting = |key| live.annotation(target.prefix, key).unwrap_or_default();
-    let take_over = setting(AnnotationKey::TakeOver).split(',');
-    let take_over: Vec<_> = take_over.map(|manager| manager.trim().to_owned()).collect();
-    let migrate_from = operator_of(target.snapshot)
-        .and_then(|operator| operator.values("migrate-from-field-manager").pop());
-    let tools = DeploymentTools { migrate_from, take_over: &take_over };
-
-    let manager = owner.manager();
-    tools.may_lose_image(manager, owner.operation() == Operation::Apply)
-        || manager == BEFORE_FIRST_APPLY
-        || setting(AnnotationKey::Adopt) == format!("{manager}={}", container.image)
-}
-
 /// Whether the operator has accepted the running image as the active Release, as it does after
 /// `--accept-image`. It then does not matter who wrote that image.
-fn has_accepted(target: &TargetInputs<'_>, diagnosis: &Diagnosis, status: &TargetStatus) -> bool {
+fn is_image_accepted(
+    target: &TargetInputs<'_>,
+    diagnosis: &Diagnosis,
+    status: &TargetStatus,
+) -> bool {
     let running = status.current.as_ref().and_then(|current| current.release.as_ref());
     running.is_some()
         && running == status.active.as_ref()
@@ -269,72 +198,34 @@ fn has_accepted(target: &TargetInputs<'_>, diagnosis: &Diagnosis, status: &Targe
         && Reverted::of(&target.snapshot.name, status).is_none()
 }
 
-/// Detects that another manager took the image: the operator's entry owns the container, but not
-/// its image.
-fn overwritten(
-    target: &TargetInputs<'_>,
-    live: &Live,
-    workload: &DynamicObject,
-    container: &LiveContainer,
-) -> Option<Finding> {
-    let ownership = Ownership::decode(workload.managed_fields());
-    let path = live.layout().container_path(&container.name);
-    let operator_owns = |path: &FieldPath| {
-        ownership.at(path).owners.iter().any(|owner| {
-            owner.entry.manager() == live.operator && owner.entry.operation() == Operation::Apply
-        })
-    };
-    let is_lost =
-        operator_owns(&path) && !operator_owns(&live.layout().image_path(&container.name));
-    if !is_lost {
-        return None;
-    }
-
-    let owners = container.managers();
-    let by = if owners.is_empty() { "somebody".to_owned() } else { owners.join(", ") };
-    let message = format!("{by} has overwritten {}.image, now {}", container.name, container.image);
-    let fix = if owners.iter().any(|manager| is_helm(manager)) {
-        USE_BELAY.to_owned()
-    } else {
-        target.command("why", "")
-    };
-    Some(target.finding(Check::Overwritten, Level::Warning, message).fix(fix))
-}
-
 /// Checks what the next `helm upgrade` does to the image.
-fn helm(
+fn check_helm_upgrade(
     target: &TargetInputs<'_>,
     source: &Source,
     live: &Live,
     container: &LiveContainer,
 ) -> Option<Finding> {
     let mut forecast = Forecast::of(source, live, container, target.prefix)?;
-    let guard = target.guard(live, container);
+    let guard = target.guards.guard_for(&target.snapshot.namespace, live, container, target.prefix);
+    let message = format!("{}.image: {}", container.name, describe_forecast(&forecast, &guard));
 
-    // The line about the guard goes between those about plain Helm and those about the
-    // post-renderer. A guard that protects the image makes the lines about plain Helm untrue, so
-    // they are dropped.
-    let mut lines = forecast.lines();
-    let first_rendered = lines.iter().position(|line| line.contains("--post-renderer belay`"));
-    let rendered_lines = lines.split_off(first_rendered.unwrap_or(lines.len()));
     if guard.protects() {
-        lines.clear();
         for outcome in [&mut forecast.three, &mut forecast.four] {
             if matches!(outcome, Outcome::Resets(_)) {
                 *outcome = if guard == Guard::Keep { Outcome::Keeps } else { Outcome::Denied };
             }
         }
     }
-    lines.push(guard.describe().to_owned());
-    lines.extend(rendered_lines);
 
     let plain = [&forecast.three, &forecast.four];
     let rendered = [&forecast.three_rendered, &forecast.four_rendered];
-    let is_bad = |outcome: &&Outcome| !outcome.is_good() && !matches!(outcome, Outcome::Unknown(_));
+    let belay_fails = rendered
+        .iter()
+        .any(|outcome| !outcome.is_good() && !matches!(outcome, Outcome::Unknown(_)));
     let belay_keeps_it = rendered.iter().all(|outcome| outcome.is_good());
     let uses_belay = matches!(source, Source::Release(record) if used_belay(record));
     let is_safe = uses_belay || plain.iter().all(|outcome| outcome.is_good());
-    let level = if rendered.iter().any(is_bad) {
+    let level = if belay_fails {
         Level::Error
     } else if guard.protects() || (belay_keeps_it && is_safe) {
         Level::Ok
@@ -342,10 +233,9 @@ fn helm(
         Level::Warning
     };
 
-    let message = format!("{}.image: {}", container.name, lines.join("; "));
     let mut finding = target.finding(Check::Helm, level, message);
     if level == Level::Warning && belay_keeps_it {
-        finding = finding.fix(USE_BELAY);
+        finding = finding.fix(USE_POST_RENDERER);
         if matches!(source, Source::Release(_)) {
             finding = finding
                 .shared("a `helm upgrade` without the post-renderer resets the image or fails");
@@ -354,10 +244,25 @@ fn helm(
     Some(Finding { forecast: Some(forecast), guard: Some(guard), ..finding })
 }
 
+/// Puts the line about the guard between those about plain Helm and those about the post-renderer.
+/// A guard that protects the image makes the lines about plain Helm untrue, so they are dropped.
+fn describe_forecast(forecast: &Forecast, guard: &Guard) -> String {
+    let mut lines = forecast.lines();
+    let first_rendered = lines.iter().position(|line| line.contains("--post-renderer belay`"));
+    let rendered_lines = lines.split_off(first_rendered.unwrap_or(lines.len()));
+    if guard.protects() {
+        lines.clear();
+    }
+
+    lines.push(guard.describe().to_owned());
+    lines.extend(rendered_lines);
+    lines.join("; ")
+}
+
 #[cfg(test)]
 mod tests {
     use belay_api::{
-        ReleaseTarget,
+        AnnotationPrefix, ReleaseTarget,
         conditions::{ConditionStatus, State as _},
         target::{PauseStatus, StalledReason, TargetState},
     };
@@ -366,7 +271,10 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::read::{Object, Why};
+    use crate::{
+        facts::doctor::Guards,
+        read::{Object, Snapshot, Why},
+    };
 
     fn at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()
@@ -436,8 +344,8 @@ mod tests {
 
     #[test]
     fn an_image_taken_from_the_operator_is_reported_as_overwritten() {
-        let trace = entry("belay-operator", "Apply", &json!({ ".": {}, "f:name": {} }));
-        let entries = [trace, entry("helm", "Update", &image())];
+        let without_image = entry("belay-operator", "Apply", &json!({ ".": {}, "f:name": {} }));
+        let entries = [without_image, entry("helm", "Update", &image())];
         let lost = snapshot(&entries, TargetStatus::default());
         assert_eq!(level_of(&lost, Check::Overwritten), Some(Level::Warning));
         let kept = snapshot(&[entry("belay-operator", "Apply", &image())], TargetStatus::default());
@@ -468,9 +376,9 @@ mod tests {
 
     #[test]
     fn an_image_that_the_operator_has_accepted_is_not_overwritten() {
-        let trace = entry("belay-operator", "Apply", &json!({ ".": {}, "f:name": {} }));
+        let without_image = entry("belay-operator", "Apply", &json!({ ".": {}, "f:name": {} }));
         let status = json!({ "active": "web-1", "current": { "release": "web-1" } });
-        let entries = [trace, entry("helm", "Update", &image())];
+        let entries = [without_image, entry("helm", "Update", &image())];
         let accepted = snapshot(&entries, serde_json::from_value(status).unwrap());
         assert_eq!(level_of(&accepted, Check::Overwritten), None);
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_ownership::Identity;
 use belay_render_rules::{
     Apply, Settings,
@@ -20,15 +20,21 @@ use belay_render_rules::{
     review::Topic,
     shown,
 };
+use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::{Value, json};
 
-use super::{Check, Finding, Level};
+use super::{
+    check::Check,
+    finding::{Finding, Level},
+    guard::Guards,
+    remedy::{DriftedField, Remedy, SuggestedUpgrade},
+};
 use crate::{
     facts::{
         helm::{ApplyMethod, ChartImage, Record, chart, review},
         live::{Live, LiveContainer},
     },
-    read::helm_release::Installed,
+    read::{Why, helm_release::Installed},
 };
 
 /// A simulated upgrade that applies the newest revision's manifests again, by the same method.
@@ -45,71 +51,16 @@ pub struct Upgrade<'a> {
     record: &'a Record,
     prefix: &'a AnnotationPrefix,
     /// The UIDs of the workloads whose followed images another check reports.
-    reported: &'a BTreeSet<String>,
-}
-
-/// How the suggested command handles a field.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Remedy {
-    /// `belay` keeps it with its default options.
-    Kept,
-    /// `--fields all` keeps it.
-    KeptWithAll,
-    /// The chart renders a new value each time, so it needs this `--keep-field`.
-    KeptByName(String),
-    /// `--fields all` keeps it. The last upgrade also had this `--keep-field`, but the record does
-    /// not show whether that is still needed.
-    OnceKeptByName(String),
-    /// `--owner` keeps this image.
-    KeptByOwner,
-    /// The chart has changed it since the deployed revision.
-    Delivered,
-    /// No controller owns the live value, so the chart's value wins.
-    Overwritten,
-}
-
-impl Remedy {
-    /// The end of a finding's message, which says what the suggested command does to the field.
-    /// `is_refused` is set if the API server refuses the chart's value.
-    fn advice(&self, is_refused: bool) -> String {
-        let advice = match self {
-            Self::Delivered | Self::Overwritten if is_refused => {
-                "; put the live value into the chart first"
-            }
-            Self::Delivered => "; the chart has changed it, and the fix delivers that",
-            Self::Overwritten => "; the fix overwrites it, unless you put it into the chart",
-            Self::KeptByName(_) => {
-                "; the chart renders a random value, so the fix has --keep-field, which keeps the \
-                 live value and ignores every later change of the chart to this field"
-            }
-            Self::OnceKeptByName(field) => &format!(
-                "; the last upgrade had --keep-field={}, which ignores every change of the chart \
-                 to this field: add it again only if the chart renders a random value",
-                quote(field)
-            ),
-            Self::KeptByOwner => {
-                "; the fix has --owner, which keeps the live image and ignores every later change \
-                 of the chart to it"
-            }
-            Self::Kept | Self::KeptWithAll => "",
-        };
-        advice.to_owned()
-    }
-}
-
-/// A field that differs from the chart, as far as the suggested command needs to know it.
-struct DriftedField {
-    remedy: Remedy,
-    conflicts: bool,
+    reported_uids: &'a BTreeSet<String>,
 }
 
 impl<'a> Upgrade<'a> {
-    /// Skips the followed images of the workloads with these UIDs, which another check reports.
+    /// `record` is the newest revision, and `deployed` the deployed one if that is different.
     pub fn of(
         record: &'a Record,
         deployed: Option<&Record>,
         prefix: &'a AnnotationPrefix,
-        reported: &'a BTreeSet<String>,
+        reported_uids: &'a BTreeSet<String>,
     ) -> Self {
         let apply = match record.method {
             ApplyMethod::ServerSide => Apply::ServerSide,
@@ -119,71 +70,46 @@ impl<'a> Upgrade<'a> {
         let deployed = chart::history(&record.namespace, deployed);
         let settings = Settings { apply, ..Settings::default() };
         let used_belay = chart::used_belay(record);
-        Self { settings, newest, deployed, used_belay, record, prefix, reported }
+        Self { settings, newest, deployed, used_belay, record, prefix, reported_uids }
     }
 
     /// Returns the findings for the manifest's `objects`. `installed` has the live state of each.
     pub fn findings(
         &self,
         objects: &[Value],
-        installed: &[Result<Option<Installed>, String>],
+        installed: &[Result<Option<Installed>, Why>],
         unreadable: &[String],
     ) -> Vec<Finding> {
-        let mut findings: Vec<_> =
-            unreadable.iter().map(|why| self.unknown("a document of its manifest", why)).collect();
-        let mut fields = Vec::new();
-        let mut image_owners = BTreeSet::new();
-
-        for (object, installed) in objects.iter().zip(installed) {
-            let installed = match installed {
-                Ok(Some(installed)) => installed,
-                Ok(None) => continue,
-                Err(why) => {
-                    findings.push(self.unknown(&named(object), why));
-                    continue;
-                }
-            };
-            if let Err(why) = &installed.drift {
-                findings.push(self.unknown(&named(object), why));
-            }
-
-            let live = Live::of(&installed.live, self.prefix);
-            let kept = self.kept(&live);
-            let is_reported =
-                installed.live.metadata.uid.iter().any(|uid| self.reported.contains(uid));
-            image_owners.extend(self.controllers_of_changed_images(&live));
-
-            for drift in installed.drift.iter().flatten() {
-                let is_its_image = |container: &&LiveContainer| {
-                    drift.path == live.layout().image_path(&container.name)
-                };
-                let remedy = if kept.iter().any(is_its_image) {
-                    Remedy::Kept
-                } else if live.containers.iter().any(|container| is_its_image(&container))
-                    && drift.owners.iter().any(|owner| is_controller(owner.manager()))
-                {
-                    Remedy::KeptByOwner
-                } else {
-                    self.remedy(object, &live, drift, installed)
-                };
-
-                if !(is_reported && live.followed(&[], self.prefix).iter().any(is_its_image)) {
-                    findings.push(self.field(&live, drift, &remedy));
-                }
-                fields.push(DriftedField { remedy, conflicts: drift.conflicts });
-            }
-            findings.extend(kept.iter().flat_map(|container| self.hooks(&live, container)));
+        let mut findings = Vec::new();
+        for why in unreadable {
+            findings.push(self.report_unknown("a document of its manifest", why));
         }
 
-        let is_all_read = unreadable.is_empty() && installed.iter().all(Result::is_ok);
-        let command = self.command(&fields, image_owners, is_all_read);
+        let mut suggestion = SuggestedUpgrade {
+            fields: Vec::new(),
+            image_owners: BTreeSet::new(),
+            is_all_read: unreadable.is_empty() && installed.iter().all(Result::is_ok),
+        };
+        for (object, installed) in objects.iter().zip(installed) {
+            match installed {
+                Ok(Some(installed)) => {
+                    findings.extend(self.check_object(object, installed, &mut suggestion));
+                }
+                Ok(None) => {}
+                Err(why) => {
+                    findings.push(self.report_unknown(&kind_and_name(object), why.describe()));
+                }
+            }
+        }
+
         // Sort the field findings last, so that their shared command is printed once.
         findings.sort_by_key(|finding| finding.field.is_some());
+        let command = suggestion.command(self.record, &self.settings.owners);
         for finding in findings.iter_mut().filter(|finding| finding.field.is_some()) {
             finding.fix = Some(command.clone());
         }
 
-        if fields.is_empty() && findings.is_empty() {
+        if suggestion.fields.is_empty() && findings.is_empty() {
             let revision = self.record.revision;
             let message = format!(
                 "the manifests of revision {revision} conflict on no field, and reset none; \
@@ -191,7 +117,49 @@ impl<'a> Upgrade<'a> {
             );
             findings.push(self.finding(Check::Fields, Level::Ok, message));
         }
-        findings.extend(self.review(installed));
+        findings.extend(self.check_chart(installed));
+        findings
+    }
+
+    /// Returns the findings for one object, and adds what its fields need to `suggestion`.
+    fn check_object(
+        &self,
+        object: &Value,
+        installed: &Installed,
+        suggestion: &mut SuggestedUpgrade,
+    ) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        if let Err(why) = &installed.drift {
+            findings.push(self.report_unknown(&kind_and_name(object), why.describe()));
+        }
+
+        let live = Live::of(&installed.live, self.prefix);
+        let kept = self.containers_with_kept_image(&live);
+        let reported = match &installed.live.metadata.uid {
+            Some(uid) if self.reported_uids.contains(uid) => live.followed(&[], self.prefix),
+            _ => Vec::new(),
+        };
+        suggestion.image_owners.extend(self.controllers_of_changed_images(&live));
+
+        for drift in installed.drift.iter().flatten() {
+            let has_controller = drift.owners.iter().any(|owner| is_controller(owner.manager()));
+            let remedy = if kept.iter().any(|container| is_image_of(drift, &live, container)) {
+                Remedy::Kept
+            } else if has_controller
+                && live.containers.iter().any(|container| is_image_of(drift, &live, container))
+            {
+                Remedy::KeptByOwner
+            } else {
+                self.choose_remedy(object, &live, drift, installed)
+            };
+
+            if !reported.iter().any(|container| is_image_of(drift, &live, container)) {
+                findings.push(self.report_drift(&live, drift, &remedy));
+            }
+            suggestion.fields.push(DriftedField { remedy, conflicts: drift.conflicts });
+        }
+
+        findings.extend(kept.iter().flat_map(|container| self.check_hooks(&live, container)));
         findings
     }
 
@@ -207,21 +175,22 @@ impl<'a> Upgrade<'a> {
         managers.filter(|manager| is_controller(manager)).map(str::to_owned).collect()
     }
 
-    fn unknown(&self, what: &str, why: &str) -> Finding {
-        self.finding(Check::Fields, Level::Warning, format!("{what}: unknown: {why}"))
+    fn report_unknown(&self, subject: &str, why: &str) -> Finding {
+        self.finding(Check::Fields, Level::Warning, format!("{subject}: unknown: {why}"))
     }
 
     /// Returns the hints that `belay` prints at an install. Those about unsupported kinds and
     /// skipped hooks are left out, because other checks report them in more detail.
-    fn review(&self, installed: &[Result<Option<Installed>, String>]) -> Vec<Finding> {
+    fn check_chart(&self, installed: &[Result<Option<Installed>, Why>]) -> Vec<Finding> {
         let live = installed.iter().flatten().flatten();
         let live: Vec<_> = live.map(|object| Live::of(&object.live, self.prefix)).collect();
         let workloads = review::workloads(self.record, &Vec::from_iter(&live), self.prefix);
         let chart =
             Chart { workloads: &workloads, prefix: self.prefix, release: Some(&self.record.name) };
 
-        let hints = chart.hints().into_iter();
-        hints
+        chart
+            .hints()
+            .into_iter()
             .filter(|hint| !matches!(hint.topic, Topic::Kind | Topic::SkippedHook))
             .map(|hint| {
                 let message = format!("{}: {}", hint.workload, hint.problem);
@@ -237,20 +206,20 @@ impl<'a> Upgrade<'a> {
     }
 
     /// The containers whose image `belay` keeps.
-    fn kept<'l>(&self, live: &'l Live) -> Vec<&'l LiveContainer> {
-        let has_release = live.annotations.contains_key(&self.prefix.key(AnnotationKey::Release));
-        match (has_release, live.annotation(self.prefix, AnnotationKey::Repo)) {
-            (true, Some(_)) => live.followed(&[], self.prefix),
-            (true, None) => Vec::new(),
-            _ => live
-                .containers
-                .iter()
-                .filter(|container| container.is_owned_by(&live.operator))
-                .collect(),
+    fn containers_with_kept_image<'l>(&self, live: &'l Live) -> Vec<&'l LiveContainer> {
+        if live.annotation(self.prefix, AnnotationKey::Release).is_none() {
+            let containers = live.containers.iter();
+            return containers.filter(|container| container.is_owned_by(&live.operator)).collect();
         }
+
+        // A workload with `release` but without `repo` is not followed any more.
+        if live.annotation(self.prefix, AnnotationKey::Repo).is_none() {
+            return Vec::new();
+        }
+        live.followed(&[], self.prefix)
     }
 
-    fn field(&self, object: &Live, drift: &Drift, remedy: &Remedy) -> Finding {
+    fn report_drift(&self, object: &Live, drift: &Drift, remedy: &Remedy) -> Finding {
         let Live { kind, name, .. } = object;
         let Drift { path, chart, live, .. } = drift;
         let owners: Vec<_> = drift.owners.iter().map(Identity::manager).collect();
@@ -260,10 +229,12 @@ impl<'a> Upgrade<'a> {
             (true, false) => ("Conflicts", "conflicts on"),
             (false, false) => ("Resets", "resets"),
         };
-        let refusal = match drift.is_refused {
-            true if kind == "PersistentVolumeClaim" => "; the volume has grown and cannot shrink",
-            true => "; the API server refuses the chart's value",
-            false => "",
+        let refusal = if !drift.is_refused {
+            ""
+        } else if kind == "PersistentVolumeClaim" {
+            "; the volume has grown and cannot shrink"
+        } else {
+            "; the API server refuses the chart's value"
         };
         let advice = remedy.advice(drift.is_refused);
 
@@ -275,42 +246,50 @@ impl<'a> Upgrade<'a> {
              live {shown_live} ({shown_owners}){refusal}{advice}"
         );
 
-        let visible = |value| if is_secret(kind) { None } else { Some(value) };
+        let (chart_value, live_value) =
+            if is_secret(kind) { (None, None) } else { (Some(chart), Some(live)) };
         let field = json!({
             "kind": kind, "name": name, "path": path.to_string(), "outcome": outcome,
-            "chartValue": visible(chart), "liveValue": visible(live), "owners": owners,
+            "chartValue": chart_value, "liveValue": live_value, "owners": owners,
         });
 
         let is_safe = *remedy == Remedy::Kept && self.used_belay;
         let finding = if is_safe {
-            self.finding(
-                Check::Fields,
-                Level::Ok,
-                format!("{message}; the post-renderer prevents that"),
-            )
+            let message = format!("{message}; the post-renderer prevents that");
+            self.finding(Check::Fields, Level::Ok, message)
         } else {
             self.finding(Check::Fields, Level::Warning, message)
         };
         Finding { field: Some(field), ..finding }
     }
 
-    fn remedy(&self, object: &Value, live: &Live, drift: &Drift, installed: &Installed) -> Remedy {
-        let autoscaler = installed.autoscaler.as_ref().filter(|_| drift.path == replicas::path());
+    /// Predicts how `belay` treats a field other than an image.
+    fn choose_remedy(
+        &self,
+        object: &Value,
+        live: &Live,
+        drift: &Drift,
+        installed: &Installed,
+    ) -> Remedy {
         let newest = self.newest.of(object);
-        let is_changed = self.deployed.of(object).ok().zip(newest.clone().ok()).is_some_and(
-            |(deployed, newest)| drift.is_changed_since(deployed, newest, &self.settings),
-        );
+        let is_changed = match (self.deployed.of(object), newest.clone()) {
+            (Ok(deployed), Ok(newest)) => drift.is_changed_since(deployed, newest, &self.settings),
+            _ => false,
+        };
 
-        match autoscaler {
-            Some(Ok(Some(_))) if is_changed && drift.chart == 0 => return Remedy::Delivered,
-            Some(Ok(Some(scaler))) if drift.chart == 0 && !scaler.is_keda => {
-                return Remedy::Overwritten;
+        if drift.path == replicas::path()
+            && let Some(search) = &installed.autoscaler
+        {
+            match search {
+                Ok(Some(_)) if is_changed && drift.chart == 0 => return Remedy::Delivered,
+                // Only KEDA scales a workload up from zero.
+                Ok(Some(scaler)) if drift.chart == 0 && !scaler.is_keda => {
+                    return Remedy::Overwritten;
+                }
+                Ok(Some(_)) => return Remedy::Kept,
+                _ if replicas::is_left_over(&drift.owners, search) => return Remedy::Overwritten,
+                _ => {}
             }
-            Some(Ok(Some(_))) => return Remedy::Kept,
-            Some(search) if replicas::is_left_over(&drift.owners, search) => {
-                return Remedy::Overwritten;
-            }
-            _ => {}
         }
         if !drift.owners.iter().any(|owner| self.settings.keeps(owner)) {
             return Remedy::Overwritten;
@@ -337,46 +316,9 @@ impl<'a> Upgrade<'a> {
         }
     }
 
-    /// Builds the suggested `helm upgrade`. `--force-conflicts` is safe only with options that keep
-    /// everything that controllers wrote, so it is suggested only if every object could be read.
-    fn command(
-        &self,
-        fields: &[DriftedField],
-        mut image_owners: BTreeSet<String>,
-        is_all_read: bool,
-    ) -> String {
-        let mut options = Vec::new();
-        if fields.iter().any(|field| field.remedy != Remedy::Kept) {
-            options.push("--fields=all".to_owned());
-        }
-        image_owners.extend(self.settings.owners.clone());
-        if image_owners.len() > self.settings.owners.len() {
-            options.push(format!("--owner={}", Vec::from_iter(image_owners).join(",")));
-        }
-
-        let mut force = "";
-        for DriftedField { remedy, conflicts } in fields {
-            match remedy {
-                Remedy::KeptByName(field) => options.push(format!("--keep-field={field}")),
-                Remedy::Delivered | Remedy::Overwritten if *conflicts && is_all_read => {
-                    force = " --force-conflicts";
-                }
-                _ => {}
-            }
-        }
-
-        let options: String = options
-            .iter()
-            .map(|option| [" --post-renderer-args=", &quote(option)].concat())
-            .collect();
-        let name = quote(&self.record.name);
-        let namespace = quote(&self.record.namespace);
-        format!("helm upgrade {name} CHART -n {namespace} --post-renderer belay{options}{force}")
-    }
-
     /// Finds hooks that run a different version than this container. Only Helm 3 is affected,
     /// because Helm 4 passes hooks to `belay`.
-    fn hooks(&self, live: &Live, container: &LiveContainer) -> Vec<Finding> {
+    fn check_hooks(&self, live: &Live, container: &LiveContainer) -> Vec<Finding> {
         if self.record.method != ApplyMethod::Unspecified {
             return Vec::new();
         }
@@ -387,7 +329,7 @@ impl<'a> Upgrade<'a> {
         };
 
         let mut findings = Vec::new();
-        for hook in self.record.hooks.iter().flat_map(|hook| chart::objects(hook).0) {
+        for hook in self.record.hooks.iter().flat_map(|hook| chart::readable_objects(hook)) {
             let mut images = jobs::images(&hook).into_iter().map(|container| container.image);
             let skewed = images.find(|image| {
                 jobs::is_skewed(image, rendered.as_deref(), &container.image)
@@ -398,7 +340,7 @@ impl<'a> Upgrade<'a> {
             let message = format!(
                 "the hook {} runs {image} while {} {} runs {}: Helm 3 hides hooks from \
                  post-renderers",
-                named(&hook),
+                kind_and_name(&hook),
                 live.kind,
                 live.name,
                 container.tag(),
@@ -411,7 +353,44 @@ impl<'a> Upgrade<'a> {
     }
 }
 
-fn named(object: &Value) -> String {
-    let text = |pointer| object.pointer(pointer).and_then(Value::as_str).unwrap_or("(no name)");
-    format!("{} {}", text("/kind"), text("/metadata/name"))
+impl Guards {
+    /// Adds the guard to a Helm release's findings about the followed images of `workload`.
+    pub fn amend(
+        &self,
+        findings: &mut [Finding],
+        workload: &DynamicObject,
+        prefix: &AnnotationPrefix,
+    ) {
+        let live = Live::of(workload, prefix);
+        if live.annotation(prefix, AnnotationKey::Repo).is_none() {
+            return;
+        }
+
+        let namespace = workload.namespace().unwrap_or_default();
+        for container in live.followed(&[], prefix) {
+            let path = live.layout().image_path(&container.name).to_string();
+            for finding in
+                findings.iter_mut().filter(|finding| finding.is_about_field(&live, &path))
+            {
+                let guard = self.guard_for(&namespace, &live, container, prefix);
+                if guard.protects() {
+                    finding.message = format!("{} {} {path}", live.kind, live.name);
+                    finding.level = Level::Ok;
+                    finding.fix = None;
+                }
+                finding.message = format!("{}; {}", finding.message, guard.describe());
+                finding.guard = Some(guard);
+            }
+        }
+    }
+}
+
+fn is_image_of(drift: &Drift, live: &Live, container: &LiveContainer) -> bool {
+    drift.path == live.layout().image_path(&container.name)
+}
+
+fn kind_and_name(object: &Value) -> String {
+    let kind = object["kind"].as_str().unwrap_or("(no name)");
+    let name = object["metadata"]["name"].as_str().unwrap_or("(no name)");
+    format!("{kind} {name}")
 }

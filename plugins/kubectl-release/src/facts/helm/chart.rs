@@ -6,8 +6,7 @@
 
 use belay_api::AnnotationPrefix;
 use belay_connect::file::{self, FileError};
-use belay_engine::image::ImageRef;
-use belay_engine::workload::WorkloadKind;
+use belay_engine::{image::ImageRef, workload::WorkloadKind};
 use belay_render_rules::{chart::Workload, chart_value::MARK, history::History};
 use serde_json::Value;
 
@@ -17,6 +16,7 @@ use crate::facts::live::{Live, LiveContainer};
 /// The image that a chart sets on a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChartImage {
+    /// The chart sets this image.
     Sets(String),
     /// The chart's image is unknown, because the post-renderer replaced it with the live image.
     Hidden,
@@ -32,7 +32,8 @@ pub enum ChartImage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ContainerId<'a> {
     pub kind: &'a str,
-    pub object: &'a str,
+    /// The name of the workload.
+    pub workload: &'a str,
     /// `containers` or `initContainers`.
     pub list: &'a str,
     pub name: &'a str,
@@ -41,19 +42,16 @@ pub struct ContainerId<'a> {
 impl<'a> ContainerId<'a> {
     pub fn of(live: &'a Live, container: &'a LiveContainer) -> Self {
         let name = &container.name;
-        Self { kind: &live.kind, object: &live.name, list: name.list(), name: &name.name }
+        Self { kind: &live.kind, workload: &live.name, list: name.list(), name: &name.name }
     }
 }
 
 impl ChartImage {
     /// Infers the chart's image for one container.
     pub fn of(record: &Record, wanted: ContainerId<'_>) -> Self {
-        let Some(container) =
-            find(&record.manifest, wanted).and_then(|object| container(&object, wanted))
-        else {
-            return Self::Absent;
-        };
-        let image = container.get("image").and_then(Value::as_str).unwrap_or_default();
+        let Some(workload) = find_workload(&record.manifest, wanted) else { return Self::Absent };
+        let Some(container) = find_container(&workload, wanted) else { return Self::Absent };
+        let image = container["image"].as_str().unwrap_or_default();
 
         if let Some(rendered) = before_post_renderer(record, wanted)
             && rendered != image
@@ -74,12 +72,13 @@ impl ChartImage {
 /// The container's image as the chart rendered it. `belay` records that in a comment whenever it
 /// replaces or removes an image.
 fn before_post_renderer(record: &Record, wanted: ContainerId<'_>) -> Option<String> {
-    if !record.manifest.contains(MARK) {
+    if !used_belay(record) {
         return None;
     }
 
     let history = history(&record.namespace, Some(record));
-    let stored = history.current().find(|stored| container(stored.object(), wanted).is_some())?;
+    let stored =
+        history.current().find(|stored| find_container(stored.object(), wanted).is_some())?;
     let workload = Workload::of_revision(stored, None, &AnnotationPrefix::default())?;
     let mut containers = workload.containers.into_iter();
     let rendered = containers.find(|container| {
@@ -111,31 +110,34 @@ pub fn is_from_chart(record: &Record, image: &str) -> bool {
 
 /// Returns an annotation that the chart sets on the container's workload.
 pub fn annotation(record: &Record, wanted: ContainerId<'_>, key: &str) -> Option<String> {
-    find(&record.manifest, wanted)?["metadata"]["annotations"][key].as_str().map(str::to_owned)
+    let workload = find_workload(&record.manifest, wanted)?;
+    workload["metadata"]["annotations"][key].as_str().map(str::to_owned)
 }
 
 /// Finds the container's workload in a manifest. Malformed documents are skipped.
-fn find(manifest: &str, wanted: ContainerId<'_>) -> Option<Value> {
-    objects(manifest).0.into_iter().find(|object| container(object, wanted).is_some())
+fn find_workload(manifest: &str, wanted: ContainerId<'_>) -> Option<Value> {
+    readable_objects(manifest).into_iter().find(|object| find_container(object, wanted).is_some())
 }
 
-fn container(object: &Value, wanted: ContainerId<'_>) -> Option<Value> {
-    let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
-    if text("/kind") != Some(wanted.kind) || text("/metadata/name") != Some(wanted.object) {
+fn find_container<'v>(object: &'v Value, wanted: ContainerId<'_>) -> Option<&'v Value> {
+    if object["kind"] != wanted.kind || object["metadata"]["name"] != wanted.workload {
         return None;
     }
 
     let path = wanted.kind.parse::<WorkloadKind>().unwrap_or_default().pod_spec_path();
-    let containers =
-        path.iter().fold(object, |parent, key| &parent[key])[wanted.list].as_array()?;
-    let is_wanted =
-        |container: &&Value| container.get("name").and_then(Value::as_str) == Some(wanted.name);
-    containers.iter().find(is_wanted).cloned()
+    let pod_spec = path.iter().fold(object, |parent, key| &parent[key]);
+    pod_spec[wanted.list].as_array()?.iter().find(|container| container["name"] == wanted.name)
 }
 
 /// One revision as the post-renderer's rules read it, or an empty history without one.
 pub fn history(namespace: &str, record: Option<&Record>) -> History {
-    History::new(namespace, record.cloned(), |document| objects(document).0)
+    History::new(namespace, record.cloned(), readable_objects)
+}
+
+/// Parses a manifest, and skips its malformed documents.
+pub fn readable_objects(text: &str) -> Vec<Value> {
+    let (readable, _errors) = objects(text);
+    readable
 }
 
 /// Parses a manifest into its objects and the errors of its malformed documents. One malformed
@@ -143,10 +145,7 @@ pub fn history(namespace: &str, record: Option<&Record>) -> History {
 pub fn objects(text: &str) -> (Vec<Value>, Vec<String>) {
     let mut documents = vec![String::new()];
     for line in text.lines() {
-        let is_separator = line
-            .strip_prefix("---")
-            .is_some_and(|rest| rest.trim_start().is_empty() || rest.trim_start().starts_with('#'));
-        if is_separator {
+        if is_document_separator(line) {
             documents.push(String::new());
         } else if let Some(document) = documents.last_mut() {
             document.push_str(line);
@@ -164,6 +163,12 @@ pub fn objects(text: &str) -> (Vec<Value>, Vec<String>) {
         }
     }
     (objects, unreadable)
+}
+
+fn is_document_separator(line: &str) -> bool {
+    let Some(rest) = line.strip_prefix("---") else { return false };
+    let rest = rest.trim_start();
+    rest.is_empty() || rest.starts_with('#')
 }
 
 #[cfg(test)]
@@ -192,21 +197,51 @@ mod tests {
     }
 
     const APP: ContainerId<'_> =
-        ContainerId { kind: "Deployment", object: "web", list: "containers", name: "app" };
+        ContainerId { kind: "Deployment", workload: "web", list: "containers", name: "app" };
 
     fn line(image: &str) -> String {
         format!("        image: \"{image}\"\n")
     }
 
     #[rstest]
-    #[case::the_charts(&line("acme/web:1.0.0"), "1.0.0", "", ChartImage::Sets("acme/web:1.0.0".into()))]
+    #[case::the_charts(
+        &line("acme/web:1.0.0"),
+        "1.0.0",
+        "",
+        ChartImage::Sets("acme/web:1.0.0".into())
+    )]
     #[case::preserved(&line("acme/web:1.4.0"), "1.0.0", "", ChartImage::Hidden)]
     #[case::stripped("", "1.0.0", "", ChartImage::Stripped)]
-    #[case::looked_up(&line("acme/web:1.4.0"), "1.0.0", "{{ (lookup \"apps/v1\").spec.template.spec.containers }}", ChartImage::FollowsLive)]
-    #[case::a_secret(&line("acme/web:1.4.0"), "1.0.0", "{{ lookup \"v1\" \"Secret\" }}", ChartImage::Hidden)]
-    #[case::only_replicas(&line("acme/web:1.4.0"), "1.0.0", "{{ (lookup \"apps/v1\").spec.replicas }}", ChartImage::Hidden)]
-    #[case::the_library(&line("acme/web:1.4.0"), "1.0.0", "{{ include \"belay-image.image\" . }}", ChartImage::FollowsLive)]
-    #[case::written_out(&line("acme/web:1.4.0"), "", "image: acme/web:1.4.0", ChartImage::Sets("acme/web:1.4.0".into()))]
+    #[case::looked_up(
+        &line("acme/web:1.4.0"),
+        "1.0.0",
+        "{{ (lookup \"apps/v1\").spec.template.spec.containers }}",
+        ChartImage::FollowsLive
+    )]
+    #[case::a_secret(
+        &line("acme/web:1.4.0"),
+        "1.0.0",
+        "{{ lookup \"v1\" \"Secret\" }}",
+        ChartImage::Hidden
+    )]
+    #[case::only_replicas(
+        &line("acme/web:1.4.0"),
+        "1.0.0",
+        "{{ (lookup \"apps/v1\").spec.replicas }}",
+        ChartImage::Hidden
+    )]
+    #[case::the_library(
+        &line("acme/web:1.4.0"),
+        "1.0.0",
+        "{{ include \"belay-image.image\" . }}",
+        ChartImage::FollowsLive
+    )]
+    #[case::written_out(
+        &line("acme/web:1.4.0"),
+        "",
+        "image: acme/web:1.4.0",
+        ChartImage::Sets("acme/web:1.4.0".into())
+    )]
     fn a_stored_image_is_the_charts_only_if_the_chart_says_it(
         #[case] image: &str,
         #[case] tag: &str,
@@ -230,7 +265,7 @@ mod tests {
     }
 
     #[rstest]
-    #[case(ContainerId { object: "other", ..APP })]
+    #[case(ContainerId { workload: "other", ..APP })]
     #[case(ContainerId { kind: "StatefulSet", ..APP })]
     #[case(ContainerId { name: "none", ..APP })]
     #[case(ContainerId { list: "initContainers", ..APP })]
@@ -241,6 +276,6 @@ mod tests {
 
     #[test]
     fn one_broken_document_hides_no_other() {
-        assert_eq!(objects("a: 1\n---\nb: [\n--- # c\nd: 2\n---\n").0.len(), 2);
+        assert_eq!(readable_objects("a: 1\n---\nb: [\n--- # c\nd: 2\n---\n").len(), 2);
     }
 }

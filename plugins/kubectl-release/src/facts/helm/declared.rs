@@ -7,7 +7,7 @@ use belay_api::AnnotationPrefix;
 use belay_render_rules::{chart::Workload, history::Change};
 use serde_json::{Value, json};
 
-use super::{Record, Source, chart::history};
+use super::{chart::history, record::Record, source::Source};
 use crate::facts::live::{Live, LiveContainer, tag};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,12 +31,13 @@ impl Declared {
             Source::Unread { name, why } => {
                 Some(Self { release: name.clone(), image: Err(why.clone()) })
             }
-            Source::Release(record) => Some(Self {
-                release: record.name.clone(),
-                image: recorded_image(record, live, container, prefix).ok_or_else(|| {
-                    format!("the release {} does not record the chart's image", record.name)
-                }),
-            }),
+            Source::Release(record) => {
+                let release = record.name.clone();
+                let image = recorded_image(record, live, container, prefix).ok_or_else(|| {
+                    format!("the release {release} does not record the chart's image")
+                });
+                Some(Self { release, image })
+            }
         }
     }
 

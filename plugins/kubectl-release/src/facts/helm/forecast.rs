@@ -4,18 +4,14 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::annotations::COPIES_LOST;
 use belay_ownership::Identity;
 use belay_render_rules::hooks::runs_first;
-use k8s_openapi::api::core::v1::Secret;
 
 use super::{
-    RELEASE_NAME,
-    chart::{ChartImage, ContainerId, annotation, objects},
-    predict::{Major, Outcome, Renderer, UpgradeInputs, predict},
-    record::{self, Record},
+    chart::{ChartImage, ContainerId, annotation, readable_objects},
+    predict::{HelmVersion, Outcome, PostRenderer, UpgradeInputs, predict},
+    record::Record,
+    source::Source,
 };
-use crate::{
-    facts::live::{Live, LiveContainer},
-    read::Fact,
-};
+use crate::facts::live::{Live, LiveContainer, tag};
 
 /// What Helm will do to the image of one container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,38 +27,6 @@ pub struct Forecast {
     pub three_rendered: Outcome,
     /// Helm 4 with `--post-renderer belay`.
     pub four_rendered: Outcome,
-}
-
-/// The Helm release that a workload belongs to.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Source {
-    /// Helm did not install the workload.
-    NotHelm,
-    /// The release's newest record.
-    Release(Box<Record>),
-    /// The release's records could not be read.
-    Unread { name: String, why: String },
-}
-
-impl Source {
-    /// `secrets` are Helm's release Secrets, newest first.
-    pub fn of(live: &Live, secrets: &Fact<Vec<Secret>>) -> Self {
-        let Some(name) = live.annotations.get(RELEASE_NAME) else { return Self::NotHelm };
-        let unread = |why: String| Self::Unread { name: name.clone(), why };
-
-        let secrets = match secrets {
-            Fact::Known(secrets) => secrets,
-            Fact::Unknown(why) => return unread(why.describe().to_owned()),
-        };
-        let Some(newest) = secrets.first() else {
-            return unread(format!("the release {name} has no record"));
-        };
-
-        match record::read(newest) {
-            Ok(record) => Self::Release(Box::new(record)),
-            Err(why) => unread(format!("the newest record of the release {name}: {why}")),
-        }
-    }
 }
 
 impl Forecast {
@@ -86,52 +50,42 @@ impl Forecast {
         owners: &[Identity],
         prefix: &AnnotationPrefix,
     ) -> Option<Self> {
-        let (chart, method, annotation) = match source {
+        let wanted = ContainerId::of(live, container);
+        let (chart, record) = match source {
             Source::NotHelm => return None,
-            Source::Unread { why, .. } => (Err(why.clone()), None, None),
-            Source::Release(record) => {
-                let wanted = ContainerId::of(live, container);
-                (
-                    Ok(ChartImage::of(record, wanted)),
-                    Some(record.method),
-                    annotation(record, wanted, &prefix.key(AnnotationKey::Image)),
-                )
-            }
+            Source::Unread { why, .. } => (Err(why.clone()), None),
+            Source::Release(record) => (Ok(ChartImage::of(record, wanted)), Some(&**record)),
         };
+        let image_key = prefix.key(AnnotationKey::Image);
+        let chart_annotation = record.and_then(|record| annotation(record, wanted, &image_key));
 
-        let release_key = prefix.key(AnnotationKey::Release);
-        let has_hook = match source {
-            Source::Release(record) => has_hook_before_upgrade(record),
-            Source::NotHelm | Source::Unread { .. } => false,
-        };
         let inputs = UpgradeInputs {
-            has_hook,
+            has_hook: record.is_some_and(has_hook_before_upgrade),
             chart,
-            method,
+            method: record.map(|record| record.method),
             live: image,
             owners,
             operator: &live.operator,
             has_repo: live.annotation(prefix, AnnotationKey::Repo).is_some()
                 || live.annotation(prefix, AnnotationKey::Copies) == Some(COPIES_LOST),
-            has_release: live.annotations.contains_key(&release_key),
-            chart_annotation: annotation.as_deref(),
+            has_release: live.annotation(prefix, AnnotationKey::Release).is_some(),
+            chart_annotation: chart_annotation.as_deref(),
             image_annotation: live.annotation(prefix, AnnotationKey::Image),
         };
 
-        let outcome = |major, renderer| predict(&inputs, major, renderer);
         Some(Self {
             container: container.name.to_string(),
             live: image.to_owned(),
-            three: outcome(Major::Three, Renderer::None),
-            four: outcome(Major::Four, Renderer::None),
-            three_rendered: outcome(Major::Three, Renderer::Belay),
-            four_rendered: outcome(Major::Four, Renderer::Belay),
+            three: predict(&inputs, HelmVersion::Three, PostRenderer::None),
+            four: predict(&inputs, HelmVersion::Four, PostRenderer::None),
+            three_rendered: predict(&inputs, HelmVersion::Three, PostRenderer::Belay),
+            four_rendered: predict(&inputs, HelmVersion::Four, PostRenderer::Belay),
         })
     }
 
     /// Formats the forecast, merging equal outcomes into one line.
     pub fn lines(&self) -> Vec<String> {
-        let shown = crate::facts::live::tag(&self.live);
+        let shown = tag(&self.live);
         let plain = [&self.three, &self.four].map(|outcome| outcome.describe(&shown));
         let rendered =
             [&self.three_rendered, &self.four_rendered].map(|outcome| outcome.describe(&shown));
@@ -145,8 +99,9 @@ impl Forecast {
 }
 
 fn has_hook_before_upgrade(record: &Record) -> bool {
-    let mut hooks = record.upgrade_hooks.iter().flat_map(|hook| objects(hook).0);
-    hooks.any(|hook| runs_first(&hook, Some(true)))
+    let is_upgrade = Some(true);
+    let mut hooks = record.upgrade_hooks.iter().flat_map(|hook| readable_objects(hook));
+    hooks.any(|hook| runs_first(&hook, is_upgrade))
 }
 
 /// Formats one command's outcomes: one line if Helm 3 and 4 agree, otherwise two.

@@ -6,17 +6,13 @@ pub mod forecast;
 pub mod predict;
 pub mod record;
 pub mod review;
+mod source;
 
 pub use self::{
     chart::ChartImage,
     declared::Declared,
-    forecast::{Forecast, Source},
-    predict::{Major, Outcome, Renderer, UpgradeInputs, predict},
+    forecast::Forecast,
+    predict::Outcome,
     record::{ApplyMethod, Record},
+    source::{RELEASE_NAME, RELEASE_NAMESPACE, Source},
 };
-
-/// Helm's annotation for the release that an object belongs to.
-pub const RELEASE_NAME: &str = "meta.helm.sh/release-name";
-
-/// Helm's annotation for that release's namespace.
-pub const RELEASE_NAMESPACE: &str = "meta.helm.sh/release-namespace";

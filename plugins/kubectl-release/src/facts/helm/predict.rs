@@ -1,5 +1,8 @@
 //! Predicts what the next `helm upgrade` does to one container's image, assuming the chart renders
 //! as it did last time and no extra flags are passed.
+//!
+//! The same upgrade can end in three ways. If the operator has updated the image, client-side apply
+//! silently resets it, server-side apply fails with a conflict, and `belay` keeps it.
 
 use std::collections::BTreeSet;
 
@@ -13,14 +16,14 @@ use super::{chart::ChartImage, record::ApplyMethod};
 
 /// A major version of Helm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Major {
+pub enum HelmVersion {
     Three,
     Four,
 }
 
 /// Whether Helm runs with the post-renderer `belay`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Renderer {
+pub enum PostRenderer {
     None,
     Belay,
 }
@@ -76,67 +79,80 @@ impl Outcome {
 }
 
 /// The image in the manifest that Helm applies.
-enum Incoming<'a> {
+enum ManifestImage<'a> {
     /// An image other than the live one, which is `None` if unknown.
-    Image(Option<&'a str>),
+    Different(Option<&'a str>),
     /// The live image.
     Live,
     /// The manifest sets no image.
     Nothing,
 }
 
-pub fn predict(inputs: &UpgradeInputs<'_>, major: Major, renderer: Renderer) -> Outcome {
+pub fn predict(
+    inputs: &UpgradeInputs<'_>,
+    version: HelmVersion,
+    renderer: PostRenderer,
+) -> Outcome {
     match renderer {
-        Renderer::Belay => with_post_renderer(inputs, major),
-        Renderer::None => without_post_renderer(inputs, major),
+        PostRenderer::Belay => with_post_renderer(inputs, version),
+        PostRenderer::None => without_post_renderer(inputs, version),
     }
 }
 
-fn without_post_renderer(inputs: &UpgradeInputs<'_>, major: Major) -> Outcome {
-    let incoming = match &inputs.chart {
+fn without_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Outcome {
+    let manifest_image = match &inputs.chart {
         Err(why) => return Outcome::Unknown(why.clone()),
-        Ok(ChartImage::Absent) => Incoming::Nothing,
-        Ok(ChartImage::FollowsLive) => Incoming::Live,
-        Ok(ChartImage::Sets(image)) if image == inputs.live => Incoming::Live,
-        Ok(ChartImage::Sets(image)) => Incoming::Image(Some(image)),
-        Ok(ChartImage::Hidden | ChartImage::Stripped) => Incoming::Image(None),
+        Ok(ChartImage::Absent) => ManifestImage::Nothing,
+        Ok(ChartImage::FollowsLive) => ManifestImage::Live,
+        Ok(ChartImage::Sets(image)) if image == inputs.live => ManifestImage::Live,
+        Ok(ChartImage::Sets(image)) => ManifestImage::Different(Some(image)),
+        Ok(ChartImage::Hidden | ChartImage::Stripped) => ManifestImage::Different(None),
     };
-    apply(inputs, major, &incoming)
+    predict_apply(inputs, version, &manifest_image)
 }
 
-/// Whether Helm uses server-side apply. Helm 4 continues with the method in the newest record, and
-/// assumes client-side if the record names none.
-fn is_server_side(inputs: &UpgradeInputs<'_>, major: Major) -> Result<bool, String> {
-    match (major, inputs.method) {
-        (Major::Three, _) => Ok(false),
-        (Major::Four, Some(method)) => Ok(method == ApplyMethod::ServerSide),
-        (Major::Four, None) => Err("Helm 4's apply method cannot be read".to_owned()),
+/// Returns how Helm applies. Helm 4 continues with the method in the newest record, and assumes
+/// client-side if the record names none.
+fn apply_method(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Apply {
+    match (version, inputs.method) {
+        (HelmVersion::Four, None) => Apply::Unknown,
+        (HelmVersion::Four, Some(ApplyMethod::ServerSide)) => Apply::ServerSide,
+        _ => Apply::ClientSide,
     }
 }
 
-fn apply(inputs: &UpgradeInputs<'_>, major: Major, incoming: &Incoming<'_>) -> Outcome {
-    let server_side = match is_server_side(inputs, major) {
-        Ok(server_side) => server_side,
+fn predict_apply(
+    inputs: &UpgradeInputs<'_>,
+    version: HelmVersion,
+    manifest_image: &ManifestImage<'_>,
+) -> Outcome {
+    let is_server_side = match apply_method(inputs, version) {
+        Apply::ServerSide => true,
+        Apply::ClientSide => false,
         // If the manifest sets no image, the apply method makes no difference.
-        Err(_) if matches!(incoming, Incoming::Nothing) => return Outcome::Keeps,
-        Err(why) => return Outcome::Unknown(why),
+        Apply::Unknown if matches!(manifest_image, ManifestImage::Nothing) => {
+            return Outcome::Keeps;
+        }
+        Apply::Unknown => {
+            return Outcome::Unknown("Helm 4's apply method cannot be read".to_owned());
+        }
     };
     let others = owners_besides_helm(inputs);
 
-    match (incoming, server_side) {
+    match (manifest_image, is_server_side) {
         // With client-side apply, an unchanged value is a no-op.
-        (Incoming::Nothing, _) | (Incoming::Live, false) => Outcome::Keeps,
+        (ManifestImage::Nothing, _) | (ManifestImage::Live, false) => Outcome::Keeps,
         // With server-side apply, an unchanged value makes Helm a co-owner.
-        (Incoming::Live, true) => {
+        (ManifestImage::Live, true) => {
             let helm_applies = inputs
                 .owners
                 .iter()
                 .any(|owner| is_helm(owner.manager()) && owner.operation() == Operation::Apply);
             if others.is_empty() || helm_applies { Outcome::Keeps } else { Outcome::Shares }
         }
-        (Incoming::Image(_), true) if !others.is_empty() => Outcome::Conflicts(others),
+        (ManifestImage::Different(_), true) if !others.is_empty() => Outcome::Conflicts(others),
         // A three-way merge overwrites the live value, whoever owns it.
-        (Incoming::Image(image), _) => Outcome::Resets(image.map(ToOwned::to_owned)),
+        (ManifestImage::Different(image), _) => Outcome::Resets(image.map(ToOwned::to_owned)),
     }
 }
 
@@ -148,7 +164,7 @@ fn owners_besides_helm(inputs: &UpgradeInputs<'_>) -> Vec<String> {
 }
 
 /// Runs the post-renderer's own decision, then predicts how Helm applies the result.
-fn with_post_renderer(inputs: &UpgradeInputs<'_>, major: Major) -> Outcome {
+fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Outcome {
     let chart_image = match &inputs.chart {
         Ok(ChartImage::Sets(image)) => Some(image.as_str()),
         _ => None,
@@ -157,6 +173,7 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, major: Major) -> Outcome {
         image: inputs.live.to_owned(),
         owners: inputs.owners.iter().map(Owner::from).collect(),
     };
+    // The names appear only in the post-renderer's messages.
     let question = belay_render_rules::Question {
         kind: "",
         namespace: "",
@@ -175,11 +192,7 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, major: Major) -> Outcome {
         }),
     };
 
-    let method = match is_server_side(inputs, major) {
-        Ok(true) => Apply::ServerSide,
-        Ok(false) => Apply::ClientSide,
-        Err(_) => Apply::Unknown,
-    };
+    let method = apply_method(inputs, version);
     let settings = Settings {
         apply: method,
         may_vanish: inputs.has_hook,
@@ -189,9 +202,9 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, major: Major) -> Outcome {
 
     match belay_render_rules::decide(&question, &settings).decision {
         Decision::Fail { why } => Outcome::Refuses(why),
-        Decision::Pass { .. } => without_post_renderer(inputs, major),
+        Decision::Pass { .. } => without_post_renderer(inputs, version),
         Decision::Preserve { .. } if method != Apply::Unknown => {
-            apply(inputs, major, &Incoming::Live)
+            predict_apply(inputs, version, &ManifestImage::Live)
         }
         Decision::Preserve { .. } | Decision::Strip { .. } => Outcome::Keeps,
     }
@@ -257,9 +270,9 @@ mod tests {
     }
 
     use ApplyMethod::{ClientSide, ServerSide, Unspecified};
-    use Major::{Four, Three};
+    use HelmVersion::{Four, Three};
     use Outcome::{Keeps, Shares};
-    use Renderer::{Belay, None as Plain};
+    use PostRenderer::{Belay, None as Plain};
 
     #[rstest]
     #[case(sets("1.0.0"), Unspecified, &["OP"], Three, Plain, resets())]
@@ -281,20 +294,27 @@ mod tests {
     #[case::helm_alone(sets("1.0.0"), ServerSide, &["h/A"], Four, Belay, Keeps)]
     #[case::helm_alone_without(sets("1.0.0"), ServerSide, &["h/A"], Four, Plain, resets())]
     #[case::nobody(sets("1.0.0"), ServerSide, &[], Four, Plain, resets())]
-    #[case::a_person(sets("1.0.0"), ServerSide, &["kubectl-edit"], Four, Plain, conflict("kubectl-edit"))]
+    #[case::a_person(
+        sets("1.0.0"),
+        ServerSide,
+        &["kubectl-edit"],
+        Four,
+        Plain,
+        conflict("kubectl-edit")
+    )]
     #[case::looked_up(ChartImage::FollowsLive, Unspecified, &["OP"], Three, Plain, Keeps)]
     #[case::not_in_the_chart(ChartImage::Absent, ServerSide, &["OP"], Four, Plain, Keeps)]
     fn prediction_matches_what_helm_was_seen_to_do(
         #[case] chart: ChartImage,
         #[case] method: ApplyMethod,
         #[case] owners: &[&str],
-        #[case] major: Major,
-        #[case] renderer: Renderer,
+        #[case] version: HelmVersion,
+        #[case] renderer: PostRenderer,
         #[case] expected: Outcome,
     ) {
         let owners: Vec<Identity> = owners.iter().map(|name| owner(name)).collect();
         let inputs = UpgradeInputs { chart: Ok(chart), method: Some(method), ..inputs(&owners) };
-        assert_eq!(predict(&inputs, major, renderer), expected);
+        assert_eq!(predict(&inputs, version, renderer), expected);
     }
 
     fn inputs(owners: &[Identity]) -> UpgradeInputs<'_> {

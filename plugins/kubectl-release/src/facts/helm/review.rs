@@ -1,13 +1,12 @@
 //! Runs the checks that `belay` makes during an install on the record of an installed Helm release.
 
 use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
-use belay_engine::annotations::LiveContainer;
 use belay_render_rules::{
     chart::{Chart, Workload},
     review::Hint,
 };
 
-use super::{Record, Source, chart};
+use super::{chart, record::Record, source::Source};
 use crate::facts::live::Live;
 
 /// Returns the record's workloads and upgrade hooks. A workload that is in `live` gets its settings
@@ -20,15 +19,18 @@ pub fn workloads(record: &Record, live: &[&Live], prefix: &AnnotationPrefix) -> 
         .collect();
 
     for workload in &mut workloads {
-        let is_same = |live: &&&Live| live.kind == workload.kind && live.name == workload.name;
-        if let Some(live) = live.iter().find(is_same) {
+        if let Some(live) = live.iter().find(|live| is_same_workload(workload, live)) {
             add_live_state(workload, live, prefix);
         }
     }
 
-    let hooks = record.upgrade_hooks.iter().flat_map(|hook| chart::objects(hook).0);
+    let hooks = record.upgrade_hooks.iter().flat_map(|hook| chart::readable_objects(hook));
     workloads.extend(hooks.filter_map(|hook| Workload::of(&hook, &record.namespace, prefix)));
     workloads
+}
+
+fn is_same_workload(workload: &Workload, live: &Live) -> bool {
+    workload.kind == live.kind && workload.name == live.name
 }
 
 fn add_live_state(workload: &mut Workload, live: &Live, prefix: &AnnotationPrefix) {
@@ -42,10 +44,7 @@ fn add_live_state(workload: &mut Workload, live: &Live, prefix: &AnnotationPrefi
     // may lack the container.
     for container in &live.containers {
         if workload.containers.iter().all(|known| known.name != container.name) {
-            workload.containers.push(LiveContainer {
-                name: container.name.clone(),
-                image: container.image.clone(),
-            });
+            workload.containers.push(container.without_owners());
         }
     }
 }
@@ -59,8 +58,6 @@ pub fn skipped_hook(source: &Source, live: &Live, prefix: &AnnotationPrefix) -> 
     }
 
     let workloads = workloads(record, &[live], prefix);
-    let own = workloads
-        .iter()
-        .find(|workload| workload.kind == live.kind && workload.name == live.name)?;
-    Chart { workloads: &workloads, prefix, release: Some(&record.name) }.skipped_hook(own)
+    let workload = workloads.iter().find(|workload| is_same_workload(workload, live))?;
+    Chart { workloads: &workloads, prefix, release: Some(&record.name) }.skipped_hook(workload)
 }

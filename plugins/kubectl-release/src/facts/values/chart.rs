@@ -16,7 +16,7 @@ use super::{
 };
 use crate::facts::helm::{
     Record,
-    chart::{history, objects},
+    chart::{history, readable_objects},
 };
 
 /// The values and templates of one revision. The values may be secret and must not be printed.
@@ -38,17 +38,17 @@ pub struct Chart {
 impl Chart {
     /// Whether `key` is empty, and a template may take `other` in its place.
     pub fn falls_back(&self, key: &Key, other: &Key) -> bool {
-        key.text_in(&self.values).is_empty() && self.templates.combine(key, other)
+        key.text_in(&self.values).is_empty() && self.templates.reads_together(key, other)
     }
 
     /// Whether the release's values have this key, or a template names it.
     pub fn has(&self, key: &Key) -> bool {
-        key.value_in(&self.values).is_some() || self.templates.mention(key)
+        key.value_in(&self.values).is_some() || self.templates.mentions(key)
     }
 
     /// Whether the chart is known to use anything under this top-level key.
     pub fn knows(&self, key: &Key) -> bool {
-        key.is_global() || key.value_in(&self.defaults).is_some() || self.templates.mention(key)
+        key.is_global() || key.value_in(&self.defaults).is_some() || self.templates.mentions(key)
     }
 }
 
@@ -77,7 +77,7 @@ impl ChartContainer {
 
 /// All containers of a revision, with the images from before the post-renderer.
 pub fn containers(record: &Record) -> Vec<ChartContainer> {
-    let sources = sources(&record.manifest);
+    let template_paths = template_paths(&record.manifest);
     let history = history(&record.namespace, Some(record));
 
     let mut containers = Vec::new();
@@ -86,8 +86,8 @@ pub fn containers(record: &Record) -> Vec<ChartContainer> {
         else {
             continue;
         };
-        let source = sources.get(&identity(stored.object())).copied().unwrap_or_default();
-        let (charts, template) = source.split_at(source.find("/templates/").unwrap_or(0));
+        let path = template_paths.get(&object_key(stored.object())).copied().unwrap_or_default();
+        let (charts, template) = path.split_at(path.find("/templates/").unwrap_or(0));
         let label = &stored.object()["metadata"]["labels"]["app.kubernetes.io/version"];
 
         containers.extend(workload.containers.into_iter().map(|container| ChartContainer {
@@ -109,18 +109,21 @@ pub fn subcharts<'c>(containers: impl Iterator<Item = &'c ChartContainer>) -> BT
     containers.map(|container| container.subchart.clone()).collect()
 }
 
-/// The template of each object, such as `shop/charts/api/templates/web.yaml`.
-fn sources(manifest: &str) -> BTreeMap<String, &str> {
-    let mut sources = BTreeMap::new();
+/// Returns the template of each object, such as `shop/charts/api/templates/web.yaml`, by the
+/// object's [`object_key`].
+fn template_paths(manifest: &str) -> BTreeMap<String, &str> {
+    let mut paths = BTreeMap::new();
     for document in manifest.split("\n---") {
-        if let Some(source) = document.lines().find_map(|line| line.strip_prefix("# Source: ")) {
-            sources.extend(objects(document).0.iter().map(|object| (identity(object), source)));
+        if let Some(path) = document.lines().find_map(|line| line.strip_prefix("# Source: ")) {
+            paths
+                .extend(readable_objects(document).iter().map(|object| (object_key(object), path)));
         }
     }
-    sources
+    paths
 }
 
-fn identity(object: &Value) -> String {
+/// Identifies an object within a manifest.
+fn object_key(object: &Value) -> String {
     let metadata = &object["metadata"];
     format!("{} {} {}", object["kind"], metadata["namespace"], metadata["name"])
 }
@@ -149,9 +152,8 @@ struct StoredTemplate {
 
 impl From<StoredRelease> for Chart {
     fn from(release: StoredRelease) -> Self {
-        let mapping = |values: Value| if values.is_object() { values } else { json!({}) };
-        let defaults = mapping(release.chart.values);
-        let supplied = mapping(release.config);
+        let defaults = mapping_or_empty(release.chart.values);
+        let supplied = mapping_or_empty(release.config);
         let mut values = defaults.clone();
         merge(&mut values, &supplied);
 
@@ -168,4 +170,8 @@ impl From<StoredRelease> for Chart {
             templates: Templates::new(files.collect()),
         }
     }
+}
+
+fn mapping_or_empty(values: Value) -> Value {
+    if values.is_object() { values } else { json!({}) }
 }

@@ -1,12 +1,19 @@
 //! Settles which keys belong to each container, from the candidates and from `--key`.
+//!
+//! The search may find several keys for one image, such as `web.image.tag` and `worker.image.tag`
+//! if both hold the same tag. They are written only if it does not matter which one is right.
+//! Otherwise the user must name the key.
 
-use std::{collections::BTreeSet, str::FromStr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    str::FromStr,
+};
 
 use belay_api::shell::quote;
 
 use super::{
     chart::subcharts,
-    installation::{Image, Installation},
+    installation::{ContainerImage, Installation},
     key::{InvalidKey, Key},
     search::{Candidates, Certainty, Search},
     slot::Slot,
@@ -31,21 +38,22 @@ impl FromStr for NamedKey {
     }
 }
 
-/// The option that names a key for a target, ready to be pasted.
-pub(super) fn option(target: &str, key: &Key) -> String {
+/// Returns the option `--key` for a target, ready to be pasted.
+pub(super) fn key_option(target: &str, key: &Key) -> String {
     format!("--key {}", quote(&format!("{target}={key}")))
 }
 
 /// A container with its keys.
-pub(super) struct Choice<'a> {
-    pub image: &'a Image,
+pub(super) struct ChosenKeys<'a> {
+    pub image: &'a ContainerImage,
     pub slots: Vec<Slot>,
+    /// Whether the slots may be written without asking the user.
     pub is_sure: bool,
 }
 
 /// A container with the keys that the search has found for it.
-struct Searched<'a> {
-    image: &'a Image,
+struct SearchResult<'a> {
+    image: &'a ContainerImage,
     search: Search<'a>,
     candidates: Candidates,
 }
@@ -56,75 +64,97 @@ struct Searched<'a> {
 /// It is unclear which target a named key is meant for.
 pub(super) fn choose<'a>(
     installation: &'a Installation,
-    named: &[NamedKey],
-) -> Result<Vec<Choice<'a>>, Error> {
+    named_keys: &[NamedKey],
+) -> Result<Vec<ChosenKeys<'a>>, Error> {
     let subcharts = subcharts(installation.images.iter().map(|image| &image.container));
-    let mut all = Vec::new();
+    let mut results = Vec::new();
     for image in &installation.images {
         let Some(repository) = image.repository() else { continue };
         let search = Search::new(&installation.chart, &image.container, repository);
-        all.push(Searched { image, candidates: search.candidates(&subcharts), search });
+        results.push(SearchResult { image, candidates: search.candidates(&subcharts), search });
     }
 
-    let mut keys_of_targets = Vec::new();
-    for named in named {
-        keys_of_targets.extend(meant(named, &all)?.into_iter().map(|target| (target, &named.key)));
-    }
-
-    let choice = |searched: &Searched<'a>| {
-        let Searched { image, search, candidates } = searched;
-        let keys = keys_of_targets.iter().filter(|(target, _)| Some(*target) == image.target());
-        let slots: Vec<_> = keys
-            .filter(|(_, key)| !searched.leaves_to_a_neighbour(key, &all))
-            .map(|(_, key)| search.named(key))
-            .collect();
-        if slots.is_empty() {
-            Choice { image, slots: candidates.slots.clone(), is_sure: searched.is_sure(&all) }
-        } else {
-            Choice { image, slots, is_sure: true }
+    let mut keys_by_target: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for named in named_keys {
+        for target in intended_targets(named, &results)? {
+            keys_by_target.entry(target).or_default().push(&named.key);
         }
-    };
-    Ok(all.iter().map(choice).collect())
+    }
+
+    let mut choices = Vec::new();
+    for result in &results {
+        let keys = result.image.target().and_then(|target| keys_by_target.get(target));
+        choices.push(result.choose(keys.map_or(&[], Vec::as_slice), &results));
+    }
+    Ok(choices)
 }
 
 /// The targets that a named key is for. Without a target, those are the ones that have it as a
 /// candidate, or else the only one that it can be for.
-fn meant<'a>(named: &NamedKey, all: &[Searched<'a>]) -> Result<BTreeSet<&'a str>, Error> {
-    let targets = |wanted: &dyn Fn(&Searched<'a>) -> bool| -> BTreeSet<&'a str> {
-        let chosen = all.iter().filter(|searched| wanted(searched));
-        chosen.filter_map(|searched| searched.image.target()).collect()
-    };
-    let every = targets(&|_| true);
-    let list = every.iter().copied().collect::<Vec<_>>().join(", ");
+fn intended_targets<'a>(
+    named: &NamedKey,
+    all: &[SearchResult<'a>],
+) -> Result<BTreeSet<&'a str>, Error> {
+    let targets = targets_of(all.iter());
+    let list = targets.iter().copied().collect::<Vec<_>>().join(", ");
 
     if let Some(target) = &named.target {
-        let target = every.get(target.as_str()).ok_or_else(|| {
+        let target = targets.get(target.as_str()).ok_or_else(|| {
             Error::usage(format!("--key names {target}, but the release's targets are {list}"))
         })?;
         return Ok([*target].into());
     }
 
-    let with_candidate = targets(&|searched| searched.has(&named.key));
+    let with_candidate = targets_of(all.iter().filter(|result| result.has_candidate(&named.key)));
     if !with_candidate.is_empty() {
         return Ok(with_candidate);
     }
-    let unsure = targets(&|searched| !searched.is_sure(all));
-    [unsure, every].into_iter().find(|targets| targets.len() == 1).ok_or_else(|| {
-        Error::usage(format!("--key {} could be meant for any of {list}", named.key))
-            .hint(format!("name the target too: {}", option("TARGET", &named.key)))
-    })
+
+    let unsure = targets_of(all.iter().filter(|result| !result.is_sure(all)));
+    if unsure.len() == 1 {
+        return Ok(unsure);
+    }
+    if targets.len() == 1 {
+        return Ok(targets);
+    }
+
+    let error = Error::usage(format!("--key {} could be meant for any of {list}", named.key));
+    Err(error.hint(format!("name the target too: {}", key_option("TARGET", &named.key))))
 }
 
-impl Searched<'_> {
-    fn has(&self, key: &Key) -> bool {
+fn targets_of<'r, 'a: 'r>(
+    results: impl Iterator<Item = &'r SearchResult<'a>>,
+) -> BTreeSet<&'a str> {
+    results.filter_map(|result| result.image.target()).collect()
+}
+
+impl<'a> SearchResult<'a> {
+    /// Prefers the keys that the user has named for the target to the candidates.
+    fn choose(&self, named_keys: &[&Key], all: &[Self]) -> ChosenKeys<'a> {
+        let image = self.image;
+        let slots: Vec<_> = named_keys
+            .iter()
+            .filter(|key| !self.belongs_to_another_image(key, all))
+            .map(|key| self.search.slot_with_assumed_affixes(key))
+            .collect();
+
+        if slots.is_empty() {
+            ChosenKeys { image, slots: self.candidates.slots.clone(), is_sure: self.is_sure(all) }
+        } else {
+            ChosenKeys { image, slots, is_sure: true }
+        }
+    }
+
+    fn has_candidate(&self, key: &Key) -> bool {
         self.candidates.slots.iter().any(|slot| slot.key == *key)
     }
 
     /// Whether a named key belongs to another image of the same target. It then does not apply to
     /// this image.
-    fn leaves_to_a_neighbour(&self, key: &Key, all: &[Self]) -> bool {
+    fn belongs_to_another_image(&self, key: &Key, all: &[Self]) -> bool {
         let mut neighbours = all.iter().filter(|other| other.image.target() == self.image.target());
-        !self.search.is_own(key) && neighbours.any(|other| other.search.is_own(key))
+        !self.search.has_same_repository(key)
+            && neighbours.any(|other| other.search.has_same_repository(key))
     }
 
     /// Whether the candidates can be written without asking the user. With several candidates, it
@@ -139,9 +169,11 @@ impl Searched<'_> {
             return true;
         }
 
-        let users: Vec<_> =
-            all.iter().filter(|other| slots.iter().any(|slot| other.has(&slot.key))).collect();
-        let are_in_use = *certainty == Certainty::Read || users.len() >= slots.len();
+        let users: Vec<_> = all
+            .iter()
+            .filter(|other| slots.iter().any(|slot| other.has_candidate(&slot.key)))
+            .collect();
+        let are_in_use = *certainty == Certainty::ReadByTemplate || users.len() >= slots.len();
         are_in_use && users.iter().all(|other| other.image.version() == self.image.version())
     }
 }

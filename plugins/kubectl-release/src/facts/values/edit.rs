@@ -1,18 +1,20 @@
 //! Puts the settings into the user's files, and checks that nothing else has changed.
+//!
+//! A YAML anchor can tie several keys together, so that an edit of one also changes the others.
 
 use serde_json::{Value, json};
 
 use super::{
     chart::Chart,
-    choice::option,
+    choice::key_option,
     file::ValuesFile,
     key::{Key, merge},
-    wanted::WantedValue,
+    slot::WantedValue,
 };
 use crate::Error;
 
 /// What the files set together. Later files win.
-pub(super) fn together(files: &[ValuesFile]) -> Value {
+pub(super) fn merged_values(files: &[ValuesFile]) -> Value {
     let mut values = json!({});
     for file in files {
         merge(&mut values, &file.values);
@@ -21,9 +23,9 @@ pub(super) fn together(files: &[ValuesFile]) -> Value {
 }
 
 /// What the chart would see if Helm got just these files.
-pub(super) fn effective(chart: &Chart, files: &[ValuesFile]) -> Value {
+pub(super) fn effective_values(chart: &Chart, files: &[ValuesFile]) -> Value {
     let mut values = chart.defaults.clone();
-    merge(&mut values, &together(files));
+    merge(&mut values, &merged_values(files));
     values
 }
 
@@ -46,23 +48,24 @@ pub(super) fn apply(
             .hint(format!("set it to \"{}\" by hand", wanted.setting.value))
     })?;
 
-    let is_intended = |changed: &Key| {
-        let mut settings = all.iter().map(|other| &other.setting);
-        settings.any(|other| other.key == *changed && other.value == wanted.setting.value)
-    };
     let unintended: Vec<_> = changed
         .iter()
-        .filter(|changed| !is_intended(changed) && !only_holds_anchors(chart, changed, all))
+        .filter(|key| !is_wanted(key, &wanted.setting.value, all))
+        .filter(|key| !only_holds_anchors(chart, key, all))
         .collect();
     if !unintended.is_empty() {
-        return Err(shared(&attempt, wanted, &unintended));
+        return Err(shared_anchor_error(&attempt, wanted, &unintended));
     }
 
-    if key.text_in(&effective(chart, files)) != wanted.setting.value {
+    if key.text_in(&effective_values(chart, files)) != wanted.setting.value {
         return Err(Error::other(format!("{attempt}: Helm would still not see the new value"))
             .hint("look for a later file or document that replaces one of the key's parents"));
     }
     Ok(())
+}
+
+fn is_wanted(key: &Key, value: &str, all: &[WantedValue]) -> bool {
+    all.iter().any(|wanted| wanted.setting.key == *key && wanted.setting.value == value)
 }
 
 /// Whether the key is under a top-level key such as `x-defaults`, which the chart never reads.
@@ -71,10 +74,10 @@ fn only_holds_anchors(chart: &Chart, key: &Key, all: &[WantedValue]) -> bool {
     !chart.knows(&top) && !all.iter().any(|wanted| wanted.setting.key.is_within(&top))
 }
 
-fn shared(attempt: &str, wanted: &WantedValue, others: &[&Key]) -> Error {
+fn shared_anchor_error(attempt: &str, wanted: &WantedValue, others: &[&Key]) -> Error {
     let names: Vec<_> = others.iter().map(ToString::to_string).collect();
     let keys = [&wanted.setting.key].into_iter().chain(others.iter().copied());
-    let options: Vec<_> = keys.map(|key| option(&wanted.target, key)).collect();
+    let options: Vec<_> = keys.map(|key| key_option(&wanted.target, key)).collect();
     Error::other(format!("{attempt}: that would also change {}", names.join(", ")))
         .cause("keys that share an anchor can only change together")
         .hint(format!("if they all mean this version, add {}", options.join(" ")))

@@ -45,13 +45,15 @@ pub enum ValuesError {
 impl ValuesFile {
     pub fn parse(name: &str, bytes: &[u8]) -> Result<Self, ValuesError> {
         let (encoding, text) = match bytes {
-            [0xff, 0xfe, rest @ ..] => (Encoding::Utf16Little, utf16(rest, u16::from_le_bytes)),
-            [0xfe, 0xff, rest @ ..] => (Encoding::Utf16Big, utf16(rest, u16::from_be_bytes)),
-            [0xef, 0xbb, 0xbf, rest @ ..] => (Encoding::MarkedUtf8, utf8(rest)),
-            _ => (Encoding::Utf8, utf8(bytes)),
+            [0xff, 0xfe, rest @ ..] => {
+                (Encoding::Utf16Little, decode_utf16(rest, u16::from_le_bytes))
+            }
+            [0xfe, 0xff, rest @ ..] => (Encoding::Utf16Big, decode_utf16(rest, u16::from_be_bytes)),
+            [0xef, 0xbb, 0xbf, rest @ ..] => (Encoding::MarkedUtf8, decode_utf8(rest)),
+            _ => (Encoding::Utf8, decode_utf8(bytes)),
         };
         let text = text.filter(|text| !text.contains('\0')).ok_or(FileError::Encoding)?;
-        Ok(Self { name: name.to_owned(), encoding, values: values(&text)?, text })
+        Ok(Self { name: name.to_owned(), encoding, values: parse_values(&text)?, text })
     }
 
     /// The file in the encoding that it came in.
@@ -74,13 +76,14 @@ impl ValuesFile {
     /// several if an anchor ties them together.
     pub fn set(&mut self, setting: &Setting) -> Result<Vec<Key>, ValuesError> {
         let text = set(&self.text, setting.key.path(), &setting.value)?;
-        let edited = values(&text).map_err(|_| SetError::Invalid)?;
+        let edited = parse_values(&text).map_err(|_| SetError::Invalid)?;
 
         let root = Key::default();
         let mut changed = root.leaves(&edited);
-        // An empty parent has become a mapping, and its new keys stand for it.
-        let kept = root.leaves(&self.values).into_iter();
-        changed.extend(kept.filter(|key| key.value_in(&edited).is_none()));
+        // An old key counts only if it is gone. If an empty parent has become a mapping, the new
+        // keys below it are the change.
+        let old_keys = root.leaves(&self.values).into_iter();
+        changed.extend(old_keys.filter(|key| key.value_in(&edited).is_none()));
         changed.retain(|key| key.value_in(&self.values) != key.value_in(&edited));
 
         self.text = text;
@@ -89,16 +92,16 @@ impl ValuesFile {
     }
 }
 
-fn utf8(bytes: &[u8]) -> Option<String> {
+fn decode_utf8(bytes: &[u8]) -> Option<String> {
     String::from_utf8(bytes.to_vec()).ok()
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
+fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
     let (pairs, []) = bytes.as_chunks() else { return None };
     char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
 }
 
-fn values(text: &str) -> Result<Value, ValuesError> {
+fn parse_values(text: &str) -> Result<Value, ValuesError> {
     let mut documents = file::documents(text)?;
     documents.retain(|document| !document.is_null());
     if documents.len() > 1 {

@@ -15,7 +15,7 @@ use crate::facts::live::short;
 
 /// The healthy version of one container.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Version {
+pub(super) struct HealthyVersion {
     pub image: ImageRef,
     /// Whether the tag, such as `main`, stays the same from one version to the next.
     pub is_fixed_tag: bool,
@@ -32,16 +32,15 @@ pub(super) enum Unhealthy {
     NoImage(String),
 }
 
+/// Returns the Release whose images may go into Git.
 pub(super) fn release<'r>(
     status: &TargetStatus,
     releases: impl Iterator<Item = &'r Release>,
 ) -> Result<&'r Release, Unhealthy> {
     let is_active = |release: &Release| status.active.as_deref() == Some(history::name(release));
-    let is_blocked =
-        |release: &Release| status.blocked.iter().any(|block| block.from == history::tag(release));
 
     let proven = releases.filter(|release| history::is_proven(release));
-    let allowed = proven.filter(|release| is_active(release) || !is_blocked(release));
+    let allowed = proven.filter(|release| is_active(release) || !is_blocked(release, status));
     let latest = allowed.max_by_key(|release| {
         let run = history::last_activation(release);
         let ended = run.and_then(|run| Some(run.end_time.as_ref()?.0));
@@ -59,17 +58,24 @@ pub(super) fn release<'r>(
     Ok(latest)
 }
 
+fn is_blocked(release: &Release, status: &TargetStatus) -> bool {
+    status.blocked.iter().any(|block| block.from == history::tag(release))
+}
+
 /// The image as Belay applied it. A webhook may have changed it afterwards, and would do so again.
-pub(super) fn version(release: &Release, container: &ContainerName) -> Result<Version, Unhealthy> {
+pub(super) fn version(
+    release: &Release,
+    container: &ContainerName,
+) -> Result<HealthyVersion, Unhealthy> {
     let name = container.to_string();
     let recorded = history::images(release).iter().find(|image| image.container == name);
     let image = recorded.and_then(|image| image.asked.parse().ok());
     let image = image.ok_or_else(|| Unhealthy::NoImage(history::name(release).to_owned()))?;
-    Ok(Version { image, is_fixed_tag: history::version(release).is_digest() })
+    Ok(HealthyVersion { image, is_fixed_tag: history::version(release).is_digest() })
 }
 
 /// Whether a container's live image is that of the Release.
-pub(super) fn runs(release: &Release, live_image: &str) -> bool {
+pub(super) fn has_image(release: &Release, live_image: &str) -> bool {
     let mut images = history::images(release).iter();
     images.any(|image| image.asked == live_image || image.stored.as_deref() == Some(live_image))
 }

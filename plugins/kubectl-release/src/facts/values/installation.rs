@@ -8,7 +8,7 @@ use belay_engine::{
 
 use super::{
     chart::{Chart, ChartContainer},
-    healthy::{self, Unhealthy, Version},
+    healthy::{self, HealthyVersion, Unhealthy},
 };
 use crate::{
     Error,
@@ -25,32 +25,33 @@ use crate::{
 pub struct Installation {
     pub(super) name: String,
     pub(super) chart: Chart,
-    pub(super) images: Vec<Image>,
+    pub(super) images: Vec<ContainerImage>,
     pub(super) notes: Vec<String>,
 }
 
-/// A container of the release.
+/// The image of one container of the release.
 #[derive(Debug)]
-pub(super) struct Image {
+pub(super) struct ContainerImage {
     pub(super) container: ChartContainer,
     /// `None` if Belay does not update it.
-    pub(super) followed: Option<Followed>,
+    pub(super) followed: Option<FollowedImage>,
 }
 
+/// What Belay knows about an image that it updates.
 #[derive(Debug)]
-pub(super) struct Followed {
+pub(super) struct FollowedImage {
     pub(super) target: String,
     /// The repository of the live image.
     pub(super) repository: Option<Repository>,
-    pub(super) version: Result<Version, Unhealthy>,
+    pub(super) version: Result<HealthyVersion, Unhealthy>,
 }
 
-impl Image {
+impl ContainerImage {
     pub(super) fn target(&self) -> Option<&str> {
         Some(&self.followed.as_ref()?.target)
     }
 
-    pub(super) fn version(&self) -> Option<&Version> {
+    pub(super) fn version(&self) -> Option<&HealthyVersion> {
         self.followed.as_ref()?.version.as_ref().ok()
     }
 
@@ -72,13 +73,14 @@ impl Installation {
         targets: &[Snapshot],
         prefix: Option<&AnnotationPrefix>,
     ) -> Result<Self, Error> {
-        let images = containers.into_iter().map(|container| Image { container, followed: None });
+        let images =
+            containers.into_iter().map(|container| ContainerImage { container, followed: None });
         let name = record.name.clone();
         let mut installation = Self { name, chart, images: images.collect(), notes: Vec::new() };
 
         let source = Source::Release(Box::new(record));
         for snapshot in targets {
-            installation.add(snapshot, &source, &snapshot.prefix(prefix))?;
+            installation.add_target(snapshot, &source, &snapshot.prefix(prefix))?;
         }
         if installation.images.iter().all(|image| image.followed.is_none()) {
             let name = &installation.name;
@@ -90,7 +92,7 @@ impl Installation {
         Ok(installation)
     }
 
-    fn add(
+    fn add_target(
         &mut self,
         snapshot: &Snapshot,
         source: &Source,
@@ -119,9 +121,11 @@ impl Installation {
         let live = Live::of(workload, prefix);
         let release = healthy::release(status, snapshot.releases.values());
         for running in live.followed(&status.containers, prefix) {
-            let in_chart = self.images.iter_mut().find(|Image { container, .. }| {
-                (&container.namespace, &container.kind) == (&snapshot.namespace, &live.kind)
-                    && (&container.workload, &container.name) == (&live.name, &running.name)
+            let in_chart = self.images.iter_mut().find(|ContainerImage { container, .. }| {
+                container.namespace == snapshot.namespace
+                    && container.kind == live.kind
+                    && container.workload == live.name
+                    && container.name == running.name
             });
             // A container that a webhook has added is none of the chart's.
             let Some(image) = in_chart else { continue };
@@ -129,7 +133,7 @@ impl Installation {
             let declared = Declared::of(source, &live, running, prefix);
             let live_image = running.image.parse::<ImageRef>().ok();
             image.container.rendered = declared.and_then(|chart| chart.image.ok()?.parse().ok());
-            image.followed = Some(Followed {
+            image.followed = Some(FollowedImage {
                 target: target.clone(),
                 repository: live_image.map(|image| image.repository().clone()),
                 version: release
@@ -138,7 +142,7 @@ impl Installation {
             });
 
             if let Ok(release) = &release
-                && !healthy::runs(release, &running.image)
+                && !healthy::has_image(release, &running.image)
             {
                 self.notes.push(format!(
                     "{target} is at {}, which is not known to be healthy, so the values get {}",

@@ -8,6 +8,7 @@ use serde_json::Value;
 /// Helm prints a number from this size on with an exponent.
 const EXPONENT_FROM: f64 = 1e6;
 
+/// The path of a value. The default is the root of all values.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key(FieldPath);
 
@@ -56,8 +57,9 @@ impl Key {
 
     /// The outermost list that the key is in.
     pub fn list(&self) -> Option<Self> {
-        let mut elements = self.0.elements().iter();
-        Some(self.first(elements.position(|element| matches!(element, Element::Index(_)))?))
+        let elements = self.0.elements();
+        let index = elements.iter().position(|element| matches!(element, Element::Index(_)))?;
+        Some(self.first(index))
     }
 
     /// Whether it is `other`, or lies below it.

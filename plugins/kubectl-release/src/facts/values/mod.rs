@@ -20,9 +20,13 @@ mod templates;
 mod wanted;
 
 pub use self::{choice::NamedKey, file::ValuesFile, installation::Installation};
-use self::{slot::Setting, wanted::WantedValue};
+use self::{
+    slot::{Setting, WantedValue},
+    wanted::WantedValues,
+};
 use crate::Error;
 
+/// The result of editing values files in memory.
 #[derive(Debug)]
 pub struct ValuesPlan {
     /// The files after the edit, in their order.
@@ -37,17 +41,19 @@ pub struct ValuesPlan {
 
 impl Installation {
     /// Edits the files that Helm gets, given in Helm's order.
-    pub fn update(&self, files: &[ValuesFile], named: &[NamedKey]) -> Result<ValuesPlan, Error> {
-        let mut plan = self.empty_plan(files.to_vec());
-        let all = self.wanted(named, &mut plan)?;
+    pub fn update(
+        &self,
+        files: &[ValuesFile],
+        named_keys: &[NamedKey],
+    ) -> Result<ValuesPlan, Error> {
+        let (mut plan, all) = self.start_plan(files.to_vec(), named_keys)?;
 
-        let before = edit::effective(&self.chart, files);
+        let before = edit::effective_values(&self.chart, files);
         for wanted in &all {
             let Setting { key, value } = &wanted.setting;
             let text = key.text_in(&before);
-            if text == *value
-                || (text == key.text_in(&self.chart.values) && self.stays(wanted, &all))
-            {
+            let is_as_in_release = text == key.text_in(&self.chart.values);
+            if text == *value || (is_as_in_release && self.keeps_rendering(wanted, &all)) {
                 continue;
             }
 
@@ -65,22 +71,21 @@ impl Installation {
     }
 
     /// Makes a file that has nothing but the versions.
-    pub fn new_file(&self, named: &[NamedKey]) -> Result<ValuesPlan, Error> {
+    pub fn new_file(&self, named_keys: &[NamedKey]) -> Result<ValuesPlan, Error> {
         let heading = format!(
             "# The versions of the Helm release {}. Give Helm this file last.\n",
             self.name
         );
-        let file = ValuesFile::parse("a new file", heading.as_bytes());
-        let mut plan = self.empty_plan(vec![file.map_err(|why| Error::other(why.to_string()))?]);
+        let file = ValuesFile::parse("a new file", heading.as_bytes())
+            .map_err(|why| Error::other(why.to_string()))?;
+        let (mut plan, all) = self.start_plan(vec![file], named_keys)?;
 
-        let all = self.wanted(named, &mut plan)?;
         for wanted in &all {
             let Setting { key, value } = &wanted.setting;
             if let Some(list) = key.list() {
-                return Err(Error::other(format!(
-                    "set {key} in a new file: Helm does not merge lists"
-                ))
-                .hint(format!("name the file that has {list} with -f")));
+                let error =
+                    Error::other(format!("set {key} in a new file: Helm does not merge lists"));
+                return Err(error.hint(format!("name the file that has {list} with -f")));
             }
             if !value.is_empty() || !key.text_in(&self.chart.values).is_empty() {
                 edit::apply(&self.chart, &mut plan.files, wanted, &all)?;
@@ -91,15 +96,21 @@ impl Installation {
 
     /// Whether the release's own value goes on rendering the version. An empty tag does so until
     /// the key that it falls back to changes.
-    fn stays(&self, wanted: &WantedValue, all: &[WantedValue]) -> bool {
+    fn keeps_rendering(&self, wanted: &WantedValue, all: &[WantedValue]) -> bool {
         let mut changing = all.iter().filter(|other| !other.is_rendered);
         wanted.is_rendered
             && !changing.any(|other| self.chart.falls_back(&wanted.setting.key, &other.setting.key))
     }
 
-    fn empty_plan(&self, files: Vec<ValuesFile>) -> ValuesPlan {
-        let notes = self.notes.iter().map(|note| format!("note: {note}")).collect();
-        ValuesPlan { files, changes: Vec::new(), notes, is_complete: true }
+    /// Returns a plan in which no file is edited yet, and the values that the files must get.
+    fn start_plan(
+        &self,
+        files: Vec<ValuesFile>,
+        named_keys: &[NamedKey],
+    ) -> Result<(ValuesPlan, Vec<WantedValue>), Error> {
+        let WantedValues { values, notes, is_complete } =
+            WantedValues::collect(self, named_keys, &edit::merged_values(&files))?;
+        Ok((ValuesPlan { files, changes: Vec::new(), notes, is_complete }, values))
     }
 }
 

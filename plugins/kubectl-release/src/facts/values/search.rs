@@ -12,7 +12,7 @@ use belay_engine::image::{ImageRef, Repository};
 use super::{
     chart::{Chart, ChartContainer},
     key::Key,
-    slot::{Affixes, DigestKey, DigestPlace, Form, Slot, names_repository},
+    slot::{Affixes, DigestKey, DigestLocation, Slot, ValueForm, names_repository},
     templates::ImageLines,
 };
 
@@ -28,9 +28,9 @@ pub(super) struct Candidates {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Certainty {
     /// The template is known to read all of these keys, and one of them set the image.
-    Read,
+    ReadByTemplate,
     /// The values show that one of these keys set the image.
-    Found,
+    ShownByValues,
     /// These keys only look as if they could have set the image.
     Guessed,
 }
@@ -38,19 +38,22 @@ pub(super) enum Certainty {
 /// Whose image a key belongs to, according to the repository in it or beside it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum KeyOwner {
-    /// The key that names the repository.
+    /// The image that is searched for. Holds the key that names its repository.
     This(Key),
+    /// An image of another repository.
     Another,
+    /// No repository is named.
     Unnamed,
 }
 
+/// The search for the key of one container.
 pub(super) struct Search<'a> {
     chart: &'a Chart,
     container: &'a ChartContainer,
     repository: &'a Repository,
     lines: ImageLines<'a>,
     /// The keys that the container's template reads for images, if that is plain to see.
-    read: Option<BTreeSet<Key>>,
+    template_keys: Option<BTreeSet<Key>>,
 }
 
 impl<'a> Search<'a> {
@@ -61,62 +64,71 @@ impl<'a> Search<'a> {
     ) -> Self {
         let template = if container.is_in_subchart() { "" } else { &container.template };
         let lines = chart.templates.image_lines(template);
-        Self { chart, container, repository, read: lines.keys(), lines }
+        Self { chart, container, repository, template_keys: lines.keys(), lines }
     }
 
     /// `subcharts` are the keys of all subcharts of the release.
     pub(super) fn candidates(&self, subcharts: &BTreeSet<Key>) -> Candidates {
         let mut possible = self.keys_in_reach(subcharts);
         possible.retain(|key| self.may_be_version(key));
-        let read: Vec<_> = possible.iter().filter(|key| self.may_be_read(key)).collect();
+        let readable: Vec<_> = possible.iter().filter(|key| self.may_be_read(key)).collect();
+        let is_template_clear = self.template_keys.is_some();
 
-        let holding: Vec<_> = read.iter().copied().filter(|key| self.holds_version(key)).collect();
-        let empty: Vec<_> = read.iter().copied().filter(|key| self.is_empty_tag(key)).collect();
-        let (own_empty, other_empty): (Vec<_>, Vec<_>) =
-            empty.into_iter().partition(|key| self.is_own(key));
+        let holding: Vec<_> =
+            readable.iter().copied().filter(|key| self.holds_version(key)).collect();
+        let (empty_with_repository, other_empty): (Vec<_>, Vec<_>) = readable
+            .into_iter()
+            .filter(|key| self.is_empty_tag(key))
+            .partition(|key| self.has_same_repository(key));
 
         // A key that holds the rendered tag but is not beside the repository may do so by
         // coincidence.
-        let has_doubtful = self.read.is_none() && holding.iter().any(|key| !self.is_own(key));
-        if has_doubtful {
-            let is_alone = holding.len() == 1 && (own_empty.is_empty() || holding[0].is_global());
-            let is_sure = is_alone && self.container.rendered.is_some();
-            return if is_sure {
-                self.found(&holding)
-            } else {
-                self.guessed(&[holding, own_empty].concat())
-            };
-        }
-        if !holding.is_empty() {
-            return self.found(&holding);
-        }
-        if !own_empty.is_empty() {
-            return self.found(&own_empty);
-        }
-        if self.read.is_some() && other_empty.len() == 1 && self.shows_app_version() {
-            return self.found(&other_empty);
+        if !is_template_clear && holding.iter().any(|key| !self.has_same_repository(key)) {
+            let is_alone =
+                holding.len() == 1 && (empty_with_repository.is_empty() || holding[0].is_global());
+            if is_alone && self.container.rendered.is_some() {
+                return self.accept(&holding);
+            }
+            return self.guess(&[holding, empty_with_repository].concat());
         }
 
-        let own = possible.iter().filter(|key| self.is_own(key));
-        self.guessed(&own.chain(other_empty).collect::<Vec<_>>())
+        if !holding.is_empty() {
+            return self.accept(&holding);
+        }
+        if !empty_with_repository.is_empty() {
+            return self.accept(&empty_with_repository);
+        }
+        if is_template_clear && other_empty.len() == 1 && self.shows_app_version() {
+            return self.accept(&other_empty);
+        }
+
+        let with_repository = possible.iter().filter(|key| self.has_same_repository(key));
+        self.guess(&with_repository.chain(other_empty).collect::<Vec<_>>())
     }
 
-    /// The slot of a key that the user has named.
-    pub(super) fn named(&self, key: &Key) -> Slot {
+    /// Returns the slot of a key. If its affixes cannot be told, it is assumed to have none.
+    pub(super) fn slot_with_assumed_affixes(&self, key: &Key) -> Slot {
         self.slot(key, self.affixes(key).unwrap_or_default())
     }
 
-    fn found(&self, keys: &[&Key]) -> Candidates {
-        let slots = keys.iter().map(|key| Some(self.slot(key, self.affixes(key)?)));
-        let certainty = if self.read.is_some() { Certainty::Read } else { Certainty::Found };
-        match slots.collect() {
-            Some(slots) => Candidates { slots, certainty },
-            None => self.guessed(keys),
+    /// Returns these keys as the candidates. They are only a guess if the affixes of one of them
+    /// cannot be told.
+    fn accept(&self, keys: &[&Key]) -> Candidates {
+        let mut slots = Vec::new();
+        for key in keys {
+            let Some(affixes) = self.affixes(key) else { return self.guess(keys) };
+            slots.push(self.slot(key, affixes));
         }
+
+        let certainty = match self.template_keys {
+            Some(_) => Certainty::ReadByTemplate,
+            None => Certainty::ShownByValues,
+        };
+        Candidates { slots, certainty }
     }
 
-    fn guessed(&self, keys: &[&Key]) -> Candidates {
-        let slots = keys.iter().map(|key| self.named(key)).collect();
+    fn guess(&self, keys: &[&Key]) -> Candidates {
+        let slots = keys.iter().map(|key| self.slot_with_assumed_affixes(key)).collect();
         Candidates { slots, certainty: Certainty::Guessed }
     }
 
@@ -124,13 +136,13 @@ impl<'a> Search<'a> {
     /// values, so a tag that only a template names counts too.
     fn keys_in_reach(&self, subcharts: &BTreeSet<Key>) -> BTreeSet<Key> {
         let values = &self.chart.values;
-        let own_chart = &self.container.subchart;
-        let mut keys = BTreeSet::from_iter(own_chart.leaves(values));
+        let subchart = &self.container.subchart;
+        let mut keys = BTreeSet::from_iter(subchart.leaves(values));
 
         keys.retain(|key| {
             // Helm copies the global values into each subchart, and the original wins.
             let is_copy = key.as_global().is_some_and(|global| global.value_in(values).is_some());
-            let mut others = subcharts.iter().filter(|other| !own_chart.is_within(other));
+            let mut others = subcharts.iter().filter(|other| !subchart.is_within(other));
             !is_copy && !others.any(|other| key.is_within(other))
         });
         keys.extend(Key::of(["global"]).leaves(values));
@@ -138,16 +150,17 @@ impl<'a> Search<'a> {
         let repositories = keys.iter().filter(|key| key.name() == "repository");
         let beside: Vec<_> = repositories.map(|key| key.parent().child("tag")).collect();
         keys.extend(beside);
-        keys.extend(self.read.iter().flatten().cloned());
+        keys.extend(self.template_keys.iter().flatten().cloned());
         keys
     }
 
     fn may_be_version(&self, key: &Key) -> bool {
-        let is_named_by_template = self.read.as_ref().is_some_and(|read| read.contains(key));
+        let is_named_by_template =
+            self.template_keys.as_ref().is_some_and(|keys| keys.contains(key));
         let name = key.name().to_lowercase();
         if self.reference(key).is_some() {
             let is_image = name.contains("image") || is_image_block(&key.parent());
-            return self.is_own(key) && (is_image || is_named_by_template);
+            return self.has_same_repository(key) && (is_image || is_named_by_template);
         }
 
         match self.owner(key) {
@@ -162,10 +175,12 @@ impl<'a> Search<'a> {
 
     /// A template can print a whole list of containers without an `image:` line of its own.
     fn may_be_read(&self, key: &Key) -> bool {
-        let Some(read) = &self.read else { return true };
-        key.list().is_some() || read.iter().any(|read| key.is_within(read))
+        let Some(template_keys) = &self.template_keys else { return true };
+        key.list().is_some() || template_keys.iter().any(|parent| key.is_within(parent))
     }
 
+    /// Whether the key holds the tag or the digest that the chart rendered. If the record does not
+    /// show what was rendered, any value counts.
     fn holds_version(&self, key: &Key) -> bool {
         let text = self.text(key);
         let Some(rendered) = &self.container.rendered else { return !text.is_empty() };
@@ -176,20 +191,25 @@ impl<'a> Search<'a> {
         if key.value_in(&self.chart.values).is_none() {
             return false;
         }
+
         let digest_key = if is_digest(key) { Some(key.clone()) } else { self.digest_key(key) };
         let digest = digest_key.map(|key| self.text(&key)).unwrap_or_default();
-        let has_digest = rendered.digest().is_some_and(|own| own.ends_with(&digest));
+        let has_digest = rendered.digest().is_some_and(|full| full.ends_with(&digest));
         (has_digest && !digest.is_empty()) || self.shown_affixes(key).is_some()
     }
 
     fn is_empty_tag(&self, key: &Key) -> bool {
         let is_declared = key.value_in(&self.chart.values).is_some()
-            || (!self.container.is_in_subchart() && self.chart.templates.mention(key));
+            || (!self.container.is_in_subchart() && self.chart.templates.mentions(key));
         is_declared && !is_digest(key) && self.text(key).is_empty()
     }
 
+    /// Whether the rendered tag contains the chart's `appVersion`, the default of an empty tag.
     fn shows_app_version(&self) -> bool {
-        self.rendered_tag().zip(self.app_version()).is_some_and(|(tag, app)| tag.contains(app))
+        match (self.rendered_tag(), self.app_version()) {
+            (Some(tag), Some(app_version)) => tag.contains(app_version),
+            _ => false,
+        }
     }
 
     /// What the template puts around the value. It is `None` if that cannot be told.
@@ -210,23 +230,26 @@ impl<'a> Search<'a> {
 
         // Nothing was added to a tag that is a bare number, or is the `appVersion` itself.
         let is_bare = !tag.starts_with('v') && !tag.contains('-');
-        (is_bare || (text.is_empty() && tag == app_version)).then(Affixes::default)
+        let is_app_version = text.is_empty() && tag == app_version;
+        if is_bare || is_app_version { Some(Affixes::default()) } else { None }
     }
 
     /// The affixes, if the key holds the tag that the chart rendered.
     fn shown_affixes(&self, key: &Key) -> Option<Affixes> {
-        Affixes::between(self.text(key).split('@').next()?, self.rendered_tag()?)
+        let text = self.text(key);
+        let without_digest = text.split('@').next()?;
+        Affixes::between(without_digest, self.rendered_tag()?)
     }
 
     fn slot(&self, key: &Key, affixes: Affixes) -> Slot {
         let text = self.text(key);
         let is_empty_image = text.is_empty() && key.name().to_lowercase().ends_with("image");
         let form = if self.reference(key).is_some() || is_empty_image {
-            Form::Reference
+            ValueForm::Reference
         } else if is_digest(key) {
-            Form::Digest(self.digest_form(key.clone()))
+            ValueForm::Digest(self.digest_form(key.clone()))
         } else {
-            Form::Tag { affixes, digest: self.digest_place(key) }
+            ValueForm::Tag { affixes, digest: self.digest_location(key) }
         };
 
         let repository = match self.owner(key) {
@@ -236,38 +259,40 @@ impl<'a> Search<'a> {
         Slot { key: key.clone(), repository, form }
     }
 
-    fn digest_place(&self, tag: &Key) -> DigestPlace {
+    fn digest_location(&self, tag: &Key) -> DigestLocation {
         if self.text(tag).contains('@') {
-            return DigestPlace::AfterTag;
+            return DigestLocation::AfterTag;
         }
         if let Some(key) = self.digest_key(tag) {
-            return DigestPlace::Key(self.digest_form(key));
+            return DigestLocation::Key(self.digest_form(key));
         }
 
-        let KeyOwner::This(repository) = self.owner(tag) else { return DigestPlace::Nowhere };
+        let KeyOwner::This(repository) = self.owner(tag) else { return DigestLocation::Nowhere };
         let is_safe = !self.container.is_in_subchart()
-            && self.chart.templates.mention(tag)
-            && self.chart.templates.use_only_with(tag, &repository);
-        if is_safe { DigestPlace::AfterTag } else { DigestPlace::Nowhere }
+            && self.chart.templates.mentions(tag)
+            && self.chart.templates.uses_only_with(tag, &repository);
+        if is_safe { DigestLocation::AfterTag } else { DigestLocation::Nowhere }
     }
 
+    /// Finds the key for a digest that goes with the key `tag`.
     fn digest_key(&self, tag: &Key) -> Option<Key> {
-        let in_values = DIGEST_NAMES.iter().find_map(|name| self.sibling(tag, name));
-        in_values.or_else(|| {
-            let mut read = self.read.iter().flatten();
-            read.find(|key| {
-                is_digest(key) && key.parent() == tag.parent() && stem(key) == stem(tag)
-            })
+        if let Some(in_values) = DIGEST_NAMES.iter().find_map(|name| self.sibling(tag, name)) {
+            return Some(in_values);
+        }
+        self.template_keys
+            .iter()
+            .flatten()
+            .find(|key| is_digest(key) && key.parent() == tag.parent() && stem(key) == stem(tag))
             .cloned()
-        })
     }
 
+    /// Works out whether a key takes its digest with or without `sha256:`.
     fn digest_form(&self, key: Key) -> DigestKey {
         let text = self.text(&key);
         let is_bare = if !text.is_empty() {
             !text.contains(':')
-        } else if self.chart.templates.mention(&key) {
-            self.chart.templates.add_algorithm(&key)
+        } else if self.chart.templates.mentions(&key) {
+            self.chart.templates.adds_algorithm(&key)
         } else {
             !key.name().to_lowercase().ends_with("digest")
         };
@@ -295,7 +320,7 @@ impl<'a> Search<'a> {
     }
 
     /// Whether the repository in the key, or beside it, is that of the container.
-    pub(super) fn is_own(&self, key: &Key) -> bool {
+    pub(super) fn has_same_repository(&self, key: &Key) -> bool {
         matches!(self.owner(key), KeyOwner::This(_))
     }
 
@@ -304,19 +329,21 @@ impl<'a> Search<'a> {
         let parent = key.parent();
         let wanted = stem(key) + ending;
         let mut names = parent.value_in(&self.chart.values)?.as_object()?.keys();
-        names.find(|name| simple(name) == wanted).map(|name| parent.child(name))
+        names.find(|name| normalize(name) == wanted).map(|name| parent.child(name))
     }
 
     /// The value, if it is a whole reference with a tag or a digest.
     fn reference(&self, key: &Key) -> Option<ImageRef> {
-        let name = simple(key.name());
+        let name = normalize(key.name());
         if is_digest(key) || name.ends_with("tag") {
             return None;
         }
+
+        // A value can itself be a template, such as `{{ .Values.registry }}/web:1.0.0`.
         let text = self.text(key);
         let literal = text.rsplit("}}").next()?.trim_start_matches('/');
         let image: ImageRef = literal.parse().ok()?;
-        (image.tag().is_some() || image.digest().is_some()).then_some(image)
+        if image.tag().is_some() || image.digest().is_some() { Some(image) } else { None }
     }
 
     fn text(&self, key: &Key) -> String {
@@ -331,27 +358,28 @@ impl<'a> Search<'a> {
         if self.container.is_in_subchart() {
             return self.container.version_label.as_deref();
         }
-        Some(self.chart.app_version.as_str()).filter(|version| !version.is_empty())
+        let version = &self.chart.app_version;
+        if version.is_empty() { None } else { Some(version) }
     }
 }
 
 /// A name without case and separators, so that `image_tag` equals `imageTag`.
-fn simple(name: &str) -> String {
+fn normalize(name: &str) -> String {
     name.to_lowercase().replace(['_', '-'], "")
 }
 
 /// What a name has before its ending, such as `image` for `imageTag`.
 fn stem(key: &Key) -> String {
-    let name = simple(key.name());
+    let name = normalize(key.name());
     let mut endings = ["tag", "version"].iter().chain(&DIGEST_NAMES);
     endings.find_map(|ending| name.strip_suffix(ending)).unwrap_or(&name).to_owned()
 }
 
 fn is_digest(key: &Key) -> bool {
-    let name = simple(key.name());
+    let name = normalize(key.name());
     DIGEST_NAMES.iter().any(|ending| name.ends_with(ending))
 }
 
 fn is_image_block(key: &Key) -> bool {
-    simple(key.name()).contains("image")
+    normalize(key.name()).contains("image")
 }

@@ -1,31 +1,35 @@
 //! The place of an image's version in the values, and how the chart wants it written there.
+//!
+//! For `acme/web:v1.2.0-alpine`, one chart takes the whole reference, another the tag, and a third
+//! only `1.2.0`, because its template adds the rest.
 
 use belay_engine::image::{ImageRef, Repository};
 use serde_json::Value;
 
-use super::{healthy::Version, key::Key};
+use super::{healthy::HealthyVersion, key::Key};
 
+/// A key that takes an image's version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Slot {
     pub key: Key,
     /// The key that names the image's repository, if one does.
     pub repository: Option<Key>,
-    pub form: Form,
+    pub form: ValueForm,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum ValueForm {
     /// `ghcr.io/acme/web:1.2.0`
     Reference,
     /// `1.2.0`
-    Tag { affixes: Affixes, digest: DigestPlace },
+    Tag { affixes: Affixes, digest: DigestLocation },
     /// The chart takes nothing but a digest.
     Digest(DigestKey),
 }
 
 /// Where a chart that takes a tag can take a digest.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum DigestPlace {
+pub(super) enum DigestLocation {
     Key(DigestKey),
     /// `1.2.0@sha256:…`
     AfterTag,
@@ -54,9 +58,18 @@ pub struct Setting {
     pub value: String,
 }
 
+/// A value that a target needs.
+#[derive(Debug)]
+pub(super) struct WantedValue {
+    pub setting: Setting,
+    pub target: String,
+    /// Whether the chart already renders the version from the value that the release has.
+    pub is_rendered: bool,
+}
+
 /// Why no value makes the chart render an image.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Misfit {
+pub(super) enum SlotError {
     #[error("{0} names another repository")]
     Repository(Key),
     #[error("the chart makes the tag from {key} as {}VALUE{}", affixes.prefix, affixes.suffix)]
@@ -88,54 +101,70 @@ impl Affixes {
 }
 
 impl Slot {
-    /// The values with which the chart renders `version`. `files` are the values in the user's
+    /// The values with which the chart renders `version`. `in_files` are the values in the user's
     /// files, and `recorded` those of the release.
     pub(super) fn settings(
         &self,
-        version: &Version,
-        files: &Value,
+        version: &HealthyVersion,
+        in_files: &Value,
         recorded: &Value,
-    ) -> Result<Vec<Setting>, Misfit> {
+    ) -> Result<Vec<Setting>, SlotError> {
         let image = &version.image;
-        let repository = self.repository_in(image.repository(), files, recorded)?;
-        let setting = |value| Setting { key: self.key.clone(), value };
-        let pinned = image.digest().map(|digest| format!("@{digest}")).unwrap_or_default();
+        let repository = self.repository_in(image.repository(), in_files, recorded)?;
 
         match &self.form {
-            Form::Reference => {
+            ValueForm::Reference => {
                 let tag = image.tag().map(|tag| format!(":{tag}")).unwrap_or_default();
-                Ok(vec![setting(format!("{repository}{tag}{pinned}"))])
+                Ok(vec![self.setting(format!("{repository}{tag}{}", digest_suffix(image)))])
             }
-            Form::Digest(digest) if image.digest().is_some() => Ok(vec![digest.setting(image)]),
-            Form::Digest(_) => Err(Misfit::NoDigest(self.key.clone())),
-            Form::Tag { affixes, digest } => {
-                let tag = image.tag().map(|tag| {
-                    let misfit =
-                        Misfit::Affixes { key: self.key.clone(), affixes: affixes.clone() };
-                    affixes.strip(tag).map(str::to_owned).ok_or(misfit)
-                });
-                match (tag.transpose()?, digest) {
-                    // Without a digest in the image this empties the key, because an old digest
-                    // would win over the new tag.
-                    (tag, DigestPlace::Key(digest)) => {
-                        Ok(tag.map(setting).into_iter().chain([digest.setting(image)]).collect())
-                    }
-                    (Some(tag), _) if self.drops_digest(version) => Ok(vec![setting(tag)]),
-                    (Some(tag), _) => Ok(vec![setting(tag + &pinned)]),
-                    (None, _) => Err(Misfit::NoTag(self.key.clone())),
-                }
+            ValueForm::Digest(digest) if image.digest().is_some() => {
+                Ok(vec![digest.setting(image)])
             }
+            ValueForm::Digest(_) => Err(SlotError::NoDigest(self.key.clone())),
+            ValueForm::Tag { affixes, digest } => self.tag_settings(version, affixes, digest),
         }
+    }
+
+    fn tag_settings(
+        &self,
+        version: &HealthyVersion,
+        affixes: &Affixes,
+        digest: &DigestLocation,
+    ) -> Result<Vec<Setting>, SlotError> {
+        let image = &version.image;
+        let Some(tag) = image.tag() else {
+            return match digest {
+                DigestLocation::Key(digest) => Ok(vec![digest.setting(image)]),
+                _ => Err(SlotError::NoTag(self.key.clone())),
+            };
+        };
+        let Some(value) = affixes.strip(tag) else {
+            return Err(SlotError::Affixes { key: self.key.clone(), affixes: affixes.clone() });
+        };
+
+        Ok(match digest {
+            // Without a digest in the image this empties the key, because an old digest would win
+            // over the new tag.
+            DigestLocation::Key(digest) => {
+                vec![self.setting(value.to_owned()), digest.setting(image)]
+            }
+            _ if self.drops_digest(version) => vec![self.setting(value.to_owned())],
+            _ => vec![self.setting(format!("{value}{}", digest_suffix(image)))],
+        })
+    }
+
+    fn setting(&self, value: String) -> Setting {
+        Setting { key: self.key.clone(), value }
     }
 
     /// Whether the image has a digest that is not written. A fixed tag such as `main` says nothing
     /// without its digest, so it gets one unless the template appends a suffix to the value.
-    pub(super) fn drops_digest(&self, version: &Version) -> bool {
-        let Form::Tag { affixes, digest } = &self.form else { return false };
+    pub(super) fn drops_digest(&self, version: &HealthyVersion) -> bool {
+        let ValueForm::Tag { affixes, digest } = &self.form else { return false };
         let has_no_place = match digest {
-            DigestPlace::Key(_) => false,
-            DigestPlace::AfterTag => !affixes.suffix.is_empty(),
-            DigestPlace::Nowhere => !affixes.suffix.is_empty() || !version.is_fixed_tag,
+            DigestLocation::Key(_) => false,
+            DigestLocation::AfterTag => !affixes.suffix.is_empty(),
+            DigestLocation::Nowhere => !affixes.suffix.is_empty() || !version.is_fixed_tag,
         };
         has_no_place && version.image.digest().is_some()
     }
@@ -145,17 +174,17 @@ impl Slot {
     fn repository_in(
         &self,
         running: &Repository,
-        files: &Value,
+        in_files: &Value,
         recorded: &Value,
-    ) -> Result<String, Misfit> {
+    ) -> Result<String, SlotError> {
         let Some(key) = &self.repository else { return Ok(running.spelled().to_owned()) };
-        let mut text = key.text_in(files);
+        let mut text = key.text_in(in_files);
         if text.is_empty() {
             text = key.text_in(recorded);
         }
 
         if !names_repository(&text, running) {
-            return Err(Misfit::Repository(key.clone()));
+            return Err(SlotError::Repository(key.clone()));
         }
         Ok(without_version(&text).to_owned())
     }
@@ -169,8 +198,14 @@ impl DigestKey {
     }
 }
 
+/// Returns `@sha256:…`, or nothing if the image has no digest.
+fn digest_suffix(image: &ImageRef) -> String {
+    image.digest().map(|digest| format!("@{digest}")).unwrap_or_default()
+}
+
 /// Whether a value names the repository or its end. The registry often has a key of its own.
 pub(super) fn names_repository(value: &str, repository: &Repository) -> bool {
+    // A value can itself be a template, such as `{{ .Values.registry }}/web`.
     let literal = without_version(value).rsplit("}}").next().unwrap_or_default();
     let literal = literal.trim_start_matches('/');
     repository.spelled().ends_with(&format!("/{literal}"))

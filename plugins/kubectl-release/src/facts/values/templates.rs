@@ -15,7 +15,7 @@ pub struct Templates {
     /// By their paths in the chart.
     files: BTreeMap<String, String>,
     /// The texts of `define`, by name.
-    named: BTreeMap<String, String>,
+    definitions: BTreeMap<String, String>,
 }
 
 /// The `image:` lines of a template, and the lines of the named templates that those call.
@@ -26,7 +26,7 @@ pub struct ImageLines<'t> {
     is_partial: bool,
 }
 
-/// What stands between `{{` and `}}`, with the text before it on its line.
+/// The code between `{{` and `}}`, with the text before it on its line.
 struct TemplateAction<'t> {
     before: &'t str,
     code: &'t str,
@@ -35,58 +35,66 @@ struct TemplateAction<'t> {
 impl Templates {
     pub fn new(mut files: BTreeMap<String, String>) -> Self {
         files.remove("templates/NOTES.txt");
-        let definitions = files.values().flat_map(|text| text.split("define \"").skip(1));
-        let named = definitions.filter_map(|definition| {
-            let (name, rest) = definition.split_once('"')?;
-            Some((name.to_owned(), rest.split_once("}}")?.1.to_owned()))
-        });
-        let named = named.collect();
-        Self { files, named }
+
+        let mut definitions = BTreeMap::new();
+        for definition in files.values().flat_map(|text| text.split("define \"").skip(1)) {
+            if let Some((name, rest)) = definition.split_once('"')
+                && let Some((_, body)) = rest.split_once("}}")
+            {
+                definitions.insert(name.to_owned(), body.to_owned());
+            }
+        }
+        Self { files, definitions }
+    }
+
+    fn lines(&self) -> impl Iterator<Item = &str> {
+        self.files.values().flat_map(|text| text.lines())
     }
 
     /// Whether any template names the key, or a key below it.
-    pub fn mention(&self, key: &Key) -> bool {
+    pub fn mentions(&self, key: &Key) -> bool {
         let mut named = self.files.values().flat_map(|text| words(text)).filter_map(key_of);
         named.any(|named| named.is_within(key))
     }
 
     /// Whether a template writes `sha256:` itself, directly before this value.
-    pub fn add_algorithm(&self, key: &Key) -> bool {
-        let lines = self.files.values().flat_map(|text| text.lines());
-        lines.flat_map(actions).any(|action| action.before.ends_with("sha256:") && action.has(key))
+    pub fn adds_algorithm(&self, key: &Key) -> bool {
+        self.lines()
+            .flat_map(actions)
+            .any(|action| action.before.ends_with("sha256:") && action.reads(key))
     }
 
     /// Whether one action reads both keys, as when one is the default for the other.
-    pub fn combine(&self, key: &Key, other: &Key) -> bool {
-        let lines = self.files.values().flat_map(|text| text.lines());
-        lines.flat_map(actions).any(|action| action.has(key) && action.has(other))
+    pub fn reads_together(&self, key: &Key, other: &Key) -> bool {
+        self.lines().flat_map(actions).any(|action| action.reads(key) && action.reads(other))
     }
 
     /// Whether a tag goes only into images of this repository. A digest after it would break a
     /// label, or the image of another repository.
-    pub fn use_only_with(&self, tag: &Key, repository: &Key) -> bool {
+    pub fn uses_only_with(&self, tag: &Key, repository: &Key) -> bool {
         let in_images: BTreeSet<_> =
             self.files.keys().flat_map(|path| self.image_lines(path).lines).collect();
-        let has = |line: &str, key: &Key| actions(line).any(|action| action.has(key));
         let ending = format!(".{}", tag.name());
 
-        let lines = self.files.values().flat_map(|text| text.lines());
-        let mut with_a_tag = lines.filter(|line| words(line).any(|word| word.ends_with(&ending)));
+        let mut with_a_tag =
+            self.lines().filter(|line| words(line).any(|word| word.ends_with(&ending)));
         with_a_tag.all(|line| {
             let is_another_image =
-                line.contains("image:") && has(line, tag) && !has(line, repository);
+                line.contains("image:") && line_reads(line, tag) && !line_reads(line, repository);
             in_images.contains(line) && !is_another_image
         })
     }
 
+    /// Returns the lines that make up the images of the template at `path`.
     pub fn image_lines(&self, path: &str) -> ImageLines<'_> {
         let file = self.files.get(path).map_or("", String::as_str);
-        let mut own = self.with_called(file.lines().collect()).lines;
-        own.retain(|line| line.contains("image:") && !line.trim_start().starts_with('#'));
+        let mut lines = self.with_called(file.lines().collect()).lines;
+        lines.retain(|line| line.contains("image:") && !line.trim_start().starts_with('#'));
 
-        let continues = |line: &&str| line.trim_end().ends_with([':', '>', '|', '-']);
-        let is_partial = own.is_empty() || own.iter().any(continues);
-        let all = self.with_called(own);
+        // After one of these characters, the YAML value continues on the next line.
+        let continues = lines.iter().any(|line| line.trim_end().ends_with([':', '>', '|', '-']));
+        let is_partial = lines.is_empty() || continues;
+        let all = self.with_called(lines);
         ImageLines { is_partial: is_partial || all.is_partial, ..all }
     }
 
@@ -97,8 +105,8 @@ impl Templates {
         let mut next = 0;
         while let Some(&line) = lines.get(next) {
             next += 1;
-            for name in called(line).filter(|&name| seen.insert(name)) {
-                match self.named.get(name) {
+            for name in called_templates(line).filter(|&name| seen.insert(name)) {
+                match self.definitions.get(name) {
                     Some(text) => lines.extend(text.lines()),
                     None => is_partial = true,
                 }
@@ -112,15 +120,14 @@ impl ImageLines<'_> {
     /// The values that the lines read. It is `None` if they may read others too, as through a
     /// variable, `with` or `range`.
     pub fn keys(&self) -> Option<BTreeSet<Key>> {
-        let is_open = |line: &&str| line.matches("{{").count() > line.matches("}}").count();
-        let mut own_lines = self.lines.iter().filter(|line| line.contains("image:")).copied();
-        if self.is_partial || own_lines.any(|line| is_open(&line)) {
+        let mut image_lines = self.lines.iter().filter(|line| line.contains("image:"));
+        if self.is_partial || image_lines.any(|line| has_unclosed_action(line)) {
             return None;
         }
 
         let mut keys = BTreeSet::new();
         for action in self.lines.iter().flat_map(|line| actions(line)) {
-            let passes_context = called(action.code).next().is_some();
+            let passes_context = called_templates(action.code).next().is_some();
             for word in words(action.code).filter(|word| word.starts_with(['.', '$'])) {
                 let is_context = passes_context && matches!(word, "." | "$");
                 if let Some(key) = key_of(word) {
@@ -136,18 +143,20 @@ impl ImageLines<'_> {
     /// What the template would put around a tag in `key`, which was empty when it rendered `tag`.
     pub fn affixes(&self, key: &Key, tag: &str, app_version: &str) -> Option<Affixes> {
         let actions = self.lines.iter().flat_map(|line| actions(line));
-        actions.filter(|action| action.has(key)).find_map(|action| action.affixes(tag, app_version))
+        actions
+            .filter(|action| action.reads(key))
+            .find_map(|action| action.affixes(tag, app_version))
     }
 }
 
 impl TemplateAction<'_> {
-    fn has(&self, key: &Key) -> bool {
+    fn reads(&self, key: &Key) -> bool {
         words(self.code).filter_map(key_of).any(|named| named == *key)
     }
 
     fn affixes(&self, tag: &str, app_version: &str) -> Option<Affixes> {
-        let formats = self.code.contains("print");
-        if !formats
+        let uses_printf = self.code.contains("print");
+        if !uses_printf
             && self.code.contains(APP_VERSION)
             && let Some(affixes) = Affixes::between(app_version, tag)
         {
@@ -156,8 +165,11 @@ impl TemplateAction<'_> {
 
         // `default (printf "v%s" .Chart.AppVersion)` adds nothing to a tag that is set.
         let formats_default = self.code.contains(&format!("\" {APP_VERSION}"));
-        let before_tag =
-            if formats && !formats_default { self.code.split_once("%s\"")?.0 } else { self.before };
+        let before_tag = if uses_printf && !formats_default {
+            self.code.split_once("%s\"")?.0
+        } else {
+            self.before
+        };
         match before_tag.rsplit_once(':')?.1 {
             prefix @ ("" | "v") => Some(Affixes::prefix(prefix)),
             _ => None,
@@ -165,6 +177,15 @@ impl TemplateAction<'_> {
     }
 }
 
+fn line_reads(line: &str, key: &Key) -> bool {
+    actions(line).any(|action| action.reads(key))
+}
+
+fn has_unclosed_action(line: &str) -> bool {
+    line.matches("{{").count() > line.matches("}}").count()
+}
+
+/// Returns the actions of a line, without comments.
 fn actions(line: &str) -> impl Iterator<Item = TemplateAction<'_>> {
     let parts = line.split("}}").filter_map(|part| part.split_once("{{"));
     let actions = parts.map(|(before, code)| TemplateAction { before, code });
@@ -181,7 +202,7 @@ fn key_of(word: &str) -> Option<Key> {
 }
 
 /// The names of the templates that a text calls.
-fn called(text: &str) -> impl Iterator<Item = &str> {
+fn called_templates(text: &str) -> impl Iterator<Item = &str> {
     let calls = ["include \"", "template \""].into_iter().flat_map(|call| text.split(call).skip(1));
     calls.filter_map(|rest| Some(rest.split_once('"')?.0))
 }

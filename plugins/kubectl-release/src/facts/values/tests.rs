@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::{
     chart::ChartContainer,
-    healthy::{Unhealthy, Version},
-    installation::{Followed, Image},
+    healthy::{HealthyVersion, Unhealthy},
+    installation::{ContainerImage, FollowedImage},
     key::Key,
     *,
 };
@@ -40,11 +40,11 @@ fn installation(values: &str, workloads: &[&str]) -> Installation {
         templates.push(json!({ "name": template, "data": BASE64_STANDARD.encode(words[3]) }));
 
         let running = words[2].parse::<ImageRef>().ok();
-        let followed = Followed {
+        let followed = FollowedImage {
             target: name.to_owned(),
             repository: running.as_ref().map(|image| image.repository().clone()),
             version: running
-                .map(|image| Version { is_fixed_tag: image.tag() == Some("main"), image })
+                .map(|image| HealthyVersion { is_fixed_tag: image.tag() == Some("main"), image })
                 .ok_or(Unhealthy::Unproven),
         };
         let container = ChartContainer {
@@ -57,7 +57,7 @@ fn installation(values: &str, workloads: &[&str]) -> Installation {
             template,
             version_label: None,
         };
-        images.push(Image { container, followed: (words[2] != "-").then_some(followed) });
+        images.push(ContainerImage { container, followed: (words[2] != "-").then_some(followed) });
     }
 
     let values: Value = serde_yaml::from_str(&digits(values)).unwrap();

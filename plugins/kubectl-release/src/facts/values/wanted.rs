@@ -3,167 +3,190 @@
 use std::collections::BTreeSet;
 
 use belay_api::shell::quote;
+use serde_json::Value;
 
 use super::{
-    Installation, NamedKey, ValuesPlan,
-    chart::ChartContainer,
-    choice::{self, Choice, option},
-    edit,
-    installation::Followed,
+    chart::{Chart, ChartContainer},
+    choice::{self, ChosenKeys, NamedKey, key_option},
+    installation::{FollowedImage, Installation},
     key::Key,
-    slot::Setting,
+    slot::WantedValue,
 };
 use crate::Error;
 
-/// A value that a target needs.
-#[derive(Debug)]
-pub(super) struct WantedValue {
-    pub(super) setting: Setting,
-    pub(super) target: String,
-    /// Whether the chart already renders the version from the value that the release has.
-    pub(super) is_rendered: bool,
+/// The values that the healthy targets need.
+pub(super) struct WantedValues {
+    /// Each key appears once.
+    pub values: Vec<WantedValue>,
+    /// Lines for standard error.
+    pub notes: Vec<String>,
+    /// Whether every target has a healthy version.
+    pub is_complete: bool,
 }
 
-impl Installation {
-    /// The values that the healthy targets need, each key once.
-    pub(super) fn wanted(
-        &self,
-        named: &[NamedKey],
-        plan: &mut ValuesPlan,
-    ) -> Result<Vec<WantedValue>, Error> {
-        let choices = choice::choose(self, named)?;
-        self.require_keys(&choices)?;
-        let untouched = keys_of_unhealthy(&choices, plan);
-        let in_files = edit::together(&plan.files);
+impl WantedValues {
+    /// `in_files` are the values that the user's files set together.
+    pub(super) fn collect(
+        installation: &Installation,
+        named_keys: &[NamedKey],
+        in_files: &Value,
+    ) -> Result<Self, Error> {
+        let choices = choice::choose(installation, named_keys)?;
+        require_sure_keys(&installation.name, &choices)?;
 
-        let mut all = Vec::new();
-        for Choice { image, slots, .. } in &choices {
-            let (Some(target), Some(version)) = (image.target(), image.version()) else { continue };
-            let attempt = format!("write {} for {target}", version.image);
-            if let Some(rendered) = &image.container.rendered
-                && !rendered.repository().is_copy_of(version.image.repository())
-            {
-                let repository = rendered.repository();
-                return Err(Error::other(format!("{attempt}: the chart renders {repository}"))
-                    .hint("change the repository in the values, and run helm upgrade first"));
+        let notes = installation.notes.iter().map(|note| format!("note: {note}")).collect();
+        let mut wanted = Self { values: Vec::new(), notes, is_complete: true };
+        let untouched = wanted.skip_unhealthy(&choices);
+        for choice in &choices {
+            wanted.add_container(choice, &installation.chart, in_files, &untouched)?;
+        }
+        wanted.note_side_effects(&choices);
+
+        let mut seen = BTreeSet::new();
+        wanted.notes.retain(|note| seen.insert(note.clone()));
+        Ok(wanted)
+    }
+
+    /// Warns of each target without a healthy version. Returns the keys that such a target may use,
+    /// which must stay as they are.
+    fn skip_unhealthy(&mut self, choices: &[ChosenKeys<'_>]) -> BTreeSet<Key> {
+        let mut keys = BTreeSet::new();
+        for choice in choices {
+            let Some(FollowedImage { target, version: Err(why), .. }) = &choice.image.followed
+            else {
+                continue;
+            };
+            keys.extend(choice.slots.iter().map(|slot| slot.key.clone()));
+
+            let namespace = quote(&choice.image.container.namespace);
+            self.is_complete = false;
+            self.notes.push(format!("warning: the keys of {target} are left as they are: {why}"));
+            self.notes.push(format!("hint: kubectl release why {} -n {namespace}", quote(target)));
+        }
+        keys
+    }
+
+    /// Adds the values of one container, if Belay updates it and it has a healthy version.
+    fn add_container(
+        &mut self,
+        choice: &ChosenKeys<'_>,
+        chart: &Chart,
+        in_files: &Value,
+        untouched: &BTreeSet<Key>,
+    ) -> Result<(), Error> {
+        let Some(FollowedImage { target, version: Ok(version), .. }) = &choice.image.followed
+        else {
+            return Ok(());
+        };
+        let attempt = format!("write {} for {target}", version.image);
+
+        let rendered = choice.image.container.rendered.as_ref();
+        if let Some(rendered) = rendered
+            && !rendered.repository().is_copy_of(version.image.repository())
+        {
+            let repository = rendered.repository();
+            return Err(Error::other(format!("{attempt}: the chart renders {repository}"))
+                .hint("change the repository in the values, and run helm upgrade first"));
+        }
+        let is_rendered = rendered.is_some_and(|rendered| {
+            rendered.tag() == version.image.tag() && rendered.digest() == version.image.digest()
+        });
+
+        for slot in &choice.slots {
+            let key = &slot.key;
+            if untouched.iter().any(|other| other == key || chart.falls_back(other, key)) {
+                continue;
             }
 
-            let is_rendered = image.container.rendered.as_ref().is_some_and(|rendered| {
-                rendered.tag() == version.image.tag() && rendered.digest() == version.image.digest()
-            });
-            for slot in slots {
-                if untouched
-                    .iter()
-                    .any(|key| *key == slot.key || self.chart.falls_back(key, &slot.key))
-                {
-                    continue;
-                }
+            let settings = slot.settings(version, in_files, &chart.values).map_err(|why| {
+                Error::other(format!("{attempt}: {why}"))
+                    .hint("check that these are the release's values, or change them by hand")
+            })?;
+            for setting in settings {
+                self.add(WantedValue { setting, target: target.clone(), is_rendered })?;
+            }
 
-                let settings = slot.settings(version, &in_files, &self.chart.values);
-                let settings = settings.map_err(|why| {
-                    Error::other(format!("{attempt}: {why}"))
-                        .hint("check that these are the release's values, or change them by hand")
-                })?;
-                for setting in settings {
-                    add(&mut all, WantedValue { setting, target: target.to_owned(), is_rendered })?;
-                }
-                if !self.chart.has(&slot.key) && slot.key.value_in(&in_files).is_none() {
-                    let key = &slot.key;
-                    let warning =
-                        format!("warning: the chart may not read {key}; check its spelling");
-                    plan.notes.push(warning);
-                }
-                if slot.drops_digest(version) {
-                    plan.notes.push(format!(
-                        "warning: {} gets the tag without its digest, for which the chart has no key",
-                        slot.key
+            if !chart.has(key) && key.value_in(in_files).is_none() {
+                self.notes
+                    .push(format!("warning: the chart may not read {key}; check its spelling"));
+            }
+            if slot.drops_digest(version) {
+                self.notes.push(format!(
+                    "warning: {key} gets the tag without its digest, for which the chart has no key"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if another target needs a different value for the same key.
+    fn add(&mut self, wanted: WantedValue) -> Result<(), Error> {
+        let key = &wanted.setting.key;
+        let Some(first) = self.values.iter_mut().find(|other| other.setting.key == *key) else {
+            self.values.push(wanted);
+            return Ok(());
+        };
+        if first.setting == wanted.setting {
+            first.is_rendered &= wanted.is_rendered;
+            return Ok(());
+        }
+
+        let message = format!(
+            "set {key}: {} needs \"{}\", but {} needs \"{}\"",
+            first.target, first.setting.value, wanted.target, wanted.setting.value
+        );
+        Err(Error::other(message)
+            .hint("try again when both are healthy at one version, or give each a key with --key"))
+    }
+
+    /// Names the workloads that Belay does not update, but that Helm will move along with a key.
+    fn note_side_effects(&mut self, choices: &[ChosenKeys<'_>]) {
+        for choice in choices {
+            if !choice.is_sure || choice.image.followed.is_some() {
+                continue;
+            }
+
+            let ChartContainer { kind, workload, name, .. } = &choice.image.container;
+            for key in choice.slots.iter().map(|slot| &slot.key) {
+                if self
+                    .values
+                    .iter()
+                    .any(|wanted| wanted.setting.key == *key && !wanted.is_rendered)
+                {
+                    self.notes.push(format!(
+                        "note: {key} also sets the container {name} of {kind} {workload}, which \
+                         Belay does not update"
                     ));
                 }
             }
         }
-
-        plan.notes.extend(side_effects(&choices, &all));
-        let mut seen = BTreeSet::new();
-        plan.notes.retain(|note| seen.insert(note.clone()));
-        Ok(all)
-    }
-
-    fn require_keys(&self, choices: &[Choice<'_>]) -> Result<(), Error> {
-        let mut causes = BTreeSet::new();
-        let mut example = None;
-        for Choice { image, slots, is_sure } in choices {
-            let Some(target) = image.target() else { continue };
-            if *is_sure || image.version().is_none() {
-                continue;
-            }
-
-            let keys: Vec<_> = slots.iter().map(|slot| slot.key.to_string()).collect();
-            causes.insert(match slots.first() {
-                Some(_) => format!("for {target} it could be {}", keys.join(" or ")),
-                None => format!("for {target} no value names the image or its tag"),
-            });
-            let key = slots.first().map_or_else(|| Key::of(["KEY"]), |slot| slot.key.clone());
-            example.get_or_insert_with(|| option(target, &key));
-        }
-
-        let Some(example) = example else { return Ok(()) };
-        let name = &self.name;
-        let mut error = Error::other(format!(
-            "cannot tell which value sets an image of the Helm release {name}"
-        ));
-        error.causes.extend(causes);
-        Err(error.hint(format!("name the key that takes the whole tag, such as {example}")))
     }
 }
 
-/// The keys that must stay as they are, because a target without a healthy version may use them.
-fn keys_of_unhealthy(choices: &[Choice<'_>], plan: &mut ValuesPlan) -> BTreeSet<Key> {
-    let mut keys = BTreeSet::new();
-    for choice in choices {
-        let Some(Followed { target, version: Err(why), .. }) = &choice.image.followed else {
+/// Fails if the key of any healthy target is in doubt.
+fn require_sure_keys(release: &str, choices: &[ChosenKeys<'_>]) -> Result<(), Error> {
+    let mut causes = BTreeSet::new();
+    let mut example = None;
+    for ChosenKeys { image, slots, is_sure } in choices {
+        let Some(target) = image.target() else { continue };
+        if *is_sure || image.version().is_none() {
             continue;
-        };
-        keys.extend(choice.slots.iter().map(|slot| slot.key.clone()));
+        }
 
-        let namespace = quote(&choice.image.container.namespace);
-        plan.is_complete = false;
-        plan.notes.push(format!("warning: the keys of {target} are left as they are: {why}"));
-        plan.notes.push(format!("hint: kubectl release why {} -n {namespace}", quote(target)));
-    }
-    keys
-}
-
-fn add(all: &mut Vec<WantedValue>, wanted: WantedValue) -> Result<(), Error> {
-    let Some(first) = all.iter_mut().find(|other| other.setting.key == wanted.setting.key) else {
-        all.push(wanted);
-        return Ok(());
-    };
-    if first.setting == wanted.setting {
-        first.is_rendered &= wanted.is_rendered;
-        return Ok(());
-    }
-
-    let need =
-        |wanted: &WantedValue| format!("{} needs \"{}\"", wanted.target, wanted.setting.value);
-    Err(Error::other(format!("set {}: {}, but {}", first.setting.key, need(first), need(&wanted)))
-        .hint("try again when both are healthy at one version, or give each a key with --key"))
-}
-
-/// Names the workloads that Belay does not update, but that Helm will move along with a key.
-fn side_effects(choices: &[Choice<'_>], all: &[WantedValue]) -> Vec<String> {
-    let mut notes = Vec::new();
-    for choice in choices.iter().filter(|choice| choice.is_sure && choice.image.followed.is_none())
-    {
-        let ChartContainer { kind, workload, name, .. } = &choice.image.container;
-        for slot in &choice.slots {
-            if all.iter().any(|wanted| wanted.setting.key == slot.key && !wanted.is_rendered) {
-                notes.push(format!(
-                    "note: {} also sets the container {name} of {kind} {workload}, which Belay \
-                     does not update",
-                    slot.key
-                ));
-            }
+        if let Some(first) = slots.first() {
+            let keys: Vec<_> = slots.iter().map(|slot| slot.key.to_string()).collect();
+            causes.insert(format!("for {target} it could be {}", keys.join(" or ")));
+            example.get_or_insert_with(|| key_option(target, &first.key));
+        } else {
+            causes.insert(format!("for {target} no value names the image or its tag"));
+            example.get_or_insert_with(|| key_option(target, &Key::of(["KEY"])));
         }
     }
-    notes
+
+    let Some(example) = example else { return Ok(()) };
+    let mut error = Error::other(format!(
+        "cannot tell which value sets an image of the Helm release {release}"
+    ));
+    error.causes.extend(causes);
+    Err(error.hint(format!("name the key that takes the whole tag, such as {example}")))
 }

@@ -1,0 +1,166 @@
+//! The result of a check, and its form in JSON and YAML output.
+
+use serde_json::{Value, json};
+
+use super::{check::Check, guard::Guard};
+use crate::{
+    facts::{
+        helm::{Forecast, Outcome},
+        live::Live,
+        setup::Problem,
+    },
+    print::Icon,
+};
+
+/// The severity of a finding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    Ok,
+    /// Good to know, but nothing is wrong.
+    Note,
+    /// Needs attention, or could not be checked.
+    Warning,
+    /// Someone must act.
+    Error,
+}
+
+impl Level {
+    /// The value in JSON and YAML output. A note is reported as `ok`, because scripts treat every
+    /// other value as a problem.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Ok | Self::Note => "ok",
+            Self::Warning => "warning",
+            Self::Error => "error",
+        }
+    }
+
+    pub const fn icon(self) -> Icon {
+        match self {
+            Self::Ok => Icon::Good,
+            Self::Note => Icon::Idle,
+            Self::Warning => Icon::Warn,
+            Self::Error => Icon::Bad,
+        }
+    }
+}
+
+/// The result of one check on one object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Finding {
+    pub check: Check,
+    pub level: Level,
+    /// `NAMESPACE/NAME`, or empty for the installation.
+    pub object: String,
+    pub message: String,
+    /// The message without this object's details, for a line about many objects.
+    pub shared: Option<&'static str>,
+    /// A suggested fix.
+    pub fix: Option<String>,
+    /// Set for findings about the next `helm upgrade`.
+    pub forecast: Option<Forecast>,
+    /// Set for findings about one field. It appears in JSON and YAML output.
+    pub field: Option<Value>,
+    /// Set for findings about a followed image.
+    pub guard: Option<Guard>,
+}
+
+impl Finding {
+    pub fn new(
+        check: Check,
+        level: Level,
+        object: impl Into<String>,
+        message: impl Into<String>,
+    ) -> Self {
+        Self {
+            check,
+            level,
+            object: object.into(),
+            message: message.into(),
+            shared: None,
+            fix: None,
+            forecast: None,
+            field: None,
+            guard: None,
+        }
+    }
+
+    #[must_use]
+    pub fn shared(self, message: &'static str) -> Self {
+        Self { shared: Some(message), ..self }
+    }
+
+    /// Returns the message without the details of this particular object.
+    pub fn gist(&self) -> &str {
+        self.shared.unwrap_or(&self.message)
+    }
+
+    /// Whether both findings say the same about their objects, and so can be printed as one line.
+    pub fn is_like(&self, other: &Self) -> bool {
+        self.check == other.check
+            && self.level == other.level
+            && self.fix == other.fix
+            && self.gist() == other.gist()
+            && !self.object.is_empty()
+            && !other.object.is_empty()
+    }
+
+    #[must_use]
+    pub fn fix(mut self, fix: impl Into<String>) -> Self {
+        self.fix = Some(fix.into());
+        self
+    }
+
+    pub fn of_setup(check: Check, object: String, problem: Problem) -> Self {
+        let level = if problem.is_guess { Level::Warning } else { Level::Error };
+        let fix = if problem.fixes.is_empty() { None } else { Some(problem.fixes.join(" && ")) };
+        Self { fix, ..Self::new(check, level, object, problem.message) }
+    }
+
+    /// Whether the finding is about the field at `path` of this workload.
+    pub(super) fn is_about_field(&self, workload: &Live, path: &str) -> bool {
+        let Some(field) = &self.field else { return false };
+        field["kind"] == workload.kind && field["name"] == workload.name && field["path"] == path
+    }
+
+    /// The finding in JSON and YAML output.
+    pub fn report(&self) -> Value {
+        let mut value = json!({
+            "id": self.check.id(),
+            "level": self.level.as_str(),
+            "object": self.object,
+            "message": self.message,
+            "fix": self.fix,
+        });
+
+        if self.level == Level::Note {
+            value["note"] = true.into();
+        }
+        if let Some(forecast) = &self.forecast {
+            value["forecast"] = forecast_report(forecast);
+        }
+        if let Some(field) = &self.field {
+            value["field"] = field.clone();
+        }
+        if let Some(guard) = &self.guard {
+            value["guard"] = guard.as_str().into();
+        }
+        value
+    }
+}
+
+fn forecast_report(forecast: &Forecast) -> Value {
+    let image = &forecast.live;
+    json!({
+        "container": forecast.container,
+        "image": image,
+        "helm3": outcome_report(&forecast.three, image),
+        "helm4": outcome_report(&forecast.four, image),
+        "helm3PostRenderer": outcome_report(&forecast.three_rendered, image),
+        "helm4PostRenderer": outcome_report(&forecast.four_rendered, image),
+    })
+}
+
+fn outcome_report(outcome: &Outcome, live_image: &str) -> Value {
+    json!({ "outcome": outcome.as_str(), "message": outcome.describe(live_image) })
+}

@@ -1,0 +1,120 @@
+//! Checks who owns a followed image.
+//!
+//! The operator takes an image from some field managers, such as Helm, but not from a person or a
+//! GitOps controller. Users should learn that before an update stalls on it.
+
+use belay_api::annotations::AnnotationKey;
+use belay_engine::annotations::{DeploymentTools, is_gitops, is_helm, is_kubectl};
+use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Identity, Operation, Ownership};
+use kube::{ResourceExt as _, api::DynamicObject};
+
+use super::{
+    check::Check,
+    finding::{Finding, Level},
+    target_inputs::{TargetInputs, USE_POST_RENDERER},
+};
+use crate::facts::{
+    live::{Live, LiveContainer},
+    setup::operator_of,
+};
+
+/// Checks whether the image's owners will conflict with the operator's next update.
+pub(super) fn check_owners(
+    target: &TargetInputs<'_>,
+    live: &Live,
+    container: &LiveContainer,
+) -> Option<Finding> {
+    if !live.has_owners {
+        return None;
+    }
+
+    let field = format!("{}.image", container.name);
+    let operator = live.operator.as_str();
+    let others: Vec<_> =
+        container.owners.iter().filter(|owner| owner.manager() != operator).collect();
+
+    if let Some(gitops) = others.iter().find(|owner| is_gitops(owner.manager())) {
+        let message = format!("{} owns {field}, so Belay does not update it", gitops.manager());
+        let finding = target.finding(Check::GitOps, Level::Error, message);
+        return Some(finding.fix(target.command("why")));
+    }
+
+    if let Some(owner) = others.iter().find(|owner| !may_take_from(target, live, container, owner))
+    {
+        let manager = owner.manager();
+        let mut message = format!("{manager} owns {field}, so Belay will not update it");
+        let mut level = Level::Error;
+        // Without the operator's Deployment, its settings are unknown.
+        if operator_of(target.snapshot).is_none() && !is_kubectl(manager) {
+            message += ", unless the operator's migrateFrom names that manager";
+            level = Level::Warning;
+        }
+        return Some(target.finding(Check::Owner, level, message).fix(target.command("adopt")));
+    }
+
+    let owners = container.managers().join(", ");
+    let message = if !others.is_empty() {
+        format!("{field} is owned by {owners}, and the next update takes it over")
+    } else if owners.is_empty() {
+        format!("nobody owns {field}, so the next update has no conflict")
+    } else {
+        format!("{field} is owned by {owners}, so the next update has no conflict")
+    };
+    Some(target.finding(Check::Owner, Level::Ok, message))
+}
+
+/// Whether the operator takes the image from this owner at the next update.
+fn may_take_from(
+    target: &TargetInputs<'_>,
+    live: &Live,
+    container: &LiveContainer,
+    owner: &Identity,
+) -> bool {
+    let setting = |key| live.annotation(target.prefix, key).unwrap_or_default();
+    let take_over = setting(AnnotationKey::TakeOver).split(',');
+    let take_over: Vec<_> = take_over.map(|manager| manager.trim().to_owned()).collect();
+    let migrate_from = operator_of(target.snapshot)
+        .and_then(|operator| operator.values("migrate-from-field-manager").pop());
+    let tools = DeploymentTools { migrate_from, take_over: &take_over };
+
+    let manager = owner.manager();
+    tools.may_lose_image(manager, owner.operation() == Operation::Apply)
+        || manager == BEFORE_FIRST_APPLY
+        || setting(AnnotationKey::Adopt) == format!("{manager}={}", container.image)
+}
+
+/// Detects that another manager took the image: the operator's entry owns the container, but not
+/// its image.
+pub(super) fn check_overwritten(
+    target: &TargetInputs<'_>,
+    live: &Live,
+    workload: &DynamicObject,
+    container: &LiveContainer,
+) -> Option<Finding> {
+    let ownership = Ownership::decode(workload.managed_fields());
+    let container_path = live.layout().container_path(&container.name);
+    let image_path = live.layout().image_path(&container.name);
+    let is_lost = has_applied(&ownership, &live.operator, &container_path)
+        && !has_applied(&ownership, &live.operator, &image_path);
+    if !is_lost {
+        return None;
+    }
+
+    let owners = container.managers();
+    let writer = if owners.is_empty() { "somebody".to_owned() } else { owners.join(", ") };
+    let message =
+        format!("{writer} has overwritten {}.image, now {}", container.name, container.image);
+    let fix = if owners.iter().any(|manager| is_helm(manager)) {
+        USE_POST_RENDERER.to_owned()
+    } else {
+        target.command("why")
+    };
+    Some(target.finding(Check::Overwritten, Level::Warning, message).fix(fix))
+}
+
+/// Whether `manager` owns the field through server-side apply.
+fn has_applied(ownership: &Ownership, manager: &str, path: &FieldPath) -> bool {
+    ownership.at(path).owners.iter().any(|owner| {
+        owner.entry.manager() == manager && owner.entry.operation() == Operation::Apply
+    })
+}

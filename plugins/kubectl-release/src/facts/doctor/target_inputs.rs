@@ -1,0 +1,46 @@
+//! What the checks of one target have in common.
+
+use belay_api::AnnotationPrefix;
+
+use super::{
+    check::Check,
+    finding::{Finding, Level},
+    guard::Guards,
+};
+use crate::read::Snapshot;
+
+/// The fix for an image that plain Helm resets.
+pub(super) const USE_POST_RENDERER: &str = "run Helm with --post-renderer belay";
+
+/// The inputs of one target's checks.
+#[derive(Debug, Clone, Copy)]
+pub struct TargetInputs<'a> {
+    /// Includes the ReleaseTarget, the workload and Helm's records.
+    pub snapshot: &'a Snapshot,
+    pub prefix: &'a AnnotationPrefix,
+    /// Set if suggested commands need `-n`.
+    pub namespace: Option<&'a str>,
+    /// The cluster's `helmGuard` policies.
+    pub guards: &'a Guards,
+}
+
+impl TargetInputs<'_> {
+    pub(super) fn qualified_name(&self) -> String {
+        format!("{}/{}", self.snapshot.namespace, self.snapshot.name)
+    }
+
+    /// Formats a suggested command for this target.
+    pub(super) fn command(&self, verb: &str) -> String {
+        let flag = self.namespace.map(|namespace| format!(" -n {namespace}")).unwrap_or_default();
+        format!("kubectl release {verb} {}{flag}", self.snapshot.name)
+    }
+
+    pub(super) fn finding(
+        &self,
+        check: Check,
+        level: Level,
+        message: impl Into<String>,
+    ) -> Finding {
+        Finding::new(check, level, self.qualified_name(), message)
+    }
+}

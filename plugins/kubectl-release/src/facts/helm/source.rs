@@ -1,0 +1,44 @@
+//! Finds the Helm release that a workload belongs to.
+
+use k8s_openapi::api::core::v1::Secret;
+
+use super::record::{self, Record};
+use crate::{facts::live::Live, read::Fact};
+
+/// Helm's annotation for the release that an object belongs to.
+pub const RELEASE_NAME: &str = "meta.helm.sh/release-name";
+
+/// Helm's annotation for that release's namespace.
+pub const RELEASE_NAMESPACE: &str = "meta.helm.sh/release-namespace";
+
+/// The Helm release that a workload belongs to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Source {
+    /// Helm did not install the workload.
+    NotHelm,
+    /// The release's newest record.
+    Release(Box<Record>),
+    /// The release's records could not be read.
+    Unread { name: String, why: String },
+}
+
+impl Source {
+    /// `secrets` are Helm's release Secrets, newest first.
+    pub fn of(live: &Live, secrets: &Fact<Vec<Secret>>) -> Self {
+        let Some(name) = live.annotations.get(RELEASE_NAME) else { return Self::NotHelm };
+        let unread = |why: String| Self::Unread { name: name.clone(), why };
+
+        let secrets = match secrets {
+            Fact::Known(secrets) => secrets,
+            Fact::Unknown(why) => return unread(why.describe().to_owned()),
+        };
+        let Some(newest) = secrets.first() else {
+            return unread(format!("the release {name} has no record"));
+        };
+
+        match record::read(newest) {
+            Ok(record) => Self::Release(Box::new(record)),
+            Err(why) => unread(format!("the newest record of the release {name}: {why}")),
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! Summarizes one Release for a row of `history`.
+
+use belay_api::{
+    Release, Rollback,
+    conditions::ReleaseCondition,
+    reasons::{ReleaseReadyReason, RollbackRequiredReason},
+    release::Activation,
+    values::{NamedValue as _, parse},
+};
+use belay_engine::{
+    advice::failure,
+    history::{self, activations, condition, images, last_activation, revision},
+    stored::{FIRST_PIN, REPAIR, RESTORE, github_initiator, registry_initiator},
+};
+use jiff::{SignedDuration, Timestamp};
+
+use super::rollback::{given_reason, rollback_to};
+use crate::{
+    facts::live::{short_as, tag},
+    print::Paint,
+};
+
+/// One row of `history`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry {
+    pub name: String,
+    /// The short image name, such as `web:1.9.2`, or the release tag if there is no image yet.
+    pub image: String,
+    pub tag: String,
+    /// The version and commit that the image of a digest claims.
+    pub label: Option<String>,
+    pub digest: Option<String>,
+    /// The STATUS column.
+    pub word: String,
+    /// Whether it is the active Release.
+    pub is_active: bool,
+    /// When it last became active, or else when it was created.
+    pub when: Option<Timestamp>,
+    /// How long its last rollout took.
+    pub took: Option<SignedDuration>,
+    /// Who activated it.
+    pub by: Option<String>,
+    /// The NOTE column, which explains the status.
+    pub note: Option<String>,
+}
+
+impl Entry {
+    /// Summarizes a Release. `rollbacks` are the Rollbacks of its target.
+    pub fn of<'r>(release: &Release, rollbacks: impl Iterator<Item = &'r Rollback>) -> Self {
+        let last = last_activation(release);
+        let version = history::tag(release);
+        let image = images(release).first();
+        let short_image = match image {
+            Some(image) => short_as(image.stored.as_deref().unwrap_or(&image.asked), version),
+            None => version.to_owned(),
+        };
+        let created = release.metadata.creation_timestamp.as_ref().map(|time| time.0);
+        let initiator =
+            last.and_then(|last| last.initiator.clone()).or_else(|| revision_author(release));
+
+        Self {
+            name: release.metadata.name.clone().unwrap_or_default(),
+            image: short_image,
+            tag: image_tag(release),
+            label: history::label(release),
+            digest: image.and_then(|image| image.digest.clone()),
+            word: status_word(release),
+            is_active: is_active(release),
+            when: last.map(|last| last.start_time.0).or(created),
+            took: last.and_then(|last| rollout_duration(release, last)),
+            by: initiator.map(|initiator| actor(&initiator, version)),
+            note: note(release, last, rollbacks),
+        }
+    }
+
+    /// Like [`Entry::of`], but the note does not mention a Rollback.
+    pub fn without_rollbacks(release: &Release) -> Self {
+        Self::of(release, std::iter::empty())
+    }
+
+    /// `text`, followed by the label if there is one.
+    pub fn labelled(&self, text: &str) -> String {
+        match &self.label {
+            Some(label) => format!("{text} ({label})"),
+            None => text.to_owned(),
+        }
+    }
+
+    /// The colour of the status.
+    pub fn paint(&self) -> Paint {
+        match self.word.as_str() {
+            "active" => Paint::Good,
+            "failed" | "blocked" | "rolled-back" => Paint::Bad,
+            "migrating" | "pausing" | "rolling" | "baking" => Paint::Warn,
+            _ => Paint::Plain,
+        }
+    }
+}
+
+/// Whether the Release's condition `Active` is true.
+pub fn is_active(release: &Release) -> bool {
+    is_true(release, ReleaseCondition::Active)
+}
+
+fn is_true(release: &Release, kind: ReleaseCondition) -> bool {
+    condition(release, kind.as_str()).is_some_and(|condition| condition.status == "True")
+}
+
+/// Returns the tag of a Release's image, or its version if that is a digest or it has no image.
+pub fn image_tag(release: &Release) -> String {
+    match images(release).first() {
+        Some(image) if !history::version(release).is_digest() => {
+            tag(image.stored.as_deref().unwrap_or(&image.asked))
+        }
+        _ => history::tag(release).to_owned(),
+    }
+}
+
+/// Returns how long the last activation's rollout took, or `None` if it was already running.
+fn rollout_duration(release: &Release, last: &Activation) -> Option<SignedDuration> {
+    let duration = success_time(release)?.duration_since(last.start_time.0);
+    if duration.as_secs() > 0 { Some(duration) } else { None }
+}
+
+/// Returns when the last rollout succeeded. The operator drops `progress` after the verdict. The
+/// time is then the transition time of `RollbackRequired=False`.
+fn success_time(release: &Release) -> Option<Timestamp> {
+    if let Some(progress) = &release.status.as_ref()?.progress
+        && let Some(succeeded) = &progress.succeeded_time
+    {
+        return Some(succeeded.0);
+    }
+
+    let required = condition(release, ReleaseCondition::RollbackRequired.as_str())?;
+    let reason = parse::<RollbackRequiredReason>(&required.reason).ok()?;
+    let is_success = required.status == "False" && reason == RollbackRequiredReason::RolloutHealthy;
+    if is_success { Some(required.last_transition_time.0) } else { None }
+}
+
+/// Names who activated `version`, in words for people. If Belay did, the stored initiator is the
+/// source or the occasion, such as `GitHub v1.9.2`.
+pub fn actor(initiator: &str, version: &str) -> String {
+    if initiator == github_initiator(version) || initiator == registry_initiator(version) {
+        return "Belay".to_owned();
+    }
+    match initiator {
+        FIRST_PIN => "Belay (added the digest)".to_owned(),
+        REPAIR | RESTORE => "Belay (put it back)".to_owned(),
+        other => other.to_owned(),
+    }
+}
+
+/// Returns the source or the person that the Release's version came from.
+fn revision_author(release: &Release) -> Option<String> {
+    let revision = revision(release)?;
+    if revision.type_.as_deref() == Some("github") {
+        return Some(github_initiator(&revision.id));
+    }
+    if revision.source.as_ref().is_some_and(|source| source.starts_with("oci://")) {
+        return Some(registry_initiator(&revision.id));
+    }
+    revision.metadata.as_ref()?.author.clone()
+}
+
+fn status_word(release: &Release) -> String {
+    let is_active = is_active(release);
+    if !is_active && is_true(release, ReleaseCondition::Blocked) {
+        return "blocked".to_owned();
+    }
+
+    let Some(ready) = condition(release, ReleaseCondition::Ready.as_str()) else {
+        return if is_active { "active" } else { "new" }.to_owned();
+    };
+    let Ok(reason) = parse::<ReleaseReadyReason>(&ready.reason) else {
+        return ready.reason.to_ascii_lowercase();
+    };
+
+    let word = match reason {
+        ReleaseReadyReason::Pausing => "pausing",
+        ReleaseReadyReason::Rolling => "rolling",
+        ReleaseReadyReason::Baking => "baking",
+        ReleaseReadyReason::Healthy | ReleaseReadyReason::ScaledToZero if is_active => "active",
+        ReleaseReadyReason::Healthy
+        | ReleaseReadyReason::ScaledToZero
+        | ReleaseReadyReason::Superseded => "superseded",
+        ReleaseReadyReason::Failed => "failed",
+        ReleaseReadyReason::RolledBack => "rolled-back",
+        ReleaseReadyReason::Blocked => "blocked",
+    };
+    word.to_owned()
+}
+
+/// Returns the most important thing to say about a Release's `last` activation.
+fn note<'r>(
+    release: &Release,
+    last: Option<&Activation>,
+    rollbacks: impl Iterator<Item = &'r Rollback>,
+) -> Option<String> {
+    if let Some(failure) = failure(release) {
+        return Some(failure.to_owned());
+    }
+
+    let blocked = condition(release, ReleaseCondition::Blocked.as_str());
+    let Some(last) = last else {
+        // A failed migration blocks a Release before it was ever active.
+        let message = &blocked?.message;
+        return if message.is_empty() { None } else { Some(message.clone()) };
+    };
+
+    if let Some(manager) = last.changed_by() {
+        return Some(format!("changed by {manager}"));
+    }
+    if let Some(rollback) = rollback_to(release, last, rollbacks)
+        && let Some(from) = history::from_release(rollback)
+    {
+        let reason = given_reason(rollback).map(|reason| format!(": {reason}"));
+        return Some(format!("rolled back from {from}{}", reason.unwrap_or_default()));
+    }
+
+    // While the activation is open, a block refers to an earlier activation.
+    if let Some(blocked) = blocked
+        && blocked.status == "True"
+        && !blocked.message.trim().is_empty()
+        && last.end_time.is_some()
+    {
+        return Some(blocked.message.clone());
+    }
+    if let Some(message) = &last.message {
+        return Some(message.clone());
+    }
+
+    let first_initiator = activations(release).first()?.initiator.as_ref()?;
+    if last.initiator.as_ref() == Some(first_initiator) {
+        return None;
+    }
+    Some(format!("set again; first by {}", actor(first_initiator, history::tag(release))))
+}

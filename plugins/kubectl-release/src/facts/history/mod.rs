@@ -1,0 +1,186 @@
+//! Summarizes a target's Releases: the outcome of each, when it ran, how long it took and who
+//! started it.
+
+mod entry;
+mod rollback;
+
+use belay_api::{
+    AnnotationPrefix, NamedValue as _, Release, Rollback,
+    conditions::find,
+    reasons::HealthyReason,
+    target::{CandidateStatus, Gate, Note, TargetStatus},
+};
+use belay_engine::{
+    advice::failure_sentence,
+    approval::{Approved, Rejected},
+    history::{self, activations, last_activation},
+    stored::job_in,
+};
+use jiff::Timestamp;
+
+pub use self::{
+    entry::{Entry, actor, image_tag, is_active},
+    rollback::{DEFAULT_REASON, given_reason, rollback_to, signature},
+};
+use super::summary::Summary;
+use crate::read::Snapshot;
+
+/// Summarizes all Releases, most recently activated first.
+pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<Entry> {
+    let mut all: Vec<Entry> =
+        releases.iter().map(|release| Entry::of(release, rollbacks.iter().copied())).collect();
+    all.sort_by(|left, right| right.when.cmp(&left.when).then_with(|| left.name.cmp(&right.name)));
+    all
+}
+
+/// Finds the Release whose digest the user means by `text`.
+///
+/// # Errors
+/// The text fits several Releases, which can happen with a label.
+pub fn find_digest<'r>(
+    releases: impl Iterator<Item = &'r Release>,
+    text: &str,
+) -> Result<Option<&'r Release>, String> {
+    let matching: Vec<_> =
+        releases.filter(|release| history::is_digest_called(release, text)).collect();
+    if matching.len() > 1 {
+        let versions: Vec<_> = matching.into_iter().map(history::tag).collect();
+        return Err(format!("{text} fits {}; name one of those", versions.join(" and ")));
+    }
+    Ok(matching.first().copied())
+}
+
+/// Returns the note that the running version uses a database schema that a higher version has
+/// migrated.
+pub fn newer_schema(status: &TargetStatus) -> Option<&str> {
+    Some(&find(&status.conditions, Note::NewerSchema.as_str())?.message)
+}
+
+/// Adds what the target's status says about migrations. The Releases alone are not enough, because
+/// in a group only the member that runs the migration records it.
+pub fn add_migrations(entries: &mut [Entry], releases: &[&Release], status: &TargetStatus) {
+    let summary = Summary::of(Some(status));
+
+    for entry in entries.iter_mut().filter(|entry| entry.note.is_none() && !entry.is_active) {
+        let Some(release) = find_by_name(releases, &entry.name) else { continue };
+        let wanted = status.wanted.as_ref().and_then(|wanted| wanted.release.as_ref());
+
+        if wanted == Some(&entry.name)
+            && let Some(migration) = summary.migrating()
+        {
+            "migrating".clone_into(&mut entry.word);
+            entry.note = Some(migration.message.clone());
+        } else if let Some(candidate) = find_candidate(status, history::tag(release))
+            && let Some(message) = &candidate.message
+            && job_in(message).is_some()
+        {
+            entry.note = Some(message.clone());
+        }
+    }
+}
+
+/// Adds who has approved or rejected each Release, and marks those that wait.
+pub fn add_reviews(
+    entries: &mut [Entry],
+    releases: &[&Release],
+    status: &TargetStatus,
+    prefix: &AnnotationPrefix,
+) {
+    let rejections: Vec<_> =
+        releases.iter().flat_map(|release| Rejected::all(release, prefix)).collect();
+
+    for entry in entries {
+        let Some(release) = find_by_name(releases, &entry.name) else { continue };
+        let tag = history::tag(release);
+        let gate = find_candidate(status, tag).and_then(CandidateStatus::known_gate);
+
+        let mut review = approver(release, prefix).map(|name| format!("approved by {name}"));
+        if !entry.is_active
+            && let Some(rejected) = rejections.iter().find(|rejected| rejected.tag == tag)
+        {
+            "rejected".clone_into(&mut entry.word);
+            review = Some(format!("rejected by {}", rejected.by));
+        } else if matches!(gate, Some(Gate::Approval | Gate::Window)) {
+            "waiting".clone_into(&mut entry.word);
+        }
+
+        if let Some(review) = review {
+            entry.note = Some(match &entry.note {
+                Some(note) => format!("{note}; {review}"),
+                None => review,
+            });
+        }
+    }
+}
+
+/// Returns who approved a Release, if that approval has been used or is still valid.
+fn approver(release: &Release, prefix: &AnnotationPrefix) -> Option<String> {
+    let approved = Approved::of(release, prefix)?;
+    let is_used = activations(release).iter().any(|run| run.ordinal == approved.ordinal);
+    if is_used || Approved::valid(release, prefix).is_some() { Some(approved.by) } else { None }
+}
+
+pub(super) fn find_by_name<'r>(releases: &[&'r Release], name: &str) -> Option<&'r Release> {
+    releases.iter().copied().find(|release| history::name(release) == name)
+}
+
+fn find_candidate<'s>(status: &'s TargetStatus, tag: &str) -> Option<&'s CandidateStatus> {
+    status.candidates.iter().find(|candidate| candidate.tag == tag)
+}
+
+/// Returns the Release that ran before the last activation of `release`, judging by end times.
+pub fn before<'r>(releases: &[&'r Release], release: &Release) -> Option<&'r Release> {
+    let start = last_activation(release)?.start_time.0;
+    let others = releases.iter().filter(|other| other.metadata.name != release.metadata.name);
+    let ended = others.filter_map(|other| Some((*other, last_end_until(other, start)?)));
+    let (previous, _) = ended.max_by_key(|(_, end)| *end)?;
+    Some(previous)
+}
+
+/// Returns the last time at which an activation of `release` ended, up to and including `limit`.
+fn last_end_until(release: &Release, limit: Timestamp) -> Option<Timestamp> {
+    let ends = activations(release).iter().filter_map(|activation| activation.end_time.as_ref());
+    ends.map(|end| end.0).filter(|end| *end <= limit).max()
+}
+
+/// Explains why a target is `RolledBack`. Its status cannot, because it names only the version that
+/// runs.
+pub fn rollback_cause(snapshot: &Snapshot) -> Option<String> {
+    let releases: Vec<_> = snapshot.releases.values().collect();
+    let active = snapshot.active_release()?;
+    if let Some(failure) = previous_failure(&releases, active) {
+        return Some(failure);
+    }
+
+    let abandoned = Entry::without_rollbacks(before(&releases, active)?);
+    let activation = last_activation(active)?;
+    let rollback = rollback_to(active, activation, snapshot.rollbacks.values().rev())?;
+    Some(format!("{} was rolled back {}", abandoned.labelled(&abandoned.tag), signature(rollback)))
+}
+
+/// Describes the failure that led back to `active`: `2.0.0 failed: no such image`.
+fn previous_failure(releases: &[&Release], active: &Release) -> Option<String> {
+    let previous = before(releases, active)?;
+    let entry = Entry::without_rollbacks(previous);
+    failure_sentence(&entry.labelled(&entry.tag), previous)
+}
+
+/// Whether the active Release still waits for its first pod, because the workload has no replicas.
+pub fn has_never_started(active: Option<&Release>) -> bool {
+    active.and_then(|active| history::reason(active, "Healthy"))
+        == Some(HealthyReason::ScaledToZero)
+}
+
+/// Returns the name of a previous Release that no longer exists, which shows that history was
+/// pruned.
+pub fn removed(releases: &[&Release]) -> Option<String> {
+    releases
+        .iter()
+        .filter_map(|release| release.status.as_ref()?.previous_release.as_ref())
+        .map(|previous| &previous.release_ref.name)
+        .find(|name| find_by_name(releases, name).is_none())
+        .cloned()
+}
+
+#[cfg(test)]
+mod tests;

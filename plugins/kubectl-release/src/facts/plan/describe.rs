@@ -1,0 +1,164 @@
+//! Puts the consequences of a rollback into words, one function for each row of the preview.
+
+use std::collections::BTreeSet;
+
+use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, gates::Verdict};
+use belay_engine::{
+    annotations::is_gitops,
+    history::{self, images, last_activation},
+    version::Rank,
+};
+use belay_ownership::Identity;
+use jiff::Timestamp;
+
+use super::preview::ImageChange;
+use crate::{
+    facts::{
+        age,
+        helm::{Forecast, Source},
+        history::image_tag,
+        live::{Live, LiveContainer, short_digest},
+    },
+    read::Snapshot,
+};
+
+/// Describes the Release to roll back to, such as `last healthy, ran 3d`.
+pub(super) fn destination(release: &Release, now: Timestamp) -> String {
+    let last_run = last_run(release, now);
+    match history::label(release) {
+        Some(label) => format!("{label}, {last_run}"),
+        None => last_run,
+    }
+}
+
+fn last_run(release: &Release, now: Timestamp) -> String {
+    let Some(last) = last_activation(release) else { return "it never ran".to_owned() };
+
+    let mut verdict = match &last.verdict {
+        Some(verdict) if verdict.known() == Some(Verdict::Healthy) => "last healthy".to_owned(),
+        Some(verdict) => format!("last {}", verdict.as_str().to_ascii_lowercase()),
+        None => "never judged".to_owned(),
+    };
+    if history::is_proven(release) && !history::is_healthy(release) {
+        verdict = format!("has worked before, {verdict}");
+    }
+
+    let end = last.end_time.as_ref().map_or(now, |time| time.0);
+    format!("{verdict}, ran {}", age::between(last.start_time.0, end))
+}
+
+/// A container that the Release does not name gets the Release's first image.
+pub(super) fn image_changes(containers: &[&LiveContainer], to: &Release) -> Vec<ImageChange> {
+    let images = images(to);
+    let Some(first) = images.first() else { return Vec::new() };
+
+    let changes = containers.iter().map(|container| {
+        let name = container.name.to_string();
+        let image = images.iter().find(|image| image.container == name).unwrap_or(first);
+        ImageChange { container: name, from: container.image.clone(), to: image.asked.clone() }
+    });
+    changes.collect()
+}
+
+/// Returns the shortened digests of both Releases, unless the version already is a digest.
+pub(super) fn digest_change(from: &Release, to: &Release) -> Option<(String, String)> {
+    if history::version(to).is_digest() {
+        return None;
+    }
+    let old = images(from).first()?.digest.as_deref()?;
+    let new = images(to).first()?.digest.as_deref()?;
+    Some((short_digest(old), short_digest(new)))
+}
+
+/// Says which update follows the rollback. `will_hold` is set if the user gave `--hold`.
+pub(super) fn next_update(
+    live: &Live,
+    prefix: &AnnotationPrefix,
+    from: &Release,
+    to: &Release,
+    will_hold: bool,
+) -> String {
+    if will_hold {
+        let held = image_tag(to);
+        return format!("held at {held}: nothing moves until `kubectl release resume`");
+    }
+    if let Some(held) = live.annotation(prefix, AnnotationKey::Hold) {
+        return format!("held ({held}): nothing moves until `kubectl release resume`");
+    }
+
+    let from_tag = history::tag(from);
+    let to_tag = history::tag(to);
+    let pattern = live.tag_pattern(prefix);
+    let from_rank = Rank::of(from_tag, &pattern, None);
+    let to_rank = Rank::of(to_tag, &pattern, None);
+
+    if history::version(from).is_digest() {
+        format!("{from_tag} is blocked; the next push will be applied; --hold to stay")
+    } else if to_rank.is_downgrade_from(&from_rank) {
+        format!(
+            "releases above {to_tag} up to {from_tag} are blocked; the next one above {from_tag} \
+             will be applied; --hold to stay"
+        )
+    } else {
+        "nothing is blocked; the next newer release will be applied; --hold to stay".to_owned()
+    }
+}
+
+/// Says who owns the images of these containers, and what the rollback does about that.
+pub(super) fn ownership(live: &Live, containers: &[&LiveContainer]) -> String {
+    if !live.has_owners {
+        return "the workload has no managedFields: the operator takes the image over".to_owned();
+    }
+
+    let operator = &live.operator;
+    let is_owned_by_operator = containers.iter().all(|container| container.is_owned_by(operator));
+    let managers = containers.iter().flat_map(|container| container.managers());
+    let others: BTreeSet<_> = managers.filter(|manager| manager != operator).collect();
+
+    if others.is_empty() {
+        return if is_owned_by_operator {
+            format!("image owned by {operator}: no conflict expected")
+        } else {
+            "nobody owns the image: no conflict expected".to_owned()
+        };
+    }
+
+    let has_gitops = others.iter().any(|manager| is_gitops(manager));
+    let others = Vec::from_iter(others).join(", ");
+    if has_gitops {
+        format!("image owned by {others}: a GitOps controller puts its own back")
+    } else if is_owned_by_operator {
+        format!("image owned by {operator} and {others}: Belay takes sole ownership")
+    } else {
+        format!("image owned by {others}: taken over from it")
+    }
+}
+
+/// Describes what the next `helm upgrade` will do after the rollback.
+pub(super) fn helm_forecast(
+    snapshot: &Snapshot,
+    live: &Live,
+    prefix: &AnnotationPrefix,
+    containers: &[&LiveContainer],
+    changes: &[ImageChange],
+) -> Vec<String> {
+    let source = Source::of(live, &snapshot.helm);
+    let owners = [Identity::applier(&live.operator)];
+
+    let mut lines: Vec<String> = Vec::new();
+    for container in containers {
+        let name = container.name.to_string();
+        let Some(change) = changes.iter().find(|change| change.container == name) else { continue };
+        let after = Forecast::after(&source, live, container, &change.to, &owners, prefix);
+        for line in after.map(|forecast| forecast.lines()).unwrap_or_default() {
+            if !lines.contains(&line) {
+                lines.push(line);
+            }
+        }
+    }
+
+    if lines.is_empty() {
+        lines.push("Helm did not install this workload".to_owned());
+    }
+    lines
+}

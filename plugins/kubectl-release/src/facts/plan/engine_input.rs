@@ -1,0 +1,92 @@
+//! Converts a snapshot into the input of the operator's rules. What the plugin has not read, such
+//! as the source and the pods, is unknown there.
+
+use std::collections::BTreeMap;
+
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_engine::{
+    group::{Group, Peer},
+    observed::{
+        Automation, Fact as EngineFact, Limitations, Neighbours, Observed, TargetRecord,
+        WorkloadFacts,
+    },
+    settings::Settings,
+};
+use jiff::Timestamp;
+
+use super::preview::PlanError;
+use crate::{
+    facts::live::{Live, workload},
+    read::{Fact, Snapshot, Why},
+};
+
+/// Returns the settings that the workload's operator is assumed to have.
+pub(super) fn settings(live: &Live, prefix: &AnnotationPrefix) -> Settings {
+    Settings {
+        prefix: prefix.clone(),
+        field_manager: live.operator.clone(),
+        // Enable these, so that annotations that need them count as valid. The operator checks its
+        // own configuration.
+        scaled_objects: true,
+        image_check_skip: true,
+        ..Settings::default()
+    }
+}
+
+/// `members` are all targets of the snapshot's group.
+pub(super) fn observed(
+    snapshot: &Snapshot,
+    members: &[Snapshot],
+    prefix: &AnnotationPrefix,
+    now: Timestamp,
+) -> Result<Observed, PlanError> {
+    let object = match &snapshot.workload {
+        Fact::Known(Some(object)) => object,
+        Fact::Known(None) => return Err(PlanError::Unknown("the workload is gone".to_owned())),
+        Fact::Unknown(why) => return Err(PlanError::Unknown(why.describe().to_owned())),
+    };
+    let releases =
+        snapshot.releases.get().map_err(|why| PlanError::Unknown(why.describe().to_owned()))?;
+
+    let release_key = prefix.key(AnnotationKey::Release);
+    let facts = WorkloadFacts::of(&workload(object), &release_key);
+    let record = snapshot.target().map(|target| TargetRecord {
+        uid: target.metadata.uid.clone().unwrap_or_default(),
+        status: target.status.clone().unwrap_or_default(),
+        sightings: None,
+    });
+    let releases = releases.iter().map(|release| release.value.clone().into()).collect();
+    let peers = members.iter().filter_map(|member| peer(member, &release_key));
+    let group = Group::new(peers.map(Into::into).collect()).into();
+
+    Ok(Observed {
+        namespace: snapshot.namespace.clone(),
+        workload: EngineFact::known(Some(facts), now),
+        target: EngineFact::known(record, now),
+        releases: EngineFact::known(releases, now),
+        rollbacks: EngineFact::known(Vec::new(), now),
+        source: not_read(now),
+        source_read: None,
+        images: BTreeMap::new(),
+        pods: not_read(now),
+        scaler: None,
+        claims: Vec::new(),
+        pause_refused: None,
+        heads: BTreeMap::new(),
+        neighbours: EngineFact::known(Neighbours { group, ..Neighbours::default() }, now),
+        refused: None,
+        limitations: Limitations::default(),
+        automation: Automation::default(),
+    })
+}
+
+/// Returns `None` if the member's workload is missing or could not be read.
+fn peer(member: &Snapshot, release_key: &str) -> Option<Peer> {
+    let facts = WorkloadFacts::of(&workload(member.workload()?), release_key);
+    let releases = member.releases.values().cloned().map(Into::into).collect();
+    Some(Peer::new(facts, member.status().cloned(), releases, std::iter::empty()))
+}
+
+fn not_read<T>(now: Timestamp) -> EngineFact<T> {
+    EngineFact::Unknown { why: Why::NotAsked.describe().to_owned(), read: now }
+}

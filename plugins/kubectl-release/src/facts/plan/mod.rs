@@ -1,0 +1,115 @@
+//! Previews a rollback, so that the user can confirm it.
+//!
+//! The preview must not promise something other than what the operator will do. So `engine_input`
+//! converts a snapshot into the engine's input, `route` lets the engine choose the Release, and
+//! `describe` puts the consequences into words. The effect of an approval is predicted in the same
+//! way.
+
+mod describe;
+mod engine_input;
+mod preview;
+mod request;
+mod route;
+mod running;
+
+use belay_api::{AnnotationPrefix, reasons::Rejection, target::Gate};
+use belay_engine::{
+    observed::Fact as EngineFact,
+    plan::{foresee_rollback, foresee_update},
+    settings::Settings,
+};
+use jiff::Timestamp;
+
+use self::route::Route;
+pub(super) use self::route::choose_route;
+pub use self::{
+    preview::{ImageChange, Plan, PlanError},
+    request::{Destination, RollbackRequest},
+    running::{active, followed, in_step, running},
+};
+pub use super::history::image_tag;
+use super::live::Live;
+use crate::read::Snapshot;
+
+/// How a target is rolled back.
+pub enum Way<'s> {
+    /// The target gets a Rollback of its own.
+    Own(Box<Plan>),
+    /// The target joined its group later and lacks the earlier Release, so it follows the rollback
+    /// of the member with this name.
+    Behind(&'s str),
+}
+
+/// Decides whether and how a target can be rolled back. Both `rollback` and every hint that
+/// suggests it call this function, so that no hint suggests a command that would fail.
+pub fn way_back<'s>(
+    snapshot: &'s Snapshot,
+    live: &Live,
+    prefix: &AnnotationPrefix,
+    request: &RollbackRequest<'_>,
+    now: Timestamp,
+) -> Result<Way<'s>, PlanError> {
+    // A group that cannot be read must not stop a rollback. The operator checks it again.
+    let members = snapshot.members().unwrap_or_default();
+
+    let planned = plan_member(snapshot, members, live, prefix, request, now);
+    let lacks_release = matches!(
+        planned,
+        Err(PlanError::Rejected(Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound, _))
+    );
+    if lacks_release {
+        for other in in_step(snapshot).filter(|member| member.name != snapshot.name) {
+            if plan_member(other, members, live, prefix, request, now).is_ok() {
+                return Ok(Way::Behind(&other.name));
+            }
+        }
+    }
+    Ok(Way::Own(Box::new(planned?)))
+}
+
+/// Plans the rollback of one target. `members` are all targets of its group.
+fn plan_member(
+    snapshot: &Snapshot,
+    members: &[Snapshot],
+    live: &Live,
+    prefix: &AnnotationPrefix,
+    request: &RollbackRequest<'_>,
+    now: Timestamp,
+) -> Result<Plan, PlanError> {
+    let settings = engine_input::settings(live, prefix);
+    let observed = engine_input::observed(snapshot, members, prefix, now)?;
+    let Route { plan, from, to } = choose_route(snapshot, request.to, |release| {
+        foresee_rollback(&observed, &settings, now, release, request.force)
+            .map_err(PlanError::Unknown)
+    })?;
+
+    let containers = followed(snapshot, live, prefix);
+    let changes = describe::image_changes(&containers, to);
+    let helm = describe::helm_forecast(snapshot, live, prefix, &containers, &changes);
+    Ok(Plan {
+        about: describe::destination(to, now),
+        changes,
+        digest: describe::digest_change(from, to),
+        next: describe::next_update(live, prefix, from, to, request.hold),
+        ownership: describe::ownership(live, &containers),
+        helm,
+        ..plan
+    })
+}
+
+/// Returns the gate at which a member's version would still wait after its approval, and why.
+pub fn gate_after_approval(
+    member: &Snapshot,
+    members: &[Snapshot],
+    prefix: &AnnotationPrefix,
+    version: &str,
+    now: Timestamp,
+) -> Option<(Gate, String)> {
+    let instance = member.status()?.instance.clone()?;
+    let live = Live::of(member.workload()?, prefix);
+    let settings = Settings { instance, ..engine_input::settings(&live, prefix) };
+
+    let mut observed = engine_input::observed(member, members, prefix, now).ok()?;
+    observed.rollbacks = EngineFact::known(member.rollbacks.values().cloned().collect(), now);
+    foresee_update(&observed, &settings, now, version)
+}

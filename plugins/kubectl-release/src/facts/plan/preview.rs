@@ -1,0 +1,50 @@
+//! What a rollback would do, or why there can be none.
+
+use belay_api::reasons::Rejection;
+
+/// What a rollback would do.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Plan {
+    /// The name of the active Release.
+    pub from: String,
+    pub from_tag: String,
+    /// The name of the Release to roll back to.
+    pub to: String,
+    pub to_tag: String,
+    /// A summary of that Release: `last healthy, ran 3d`.
+    pub about: String,
+    pub changes: Vec<ImageChange>,
+    /// The old and new digests, if both are known.
+    pub digest: Option<(String, String)>,
+    /// Which updates follow the rollback.
+    pub next: String,
+    /// Who owns the image, and whether that causes a conflict.
+    pub ownership: String,
+    /// What the next `helm upgrade` will do.
+    pub helm: Vec<String>,
+    /// Names to try for the Rollback, in order.
+    pub names: Vec<String>,
+    /// A Rollback to the same Release that is already in progress.
+    pub joins: Option<String>,
+    /// Another Rollback in progress, and who started it.
+    pub waits_for: Option<(String, String)>,
+}
+
+/// The image change of one container.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ImageChange {
+    pub container: String,
+    pub from: String,
+    pub to: String,
+}
+
+/// Why a rollback cannot be planned.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PlanError {
+    /// The requested version already runs. Holds its tag or image.
+    Unchanged(String),
+    /// The operator would reject it.
+    Rejected(Rejection, String),
+    /// An input is unknown or invalid.
+    Unknown(String),
+}

@@ -1,0 +1,39 @@
+//! Tells what a target runs now, which is where a rollback starts from.
+
+use belay_api::{AnnotationPrefix, Release};
+use belay_engine::history;
+
+use crate::{
+    facts::live::{Live, LiveContainer},
+    read::Snapshot,
+};
+
+/// Returns the Release that has been activated and not yet replaced.
+pub fn active(member: &Snapshot) -> Option<&Release> {
+    member.releases.values().find(|release| history::open_activation(release).is_some())
+}
+
+/// Returns the version that a member runs, or `-` if that is unknown.
+pub fn running(member: &Snapshot) -> &str {
+    if let Some(release) = active(member) {
+        return history::tag(release);
+    }
+    let current = member.status().and_then(|status| status.current.as_ref());
+    current.and_then(|current| current.tag.as_deref()).unwrap_or("-")
+}
+
+/// Returns the members of the target's group that run the same version, and so roll back with it.
+pub fn in_step(snapshot: &Snapshot) -> impl Iterator<Item = &Snapshot> {
+    let members = snapshot.members().unwrap_or_default();
+    members.iter().filter(|member| running(member) == running(snapshot))
+}
+
+/// Returns the containers whose images Belay updates.
+pub fn followed<'l>(
+    snapshot: &Snapshot,
+    live: &'l Live,
+    prefix: &AnnotationPrefix,
+) -> Vec<&'l LiveContainer> {
+    let names = snapshot.status().map(|status| status.containers.as_slice()).unwrap_or_default();
+    live.followed(names, prefix)
+}

@@ -1,0 +1,66 @@
+//! Reads the records that Helm keeps of its releases, from Secrets or ConfigMaps.
+
+use std::collections::BTreeSet;
+
+use belay_connect::helm_record::{Driver, newest_and_deployed};
+use k8s_openapi::{
+    ByteString,
+    api::core::v1::{ConfigMap, Secret},
+};
+use kube::{
+    Api, ResourceExt as _,
+    api::{DynamicObject, ListParams},
+};
+use serde::Deserialize as _;
+
+use super::api::kind_of;
+use crate::{Cluster, Error};
+
+impl Cluster {
+    /// Returns the namespace and name of each Helm release in one namespace, or in all.
+    pub async fn helm_releases(
+        &self,
+        namespace: Option<&str>,
+    ) -> Result<BTreeSet<(String, String)>, Error> {
+        let params = ListParams::default().labels("owner=helm,status in (deployed,failed)");
+        let (api, resource) = self.helm_storage(namespace)?;
+        let records = self.within(&format!("list {resource}"), api.list_metadata(&params)).await?;
+
+        Ok(records
+            .iter()
+            .filter_map(|record| Some((record.namespace()?, record.labels().get("name")?.clone())))
+            .collect())
+    }
+
+    /// Reads a release's newest record, and the deployed one if that is different. A record stored
+    /// in a ConfigMap is converted to a Secret.
+    pub async fn helm_records(&self, namespace: &str, release: &str) -> Result<Vec<Secret>, Error> {
+        let params = ListParams::default().labels(&format!("owner=helm,name={release}"));
+        let (api, resource) = self.helm_storage(Some(namespace))?;
+        let listed = self.within(&format!("list {resource}"), api.list_metadata(&params)).await?;
+        let revisions = listed.iter().map(|record| (record.name_any(), record.labels()));
+
+        let mut records = Vec::new();
+        for name in newest_and_deployed(revisions) {
+            let record = self.within(&format!("get {resource} \"{name}\""), api.get(&name)).await?;
+            let release = &record.data["data"]["release"];
+            let release = match self.helm_driver {
+                Ok(Driver::ConfigMap) => release.as_str().map(|text| ByteString(text.into())),
+                _ => ByteString::deserialize(release).ok(),
+            };
+            let data = release.map(|release| [("release".to_owned(), release)].into());
+            records.push(Secret { metadata: record.metadata, data, ..Secret::default() });
+        }
+        Ok(records)
+    }
+
+    /// Returns the API of the kind in which Helm stores its records, and that kind's resource name.
+    fn helm_storage(&self, namespace: Option<&str>) -> Result<(Api<DynamicObject>, &str), Error> {
+        let driver = self.helm_driver.map_err(Error::other)?;
+        let resource = match driver {
+            Driver::Secret => kind_of::<Secret>(),
+            Driver::ConfigMap => kind_of::<ConfigMap>(),
+        };
+        Ok((self.api(&resource, namespace), driver.resource()))
+    }
+}

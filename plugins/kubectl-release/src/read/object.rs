@@ -1,0 +1,35 @@
+//! Keeps an object both as this version's type and as JSON.
+//!
+//! A newer operator may write fields that the plugin does not know. They must still appear in
+//! JSON and YAML output.
+
+use kube::api::DynamicObject;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::{api::typed, fact::Fact};
+use crate::{error::Error, print::object::without_managed_fields};
+
+/// An object in both typed and raw form.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Object<T> {
+    pub value: T,
+    /// Includes fields that only another version knows, but not `managedFields`.
+    pub raw: Value,
+}
+
+impl<T: DeserializeOwned> Object<T> {
+    /// Deserializes an object into this version's type, and keeps the raw form too.
+    pub fn read(object: DynamicObject) -> Result<Self, Error> {
+        let raw = serde_json::to_value(object)
+            .map_err(|error| Error::other(format!("read the object: {error}")))?;
+        Ok(Self { value: typed(&raw)?, raw: without_managed_fields(raw) })
+    }
+}
+
+impl<T> Fact<Vec<Object<T>>> {
+    /// Iterates over the objects, or over none if they are unknown.
+    pub fn values(&self) -> impl DoubleEndedIterator<Item = &T> {
+        self.value().into_iter().flatten().map(|object| &object.value)
+    }
+}
