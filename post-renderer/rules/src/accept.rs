@@ -60,7 +60,10 @@ pub fn decide(
     settings: &Settings,
 ) -> Option<String> {
     let Question { kind, namespace, name, .. } = question;
-    let chart = question.chart_image.filter(|chart| parse_image(chart).is_some())?.trim();
+    let chart = question.chart_image?.trim();
+    // A placeholder that is not an image reference was never meant to run.
+    parse_image(chart)?;
+
     let running = match &verdict.decision {
         Decision::Pass { .. } if following != Following::No => question.live_image()?,
         decision => decision.image()?,

@@ -77,11 +77,9 @@ impl Setting<'_> {
                 "the chart brings back {name}: {chart:?}, which was removed by hand. To remove it \
                  for good, take it out of the chart's values"
             ),
-            Effect::Removes => {
-                format!(
-                    "the chart drops {name}, so Helm also removes {live:?}, which was set by hand"
-                )
-            }
+            Effect::Removes => format!(
+                "the chart drops {name}, so Helm also removes {live:?}, which was set by hand"
+            ),
         })
     }
 }

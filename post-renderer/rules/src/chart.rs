@@ -19,7 +19,7 @@ use super::{
     hooks, jobs,
     kept::KeptImage,
     object::{items, kind_and_name, namespace_or, put},
-    parse_image,
+    parse_image, tag_of,
 };
 
 const ACCEPT_OPTION: &str = "`--post-renderer-args=--accept-image`";
@@ -52,7 +52,7 @@ pub struct Workload {
 impl Workload {
     /// `namespace` is the default for an object that does not set one.
     pub fn of(object: &Value, namespace: &str, prefix: &AnnotationPrefix) -> Option<Self> {
-        let template = jobs::pod_spec(object)?.strip_suffix("spec")?;
+        let template_path = jobs::pod_spec_path(object)?.strip_suffix("spec")?;
         let (kind, name) = kind_and_name(object);
         let runs = if hooks::runs_in_upgrade(object) {
             Runs::AtUpgrades
@@ -74,9 +74,9 @@ impl Workload {
             namespace: namespace_or(object, namespace).to_owned(),
             name: name.to_owned(),
             runs,
-            settings: settings(object, template, prefix),
+            settings: collect_settings(object, template_path, prefix),
             containers: containers.collect(),
-            arguments: arguments(object),
+            arguments: images_in_arguments(object),
         })
     }
 
@@ -88,19 +88,21 @@ impl Workload {
         next: Option<&Self>,
         prefix: &AnnotationPrefix,
     ) -> Option<Self> {
+        let next_containers = next.map_or(&[][..], |next| &next.containers);
         let mut object = previous.object().clone();
         for (path, chart_value) in previous.chart_values() {
-            let next_containers = next.into_iter().flat_map(|next| &next.containers);
-            let mut next_images =
-                next_containers.map(|container| Value::from(container.image.as_str()));
-            let rendered = chart_value
-                .value()
-                .cloned()
-                .or_else(|| next_images.find(|image| chart_value.is(image)));
+            let rendered = match chart_value.value() {
+                Some(value) => Some(value.clone()),
+                None => next_containers
+                    .iter()
+                    .map(|container| Value::from(container.image.as_str()))
+                    .find(|image| chart_value.is(image)),
+            };
             if let Some(rendered @ Value::String(_)) = rendered {
                 put(&mut object, path.elements(), rendered);
             }
         }
+
         Self::of(&object, &previous.record().namespace, prefix)
     }
 
@@ -147,19 +149,24 @@ impl Workload {
             .container_choice()
             .followed(&self.containers, &Applied::default())
             .unwrap_or_default();
-        let named = |name| self.containers.iter().find(|container| container.name == name);
-        names.into_iter().filter_map(named).collect()
+        names
+            .iter()
+            .filter_map(|name| self.containers.iter().find(|container| container.name == *name))
+            .collect()
     }
 
     /// Whether a container runs any version of this image, from any mirror. A tag that is not a
     /// version, such as `tools`, counts as another image.
     pub(crate) fn runs_a_version_of(&self, image: &str) -> bool {
-        let Some(image) = parse_image(image) else { return false };
-        self.containers.iter().filter_map(|container| parse_image(&container.image)).any(|own| {
-            own.repository().is_copy_of(image.repository())
-                && (own.tag() == image.tag()
-                    || own.tag().is_none_or(|tag| tag == "latest" || Version::find(tag).is_some()))
-        })
+        let Some(wanted) = parse_image(image) else { return false };
+        self.containers
+            .iter()
+            .filter_map(|container| parse_image(&container.image))
+            .filter(|image| image.repository().is_copy_of(wanted.repository()))
+            .any(|image| match image.tag() {
+                None | Some("latest") => true,
+                Some(tag) => Some(tag) == wanted.tag() || Version::find(tag).is_some(),
+            })
     }
 
     pub(crate) fn is_in_group_with(&self, other: &Self) -> bool {
@@ -173,38 +180,43 @@ impl Workload {
 
 /// Finds the images with a version in a text such as `--executor=quay.io/acme/agent:v1.2.0`.
 pub fn images_in(text: &str) -> impl Iterator<Item = &str> {
-    let is_separator = |letter: char| !letter.is_ascii_alphanumeric() && !"._-/:@".contains(letter);
-    text.split(is_separator).filter(|word| {
-        word.contains('/')
-            && word.contains(':')
-            && parse_image(word).is_some_and(|image| image.tag().and_then(Version::find).is_some())
-    })
+    text.split(|letter: char| !letter.is_ascii_alphanumeric() && !"._-/:@".contains(letter))
+        .filter(|word| word.contains('/') && word.contains(':'))
+        .filter(|word| tag_of(word).is_some_and(|tag| Version::find(&tag).is_some()))
 }
 
-/// Collects Belay's annotations, without their prefix. `template` is the dotted path of the pod's
-/// template.
-fn settings(object: &Value, template: &str, prefix: &AnnotationPrefix) -> BTreeMap<String, String> {
+/// Collects Belay's annotations, without their prefix. `template_path` is the dotted path of the
+/// pod template.
+fn collect_settings(
+    object: &Value,
+    template_path: &str,
+    prefix: &AnnotationPrefix,
+) -> BTreeMap<String, String> {
     // For the kinds that it edits, `belay` has already copied the pod's settings to the object.
     // For the others, the pod's settings come first so that the object's override them.
+    let (kind, _) = kind_and_name(object);
     let mut sources = Vec::new();
-    if kind_and_name(object).0.parse::<WorkloadKind>().is_err() {
-        let fields = template.split_terminator('.').chain(["metadata", "annotations"]);
+    if kind.parse::<WorkloadKind>().is_err() {
+        let fields = template_path.split_terminator('.').chain(["metadata", "annotations"]);
         sources.extend(FieldPath::of_fields(fields).value_in(object));
     }
     sources.push(&object["metadata"]["annotations"]);
 
-    let annotations = sources.into_iter().filter_map(Value::as_object).flatten();
-    annotations
-        .filter_map(|(key, value)| {
-            let name = prefix.strip(key).filter(|name| is_setting(name))?;
-            Some((name.to_owned(), value.as_str()?.to_owned()))
-        })
-        .collect()
+    let mut settings = BTreeMap::new();
+    for (key, value) in sources.into_iter().filter_map(Value::as_object).flatten() {
+        if let Some(name) = prefix.strip(key)
+            && is_setting(name)
+            && let Some(value) = value.as_str()
+        {
+            settings.insert(name.to_owned(), value.to_owned());
+        }
+    }
+    settings
 }
 
 /// Finds the images that an object's containers name in a command, an argument or a variable.
-fn arguments(object: &Value) -> Vec<String> {
-    let fields = jobs::pod_spec(object).unwrap_or_default().split('.');
+fn images_in_arguments(object: &Value) -> Vec<String> {
+    let fields = jobs::pod_spec_path(object).unwrap_or_default().split('.');
     let pod = fields.fold(object, |value, field| &value[field]);
 
     let mut images = Vec::new();
@@ -247,16 +259,18 @@ impl<'a> Chart<'a> {
 
     /// Formats an annotation as a line of a values file, between backticks.
     pub(crate) fn annotation_line(self, key: AnnotationKey, value: &str) -> String {
+        // YAML would read some values as another type, or not at all, unless they have quotes.
         let is_plain = value.starts_with(|first: char| first.is_ascii_lowercase() || first == '^')
             && value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"^./:,-_".contains(&byte))
             && !value.ends_with(':')
             && !["true", "false", "yes", "no", "y", "n", "on", "off", "null"].contains(&value);
         let value = if is_plain { value.to_owned() } else { Value::from(value).to_string() };
+
         format!("`{}: {value}`", self.prefix.key(key))
     }
 
     /// Advice for a workload whose versions need more than a new image: let Helm deploy them.
-    pub(crate) fn how_to_ship(self, workload: &Workload) -> String {
+    pub(crate) fn how_to_deploy_with_helm(self, workload: &Workload) -> String {
         let advice = format!("deploy minor and major versions with Helm and {ACCEPT_OPTION}");
         if matches!(workload.setting(AnnotationKey::Approval), Some("minor" | "all")) {
             return format!("{advice}, instead of approving them");

@@ -24,6 +24,9 @@ const VERSION: &str = "v1";
 /// A value whose JSON is longer than this is stored as a digest.
 const MAX_VALUE_BYTES: usize = 120;
 
+/// How much of a SHA-256 digest serves as the comment's checksum.
+const CHECKSUM_BYTES: usize = 4;
+
 /// The value that the chart rendered for one field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChartValue {
@@ -66,13 +69,13 @@ impl ChartValue {
         Self { object: "*".to_owned(), path: "*".to_owned(), chart, always: false }
     }
 
-    pub(crate) fn of(object: &Value, path: &FieldPath, chart: &Value) -> Self {
+    pub(crate) fn in_object(object: &Value, path: &FieldPath, chart: &Value) -> Self {
         let (kind, name) = kind_and_name(object);
         Self::new(kind, name, path, chart)
     }
 
     /// Records that the value which Helm applied last is unknown.
-    pub(crate) fn unknown(self) -> Self {
+    pub(crate) fn into_unknown(self) -> Self {
         Self { chart: StoredValue::Unknown(true), ..self }
     }
 
@@ -121,11 +124,12 @@ impl ChartValue {
         }
 
         let query: Query = self.path.parse().ok()?;
-        let elements = query.segments().iter().map(|segment| match segment {
-            Segment::One(element) => Some(element.clone()),
-            Segment::All => None,
-        });
-        Some(FieldPath::new(elements.collect::<Option<_>>()?))
+        let mut elements = Vec::new();
+        for segment in query.segments() {
+            let Segment::One(element) = segment else { return None };
+            elements.push(element.clone());
+        }
+        Some(FieldPath::new(elements))
     }
 
     /// Formats the comment, without a line break. It is ASCII, because YAML parsers disagree about
@@ -142,9 +146,10 @@ impl ChartValue {
     }
 
     /// Parses the text after [`MARK`]. Returns `None` if it was edited or a newer version wrote it.
-    pub(crate) fn parse(rest: &str) -> Option<Self> {
-        let (sum, json) = rest.trim().strip_prefix(VERSION)?.strip_prefix(' ')?.split_once(' ')?;
-        if sum != checksum(json) {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (version, rest) = text.trim().split_once(' ')?;
+        let (stored_checksum, json) = rest.split_once(' ')?;
+        if version != VERSION || stored_checksum != checksum(json) {
             return None;
         }
         serde_json::from_str(json).ok()
@@ -159,7 +164,7 @@ fn digest(object: &str, path: &str, value: &Value) -> String {
 }
 
 fn checksum(json: &str) -> String {
-    HEXLOWER.encode(&Sha256::digest(json)[..4])
+    HEXLOWER.encode(&Sha256::digest(json)[..CHECKSUM_BYTES])
 }
 
 #[cfg(test)]

@@ -31,12 +31,13 @@ pub struct Comparison {
 impl Comparison {
     /// Fails if the live object's managedFields cannot be decoded.
     pub fn new(chart: &Value, live: Value) -> Result<Self, String> {
-        let ownership = ownership(&live)?;
-        let (mut body, string_data) = with_string_data_as_data(chart.clone());
+        let ownership = decode_ownership(&live)?;
+        let mut body = chart.clone();
+        let string_data = move_string_data(&mut body);
 
         for path in ADDED_BY_HELM {
             if let Some(value) = FieldPath::of_fields(path.iter().copied()).value_in(&live) {
-                set(&mut body, path, value.clone());
+                set_with_parents(&mut body, path, value.clone());
             }
         }
         Ok(Self { body, live, ownership, string_data, is_restored: false })
@@ -46,10 +47,13 @@ impl Comparison {
     /// parent program's name is used only if it has applied the object, since it may be just a
     /// wrapper.
     pub fn helm_manager(&self, settings: &Settings) -> &str {
-        let appliers =
-            self.ownership.entries().filter(|entry| entry.operation() == Operation::Apply);
-        let helms = appliers.filter(|entry| settings.is_helm(entry.identity())).map(Entry::manager);
-        helms.max_by_key(|manager| *manager == settings.helm).unwrap_or("helm")
+        self.ownership
+            .entries()
+            .filter(|entry| entry.operation() == Operation::Apply)
+            .filter(|entry| settings.is_helm(entry.identity()))
+            .map(Entry::manager)
+            .max_by_key(|manager| *manager == settings.helm)
+            .unwrap_or("helm")
     }
 
     pub(crate) fn owners(&self, path: &FieldPath) -> Vec<Identity> {
@@ -57,37 +61,42 @@ impl Comparison {
         entries.map(|entry| entry.identity().clone()).collect()
     }
 
+    /// Whether a manager other than Helm owns a field.
+    pub(crate) fn has_other_owner(&self, path: &FieldPath, settings: &Settings) -> bool {
+        self.owners(path).iter().any(|owner| !settings.is_helm(owner))
+    }
+
     /// Whether a field is atomic, rather than a map whose entries have their own owners.
-    pub(crate) fn is_whole(&self, path: &FieldPath) -> bool {
+    pub(crate) fn is_atomic(&self, path: &FieldPath) -> bool {
         let mut owned_paths = self.ownership.entries().flat_map(Entry::paths);
         !owned_paths.any(|other| other != *path && other.elements().starts_with(path.elements()))
     }
 
     /// Returns the `stringData` key that a `data` field came from.
-    pub(crate) fn string_key<'p>(&self, path: &'p FieldPath) -> Option<&'p str> {
+    pub(crate) fn string_data_key<'p>(&self, path: &'p FieldPath) -> Option<&'p str> {
         let [Element::Field(map), Element::Field(key)] = path.elements() else { return None };
         if &**map == "data" && self.string_data.get(&**key).is_some() { Some(key) } else { None }
     }
 }
 
-/// Moves a Secret's `stringData` into `data`, as the API server does. Also returns the original
-/// `stringData`.
-pub(crate) fn with_string_data_as_data(mut object: Value) -> (Value, Value) {
+/// Moves a Secret's `stringData` into `data`, as the API server does. Returns the original
+/// `stringData`, or null.
+pub(crate) fn move_string_data(object: &mut Value) -> Value {
     if !object["kind"].as_str().is_some_and(is_secret) {
-        return (object, Value::Null);
+        return Value::Null;
     }
 
     let string_data = object.as_object_mut().and_then(|secret| secret.remove("stringData"));
     let string_data = string_data.unwrap_or_default();
     for (key, text) in string_data.as_object().into_iter().flatten() {
         let bytes = ByteString(text.as_str().unwrap_or_default().into());
-        set(&mut object, &["data", key], json!(bytes));
+        set_with_parents(object, &["data", key], json!(bytes));
     }
-    (object, string_data)
+    string_data
 }
 
 /// Decodes an object's managedFields. Fails if any entry cannot be decoded.
-pub(crate) fn ownership(object: &Value) -> Result<Ownership, String> {
+pub(crate) fn decode_ownership(object: &Value) -> Result<Ownership, String> {
     let ownership = Ownership::from_value(&object["metadata"]["managedFields"])
         .map_err(|error| error.to_string())?;
     if let Some(entry) = ownership.undecodable().first() {
@@ -101,6 +110,7 @@ pub(crate) fn ownership(object: &Value) -> Result<Ownership, String> {
 
 /// Returns the paths of an entry that have no other path of that entry below them.
 pub(crate) fn leaves(entry: Entry<'_>) -> Vec<FieldPath> {
+    // A path directly precedes those below it, and `dedup_by` keeps the first of two neighbours.
     let mut paths = entry.paths();
     paths.reverse();
     paths.dedup_by(|parent, child| child.elements().starts_with(parent.elements()));
@@ -109,11 +119,11 @@ pub(crate) fn leaves(entry: Entry<'_>) -> Vec<FieldPath> {
 }
 
 /// Sets a value, creating parent maps. Does nothing if a parent exists and is not a map.
-fn set(object: &mut Value, path: &[&str], value: Value) {
+fn set_with_parents(object: &mut Value, path: &[&str], value: Value) {
     match path {
         [] => *object = value,
         [key, rest @ ..] if object.is_object() || object.is_null() => {
-            set(&mut object[*key], rest, value);
+            set_with_parents(&mut object[*key], rest, value);
         }
         _ => {}
     }

@@ -98,8 +98,8 @@ impl FieldVerdict {
         } else {
             shorten(&format_value(kind, &self.chart), 0)
         };
-        let reason = &self.reason;
-        one_line(&format!("{word} {object} {field} {values} ({reason})"))
+
+        one_line(&format!("{word} {object} {field} {values} ({})", self.reason))
     }
 
     /// Formats the warnings about this field. They never show a value of a Secret.
@@ -144,8 +144,9 @@ pub fn shown(kind: &str, values: [&Value; 2]) -> [String; 2] {
 
     let mut skip = 0;
     if left != right && (is_long(&left) || is_long(&right)) {
-        let common = left.chars().zip(right.chars()).take_while(|(a, b)| a == b).count();
-        skip = common.saturating_sub(LEAD_CHARS);
+        let pairs = left.chars().zip(right.chars());
+        let common_chars = pairs.take_while(|(left, right)| left == right).count();
+        skip = common_chars.saturating_sub(LEAD_CHARS);
     }
     [shorten(&left, skip), shorten(&right, skip)]
 }
@@ -165,8 +166,9 @@ fn format_value(kind: &str, value: &Value) -> String {
 fn shorten(text: &str, skip: usize) -> String {
     let mut rest = text.chars().skip(skip);
     let part: String = rest.by_ref().take(MAX_SHOWN_CHARS).collect();
-    let dots = |is_cut| if is_cut { "..." } else { "" };
-    format!("{}{part}{}", dots(skip > 0), dots(rest.next().is_some()))
+    let before = if skip > 0 { "..." } else { "" };
+    let after = if rest.next().is_some() { "..." } else { "" };
+    format!("{before}{part}{after}")
 }
 
 #[cfg(test)]

@@ -10,13 +10,13 @@ use serde_json::Value;
 
 use super::{
     Apply, Comparison, Settings,
-    comparison::{leaves, ownership},
+    comparison::{decode_ownership, leaves},
     history::{CurrentField, Previous},
     object::{api_group, enclosing_items, is_image_field, is_subset, put},
 };
 
 /// The built-in API groups under `.k8s.io` whose types Helm knows, without that suffix.
-const BUILT_IN: [&str; 12] = [
+const BUILT_IN_GROUPS: [&str; 12] = [
     "admissionregistration",
     "apiextensions",
     "certificates",
@@ -96,7 +96,7 @@ impl Comparison {
                 None => chart_value.placeholder().into(),
             };
 
-            let mut drift = self.drift_of(path, chart, settings);
+            let mut drift = self.field_drift(path, chart, settings);
             drift.conflicts = server_side && !drift.owners.is_empty();
             // Server-side apply deletes a field that the chart drops only if nobody else owns it.
             let stays = drift.chart.is_null() && drift.conflicts;
@@ -119,7 +119,7 @@ impl Comparison {
                 continue;
             }
             let Some(chart) = path.value_in(&self.body) else { continue };
-            let drift = self.drift_of(path, chart.clone(), settings);
+            let drift = self.field_drift(path, chart.clone(), settings);
             put(&mut self.body, path.elements(), drift.live.clone());
             let conflicts = settings.apply == Apply::ServerSide;
             refused.push(Drift { conflicts, is_refused: true, ..drift });
@@ -127,7 +127,7 @@ impl Comparison {
         refused
     }
 
-    fn drift_of(&self, path: &FieldPath, chart: Value, settings: &Settings) -> Drift {
+    fn field_drift(&self, path: &FieldPath, chart: Value, settings: &Settings) -> Drift {
         let live = path.value_in(&self.live).cloned().unwrap_or_default();
         let mut owners = self.owners(path);
         owners.retain(|owner| !settings.is_helm(owner));
@@ -163,33 +163,34 @@ impl Comparison {
         settings: &Settings,
     ) -> Result<Vec<Drift>, String> {
         let server_side = settings.apply == Apply::ServerSide;
-        let after = ownership(applied)?;
-        let rendered = after.entry(&Identity::applier(&settings.helm)).map(leaves);
+        let ownership = decode_ownership(applied)?;
+        let rendered = ownership.entry(&Identity::applier(&settings.helm)).map(leaves);
 
         let mut drifts = Vec::new();
-        for path in rendered.into_iter().flatten() {
+        for path in rendered.unwrap_or_default() {
             let path = self.missing_item(&path).unwrap_or(path);
             let chart = path.value_in(applied).unwrap_or(&Value::Null);
             let live = path.value_in(&self.live).unwrap_or(&Value::Null);
-            let is_about_field = |conflict: &ReportedConflict| {
+            let is_reported = reported.iter().any(|conflict| {
                 conflict.field == path.api_spelling() && !settings.is_helm(&conflict.identity())
-            };
-            let conflicts = server_side
-                && reported.iter().any(is_about_field)
-                && self.string_key(&path).is_none();
+            });
+            // The dry run sends a Secret's `stringData` as `data`. Helm does not, so it gets no
+            // conflict there.
+            let conflicts = server_side && is_reported && self.string_data_key(&path).is_none();
 
             // Client-side apply merges all maps, even those that are atomic for server-side apply.
             let is_merged = !server_side && chart.is_object() && is_subset(chart, live);
-            if !conflicts && (chart == live || is_merged || !self.is_whole(&path)) {
+            if !conflicts && (chart == live || is_merged || !self.is_atomic(&path)) {
                 continue;
             }
 
-            let drift = Drift { conflicts, ..self.drift_of(&path, chart.clone(), settings) };
+            let drift = Drift { conflicts, ..self.field_drift(&path, chart.clone(), settings) };
             // A field that only Helm owns can differ only after a failed upgrade.
             if !drift.owners.is_empty() || self.owners(&path).is_empty() {
                 drifts.push(drift);
             }
         }
+
         drifts.dedup_by(|left, right| left.path == right.path);
         Ok(drifts)
     }
@@ -204,5 +205,5 @@ impl Comparison {
 pub(crate) fn is_built_in(object: &Value) -> bool {
     let group = api_group(object);
     !group.contains('.')
-        || group.strip_suffix(".k8s.io").is_some_and(|prefix| BUILT_IN.contains(&prefix))
+        || group.strip_suffix(".k8s.io").is_some_and(|prefix| BUILT_IN_GROUPS.contains(&prefix))
 }

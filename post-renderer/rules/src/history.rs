@@ -13,10 +13,10 @@ use serde_json::Value;
 use super::{
     Apply, Mode, Settings,
     chart_value::{ChartValue, MARK},
-    comparison::with_string_data_as_data,
+    comparison::move_string_data,
     object::{api_group, kind_and_name, namespace_or},
     random,
-    record::{Record, decoded},
+    record::{Record, decode_base64},
 };
 
 /// Identifies an object, whatever its API version.
@@ -29,7 +29,7 @@ struct ObjectKey {
 }
 
 impl ObjectKey {
-    fn of(object: &Value, default_namespace: &str) -> Self {
+    fn new(object: &Value, default_namespace: &str) -> Self {
         let (kind, name) = kind_and_name(object);
         Self {
             group: api_group(object).to_owned(),
@@ -67,19 +67,18 @@ impl Revision {
             let comments = document.lines().filter_map(|line| line.strip_prefix(MARK));
             let chart_values: Vec<_> = comments.map(ChartValue::parse).collect();
             has_chart_values |= !chart_values.is_empty();
-            is_signed |= chart_values
-                .iter()
-                .flatten()
-                .any(|chart_value| *chart_value == ChartValue::signature());
+            is_signed |=
+                chart_values.iter().flatten().any(|comment| *comment == ChartValue::signature());
             let source = document.lines().find_map(|line| line.strip_prefix("# Source: "));
 
-            for object in parse(document) {
-                let key = ObjectKey::of(&object, namespace);
+            for mut object in parse(document) {
+                move_string_data(&mut object);
+                let key = ObjectKey::new(&object, namespace);
                 let own_chart_values = chart_values.iter().flatten().filter_map(|chart_value| {
                     Some((chart_value.path_in(&key.kind, &key.name)?, chart_value.clone()))
                 });
                 let stored = StoredObject {
-                    object: with_string_data_as_data(object).0,
+                    object,
                     source: source.unwrap_or_default().to_owned(),
                     chart_values: own_chart_values.collect(),
                     has_damaged_chart_value: chart_values.contains(&None),
@@ -137,6 +136,12 @@ pub enum Change {
     Unknown(String),
 }
 
+impl Change {
+    fn unless(is_same: bool) -> Self {
+        if is_same { Self::No } else { Self::Yes }
+    }
+}
+
 /// A field's current state.
 #[derive(Debug, Clone, Copy)]
 pub struct CurrentField<'a> {
@@ -157,16 +162,16 @@ impl History {
         Self { namespace: namespace.to_owned(), revisions: revisions.collect() }
     }
 
-    /// Returns an object as the first record that contains it has it.
+    /// Looks an object up in the first record that contains it.
     pub fn of(&self, object: &Value) -> Result<Previous<'_>, UnknownPrevious> {
         self.each(object).next().ok_or_else(|| {
             UnknownPrevious::NoRecord("the release's record lacks this object".to_owned())
         })
     }
 
-    /// Returns an object as each revision has it.
+    /// Looks an object up in every record.
     pub fn each(&self, object: &Value) -> impl Iterator<Item = Previous<'_>> + use<'_> {
-        let key = ObjectKey::of(object, &self.namespace);
+        let key = ObjectKey::new(object, &self.namespace);
         self.revisions.iter().filter_map(move |revision| {
             Some(Previous { revision, stored: revision.objects.get(&key)? })
         })
@@ -183,7 +188,7 @@ impl History {
     /// Whether these are the same object, in whichever API version.
     pub fn is_same(&self, left: &Value, right: &Value) -> bool {
         left["metadata"]["name"] == right["metadata"]["name"]
-            && ObjectKey::of(left, &self.namespace) == ObjectKey::of(right, &self.namespace)
+            && ObjectKey::new(left, &self.namespace) == ObjectKey::new(right, &self.namespace)
     }
 }
 
@@ -212,7 +217,7 @@ impl<'h> Previous<'h> {
     pub fn text(self, path: &FieldPath) -> Option<String> {
         match path.elements() {
             [Element::Field(map), Element::Field(key)] if &**map == "stringData" => {
-                decoded(self.object()["data"][&**key].as_str()?)
+                decode_base64(self.object()["data"][&**key].as_str()?)
             }
             _ => self.stored(path).as_str().map(str::to_owned),
         }
@@ -221,7 +226,7 @@ impl<'h> Previous<'h> {
     /// Fails if Helm may never have applied the field's value, as after a conflict.
     pub(crate) fn check_applied(self, path: &FieldPath) -> Result<(), UnknownPrevious> {
         let record = self.record();
-        if record.status == "failed" && !self.chart_values().contains_key(path) {
+        if record.has_failed() && !self.chart_values().contains_key(path) {
             return Err(UnknownPrevious::Failed(record.revision));
         }
         Ok(())
@@ -264,7 +269,7 @@ impl<'h> Previous<'h> {
                 return Err(UnknownPrevious::Unmarked(revision));
             }
         }
-        Ok(ChartValue::of(self.object(), field.path, stored))
+        Ok(ChartValue::in_object(self.object(), field.path, stored))
     }
 
     /// Whether the chart, which now renders `image`, rendered a different image in this revision.
@@ -274,19 +279,19 @@ impl<'h> Previous<'h> {
     /// If it finds neither, the answer is unknown.
     pub fn change_of(self, path: &FieldPath, image: &str) -> Change {
         let record = self.record();
-        let changed_unless = |is_same| if is_same { Change::No } else { Change::Yes };
         if let Some(chart_value) = self.chart_values().get(path) {
-            return changed_unless(chart_value.is(&image.into()));
+            return Change::unless(chart_value.is(&image.into()));
         }
         if self.stored.has_damaged_chart_value {
             return Change::Unknown(UnknownPrevious::Damaged(record.revision).to_string());
         }
 
         let stored = self.stored(path);
-        let is_from_chart = stored.as_str().is_some_and(|stored| record.suggests(stored));
+        let is_from_chart =
+            stored.as_str().is_some_and(|stored| record.has_probably_rendered(stored));
         if self.revision.is_signed || record.revision == 1 || is_from_chart {
-            changed_unless(stored == image)
-        } else if record.suggests(image) {
+            Change::unless(stored == image)
+        } else if record.has_probably_rendered(image) {
             Change::No
         } else {
             Change::Unknown(format!("revision {} has no comment on it", record.revision))
@@ -331,7 +336,9 @@ mod tests {
     }
 
     fn unknown() -> String {
-        ChartValue::new("Pool", "a", &FieldPath::of_fields(["size"]), &2.into()).unknown().comment()
+        ChartValue::new("Pool", "a", &FieldPath::of_fields(["size"]), &2.into())
+            .into_unknown()
+            .comment()
     }
 
     /// `Ok` holds whether the chart is unchanged.

@@ -9,7 +9,7 @@ use serde_json::Value;
 pub const ANNOTATION: &str = "helm.sh/hook";
 
 /// The phases that never come between the render and the apply.
-const LATER: [&str; 8] = [
+const LATER_PHASES: [&str; 8] = [
     "post-install",
     "post-upgrade",
     "pre-rollback",
@@ -35,7 +35,7 @@ pub fn runs_first(object: &Value, is_upgrade: Option<bool>) -> bool {
     phases(object).any(|phase| match phase.as_str() {
         "pre-install" => is_upgrade != Some(true),
         "pre-upgrade" => is_upgrade != Some(false),
-        other => !LATER.contains(&other),
+        other => !LATER_PHASES.contains(&other),
     })
 }
 

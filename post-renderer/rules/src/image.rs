@@ -29,17 +29,22 @@ pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
             return fail(question, &format!("the live object could not be read: {why}"));
         }
         Live::NotFound => return pass(question, "not found: first install"),
-        Live::Unnamed => return warn(question, Vec::new(), "the manifest gives no name"),
+        Live::Unnamed => {
+            return pass_with_warning(question, Vec::new(), "the manifest gives no name");
+        }
         Live::Found(object) => object,
     };
 
     // An object of another Helm release matters only if there is an image to keep. Otherwise Helm
     // itself refuses the object.
     let verdict = decide_for_object(question, settings, object, Vec::new());
-    if verdict.decision.image().is_none_or(|live| question.chart_image == Some(live)) {
+    let keeps_another_image =
+        verdict.decision.image().is_some_and(|live| question.chart_image != Some(live));
+    if !keeps_another_image {
         return verdict;
     }
-    match another_release(object, settings) {
+
+    match describe_other_release(object, settings) {
         Some(why) if settings.take_ownership => {
             let warnings = vec![format!("{why}; --take-ownership takes it")];
             decide_for_object(question, settings, object, warnings)
@@ -53,7 +58,7 @@ fn pass(question: &Question<'_>, why: &str) -> Verdict {
     Verdict::new(question, Decision::PASS, why)
 }
 
-fn warn(question: &Question<'_>, mut warnings: Vec<String>, why: &str) -> Verdict {
+fn pass_with_warning(question: &Question<'_>, mut warnings: Vec<String>, why: &str) -> Verdict {
     warnings.push(why.to_owned());
     Verdict::new(question, Decision::Pass { warning: Some(warnings.join("; ")) }, why)
 }
@@ -63,7 +68,7 @@ fn fail(question: &Question<'_>, why: &str) -> Verdict {
 }
 
 /// Returns a message if the object belongs to another Helm release.
-fn another_release(object: &LiveObject, settings: &Settings) -> Option<String> {
+fn describe_other_release(object: &LiveObject, settings: &Settings) -> Option<String> {
     let differs = |live: &Option<String>, ours: &Option<String>| {
         live.is_some() && ours.is_some() && live != ours
     };
@@ -97,7 +102,8 @@ fn decide_for_object(
     let is_followed = object.followed == Followed::Yes;
     let Some(container) = &object.container else {
         if is_followed {
-            return warn(question, warnings, "the live object has no container of this name");
+            let why = "the live object has no container of this name";
+            return pass_with_warning(question, warnings, why);
         }
         return pass(question, "a new container");
     };
@@ -105,14 +111,15 @@ fn decide_for_object(
     if is_followed {
         match repository_change(question, settings, object, container) {
             Some(RepositoryChange::Accepted(warning)) => {
-                return Verdict { is_accepted: true, ..warn(question, warnings, &warning) };
+                let verdict = pass_with_warning(question, warnings, &warning);
+                return Verdict { is_accepted: true, ..verdict };
             }
             Some(RepositoryChange::Refused(why)) => return fail(question, &why),
             None => {}
         }
     }
 
-    let owners = ImageOwners::of(container, settings);
+    let owners = ImageOwners::find(container, settings);
     let mut choice = choose(question, settings, object.followed, container, &owners);
     if let Some(owner) = owners.other
         && (owners.is_listed || is_followed)
@@ -120,7 +127,7 @@ fn decide_for_object(
     {
         choice = forced;
     }
-    finish(question, settings, container, choice, warnings)
+    to_verdict(question, settings, container, choice, warnings)
 }
 
 /// Who owns an image, apart from Helm.
@@ -132,7 +139,7 @@ struct ImageOwners<'o> {
 }
 
 impl<'o> ImageOwners<'o> {
-    fn of(container: &'o LiveContainer, settings: &Settings) -> Self {
+    fn find(container: &'o LiveContainer, settings: &Settings) -> Self {
         let mut others = container.owners.iter().filter(|owner| owner.manager != settings.helm);
         let listed = others.clone().find(|owner| settings.owners.contains(&owner.manager));
         let other = listed.or_else(|| others.find(|owner| !is_helm(&owner.manager)));
@@ -140,18 +147,23 @@ impl<'o> ImageOwners<'o> {
     }
 }
 
-/// A decision and its reason, before [`finish`] has checked that it can be carried out.
+/// A decision and its reason, before [`to_verdict`] has checked that it can be carried out.
 struct Choice {
     decision: Decision,
     reason: String,
 }
 
 impl Choice {
-    fn keep(image: &str, may_strip: bool, reason: String) -> Self {
-        let image = image.to_owned();
-        let decision =
-            if may_strip { Decision::Strip { image } } else { Decision::Preserve { image } };
-        Self { decision, reason }
+    fn preserve(image: &str, reason: String) -> Self {
+        Self { decision: Decision::Preserve { image: image.to_owned() }, reason }
+    }
+
+    /// Strips an image that `owner` holds if that is safe, and otherwise preserves it.
+    fn keep(image: &str, owner: &Owner, settings: &Settings) -> Self {
+        if !settings.may_strip() {
+            return Self::preserve(image, owner.to_string());
+        }
+        Self { decision: Decision::Strip { image: image.to_owned() }, reason: owner.to_string() }
     }
 
     fn pass(reason: &str, owner: Option<&Owner>, warning: Option<&str>) -> Self {
@@ -178,24 +190,24 @@ fn choose(
     let differs = question.chart_image != Some(&container.image);
 
     if followed == Followed::Formerly && owners.is_listed {
-        let warning = (settings.may_conflict() && differs).then_some(
-            "its operator still owns the image, so Helm conflicts until you add \
-             --force-conflicts once",
-        );
+        let conflict = "its operator still owns the image, so Helm conflicts until you add \
+                        --force-conflicts once";
+        let warning = if settings.may_conflict() && differs { Some(conflict) } else { None };
         return Choice::pass("Belay no longer follows it", owners.other, warning);
     }
 
     if followed == Followed::Yes || owners.is_listed {
         return match owners.other {
-            Some(owner) => Choice::keep(&container.image, settings.may_strip(), owner.to_string()),
+            Some(owner) => Choice::keep(&container.image, owner, settings),
             // Helm would delete a stripped image that nobody else owns.
-            None => Choice::keep(&container.image, false, "followed by Belay".to_owned()),
+            None => Choice::preserve(&container.image, "followed by Belay".to_owned()),
         };
     }
 
     if owners.other.is_none() {
         return Choice::pass("owned by nobody but Helm", None, None);
     }
+
     let warning = if !differs {
         None
     } else if settings.apply == Apply::ServerSide {
@@ -210,9 +222,9 @@ fn choose(
 fn forced_by_mode(settings: &Settings, owner: &Owner, image: &str) -> Option<Choice> {
     match (settings.mode, settings.apply) {
         (Mode::Auto, _) => None,
-        (Mode::Preserve, _) => Some(Choice::keep(image, false, owner.to_string())),
+        (Mode::Preserve, _) => Some(Choice::preserve(image, owner.to_string())),
         (Mode::Strip, Apply::ServerSide) if !settings.force => {
-            Some(Choice::keep(image, settings.may_strip(), owner.to_string()))
+            Some(Choice::keep(image, owner, settings))
         }
         (Mode::Strip, Apply::ClientSide | Apply::ServerSide) => Some(Choice::fail(
             "--mode strip is refused: Helm applies on the client side or by replacement, which \
@@ -226,7 +238,7 @@ fn forced_by_mode(settings: &Settings, owner: &Owner, image: &str) -> Option<Cho
 }
 
 /// Builds the verdict, and overrides a choice that cannot be carried out.
-fn finish(
+fn to_verdict(
     question: &Question<'_>,
     settings: &Settings,
     container: &LiveContainer,
@@ -235,7 +247,7 @@ fn finish(
 ) -> Verdict {
     if decision.image().is_some() {
         if container.image.is_empty() {
-            return warn(question, warnings, "the live container has no image");
+            return pass_with_warning(question, warnings, "the live container has no image");
         }
         if !is_writable(&container.image) {
             return fail(question, "the live image has characters that no image reference has");
@@ -246,7 +258,7 @@ fn finish(
                 return pass(question, "the chart sets no image");
             }
             let why = "the chart sets no image, and an absent one is never added";
-            return warn(question, warnings, why);
+            return pass_with_warning(question, warnings, why);
         }
         if settings.force && settings.apply == Apply::ServerSide {
             warnings.push("Helm refuses to replace by force under server-side apply".to_owned());

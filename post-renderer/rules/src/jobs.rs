@@ -15,10 +15,13 @@ use super::{
     chart_value::ChartValue,
     history::{Change, Previous},
     hooks::is_hook,
-    kept::{ACCEPT, KeptImage, compare, is_pinned, leader, shortened},
-    object::kind_and_name,
-    parse_image,
+    kept::{ACCEPT_ADVICE, KeptImage, compare, is_pinned, leader, without_needless_digest},
+    object::{items, kind_and_name},
+    parse_image, tag_of,
 };
+
+/// Charts usually shorten a commit to this many characters.
+const SHORT_COMMIT_CHARS: usize = 7;
 
 /// The image of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,7 +45,7 @@ pub fn is_immutable(object: &Value) -> bool {
 }
 
 /// The fields that lead to the pod's spec, with dots between them.
-pub(crate) fn pod_spec(object: &Value) -> Option<&'static str> {
+pub(crate) fn pod_spec_path(object: &Value) -> Option<&'static str> {
     match (object["apiVersion"].as_str()?, object["kind"].as_str()?) {
         ("v1", "Pod") => Some("spec"),
         ("batch/v1", "CronJob") => Some("spec.jobTemplate.spec.template.spec"),
@@ -56,18 +59,18 @@ pub(crate) fn pod_spec(object: &Value) -> Option<&'static str> {
 
 /// Returns the images in an object of a known kind.
 pub fn images(object: &Value) -> Vec<Image<'_>> {
-    let Some(pod) = pod_spec(object) else { return Vec::new() };
+    let Some(pod) = pod_spec_path(object) else { return Vec::new() };
 
     let mut images = Vec::new();
     for list in ["containers", "initContainers"] {
         let path = FieldPath::of_fields(pod.split('.').chain([list]));
-        let containers = path.value_in(object).and_then(Value::as_array);
-        images.extend(containers.into_iter().flatten().filter_map(|entry| {
-            let container = entry["name"].as_str()?;
-            let image = entry["image"].as_str()?;
+        let Some(containers) = path.value_in(object) else { continue };
+        for entry in items(containers) {
+            let Some(container) = entry["name"].as_str() else { continue };
+            let Some(image) = entry["image"].as_str() else { continue };
             let item = path.clone().join(Element::item("name", container));
-            Some(Image { path: item.join(Element::field("image")), list, container, image })
-        }));
+            images.push(Image { path: item.join(Element::field("image")), list, container, image });
+        }
     }
     images
 }
@@ -87,14 +90,15 @@ impl<'a> Follower<'a> {
     /// workload whose live image is kept, or if it is a Job that may already exist with another
     /// image than the chart's.
     pub fn matters(self) -> bool {
-        images(self.object).iter().any(|Image { path, image, .. }| {
-            let may_exist_with_another_image = || {
-                self.revisions.is_empty()
-                    || self.revisions.iter().any(|revision| revision.stored(path) != *image)
-            };
-            leader(image, self.namespace, self.kept).is_some()
-                || (is_immutable(self.object) && may_exist_with_another_image())
+        images(self.object).iter().any(|image| {
+            leader(image.image, self.namespace, self.kept).is_some()
+                || (is_immutable(self.object) && self.may_have_had_another_image(image))
         })
+    }
+
+    fn may_have_had_another_image(self, image: &Image<'_>) -> bool {
+        self.revisions.is_empty()
+            || self.revisions.iter().any(|revision| revision.stored(&image.path) != image.image)
     }
 
     /// Decides the image of each container. None is ever stripped, since Helm is its only owner.
@@ -106,11 +110,17 @@ impl<'a> Follower<'a> {
             let JobChoice { decision, image: kept, reason, warning } = choice;
             let Image { path, container, image: chart, .. } = image;
 
-            let needs_chart_value = kept.is_some_and(|kept| kept != chart) && !is_hook(self.object);
+            // Helm stores hooks apart from the manifest, so no later run could read their comments.
+            let is_edited = kept.is_some_and(|kept| kept != chart);
+            let chart_value = if is_edited && !is_hook(self.object) {
+                Some(ChartValue::in_object(self.object, &path, &chart.into()))
+            } else {
+                None
+            };
+
             verdicts.push(FieldVerdict {
                 container: Some(container.to_owned()),
-                chart_value: needs_chart_value
-                    .then(|| ChartValue::of(self.object, &path, &chart.into())),
+                chart_value,
                 warning,
                 ..FieldVerdict::new(decision, path, chart.into(), kept.into(), reason)
             });
@@ -131,15 +141,17 @@ impl<'a> Follower<'a> {
 
         match live {
             Ok(job) => {
-                if let Some(live_image) = job.and_then(|job| path.value_in(job)?.as_str())
+                if let Some(job) = job
+                    && let Some(live_image) = path.value_in(job).and_then(Value::as_str)
                     && let Some(choice) = self.keep_existing_job(path, image, live_image)
                 {
                     return Some(choice);
                 }
-                Some(self.follow(path, image, leader?))
+                leader.map(|leader| self.follow(path, image, leader))
             }
             Err(FetchError::Forbidden(why)) => {
-                let warning = format!("may not run {}: {why}", leader?.live);
+                let leader = leader?;
+                let warning = format!("may not run {}: {why}", leader.live);
                 Some(JobChoice::pass(format!("warning: it {warning}"), Some(warning)))
             }
             Err(FetchError::Failed(why)) => Some(JobChoice {
@@ -155,8 +167,10 @@ impl<'a> Follower<'a> {
     fn has_own_verdict(self, container: &str) -> bool {
         let (kind, name) = kind_and_name(self.object);
         self.kept.iter().any(|kept| {
-            [&kept.kind, &kept.namespace, &kept.name, &kept.container]
-                == [kind, self.namespace, name, container]
+            kept.kind == kind
+                && kept.namespace == self.namespace
+                && kept.name == name
+                && kept.container == container
         })
     }
 
@@ -187,12 +201,15 @@ impl<'a> Follower<'a> {
         }
 
         let is_in_doubt = live != image && !is_unchanged && change != Some(Change::No);
-        let warning = (is_in_doubt || compare(live, image) == Some(Ordering::Less)).then(|| {
-            format!(
+        let is_behind_chart = compare(live, image) == Some(Ordering::Less);
+        let mut warning = None;
+        if is_in_doubt || is_behind_chart {
+            warning = Some(format!(
                 "stays {live} although the chart says {image}, because a Job cannot change; to run \
                  it again, delete the Job and upgrade"
-            )
-        });
+            ));
+        }
+
         let reason = "the Job exists, and its template cannot change".to_owned();
         Some(JobChoice::preserve(live, reason, warning))
     }
@@ -208,10 +225,8 @@ impl<'a> Follower<'a> {
         // A CronJob resolves its tag again for each run, whereas a digest would stay until the next
         // Helm upgrade.
         if is_pinned(image, live) && self.object["kind"] == "CronJob" && !is_hook(self.object) {
-            return JobChoice::pass(
-                "a CronJob outside a group keeps its bare tag".to_owned(),
-                None,
-            );
+            let reason = "a CronJob outside a group keeps its bare tag".to_owned();
+            return JobChoice::pass(reason, None);
         }
 
         // A Job that is named after its version runs once for each version. With the old image, it
@@ -223,12 +238,11 @@ impl<'a> Follower<'a> {
         if may_be_newer && is_immutable(self.object) && is_named_after(self.object, image, live) {
             let warning = format!(
                 "stays {image} while {workload} runs {live}, because the Job has that version in \
-                 its name. To run one version, set the chart's tag to the running one, or {ACCEPT}"
+                 its name. To run one version, set the chart's tag to the running one, or \
+                 {ACCEPT_ADVICE}"
             );
-            return JobChoice::pass(
-                "the Job has the version in its name".to_owned(),
-                Some(warning),
-            );
+            let reason = "the Job has the version in its name".to_owned();
+            return JobChoice::pass(reason, Some(warning));
         }
 
         if let Some(other) = self.kept.iter().find(|kept| kept.chart == image && kept.live != *live)
@@ -238,13 +252,14 @@ impl<'a> Follower<'a> {
             return JobChoice::preserve(live, reason, Some(format!("gets {live}, but {other}")));
         }
 
-        let warning = (!is_same && *change != Change::No).then(|| {
-            format!(
+        let mut warning = None;
+        if !is_same && *change != Change::No {
+            warning = Some(format!(
                 "gets {} instead of the chart's {image}; each upgrade gives it the image that \
                  {workload} runs",
-                shortened(live, image)
-            )
-        });
+                without_needless_digest(live, image)
+            ));
+        }
         JobChoice::preserve(live, format!("as {workload}"), warning)
     }
 
@@ -253,7 +268,7 @@ impl<'a> Follower<'a> {
         let revision = self.revisions.first()?;
         let change = revision.change_of(path, image);
         // If only a failed upgrade had the object, the retry must decide as that upgrade did.
-        if change == Change::No && revision.record().status == "failed" {
+        if change == Change::No && revision.record().has_failed() {
             return None;
         }
         Some(change)
@@ -281,29 +296,34 @@ impl<'a> JobChoice<'a> {
 
 /// Whether an object's name has enough of an image's tag in it to tell that image from `live`.
 fn is_named_after(object: &Value, image: &str, live: &str) -> bool {
-    let tag_of = |image| Some(parse_image(image)?.tag()?.to_lowercase());
     let Some(tag) = tag_of(image) else { return false };
     let Some(live_tag) = tag_of(live) else { return false };
-    let name = kind_and_name(object).1;
+    let (_, name) = kind_and_name(object);
 
     // Charts shorten a commit, and drop a `v` or the punctuation.
-    let without_punctuation = |text: &str| text.replace(['.', '-', '_'], "");
-    let bare = without_punctuation(tag.trim_start_matches('v').trim_start_matches("sha"));
-    if without_punctuation(name).contains(bare.get(..7).unwrap_or(&bare)) {
+    let tag = tag.to_lowercase();
+    let bare_tag = without_punctuation(tag.trim_start_matches('v').trim_start_matches("sha"));
+    let short_tag = bare_tag.get(..SHORT_COMMIT_CHARS).unwrap_or(&bare_tag);
+    if without_punctuation(name).contains(short_tag) {
         return true;
     }
 
     // They also drop a variant, or all but the first numbers. So it is enough if the name has the
     // tag's numbers up to the first one that differs from the live tag.
-    let own = numbers(&tag);
-    let shared =
-        own.iter().zip(numbers(&live_tag)).take_while(|(own, live)| **own == *live).count();
-    let Some(distinctive) = own.get(..=shared) else { return false };
-    numbers(name).windows(distinctive.len()).any(|window| window == distinctive)
+    let tag_numbers = numbers_in(&tag);
+    let pairs = tag_numbers.iter().zip(numbers_in(&live_tag));
+    let equal_count = pairs.take_while(|(chart, live)| **chart == *live).count();
+    let Some(distinctive) = tag_numbers.get(..=equal_count) else { return false };
+    numbers_in(name).windows(distinctive.len()).any(|window| window == distinctive)
 }
 
-fn numbers(text: &str) -> Vec<&str> {
-    text.split(|letter: char| !letter.is_ascii_digit()).filter(|run| !run.is_empty()).collect()
+fn without_punctuation(text: &str) -> String {
+    text.replace(['.', '-', '_'], "")
+}
+
+fn numbers_in(text: &str) -> Vec<&str> {
+    let parts = text.split(|letter: char| !letter.is_ascii_digit());
+    parts.filter(|digits| !digits.is_empty()).collect()
 }
 
 /// Whether a hook that bypasses the post-renderer runs a different version than its workload.
@@ -319,12 +339,14 @@ pub fn is_skewed(hook: &str, chart: Option<&str>, live: &str) -> bool {
 
     let Some(hook) = parse_image(hook) else { return false };
     let Some(live) = parse_image(live) else { return false };
-    hook.repository() == live.repository()
-        && hook.tag().is_none_or(|tag| {
-            tag == "latest"
-                || live.tag() == Some(tag)
-                || Version::parse(tag.split('_').next().unwrap_or(tag)).is_some()
-        })
+    if hook.repository() != live.repository() {
+        return false;
+    }
+
+    let Some(tag) = hook.tag() else { return true };
+    // In a tag, `_` stands for the `+` before a version's build metadata.
+    let without_build = tag.split('_').next().unwrap_or(tag);
+    tag == "latest" || live.tag() == Some(tag) || Version::parse(without_build).is_some()
 }
 
 #[cfg(test)]
@@ -393,7 +415,8 @@ mod tests {
         let change = if before == now { Change::No } else { Change::Yes };
         let rendered = object(kind, chart[1]);
         let stored = own.map(|tag| object(kind, tag));
-        let chart_value = ChartValue::of(&rendered, &images(&rendered)[0].path, &before.into());
+        let chart_value =
+            ChartValue::in_object(&rendered, &images(&rendered)[0].path, &before.into());
         let record = json!({ "name": "till", "version": 6, "manifest": chart_value.comment() });
         let records = [serde_json::from_value(record).unwrap()];
         let history = History::new("shop", records, |_| Vec::from_iter(stored.clone()));
@@ -430,7 +453,7 @@ mod tests {
             ..KeptImage::default()
         }];
         let chart_value =
-            ChartValue::of(object, &images(object)[0].path, &kept[0].chart.as_str().into());
+            ChartValue::in_object(object, &images(object)[0].path, &kept[0].chart.as_str().into());
         let failed = json!({
             "name": "till", "version": 6, "manifest": chart_value.comment(),
             "info": { "status": "failed" },

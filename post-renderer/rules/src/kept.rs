@@ -4,6 +4,8 @@
 //! new container or group member for which the chart renders the same image must not start on the
 //! chart's old version.
 
+mod versions;
+
 use std::cmp::Ordering;
 
 use belay_api::shell::quote;
@@ -12,7 +14,10 @@ use belay_workload::{
     version::Version,
 };
 
-use super::{Decision, Question, Settings, Verdict, accept, history::Change, parse_image};
+pub use self::versions::compare;
+use self::versions::version_of;
+pub(crate) use self::versions::{is_pinned, is_same_version, without_needless_digest};
+use super::{Decision, Question, Settings, Verdict, accept, history::Change, parse_image, tag_of};
 
 /// A workload's live image that is kept instead of the chart's.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,7 +37,7 @@ pub struct KeptImage {
 }
 
 /// Tells the user how to have the chart's images applied.
-pub(crate) const ACCEPT: &str = "upgrade once with `--post-renderer-args=--accept-image`";
+pub(crate) const ACCEPT_ADVICE: &str = "upgrade once with `--post-renderer-args=--accept-image`";
 
 impl KeptImage {
     /// For example `Deployment shop/web`.
@@ -60,7 +65,7 @@ impl KeptImage {
 
         // A version tag names the same image with or without its digest, but a fixed tag may point
         // to a newer digest by now.
-        if wanted == running || (is_pinned(wanted, running) && version(wanted).is_some()) {
+        if wanted == running || (is_pinned(wanted, running) && version_of(wanted).is_some()) {
             return None;
         }
         let live = parse_image(running);
@@ -76,33 +81,39 @@ impl KeptImage {
             }
             _ => format!("image {wanted} is overridden by the live {running}"),
         };
-        let waiting = unapproved.iter().find(|tag| {
-            let versions = Version::find(tag).zip(version(wanted));
-            chart.tag() == Some(tag) || versions.is_some_and(|(named, own)| named.cmp(&own).is_eq())
-        });
+        let waiting = unapproved.iter().find(|tag| self.is_charts_version(tag));
         let advice = self.advice(waiting.map(String::as_str), settings);
         Some(format!("{}: the chart's {overridden}{doubt}. {advice}", self.workload()))
     }
 
+    /// Whether a tag names the chart's version, however it is spelled.
+    fn is_charts_version(&self, tag: &str) -> bool {
+        if tag_of(&self.chart).as_deref() == Some(tag) {
+            return true;
+        }
+        let Some(named) = Version::find(tag) else { return false };
+        version_of(&self.chart).is_some_and(|chart| named.cmp(&chart).is_eq())
+    }
+
     /// Says how to run the chart's image. `waiting` is its version, if that waits for an approval.
     fn advice(&self, waiting: Option<&str>, settings: &Settings) -> String {
-        let place = format!("-n {}{}", quote(&self.namespace), settings.cluster_flags);
+        let flags = format!("-n {}{}", quote(&self.namespace), settings.cluster_flags);
         // Among several images, the bare option lowers only a tag that the same upgrade changes.
         let accept = if settings.has_several_images && !self.is_behind_chart() {
             format!("upgrade once with `{}`", accept::option_for(&self.name))
         } else {
-            ACCEPT.to_owned()
+            ACCEPT_ADVICE.to_owned()
         };
 
         match (self.target.as_deref().map(quote), waiting) {
             (Some(target), Some(tag)) => format!(
-                "That version waits for an approval: `kubectl release approve {target} {} {place}`",
+                "That version waits for an approval: `kubectl release approve {target} {} {flags}`",
                 quote(tag)
             ),
             // `rollback --to` knows only the versions that have run under Belay.
             (Some(target), None) if !self.is_behind_chart() => format!(
                 "To run the chart's image, {accept}. To go back to the last healthy version, use \
-                 `kubectl release rollback {target} {place}`"
+                 `kubectl release rollback {target} {flags}`"
             ),
             _ => format!("To run the chart's image, {accept}"),
         }
@@ -111,64 +122,19 @@ impl KeptImage {
     /// Warns that the chart moves the image to another repository. The advice uses the running tag,
     /// so that the move changes no version.
     fn repository_warning(&self, chart: &ImageRef, live: &ImageRef) -> String {
-        let other_tag = live.tag().filter(|tag| Some(*tag) != chart.tag());
-        let set_tag = other_tag.map(|tag| format!("set the chart's tag to {tag} and "));
+        let set_tag = match live.tag() {
+            Some(tag) if chart.tag() != Some(tag) => format!("set the chart's tag to {tag} and "),
+            _ => String::new(),
+        };
         format!(
-            "{}: the chart's image {} is overridden by the live {}. To move it to {}, {}{ACCEPT}",
+            "{}: the chart's image {} is overridden by the live {}. To move it to {}, \
+             {set_tag}{ACCEPT_ADVICE}",
             self.workload(),
             self.chart.trim(),
             self.live,
             chart.repository(),
-            set_tag.unwrap_or_default(),
         )
     }
-}
-
-/// Compares the versions of two images. Returns `None` if they are equal or have no order, as with
-/// commits, branches and digests.
-pub fn compare(left: &str, right: &str) -> Option<Ordering> {
-    let left = version(left)?;
-    let right = version(right)?;
-    if left.product() != right.product() {
-        return None;
-    }
-    match left.cmp(&right) {
-        Ordering::Equal => None,
-        order => Some(order),
-    }
-}
-
-/// Parses the version in an image's tag, where `_` stands for the `+` before build metadata.
-fn version(image: &str) -> Option<Version> {
-    let tag = parse_image(image)?.tag()?.to_owned();
-    Version::parse(&tag.replacen('_', "+", 1))
-        .or_else(|| Version::find(&tag))
-        .filter(|version| !version.may_be_commit())
-}
-
-/// Whether `live` is the chart's bare tag with a digest.
-pub(crate) fn is_pinned(chart: &str, live: &str) -> bool {
-    parse_image(chart).zip(parse_image(live)).is_some_and(|(chart, live)| {
-        chart.digest().is_none()
-            && live.digest().is_some()
-            && live.tag() == Some(chart.tag().unwrap_or("latest"))
-    })
-}
-
-/// Whether two images are the same, but for a digest that only one of them has.
-pub(crate) fn is_same_version(left: &str, right: &str) -> bool {
-    left == right || is_pinned(left, right) || is_pinned(right, left)
-}
-
-/// Shortens an image for a message that compares it with `other`. The digest is left out if the
-/// tags already tell the two apart.
-pub(crate) fn shortened<'i>(image: &'i str, other: &str) -> &'i str {
-    let tag_of = |image| Some(parse_image(image)?.tag()?.to_owned());
-    let tag = tag_of(image);
-    if tag.is_none() || tag == tag_of(other) {
-        return image;
-    }
-    image.split_once('@').map_or(image, |(name, _)| name)
 }
 
 /// Among the workloads for which the chart renders `image`, returns the one whose live image hooks,
@@ -180,7 +146,7 @@ pub fn leader<'k>(
     kept: impl IntoIterator<Item = &'k KeptImage>,
 ) -> Option<&'k KeptImage> {
     let candidates = kept.into_iter().filter(|kept| kept.chart == image);
-    candidates.min_by_key(|kept| (kept.namespace != namespace, version(&kept.live)))
+    candidates.min_by_key(|kept| (kept.namespace != namespace, version_of(&kept.live)))
 }
 
 /// Decides the image of a group's member that Belay has not updated yet, and that would otherwise
@@ -269,14 +235,14 @@ pub fn acceptance(
         ),
         _ => String::new(),
     };
-    let running = shortened(running, chart);
+    let running = without_needless_digest(running, chart);
     format!(
         "{kind} {namespace}/{name}: the chart's {chart} is accepted in place of \
          {running}{consequence}"
     )
 }
 
-/// Builds a valid name for a Job, such as `migrate-3-0-0`.
+/// Builds a valid name for a Job, such as `migrate-3-0-0`. It has at most 63 characters.
 fn job_name(cron_job: &str, image: &str) -> String {
     let tag = image.rsplit(':').next().unwrap_or_default();
     let name = format!("{cron_job:.40}-{tag:.20}").to_lowercase();
@@ -325,7 +291,7 @@ mod tests {
         let settings = Settings { cluster_flags: " --context=a".into(), ..Settings::default() };
 
         let line = kept.warning(&[], &settings);
-        assert!(line.as_ref().is_none_or(|line| line.contains(ACCEPT)), "{line:?}");
+        assert!(line.as_ref().is_none_or(|line| line.contains(ACCEPT_ADVICE)), "{line:?}");
 
         let approve = "`kubectl release approve tills v4.10.0 -n shop --context=a`";
         let waiting = kept.warning(&["v4.10.0".to_owned()], &settings);
@@ -348,7 +314,8 @@ mod tests {
 
         let line = kept.warning(&[], &Settings::default()).unwrap();
 
-        let advice = format!("new.example/acme/till, set the chart's tag to 4.2.0 and {ACCEPT}");
+        let advice =
+            format!("new.example/acme/till, set the chart's tag to 4.2.0 and {ACCEPT_ADVICE}");
         assert!(line.ends_with(&advice), "{line}");
     }
 

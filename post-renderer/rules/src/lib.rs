@@ -58,5 +58,10 @@ fn parse_image(image: &str) -> Option<ImageRef> {
     image.trim().parse().ok()
 }
 
+/// Returns the tag of an image, if it has one and is not a placeholder.
+fn tag_of(image: &str) -> Option<String> {
+    parse_image(image)?.tag().map(str::to_owned)
+}
+
 #[cfg(test)]
 mod tests;

@@ -71,7 +71,7 @@ impl WorkloadUpgrade<'_> {
             if let Some(image) = self.chosen_image(container) {
                 images.remove(image);
             }
-            if let Some(earlier) = self.unrepaired(container) {
+            if let Some(earlier) = self.unrepaired_upgrade(container) {
                 keeps.extend(earlier.keeps.iter().map(String::as_str));
             }
         }
@@ -91,7 +91,7 @@ impl WorkloadUpgrade<'_> {
             images: to_strings(images),
             accepted: to_strings(accepted),
             unguarded: to_strings(unguarded),
-            until: self.end(),
+            until: self.deadline(),
             start: Some(UpgradeStart {
                 time: self.now,
                 keeps: to_strings(keeps),
@@ -109,23 +109,27 @@ impl WorkloadUpgrade<'_> {
             return container.output;
         }
         let is_chosen =
-            container.is_helms && !self.is_first && self.unrepaired(container).is_none();
+            container.is_helms && !self.is_first && self.unrepaired_upgrade(container).is_none();
         if is_chosen { container.live } else { None }
     }
 
     /// Returns the start of the previous upgrade, if that upgrade has put the live image back by
     /// accident. The operator may be down, so the new mark must still name the version to restore.
-    fn unrepaired(&self, container: &FollowedImage<'_>) -> Option<&UpgradeStart> {
+    fn unrepaired_upgrade(&self, container: &FollowedImage<'_>) -> Option<&UpgradeStart> {
         let earlier = self.earlier.as_ref()?;
-        let is_accident = container.is_helms && earlier.lists(container.live?);
+        let live = container.live?;
+        let is_accident = container.is_helms && earlier.lists(live);
         if is_accident { earlier.start.as_ref() } else { None }
     }
 
     /// The latest time at which Helm can still be running this upgrade.
-    fn end(&self) -> Timestamp {
+    fn deadline(&self) -> Timestamp {
         // To Helm, a timeout of zero means none at all.
-        let timeout = self.helm_timeout.filter(|timeout| timeout.as_secs() > 0);
-        let seconds = timeout.unwrap_or(HELM_TIMEOUT).as_secs().saturating_mul(PHASES);
+        let timeout = match self.helm_timeout {
+            Some(timeout) if timeout.as_secs() > 0 => timeout,
+            _ => HELM_TIMEOUT,
+        };
+        let seconds = timeout.as_secs().saturating_mul(PHASES);
         let length = SignedDuration::from_secs(seconds.try_into().unwrap_or(i64::MAX));
         self.now.checked_add(length).unwrap_or(Timestamp::MAX)
     }

@@ -57,11 +57,6 @@ pub(crate) fn is_image_field(path: &FieldPath) -> bool {
     path.elements().last() == Some(&Element::field("image"))
 }
 
-/// Formats a key as one step of a JSON pointer.
-pub(crate) fn pointer_step(key: &str) -> String {
-    format!("/{}", key.replace('~', "~0").replace('/', "~1"))
-}
-
 /// Sets a field. Returns `None`, and changes nothing, if the field's parent does not exist.
 pub(crate) fn put(object: &mut Value, path: &[Element], value: Value) -> Option<()> {
     match path {

@@ -20,7 +20,7 @@ use super::{
     jobs,
     object::{is_image_field, is_subset, kind_and_name, put},
     owners::KeepField,
-    record::decoded,
+    record::decode_base64,
 };
 
 /// A rendered field that is owned by a manager that `--keep-owner` selects.
@@ -50,20 +50,21 @@ impl Comparison {
     /// Finds the rendered fields that a manager selected by `--keep-owner` owns.
     pub fn shared(&self, settings: &Settings) -> SharedFields {
         let mut shared = BTreeMap::new();
-        let is_kept =
-            |entry: &Entry<'_>| entry.subresource() != "status" && settings.keeps(entry.identity());
-        for entry in self.ownership.entries().filter(is_kept) {
+        for entry in self.ownership.entries() {
+            if entry.subresource() == "status" || !settings.keeps(entry.identity()) {
+                continue;
+            }
+
             for path in leaves(entry) {
                 let path = self.null_parent(&path).unwrap_or(path);
                 let Some(chart) = path.value_in(&self.body) else { continue };
                 let Some(live) = path.value_in(&self.live) else { continue };
 
-                let is_helms = || self.owners(&path).iter().any(|owner| settings.is_helm(owner));
                 // Images have their own rule. Only a manager that `--keep-owner` names overrides
                 // it.
                 let is_image = self.is_workload_image(&path);
                 let is_shared = if chart == live {
-                    !is_image && !is_helms()
+                    !is_image && !self.owners(&path).iter().any(|owner| settings.is_helm(owner))
                 } else {
                     !is_image || settings.is_named(entry.identity())
                 };
@@ -83,18 +84,15 @@ impl Comparison {
     /// `data:`).
     fn null_parent(&self, path: &FieldPath) -> Option<FieldPath> {
         let mut value = &self.body;
-        let depth = path.elements().iter().position(|element| {
-            let step = FieldPath::new(vec![element.clone()]).value_in(value);
-            value = step.unwrap_or(&Value::Null);
-            value.is_null()
-        })?;
-
-        let parent = FieldPath::new(path.elements()[..=depth].to_vec());
-        if parent.value_in(&self.body)?.is_null() && parent.value_in(&self.live)?.is_object() {
-            Some(parent)
-        } else {
-            None
+        for (depth, element) in path.elements().iter().enumerate() {
+            value = FieldPath::new(vec![element.clone()]).value_in(value)?;
+            if value.is_null() {
+                let parent = FieldPath::new(path.elements()[..=depth].to_vec());
+                let live = parent.value_in(&self.live)?;
+                return if live.is_object() { Some(parent) } else { None };
+            }
         }
+        None
     }
 
     /// Decides the shared fields for which a dry run reported a conflict. Without a dry run,
@@ -114,7 +112,7 @@ impl Comparison {
                 Some(reported) => {
                     reported.iter().any(|conflict| conflict.field == path.api_spelling())
                 }
-                None => self.is_whole(path),
+                None => self.is_atomic(path),
             };
             // Server-side apply ignores a null map, but a client-side patch empties it.
             let empties = field.chart.is_null()
@@ -126,10 +124,10 @@ impl Comparison {
                 verdicts.push(self.in_rendered_form(verdict));
             } else if field.chart == field.live
                 && settings.apply == Apply::ClientSide
-                && self.is_whole(path)
+                && self.is_atomic(path)
             {
                 // Without a comment, the next upgrade could mistake the value for a preserved one.
-                let chart_value = Some(ChartValue::of(&self.body, path, &field.chart));
+                let chart_value = Some(ChartValue::in_object(&self.body, path, &field.chart));
                 verdicts.push(FieldVerdict {
                     chart_value,
                     ..field.verdict(FieldDecision::Preserve, path.clone(), "")
@@ -161,31 +159,21 @@ impl Comparison {
             .iter()
             .any(|kept| kept.covers(kind, name, &path) || kept.covers(kind, name, &rendered_path));
         let option = quote(&KeepField::new(kind, name, &rendered_path).to_string()).to_string();
-        let was_always_kept = self.owners(&path).iter().any(|owner| settings.always_kept(owner));
+        let was_always_kept = self.was_always_kept(&path, settings);
 
-        let mut is_unchanged = previous
-            .clone()
-            .and_then(|previous| self.is_unchanged(&path, field, previous, settings));
-        // The versions of `belay` that wrote no comments did not keep this owner's fields. So a
-        // stored value that is neither missing nor the live value came from the chart, and the
-        // chart has changed it since.
-        if matches!(is_unchanged, Err(UnknownPrevious::Unmarked(_)))
-            && !was_always_kept
-            && let Ok(previous) = &previous
-            && ![&Value::Null, &field.live].contains(&previous.stored(&path))
-        {
-            is_unchanged = Ok(false);
-        }
-
+        let is_unchanged = match &previous {
+            Ok(previous) => self.is_unchanged(&path, field, *previous, settings),
+            Err(why) => Err(why.clone()),
+        };
         let unknown = match is_unchanged {
             _ if is_always_kept => None,
             Ok(true) => None,
             Ok(false) => {
-                let why = format!(
+                let detail = format!(
                     " owns it, but the chart changed it; --keep-field {option} would keep the live \
                      value"
                 );
-                return field.verdict(FieldDecision::Pass, path, &why);
+                return field.verdict(FieldDecision::Pass, path, &detail);
             }
             Err(why) if was_always_kept => Some(why),
             Err(why) => {
@@ -208,11 +196,14 @@ impl Comparison {
         }
 
         let chart_value =
-            ChartValue::of(&self.body, &path, &field.chart).with_always_kept(is_always_kept);
+            ChartValue::in_object(&self.body, &path, &field.chart).with_always_kept(is_always_kept);
         let detail = if is_always_kept { ", --keep-field" } else { "" };
         FieldVerdict {
             live: needed,
-            chart_value: Some(if unknown.is_some() { chart_value.unknown() } else { chart_value }),
+            chart_value: Some(match unknown {
+                Some(_) => chart_value.into_unknown(),
+                None => chart_value,
+            }),
             warning: unknown.map(|why| {
                 format!(
                     "keeps its live value, because the chart's earlier one is unknown: {why}. If \
@@ -224,6 +215,11 @@ impl Comparison {
         }
     }
 
+    /// Whether the versions of `belay` that wrote no comments kept this field.
+    fn was_always_kept(&self, path: &FieldPath, settings: &Settings) -> bool {
+        self.owners(path).iter().any(|owner| settings.always_kept(owner))
+    }
+
     /// Whether the chart renders the value that Helm has applied before.
     fn is_unchanged(
         &self,
@@ -233,7 +229,18 @@ impl Comparison {
         settings: &Settings,
     ) -> Result<bool, UnknownPrevious> {
         let current = CurrentField { path, chart: &field.chart, owners: &self.owners(path) };
-        let is_same = previous.rendered(current, settings)?.is(&field.chart);
+        let rendered = previous.rendered(current, settings);
+
+        // If no older `belay` kept the field, a stored value that is neither missing nor the live
+        // value came from the chart, and the chart has changed it since.
+        if matches!(rendered, Err(UnknownPrevious::Unmarked(_)))
+            && !self.was_always_kept(path, settings)
+            && ![&Value::Null, &field.live].contains(&previous.stored(path))
+        {
+            return Ok(false);
+        }
+
+        let is_same = rendered?.is(&field.chart);
         if is_same {
             previous.check_applied(path)?;
         }
@@ -319,7 +326,7 @@ impl Comparison {
 
     /// Returns the path under which the chart renders a field, which may be in `stringData`.
     fn rendered_path(&self, path: &FieldPath) -> FieldPath {
-        match self.string_key(path) {
+        match self.string_data_key(path) {
             Some(key) => FieldPath::of_fields(["stringData", key]),
             None => path.clone(),
         }
@@ -331,7 +338,7 @@ impl Comparison {
         if path == verdict.path || !verdict.decision.keeps() {
             return FieldVerdict { path, ..verdict };
         }
-        if let Some(text) = verdict.live.as_str().and_then(decoded) {
+        if let Some(text) = verdict.live.as_str().and_then(decode_base64) {
             return FieldVerdict { path, live: text.into(), ..verdict };
         }
 
@@ -370,6 +377,7 @@ impl FieldVerdict {
 }
 
 impl SharedField {
+    /// The verdict's reason is the manager's name, followed by `detail`.
     fn verdict(&self, decision: FieldDecision, path: FieldPath, detail: &str) -> FieldVerdict {
         let reason = format!("{}{detail}", self.manager);
         FieldVerdict::new(decision, path, self.chart.clone(), self.live.clone(), reason)

@@ -38,9 +38,10 @@ const NOT_CONTROLLERS: &[&str] = &[
 /// Whether `--keep-owner` may name this manager. People's tools are excluded, because a forgotten
 /// manual edit would be kept forever.
 pub fn may_be_listed(manager: &str) -> bool {
-    !(matches!(manager, "kubectl" | "kubectl.exe" | "oc" | "oc.exe" | "k9s" | "k9s.exe")
-        || manager.starts_with("kubectl-")
-        || is_helm(manager))
+    let is_persons_tool =
+        matches!(manager, "kubectl" | "kubectl.exe" | "oc" | "oc.exe" | "k9s" | "k9s.exe")
+            || manager.starts_with("kubectl-");
+    !is_persons_tool && !is_helm(manager)
 }
 
 /// Whether a manager is neither an interactive tool nor a deployer.
@@ -96,15 +97,18 @@ impl KeepField {
     pub(crate) fn covers(&self, kind: &str, name: &str, path: &FieldPath) -> bool {
         let segments = self.path.segments();
         let elements = path.elements();
-        let fits = |pair: (&Segment, &Element)| match pair {
-            (Segment::One(Element::Key(part)), Element::Key(key)) => part.is_part_of(key),
-            (Segment::One(wanted), element) => wanted == element,
-            (Segment::All, _) => true,
-        };
         self.kind.eq_ignore_ascii_case(kind)
             && self.name == name
             && segments.len() <= elements.len()
-            && segments.iter().zip(elements).all(fits)
+            && segments.iter().zip(elements).all(|(segment, element)| selects(segment, element))
+    }
+}
+
+fn selects(segment: &Segment, element: &Element) -> bool {
+    match (segment, element) {
+        (Segment::One(Element::Key(part)), Element::Key(key)) => part.is_part_of(key),
+        (Segment::One(wanted), _) => wanted == element,
+        (Segment::All, _) => true,
     }
 }
 

@@ -7,32 +7,41 @@
 use belay_ownership::{Element, FieldPath};
 use serde_json::Value;
 
-const FUNCTIONS: &str = "genCA genCAWithKey genPrivateKey genSelfSignedCert \
-    genSelfSignedCertWithKey genSignedCert genSignedCertWithKey randAlpha randAlphaNum randAscii \
-    randBytes randNumeric uuidv4";
+#[rustfmt::skip]
+const RANDOM_FUNCTIONS: &[&str] = &[
+    "genCA", "genCAWithKey", "genPrivateKey", "genSelfSignedCert", "genSelfSignedCertWithKey",
+    "genSignedCert", "genSignedCertWithKey", "randAlpha", "randAlphaNum", "randAscii", "randBytes",
+    "randNumeric", "uuidv4",
+];
 
 /// Functions that turn a random value into another random value.
-const FILTERS: &str = "b64enc quote squote lower upper trim toString toJson sha256sum";
+const FILTERS: &[&str] =
+    &["b64enc", "quote", "squote", "lower", "upper", "trim", "toString", "toJson", "sha256sum"];
 
 /// How many variables a value may pass through.
 const MAX_DEPTH: usize = 4;
+
+/// How many lines may render a field, or assign a variable. This bounds the search.
+const MAX_ALTERNATIVES: usize = 8;
 
 /// Whether the field is random: in every line of the template that could render it, the whole value
 /// comes from a random function.
 pub(crate) fn is_random(template: &str, object: &Value, path: &FieldPath) -> bool {
     let Some(Element::Field(key)) = path.elements().last() else { return false };
-    let may_render_object = |document: &&str| {
-        let kind = document.lines().find_map(|line| line.strip_prefix("kind:"));
-        kind.is_none_or(|kind| {
-            kind.contains("{{") || object["kind"] == kind.trim().trim_matches('"')
-        })
-    };
+    let pipelines: Option<Vec<_>> = template
+        .split("\n---")
+        .filter(|document| may_render(document, object))
+        .flat_map(str::lines)
+        .flat_map(|line| values_of(key, line))
+        .map(sole_pipeline)
+        .collect();
+    pipelines.is_some_and(|pipelines| all_yield_random(template, &pipelines, MAX_DEPTH))
+}
 
-    let lines = template.split("\n---").filter(may_render_object).flat_map(str::lines);
-    let values = lines.flat_map(|line| values_of(key, line));
-    few_and_all(values, |value| {
-        sole_pipeline(value).is_some_and(|pipeline| yields_random(template, pipeline, MAX_DEPTH))
-    })
+/// Whether a document of a template may have the object's kind.
+fn may_render(document: &str, object: &Value) -> bool {
+    let kind = document.lines().find_map(|line| line.strip_prefix("kind:"));
+    kind.is_none_or(|kind| kind.contains("{{") || object["kind"] == kind.trim().trim_matches('"'))
 }
 
 /// Returns what stands between `{{` and `}}`, if that makes up the whole value.
@@ -56,39 +65,35 @@ fn values_of<'l>(key: &'l str, line: &'l str) -> impl Iterator<Item = &'l str> {
     })
 }
 
+fn all_yield_random(template: &str, pipelines: &[&str], depth: usize) -> bool {
+    (1..=MAX_ALTERNATIVES).contains(&pipelines.len())
+        && pipelines.iter().all(|pipeline| yields_random(template, pipeline, depth))
+}
+
 /// Whether a pipeline starts with a random function, or with a variable that is only ever given
 /// one.
 fn yields_random(template: &str, pipeline: &str, depth: usize) -> bool {
-    let is_in = |list: &str, word: &str| list.split_whitespace().any(|known| known == word);
     let mut commands = pipeline.trim_matches([' ', '-']).split('|');
     let mut words = commands.next().unwrap_or_default().split([' ', '(', ')']);
-    let first = words.find(|word| !word.is_empty() && !is_in(FILTERS, word)).unwrap_or_default();
+    let first = words.find(|word| !word.is_empty() && !FILTERS.contains(word)).unwrap_or_default();
 
     let name = first.split('.').next().unwrap_or_default();
     let starts_random = if name.starts_with('$') && depth > 0 {
-        few_and_all(assignments(template, name), |assigned| {
-            yields_random(template, assigned, depth - 1)
-        })
+        let assigned: Vec<_> = assignments(template, name).collect();
+        all_yield_random(template, &assigned, depth - 1)
     } else {
-        is_in(FUNCTIONS, first)
+        RANDOM_FUNCTIONS.contains(&first)
     };
-    starts_random && commands.all(|command| is_in(FILTERS, command.trim()))
+    starts_random && commands.all(|command| FILTERS.contains(&command.trim()))
 }
 
 /// Returns the pipelines that a template assigns to a variable.
 fn assignments<'t>(template: &'t str, variable: &'t str) -> impl Iterator<Item = &'t str> {
     template.split("{{").filter_map(move |action| {
-        let action = action.split_once("}}")?.0.trim_start_matches([' ', '-']);
-        let rest = action.strip_prefix(variable)?.trim_start();
+        let (action, _) = action.split_once("}}")?;
+        let rest = action.trim_start_matches([' ', '-']).strip_prefix(variable)?.trim_start();
         rest.strip_prefix(":=").or_else(|| rest.strip_prefix('='))
     })
-}
-
-/// Whether there are one to eight items, and all pass the test. The upper limit bounds the search
-/// through variables.
-fn few_and_all<'t>(items: impl Iterator<Item = &'t str>, test: impl Fn(&str) -> bool) -> bool {
-    let items: Vec<_> = items.collect();
-    (1..=8).contains(&items.len()) && items.into_iter().all(test)
 }
 
 #[cfg(test)]

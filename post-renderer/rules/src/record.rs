@@ -55,6 +55,10 @@ pub struct Record {
 }
 
 impl Record {
+    pub(crate) fn has_failed(&self) -> bool {
+        self.status == "failed"
+    }
+
     /// Whether the chart's templates, values or versions contain this text as a whole word.
     pub fn mentions(&self, word: &str) -> bool {
         self.sources.iter().any(|source| has_word(source, word))
@@ -62,7 +66,7 @@ impl Record {
 
     /// Whether the chart probably rendered this image's tag or digest. A default does not count if
     /// the user's values may override it.
-    pub(crate) fn suggests(&self, image: &str) -> bool {
+    pub(crate) fn has_probably_rendered(&self, image: &str) -> bool {
         let sources = if self.overrides.is_empty() { &self.sources } else { &self.overrides };
         let word = image.rsplit(':').next().unwrap_or(image);
         sources.iter().any(|source| has_word(source, word))
@@ -83,7 +87,8 @@ impl Record {
 
     /// The text of a template, unless it belongs to a dependency.
     pub(crate) fn template(&self, path: &str) -> Option<&str> {
-        self.sources.get(*self.templates.get(path)?).map(String::as_str)
+        let index = *self.templates.get(path)?;
+        self.sources.get(index).map(String::as_str)
     }
 }
 
@@ -96,8 +101,9 @@ fn looks_up_containers(template: &str) -> bool {
 }
 
 /// Decodes base64 to text.
-pub(crate) fn decoded(base64: &str) -> Option<String> {
-    String::from_utf8(ByteString::deserialize(Value::from(base64)).ok()?.0).ok()
+pub(crate) fn decode_base64(base64: &str) -> Option<String> {
+    let ByteString(bytes) = ByteString::deserialize(Value::from(base64)).ok()?;
+    String::from_utf8(bytes).ok()
 }
 
 /// A record as Helm stores it.
@@ -109,19 +115,19 @@ struct RawRecord {
     #[serde(default)]
     version: u64,
     #[serde(default)]
-    info: Info,
+    info: RawInfo,
     #[serde(default)]
     chart: RawChart,
     #[serde(default)]
     config: Value,
     manifest: Option<String>,
     apply_method: Option<String>,
-    hooks: Option<Vec<Hook>>,
+    hooks: Option<Vec<RawHook>>,
 }
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-struct Hook {
+struct RawHook {
     /// `CHART/TEMPLATE`.
     path: String,
     manifest: String,
@@ -130,21 +136,21 @@ struct Hook {
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-struct Info {
+struct RawInfo {
     status: String,
 }
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
 struct RawChart {
-    metadata: Option<Metadata>,
-    templates: Option<Vec<Template>>,
+    metadata: Option<RawMetadata>,
+    templates: Option<Vec<RawTemplate>>,
     values: Value,
 }
 
 #[derive(Deserialize, Default)]
 #[serde(default, rename_all = "camelCase")]
-struct Metadata {
+struct RawMetadata {
     name: String,
     version: String,
     app_version: String,
@@ -152,7 +158,7 @@ struct Metadata {
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-struct Template {
+struct RawTemplate {
     name: String,
     data: Option<ByteString>,
 }
@@ -234,13 +240,13 @@ fn visit_scalars(key: &str, value: &Value, visit: &mut impl FnMut(&str, String))
 
 /// Whether `text` contains `word` with no version characters directly before or after it.
 fn has_word(text: &str, word: &str) -> bool {
-    let is_part =
+    let is_version_char =
         |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '.' | '_' | '-' | '+');
     !word.is_empty()
         && text.match_indices(word).any(|(start, _)| {
             let before = text[..start].chars().next_back();
             let after = text[start + word.len()..].chars().next();
-            !before.is_some_and(is_part) && !after.is_some_and(is_part)
+            !before.is_some_and(is_version_char) && !after.is_some_and(is_version_char)
         })
 }
 

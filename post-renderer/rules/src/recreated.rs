@@ -26,7 +26,7 @@ pub fn decide(
     prefix: &AnnotationPrefix,
 ) -> Option<Verdict> {
     let chart_image = question.chart_image?;
-    let chart = parse_image(chart_image)?;
+    // The Release that ran last. Of two that started at the same time, one that still runs wins.
     let last = releases.iter().max_by_key(|release| {
         let run = release.status.as_ref()?.activations.last()?;
         Some((run.start_time.0, run.end_time.is_none()))
@@ -39,30 +39,35 @@ pub fn decide(
         return None;
     }
 
-    let is_newer = |image: &&String| {
-        let is_of_chart = parse_image(image).is_some_and(|image| {
-            image.repository() == chart.repository() && !image.is_other_variant(&chart)
-        });
-        is_of_chart && is_writable(image) && compare(image, chart_image) == Some(Ordering::Greater)
-    };
-    let image = status.images.iter().map(|image| &image.asked).find(is_newer)?;
+    let mut images = status.images.iter().map(|image| &image.asked);
+    let image = images.find(|image| is_newer_version(image, chart_image))?;
 
     let decision = Decision::Preserve { image: image.clone() };
     Some(Verdict::new(question, decision, "it ran before the workload was deleted"))
 }
 
+/// Whether `image` is a higher version of the chart's, in the same repository and variant.
+fn is_newer_version(image: &str, chart_image: &str) -> bool {
+    let Some(parsed) = parse_image(image) else { return false };
+    let Some(chart) = parse_image(chart_image) else { return false };
+    parsed.repository() == chart.repository()
+        && !parsed.is_other_variant(&chart)
+        && is_writable(image)
+        && compare(image, chart_image) == Some(Ordering::Greater)
+}
+
 /// Whether the last run was healthy, or was one of Belay's updates that had no verdict yet.
 fn last_run_worked(status: &ReleaseStatus) -> bool {
-    let find_condition = |name| find(&status.conditions, name);
-    let is_false = |name| find_condition(name).is_some_and(|condition| condition.status == "False");
     let Some(run) = status.activations.last() else { return false };
+    let is_false =
+        |name| find(&status.conditions, name).is_some_and(|condition| condition.status == "False");
     if is_false("Healthy") || is_false(AVAILABLE) {
         return false;
     }
 
     match &run.verdict {
         Some(verdict) => verdict.known() == Some(RunVerdict::Healthy),
-        None => find_condition("Active")
+        None => find(&status.conditions, "Active")
             .is_some_and(|active| active.reason == ActiveReason::Applied.as_str()),
     }
 }

@@ -26,6 +26,9 @@ pub const AUTOSCALERS: [(&str, &str, &str); 2] = [
     ("keda.sh/v1alpha1", "ScaledObject", "scaledobjects"),
 ];
 
+/// The field managers under which HPAs and KEDA set the replicas.
+const AUTOSCALER_MANAGERS: [&str; 3] = ["kube-controller-manager", "keda-operator", "keda"];
+
 /// The path of the replica count in a workload.
 pub fn path() -> FieldPath {
     FieldPath::of_fields(["spec", "replicas"])
@@ -119,6 +122,22 @@ impl Replicas {
         }
     }
 
+    fn verdict(&self, decision: FieldDecision, reason: String) -> FieldVerdict {
+        FieldVerdict::new(decision, path(), self.chart.clone(), self.live.into(), reason)
+    }
+
+    fn keep(&self, reason: String, settings: &Settings) -> FieldVerdict {
+        // If Helm owns the field, stripping it would reset the count to 1.
+        if self.is_owned_by_helm(settings) {
+            return self.verdict(FieldDecision::Preserve, reason);
+        }
+        self.verdict(settings.how_to_keep(), reason)
+    }
+
+    fn pass(&self, reason: String, warning: Option<String>) -> FieldVerdict {
+        FieldVerdict { warning, ..self.verdict(FieldDecision::Pass, reason) }
+    }
+
     fn is_owned_only_by(&self, test: impl Fn(&Identity) -> bool) -> bool {
         !self.owners.is_empty() && self.owners.iter().all(test)
     }
@@ -131,10 +150,8 @@ impl Replicas {
 /// Whether an HPA or KEDA set the replicas and no autoscaler remains. The chart's count then
 /// applies again, even if `--keep-owner` selects that owner.
 pub fn is_left_over(owners: &[Identity], autoscaler: &Search) -> bool {
-    let is_autoscaler = |owner: &Identity| {
-        matches!(owner.manager(), "kube-controller-manager" | "keda-operator" | "keda")
-    };
-    *autoscaler == Ok(None) && owners.iter().any(is_autoscaler)
+    *autoscaler == Ok(None)
+        && owners.iter().any(|owner| AUTOSCALER_MANAGERS.contains(&owner.manager()))
 }
 
 /// Finds the autoscalers that target an `apps` workload, among the objects of one namespace.
@@ -152,15 +169,15 @@ pub fn autoscaler<'o>(
 
 /// Describes an object, if it is an autoscaler that targets the workload of this kind and name.
 fn as_autoscaler(object: &Value, kind: &str, name: &str) -> Option<Autoscaler> {
-    let own_group = group(object["apiVersion"].as_str()?);
+    let own_group = group_of(object["apiVersion"].as_str()?);
     let own_kind = object["kind"].as_str()?;
     let is_autoscaler = AUTOSCALERS
         .iter()
-        .any(|(api_version, kind, _)| own_group == group(api_version) && own_kind == *kind);
+        .any(|(api_version, kind, _)| own_group == group_of(api_version) && own_kind == *kind);
 
     let reference = &object["spec"]["scaleTargetRef"];
     let target = |key: &str| reference[key].as_str().filter(|text| !text.is_empty());
-    let targets_workload = target("apiVersion").is_none_or(|version| group(version) == "apps")
+    let targets_workload = target("apiVersion").is_none_or(|version| group_of(version) == "apps")
         && target("kind").unwrap_or("Deployment") == kind
         && target("name") == Some(name);
     if !is_autoscaler || !targets_workload {
@@ -175,7 +192,7 @@ fn as_autoscaler(object: &Value, kind: &str, name: &str) -> Option<Autoscaler> {
     })
 }
 
-fn group(api_version: &str) -> &str {
+fn group_of(api_version: &str) -> &str {
     api_version.split('/').next().unwrap_or_default()
 }
 
@@ -255,85 +272,75 @@ pub fn decide<'h>(
     settings: &Settings,
 ) -> Option<FieldVerdict> {
     let live = replicas.live;
-    let chart_decides = match autoscaler {
+    let chart_wins = match autoscaler {
         Ok(Some(autoscaler)) if replicas.may_start_or_stop() => {
             replicas.starts_or_stops(autoscaler, &previous(), settings)
         }
         _ => Ok(false),
     };
-
     let deployed = || previous().ok()?.first().copied();
     let sets_none = replicas.chart.is_null() && !settings.force;
-    // If Helm owns the field, stripping it would reset the count to 1.
-    let keep = if replicas.is_owned_by_helm(settings) {
-        FieldDecision::Preserve
-    } else {
-        settings.how_to_keep()
-    };
 
-    let mut warning = None;
-    let (decision, reason) = match autoscaler {
-        // A client-side patch does not touch a field that neither manifest has.
-        Ok(Some(autoscaler))
-            if chart_decides == Ok(true)
-                && sets_none
+    let mut verdict = match autoscaler {
+        Ok(Some(Autoscaler { names, .. })) if chart_wins == Ok(true) => {
+            // A client-side patch does not touch a field that neither manifest has.
+            let is_untouched = sets_none
                 && settings.apply == Apply::ClientSide
-                && deployed().is_some_and(|deployed| deployed.stored(&path()).is_null()) =>
-        {
-            let start = how_to_start((kind, namespace, name), &replicas.chart, settings);
-            warning =
-                Some(format!("stays at 0 from a failed revision, as the chart sets none; {start}"));
-            (
-                FieldDecision::Pass,
-                format!("a failed revision stopped it, despite {}", autoscaler.names),
-            )
+                && deployed().is_some_and(|deployed| deployed.stored(&path()).is_null());
+            if is_untouched {
+                let start = how_to_start((kind, namespace, name), &replicas.chart, settings);
+                let warning =
+                    format!("stays at 0 from a failed revision, as the chart sets none; {start}");
+                let reason = format!("a failed revision stopped it, despite {names}");
+                replicas.pass(reason, Some(warning))
+            } else {
+                let verb = if live == 0 { "starts" } else { "stops" };
+                replicas.pass(format!("the chart {verb} it, despite {names}"), None)
+            }
         }
-        Ok(Some(autoscaler)) if chart_decides == Ok(true) => {
-            let verb = if live == 0 { "starts" } else { "stops" };
-            (FieldDecision::Pass, format!("the chart {verb} it, despite {}", autoscaler.names))
-        }
-        Ok(Some(autoscaler)) => (keep, autoscaler.names.clone()),
+        Ok(Some(autoscaler)) => replicas.keep(autoscaler.names.clone(), settings),
         // Helm would delete the count that `belay` added, which plain Helm would have left alone.
         Ok(None) if sets_none && deployed().is_some_and(has_count_added_by_belay) => {
-            (keep, "the chart sets none".to_owned())
+            replicas.keep("the chart sets none".to_owned(), settings)
         }
-        Ok(None) if is_left_over(&replicas.owners, autoscaler) => (
-            FieldDecision::Pass,
-            format!(
-                "the autoscaler that set {live} is gone; if Helm reports a conflict, add \
-                 --force-conflicts once"
-            ),
-        ),
+        Ok(None) if is_left_over(&replicas.owners, autoscaler) => {
+            let advice = "if Helm reports a conflict, add --force-conflicts once";
+            replicas.pass(format!("the autoscaler that set {live} is gone; {advice}"), None)
+        }
         Ok(None) if replicas.is_owned_by_helm(settings) => return None,
-        Ok(None) => (FieldDecision::Pass, format!("{live} live, but no autoscaler targets it")),
-        Err(FetchError::Forbidden(why)) => {
-            let unlisted = format!("its autoscalers could not be listed: {why}");
-            warning = Some(format!("gets the chart's count instead of {live}, because {unlisted}"));
-            (FieldDecision::Pass, format!("warning: {live} live, and {unlisted}"))
-        }
-        Err(FetchError::Failed(why)) => {
-            (FieldDecision::Fail, format!("its autoscalers could not be listed: {why}"))
-        }
+        Ok(None) => replicas.pass(format!("{live} live, but no autoscaler targets it"), None),
+        Err(error) => decide_after_failed_search(replicas, error),
     };
+    verdict.has_keda = matches!(autoscaler, Ok(Some(autoscaler)) if autoscaler.is_keda);
 
     let mut chart_value = ChartValue::new(kind, name, &path(), &replicas.chart);
-    if let Err(why) = chart_decides {
-        chart_value = chart_value.unknown();
+    if let Err(why) = chart_wins {
+        chart_value = chart_value.into_unknown();
         // A count that stays at 0 has a warning of its own, unless KEDA will raise it.
-        warning = (live != 0).then(|| {
-            format!(
+        if live != 0 {
+            verdict.warning = Some(format!(
                 "keeps its live value, because the chart's earlier one is unknown: {why}. To stop \
                  the workload, scale it to 0 with kubectl"
-            )
-        });
+            ));
+        }
     }
+    if verdict.decision.keeps() {
+        verdict.chart_value = Some(chart_value);
+    }
+    Some(verdict)
+}
 
-    Some(FieldVerdict {
-        chart_value: decision.keeps().then_some(chart_value),
-        warning,
-        has_keda: matches!(autoscaler, Ok(Some(autoscaler)) if autoscaler.is_keda),
-        ..FieldVerdict::new(decision, path(), replicas.chart.clone(), live.into(), reason)
-    })
+/// A missing permission only gets a warning, because plain Helm does not need it.
+fn decide_after_failed_search(replicas: &Replicas, error: &FetchError) -> FieldVerdict {
+    let live = replicas.live;
+    let problem = format!("its autoscalers could not be listed: {error}");
+    match error {
+        FetchError::Forbidden(_) => {
+            let warning = format!("gets the chart's count instead of {live}, because {problem}");
+            replicas.pass(format!("warning: {live} live, and {problem}"), Some(warning))
+        }
+        FetchError::Failed(_) => replicas.verdict(FieldDecision::Fail, problem),
+    }
 }
 
 /// Whether `belay` wrote a count into this revision although the chart rendered none.

@@ -56,7 +56,10 @@ impl Verdict {
     pub(crate) fn new(question: &Question<'_>, decision: Decision, reason: &str) -> Self {
         let Question { kind, namespace, name, container, .. } = question;
         let chart = question.chart_image.map_or("(no image)", str::trim);
-        let arrow = decision.image().map(|image| format!(" -> {image}")).unwrap_or_default();
+        let arrow = match decision.image() {
+            Some(image) => format!(" -> {image}"),
+            None => String::new(),
+        };
         let word = decision.word();
         // The namespace may be unknown in an offline run.
         let workload = display_name(kind, namespace, name);

@@ -56,17 +56,26 @@ pub struct Hint {
     pub is_note: bool,
 }
 
+/// Identifies a hint across revisions.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct HintCause<'h> {
+    topic: Topic,
+    workload: &'h str,
+    /// Absent if the text names images or hooks, because those change with each version.
+    problem: Option<&'h str>,
+}
+
 impl Hint {
     fn new(topic: Topic, workload: &Workload, problem: String, fix: String) -> Self {
         Self { topic, workload: workload.to_string(), problem, fix, is_note: false }
     }
 
-    /// Identifies a hint across revisions. It leaves out a problem's text if that names images or
-    /// hooks, because those change with each version.
-    fn cause(&self) -> (Topic, &str, Option<&str>) {
-        let is_stable =
-            !matches!(self.topic, Topic::OtherProduct | Topic::SkippedHook | Topic::OutOfReach);
-        (self.topic, &self.workload, is_stable.then_some(&self.problem))
+    fn cause(&self) -> HintCause<'_> {
+        let problem = match self.topic {
+            Topic::OtherProduct | Topic::SkippedHook | Topic::OutOfReach => None,
+            _ => Some(self.problem.as_str()),
+        };
+        HintCause { topic: self.topic, workload: &self.workload, problem }
     }
 
     /// Whether its fix makes the parts of an application run one version.
@@ -163,9 +172,8 @@ impl<'a> Chart<'a> {
         let mut messages = Messages::default();
         let mut overridden = BTreeSet::new();
         for Override { image, warning, .. } in overrides {
-            let application = applications.iter().find(|application| {
-                application.parts.iter().any(|part| part.workload.keeps(image))
-            });
+            let application =
+                applications.iter().find(|application| application.workload_of(image).is_some());
             let leader = match application {
                 Some(application) => application.leader.to_string(),
                 None => image.workload(),
@@ -176,7 +184,7 @@ impl<'a> Chart<'a> {
 
         let mut skewed = BTreeSet::new();
         for application in &applications {
-            if let Some(skew) = skew::of_application(application, kept) {
+            if let Some(skew) = skew::describe(application, kept) {
                 let leader = application.leader.to_string();
                 messages.add(&leader, skew);
                 skewed.insert(leader);
@@ -204,8 +212,8 @@ impl<'a> Chart<'a> {
 
     fn missing_repo(self, workload: &Workload) -> Option<Hint> {
         workload.setting(AnnotationKey::Range)?;
-        let [range, repo] =
-            [AnnotationKey::Range, AnnotationKey::Repo].map(|key| self.prefix.key(key));
+        let range = self.prefix.key(AnnotationKey::Range);
+        let repo = self.prefix.key(AnnotationKey::Repo);
         let problem = format!("it has {range} but no {repo}, so Belay does not follow it");
         Some(Hint::new(Topic::InvalidSetting, workload, problem, format!("Add {repo}")))
     }
@@ -218,12 +226,15 @@ impl<'a> Chart<'a> {
     }
 
     fn invalid_settings(self, workload: &Workload) -> Vec<Hint> {
-        let with_prefix =
-            |(name, value): (&String, &String)| (format!("{}/{name}", self.prefix), value.clone());
+        let annotations = workload
+            .settings
+            .iter()
+            .map(|(name, value)| (format!("{}/{name}", self.prefix), value.clone()))
+            .collect();
         let subject = Subject {
             kind: &workload.kind,
             name: &workload.name,
-            annotations: &workload.settings.iter().map(with_prefix).collect(),
+            annotations: &annotations,
             containers: &workload.containers,
             applied: &Applied::default(),
             progress_deadline: None,
@@ -296,16 +307,13 @@ impl<'a> Chart<'a> {
         let images =
             workload.containers.iter().filter_map(|container| parse_image(&container.image));
 
-        let numbers = |image: &ImageRef| {
-            let version = Version::find(image.tag()?)?;
-            Some([0, 1, 2].map(|place| version.number(place)))
-        };
         // One source may build several images, but then they have the same version.
-        let is_of_source = |image: ImageRef| {
+        let runs_image_of_source = images.clone().any(|image| {
             image.repository().is_copy_of(expected)
-                || source_image.is_some_and(|source_image| numbers(source_image) == numbers(&image))
-        };
-        if images.clone().any(is_of_source) {
+                || source_image
+                    .is_some_and(|source| release_numbers(source) == release_numbers(&image))
+        });
+        if runs_image_of_source {
             return None;
         }
 
@@ -349,7 +357,7 @@ impl<'a> Chart<'a> {
         let fix = format!(
             "If a hook migrates data, {}. Or copy its Job into a suspended CronJob, and name that \
              in {}",
-            self.how_to_ship(workload),
+            self.how_to_deploy_with_helm(workload),
             self.prefix.key(AnnotationKey::Before),
         );
         Some(Hint::new(Topic::SkippedHook, workload, problem, fix))
@@ -367,7 +375,14 @@ fn capitalized(text: &str) -> String {
 }
 
 fn followed_image(workload: &Workload) -> Option<ImageRef> {
-    parse_image(&workload.followed().first()?.image)
+    let followed = workload.followed();
+    parse_image(&followed.first()?.image)
+}
+
+/// The major, minor and patch number of the version in an image's tag.
+fn release_numbers(image: &ImageRef) -> Option<[u64; 3]> {
+    let version = Version::find(image.tag()?)?;
+    Some([0, 1, 2].map(|index| version.number(index)))
 }
 
 /// Whether an image has the name of a source in it, as `ghcr.io/acme/web-ui` has that of

@@ -17,9 +17,10 @@ pub enum Apply {
     Unknown,
 }
 
+/// The value of `--mode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// Follow the decision table.
+    /// Strip an image if that is safe, and otherwise preserve it.
     Auto,
     /// Preserve an image that an operator owns.
     Preserve,

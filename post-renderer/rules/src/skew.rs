@@ -10,7 +10,7 @@ use belay_workload::WorkloadKind;
 use super::{
     chart::Workload,
     history::Change,
-    kept::{ACCEPT, KeptImage, compare, is_same_version, leader, shortened},
+    kept::{ACCEPT_ADVICE, KeptImage, compare, is_same_version, leader, without_needless_digest},
     parse_image,
     review::Application,
 };
@@ -24,7 +24,8 @@ pub struct Advice {
 }
 
 /// A container or an argument that has an image of the application.
-struct Place<'a> {
+struct ImageUse<'a> {
+    /// What the message calls it.
     name: String,
     workload: &'a Workload,
     is_argument: bool,
@@ -34,69 +35,72 @@ struct Place<'a> {
     kept: Option<&'a KeptImage>,
 }
 
-impl Place<'_> {
+impl ImageUse<'_> {
     fn image(&self) -> &str {
         self.kept.map_or(self.chart, |kept| &kept.live)
+    }
+
+    /// Whether it is a container that gets the chart's image, which is newer than the running one.
+    fn goes_ahead_of(&self, running: &KeptImage) -> bool {
+        self.kept.is_none()
+            && self.chart == running.chart
+            && !self.is_argument
+            && compare(self.chart, &running.live) == Some(Ordering::Greater)
     }
 }
 
 /// Says which parts run which version. Returns `None` if they all run the same one.
-pub(crate) fn of_application(application: &Application<'_>, kept: &[KeptImage]) -> Option<Advice> {
-    let is_followed_part = |image: &&KeptImage| {
-        image.target.is_some() && application.parts.iter().any(|part| part.workload.keeps(image))
-    };
-    let followed = || kept.iter().filter(is_followed_part);
-    let first = followed().find(|image| application.leader.keeps(image)).or(followed().next())?;
-    let running = leader(&first.chart, &application.leader.namespace, followed())?;
-    let leading = application.parts.iter().find(|part| part.workload.keeps(running))?.workload;
+pub(crate) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Option<Advice> {
+    let followed: Vec<_> = kept
+        .iter()
+        .filter(|image| image.target.is_some() && application.workload_of(image).is_some())
+        .collect();
+    let leaders_image = followed.iter().find(|image| application.leader.keeps(image));
+    let chart_image = &leaders_image.or(followed.first())?.chart;
+    let running = leader(chart_image, &application.leader.namespace, followed.iter().copied())?;
+    let leading = application.workload_of(running)?;
+    let may_have_changed = running.change != Change::No;
 
-    let mut places = unfollowed_places(application, leading, running, kept);
-    places.retain(|place| {
+    let mut uses = unfollowed_uses(application, leading, running, kept);
+    uses.retain(|other| {
         // A guess is mentioned only when the chart changes the image. A wrong guess would otherwise
         // be repeated at every upgrade.
         let is_worth_saying =
-            running.change != Change::No || !application.is_guess(place.workload, place.chart);
-        is_worth_saying && !has_same_version(place.image(), &running.live)
+            may_have_changed || !application.is_guess(other.workload, other.chart);
+        is_worth_saying && !has_same_version(other.image(), &running.live)
     });
-    if places.is_empty() {
+    if uses.is_empty() {
         return None;
     }
 
-    let goes_ahead = |place: &Place<'_>| {
-        place.kept.is_none()
-            && place.chart == running.chart
-            && !place.is_argument
-            && compare(place.chart, &running.live) == Some(Ordering::Greater)
-    };
-    let others =
-        places.iter().map(|place| format!("{} gets {}", place.name, version(place.image())));
+    let others: Vec<_> = uses
+        .iter()
+        .map(|other| format!("{} gets {}", other.name, without_repository(other.image())))
+        .collect();
+    let version = without_repository(without_needless_digest(&running.live, &running.chart));
     Some(Advice {
-        is_harm: running.change != Change::No && places.iter().any(goes_ahead),
-        sentence: format!(
-            "{leading}: it runs {}, but {}",
-            version(shortened(&running.live, &running.chart)),
-            others.collect::<Vec<_>>().join(", and ")
-        ),
+        is_harm: may_have_changed && uses.iter().any(|other| other.goes_ahead_of(running)),
+        sentence: format!("{leading}: it runs {version}, but {}", others.join(", and ")),
     })
 }
 
-/// The places that the operator does not keep on the version of `leading`.
-fn unfollowed_places<'a>(
+/// The containers and arguments that the operator does not keep on the version of `leading`.
+fn unfollowed_uses<'a>(
     application: &Application<'a>,
     leading: &Workload,
     running: &KeptImage,
     kept: &'a [KeptImage],
-) -> Vec<Place<'a>> {
-    let mut places = Vec::new();
+) -> Vec<ImageUse<'a>> {
+    let mut uses: Vec<ImageUse<'_>> = Vec::new();
     for part in &application.parts {
         let workload = part.workload;
         let followed = workload.followed();
         for container in &part.containers {
-            let own = kept
+            let kept_image = kept
                 .iter()
                 .find(|image| workload.keeps(image) && image.container == container.name.name);
             // For any kind but a Deployment, only an update proves that the operator follows it.
-            let is_updated = own.is_some_and(|own| own.target.is_some());
+            let is_updated = kept_image.is_some_and(|kept_image| kept_image.target.is_some());
             let is_watched = is_updated
                 || (followed.contains(container)
                     && workload.kind == WorkloadKind::Deployment.as_str());
@@ -113,36 +117,38 @@ fn unfollowed_places<'a>(
             } else {
                 workload.short_name()
             };
-            if places.iter().all(|place: &Place<'_>| place.name != name) {
-                places.push(Place {
+            if uses.iter().all(|known| known.name != name) {
+                uses.push(ImageUse {
                     name,
                     workload,
                     is_argument: false,
                     chart: &container.image,
-                    kept: own,
+                    kept: kept_image,
                 });
             }
         }
 
         for image in &part.arguments {
             let name = format!("an argument of {}", workload.short_name());
-            places.push(Place { name, workload, is_argument: true, chart: image, kept: None });
+            uses.push(ImageUse { name, workload, is_argument: true, chart: image, kept: None });
         }
     }
-    places
+    uses
 }
 
 fn has_same_version(left: &str, right: &str) -> bool {
-    match parse_image(left).zip(parse_image(right)) {
-        Some((left, right)) if !left.repository().is_copy_of(right.repository()) => {
-            left.tag() == right.tag()
-        }
-        _ => is_same_version(left, right),
+    // Images from unrelated repositories can only be compared by their tags.
+    if let Some(left) = parse_image(left)
+        && let Some(right) = parse_image(right)
+        && !left.repository().is_copy_of(right.repository())
+    {
+        return left.tag() == right.tag();
     }
+    is_same_version(left, right)
 }
 
 /// An image without its repository, to keep the message short.
-fn version(image: &str) -> &str {
+fn without_repository(image: &str) -> &str {
     let name = image.rsplit('/').next().unwrap_or(image);
     name.split_once(':').map_or(name, |(_, version)| version)
 }
@@ -164,7 +170,8 @@ pub fn hidden_hook(hook: &Workload, kept: &[KeptImage]) -> Option<Advice> {
         return None;
     }
 
-    let accept = if kept.is_behind_chart() { format!(", or {ACCEPT}") } else { String::new() };
+    let accept =
+        if kept.is_behind_chart() { format!(", or {ACCEPT_ADVICE}") } else { String::new() };
     Some(Advice {
         is_harm: kept.is_behind_chart(),
         sentence: format!(
@@ -175,7 +182,7 @@ pub fn hidden_hook(hook: &Workload, kept: &[KeptImage]) -> Option<Advice> {
             hook.name,
             kept.chart,
             kept.workload(),
-            shortened(&kept.live, &kept.chart),
+            without_needless_digest(&kept.live, &kept.chart),
         ),
     })
 }
@@ -215,7 +222,7 @@ mod tests {
     #[case::an_argument_ahead("Deployment web FOLLOW app=:4.5 --image=:4.5", Some(("an argument of Deployment web gets 4.5", false)))]
     #[case::a_hook_behind("Deployment web FOLLOW app=:4.0; hook schema run=:4.0", Some(("hook Job schema", false)))]
     #[case::a_hook_of_another_image("Deployment web FOLLOW app=:4.5; hook wait run=:tools", None)]
-    fn a_place_with_another_version_is_named(
+    fn a_part_that_gets_another_version_is_named(
         #[case] chart: &str,
         #[case] expected: Option<(&str, bool)>,
     ) {

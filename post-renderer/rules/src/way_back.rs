@@ -6,6 +6,7 @@
 use belay_api::shell::quote;
 use belay_ownership::{Element, FieldPath};
 use belay_workload::WorkloadKind;
+use json_patch::jsonptr::PointerBuf;
 use serde_json::{Value, json};
 
 use super::{
@@ -13,7 +14,7 @@ use super::{
     chart_value::ChartValue,
     history::Previous,
     item_index,
-    object::{enclosing_items, is_image_field, items, kind_and_name, pointer_step, put},
+    object::{enclosing_items, is_image_field, items, kind_and_name, put},
     record::Record,
 };
 
@@ -34,7 +35,8 @@ pub fn stripped(previous: Previous<'_>) -> Vec<FieldPath> {
     // Older versions of `belay` wrote no comment when they stripped an image.
     let object = previous.object();
     let version = object["apiVersion"].as_str().unwrap_or_default();
-    let Some(kind) = WorkloadKind::of(version, kind_and_name(object).0) else { return paths };
+    let (kind, _) = kind_and_name(object);
+    let Some(kind) = WorkloadKind::of(version, kind) else { return paths };
     for list in ["containers", "initContainers"] {
         let list = FieldPath::of_fields(kind.pod_spec_path().iter().copied().chain([list]));
         for container in items(previous.stored(&list)) {
@@ -97,7 +99,7 @@ impl Upgrade<'_> {
     /// Says why a rollback to the previous revision would lose a stripped field, if it would.
     pub fn danger(self, settings: &Settings) -> Option<Danger> {
         let mut lost = stripped(self.previous);
-        let (is_certain, cause) = match self.cause(&mut lost, settings) {
+        let (is_certain, cause) = match self.find_loss(&mut lost, settings) {
             Ok(Some(cause)) => (true, cause.to_owned()),
             Ok(None) if settings.may_vanish => {
                 lost = stripped(self.previous);
@@ -125,11 +127,12 @@ impl Upgrade<'_> {
     /// on the object, because Helm does not own them, and may conflict with what replaces them. For
     /// example, an environment variable cannot have both its old `value` and a new `valueFrom`.
     pub fn left_behind(self, kept: &[&ChartValue], settings: &Settings) -> Option<LeftBehind> {
-        let comparison = Comparison::new(self.next?, self.live.ok()??.clone()).ok()?;
+        let Ok(Some(live)) = self.live else { return None };
+        let comparison = Comparison::new(self.next?, live.clone()).ok()?;
         let (kind, name) = kind_and_name(&comparison.live);
 
         let mut without = comparison.body.clone();
-        let mut pointers = Vec::new();
+        let mut removals = Vec::new();
         let mut fields = Vec::new();
         for path in stripped_with_comment(self.previous) {
             let is_dropped = path.value_in(&comparison.body).is_none()
@@ -137,10 +140,10 @@ impl Upgrade<'_> {
                     .iter()
                     .any(|chart_value| chart_value.path_in(kind, name).as_ref() == Some(path));
             if is_dropped
-                && let Some(pointer) = pointer(&comparison.live, path)
+                && let Some(pointer) = json_pointer(&comparison.live, path)
                 && put(&mut without, path.elements(), Value::Null).is_some()
             {
-                pointers.push(json!({ "op": "remove", "path": pointer }));
+                removals.push(json!({ "op": "remove", "path": pointer.as_str() }));
                 fields.push(path.to_string());
             }
         }
@@ -158,14 +161,15 @@ impl Upgrade<'_> {
             quote(&format!("{}/{name}", kind.to_lowercase())),
             quote(namespace),
             settings.cluster_flags,
-            quote(&json!(pointers).to_string()),
+            quote(&json!(removals).to_string()),
         );
         let manager = comparison.helm_manager(settings).to_owned();
         Some(LeftBehind { with: comparison.body, without, manager, sentence })
     }
 
-    /// Narrows `lost` to the fields that the rollback would lose, and returns why.
-    fn cause(
+    /// Narrows `lost` to the fields that the rollback would lose, and returns why it would. Fails
+    /// if the live object is unknown.
+    fn find_loss(
         self,
         lost: &mut Vec<FieldPath>,
         settings: &Settings,
@@ -178,27 +182,7 @@ impl Upgrade<'_> {
         };
 
         let comparison = Comparison::new(next, live.clone())?;
-        let is_shared =
-            |path: &FieldPath| comparison.owners(path).iter().any(|owner| !settings.is_helm(owner));
-        let is_dropped = |path: &FieldPath| {
-            // A client-side patch removes a list's item whoever owns it, and a container with a
-            // kept image is handed over to Helm.
-            let is_image = is_image_field(path);
-            let stays = |item: &FieldPath| {
-                settings.apply != Apply::ClientSide && !is_image && is_shared(item)
-            };
-            enclosing_items(path)
-                .any(|item| item.value_in(&comparison.body).is_none() && !stays(&item))
-        };
-
-        lost.retain(|path| match path.value_in(&comparison.body) {
-            Some(value) => {
-                self.rolls_back_client_side
-                    || path.value_in(live) != Some(value)
-                    || !is_shared(path)
-            }
-            None => is_dropped(path),
-        });
+        lost.retain(|path| self.loses(path, &comparison, settings));
 
         Ok(if lost.is_empty() {
             None
@@ -210,19 +194,36 @@ impl Upgrade<'_> {
             Some("this upgrade gives it back to Helm")
         })
     }
+
+    /// Whether the rollback would lose one stripped field.
+    fn loses(self, path: &FieldPath, comparison: &Comparison, settings: &Settings) -> bool {
+        if let Some(value) = path.value_in(&comparison.body) {
+            return self.rolls_back_client_side
+                || path.value_in(&comparison.live) != Some(value)
+                || !comparison.has_other_owner(path, settings);
+        }
+
+        // The field goes with a list's item that this upgrade drops, unless another manager owns
+        // the item. But a client-side patch removes an item whoever owns it, and a container with a
+        // kept image is handed over to Helm.
+        let owners_count = settings.apply != Apply::ClientSide && !is_image_field(path);
+        enclosing_items(path)
+            .filter(|item| item.value_in(&comparison.body).is_none())
+            .any(|item| !(owners_count && comparison.has_other_owner(&item, settings)))
+    }
 }
 
 /// Returns the JSON pointer to a field, if the object has it.
-fn pointer(mut value: &Value, path: &FieldPath) -> Option<String> {
-    let mut pointer = String::new();
+fn json_pointer(mut value: &Value, path: &FieldPath) -> Option<PointerBuf> {
+    let mut pointer = PointerBuf::new();
     for element in path.elements() {
         if let Element::Field(key) = element {
             value = value.get(&**key)?;
-            pointer += &pointer_step(key);
+            pointer.push_back(&**key);
         } else {
             let index = item_index(value, element)?;
             value = &value[index];
-            pointer += &pointer_step(&index.to_string());
+            pointer.push_back(index);
         }
     }
     Some(pointer)

@@ -15,11 +15,12 @@ use belay_workload::{
 use super::{Hint, Topic, followed_image, kind_limit};
 use crate::{
     chart::{Chart, Runs, Workload},
+    kept::KeptImage,
     parse_image,
 };
 
 /// The settings in which the members of a group must agree.
-const AGREED: [AnnotationKey; 7] = [
+const AGREED_SETTINGS: [AnnotationKey; 7] = [
     AnnotationKey::Repo,
     AnnotationKey::Range,
     AnnotationKey::Prereleases,
@@ -30,12 +31,12 @@ const AGREED: [AnnotationKey; 7] = [
 ];
 
 /// The further settings that a workload takes from the one that is already followed.
-const INHERITED: [AnnotationKey; 3] =
+const INHERITED_SETTINGS: [AnnotationKey; 3] =
     [AnnotationKey::Image, AnnotationKey::TagTemplate, AnnotationKey::Bake];
 
 /// A workload, and those of its images that belong to an application.
 #[derive(Debug)]
-pub(crate) struct Part<'a> {
+pub(crate) struct ApplicationPart<'a> {
     pub(crate) workload: &'a Workload,
     pub(crate) containers: Vec<&'a LiveContainer>,
     /// Images in arguments or variables, which Belay never changes.
@@ -48,7 +49,7 @@ pub(crate) struct Application<'a> {
     chart: Chart<'a>,
     /// A followed workload. It is also the first part.
     pub(crate) leader: &'a Workload,
-    pub(crate) parts: Vec<Part<'a>>,
+    pub(crate) parts: Vec<ApplicationPart<'a>>,
     /// The name to suggest for its group.
     group: String,
 }
@@ -63,24 +64,13 @@ impl<'a> Application<'a> {
     /// Divides a chart into applications. `leaders` are the followed workloads whose settings fit
     /// their image.
     pub(crate) fn all(chart: Chart<'a>, mut leaders: Vec<&'a Workload>) -> Vec<Self> {
-        // Helm 3 and Helm 4 order a chart's documents differently.
-        let order = |workload: &&'a Workload| {
-            (workload.kind == WorkloadKind::CronJob.as_str(), &workload.name, &workload.kind)
-        };
-        leaders.sort_by_key(order);
-        let followed = leaders.iter().flat_map(|leader| leader.followed());
-        let followed: BTreeSet<_> = followed.map(|container| container.image.as_str()).collect();
-
-        // A CronJob that is the template of a migration never runs by itself.
-        let templates =
-            chart.workloads.iter().filter_map(|workload| workload.setting(AnnotationKey::Before));
-        let templates: BTreeSet<_> = templates.collect();
-        let is_template = |workload: &Workload| {
-            workload.kind == WorkloadKind::CronJob.as_str() && templates.contains(&*workload.name)
-        };
-        let mut unassigned: Vec<_> = chart.workloads.iter().collect();
-        unassigned.retain(|workload| workload.runs != Runs::Once && !is_template(workload));
-        unassigned.sort_by_key(order);
+        sort(&mut leaders);
+        let followed: BTreeSet<_> = leaders
+            .iter()
+            .flat_map(|leader| leader.followed())
+            .map(|container| container.image.as_str())
+            .collect();
+        let mut unassigned = possible_parts(chart);
 
         let mut applications = Vec::new();
         for leader in leaders {
@@ -88,17 +78,16 @@ impl<'a> Application<'a> {
             else {
                 continue;
             };
-            let Some(product) = Product::of(leader, &followed) else { continue };
+            let Some(product) = Product::new(leader, &followed) else { continue };
 
-            let mut parts = Vec::from_iter(product.part(unassigned.remove(position)));
-            unassigned.retain(|workload| match product.part(workload) {
-                Some(part) => {
-                    // An argument does not tie the workload's own image to this application.
-                    let stays_unassigned = part.containers.is_empty();
-                    parts.push(part);
-                    stays_unassigned
-                }
-                None => true,
+            unassigned.remove(position);
+            let mut parts = Vec::from_iter(product.part(leader));
+            unassigned.retain(|workload| {
+                let Some(part) = product.part(workload) else { return true };
+                // An argument does not tie the workload's own image to this application.
+                let stays_unassigned = part.containers.is_empty();
+                parts.push(part);
+                stays_unassigned
             });
             applications.push(Self { chart, leader, parts, group: leader.name.clone() });
         }
@@ -131,7 +120,7 @@ impl<'a> Application<'a> {
     }
 
     /// The parts whose containers Belay could update together with the leader's.
-    fn updatable_parts(&self) -> impl Iterator<Item = &Part<'a>> {
+    fn updatable_parts(&self) -> impl Iterator<Item = &ApplicationPart<'a>> {
         self.parts
             .iter()
             .filter(|part| self.can_update(part.workload) && !part.containers.is_empty())
@@ -142,11 +131,16 @@ impl<'a> Application<'a> {
     }
 
     /// The parts that could be in the leader's group, but are not.
-    fn outsiders(&self) -> Vec<&Part<'a>> {
-        let is_outside = |part: &&Part<'_>| {
-            part.workload != self.leader && !self.leader.is_in_group_with(part.workload)
-        };
-        self.updatable_parts().filter(is_outside).collect()
+    fn outsiders(&self) -> Vec<&ApplicationPart<'a>> {
+        self.updatable_parts()
+            .filter(|part| part.workload != self.leader)
+            .filter(|part| !self.leader.is_in_group_with(part.workload))
+            .collect()
+    }
+
+    /// The part that has a kept image.
+    pub(crate) fn workload_of(&self, image: &KeptImage) -> Option<&'a Workload> {
+        self.parts.iter().map(|part| part.workload).find(|workload| workload.keeps(image))
     }
 
     /// Whether only its folder and its tag say that an image belongs to the application.
@@ -157,7 +151,7 @@ impl<'a> Application<'a> {
         !follows(self.leader) && !follows(workload)
     }
 
-    fn is_guessed_part(&self, part: &Part<'_>) -> bool {
+    fn is_guessed_part(&self, part: &ApplicationPart<'_>) -> bool {
         part.containers.iter().all(|container| self.is_guess(part.workload, &container.image))
     }
 
@@ -182,7 +176,7 @@ impl<'a> Application<'a> {
     /// The containers of followed workloads that Belay would leave behind.
     fn left_out(&self) -> Option<Hint> {
         let mut names = Vec::new();
-        for Part { workload, containers, .. } in self.updatable_parts() {
+        for ApplicationPart { workload, containers, .. } in self.updatable_parts() {
             let followed = workload.followed();
             if !followed.is_empty() {
                 let others = containers.iter().filter(|container| !followed.contains(container));
@@ -221,30 +215,27 @@ impl<'a> Application<'a> {
 
     /// The images that only Helm can change.
     fn out_of_reach(&self) -> Option<Hint> {
-        let mut places = Vec::new();
-        for Part { workload, containers, arguments } in &self.parts {
+        let mut names = Vec::new();
+        for ApplicationPart { workload, containers, arguments } in &self.parts {
             if !self.can_update(workload) && !containers.is_empty() {
                 let is_elsewhere = workload.namespace != self.leader.namespace;
-                places.push(if is_elsewhere {
-                    workload.to_string()
-                } else {
-                    workload.short_name()
-                });
+                names.push(if is_elsewhere { workload.to_string() } else { workload.short_name() });
             }
             for image in arguments.iter().filter_map(|image| parse_image(image)) {
                 let repository = image.repository().spelled();
-                places.push(format!("{repository} in an argument of {}", workload.short_name()));
+                names.push(format!("{repository} in an argument of {}", workload.short_name()));
             }
         }
-        if places.is_empty() {
+        if names.is_empty() {
             return None;
         }
 
         let problem = format!(
             "the chart gives the same version to {}, which Belay cannot update with it",
-            places.join(" and ")
+            names.join(" and ")
         );
-        let fix = format!("If the versions must match, {}", self.chart.how_to_ship(self.leader));
+        let advice = self.chart.how_to_deploy_with_helm(self.leader);
+        let fix = format!("If the versions must match, {advice}");
         Some(Hint { is_note: true, ..self.hint(Topic::OutOfReach, problem, fix) })
     }
 
@@ -276,16 +267,20 @@ impl<'a> Application<'a> {
     fn group_settings(&self) -> Vec<(AnnotationKey, String)> {
         let group = self.setting(AnnotationKey::Group).unwrap_or(&self.group);
         let mut settings = vec![(AnnotationKey::Group, group.replace('.', "-"))];
-
-        let agreed = AGREED.iter().filter_map(|key| Some((*key, self.setting(*key)?.to_owned())));
-        settings.extend(agreed);
+        for key in AGREED_SETTINGS {
+            settings.extend(self.setting(key).map(|value| (key, value.to_owned())));
+        }
         settings
     }
 
-    fn missing_lines(&self, part: &Part<'a>, shared: &[(AnnotationKey, String)]) -> Vec<String> {
+    fn missing_lines(
+        &self,
+        part: &ApplicationPart<'a>,
+        shared: &[(AnnotationKey, String)],
+    ) -> Vec<String> {
         let mut wanted = shared.to_vec();
         if part.workload.setting(AnnotationKey::Repo).is_none() {
-            for key in INHERITED {
+            for key in INHERITED_SETTINGS {
                 // Another image keeps its own repository.
                 if key != AnnotationKey::Image || !self.is_guessed_part(part) {
                     wanted.extend(self.leader.setting(key).map(|value| (key, value.to_owned())));
@@ -313,6 +308,34 @@ impl<'a> Application<'a> {
     }
 }
 
+/// The workloads that may belong to an application.
+fn possible_parts(chart: Chart<'_>) -> Vec<&Workload> {
+    // A CronJob that is the template of a migration never runs by itself.
+    let migrations: BTreeSet<_> = chart
+        .workloads
+        .iter()
+        .filter_map(|workload| workload.setting(AnnotationKey::Before))
+        .collect();
+    let mut workloads: Vec<_> = chart
+        .workloads
+        .iter()
+        .filter(|workload| workload.runs != Runs::Once)
+        .filter(|workload| !(is_cron_job(workload) && migrations.contains(&*workload.name)))
+        .collect();
+    sort(&mut workloads);
+    workloads
+}
+
+/// Sorts by name, with CronJobs last. Helm 3 and Helm 4 order a chart's documents differently, and
+/// the messages must not depend on that.
+fn sort(workloads: &mut [&Workload]) {
+    workloads.sort_by_key(|&workload| (is_cron_job(workload), &workload.name, &workload.kind));
+}
+
+fn is_cron_job(workload: &Workload) -> bool {
+    workload.kind == WorkloadKind::CronJob.as_str()
+}
+
 /// Tells which images belong with those of a followed workload.
 struct Product<'a, 'f> {
     leader: &'a Workload,
@@ -325,7 +348,7 @@ struct Product<'a, 'f> {
 }
 
 impl<'a, 'f> Product<'a, 'f> {
-    fn of(leader: &'a Workload, followed: &'f BTreeSet<&'a str>) -> Option<Self> {
+    fn new(leader: &'a Workload, followed: &'f BTreeSet<&'a str>) -> Option<Self> {
         let image = followed_image(leader)?;
         let source: Source = leader.setting(AnnotationKey::Repo)?.parse().ok()?;
         // A GitHub repository needs a tag pattern if it releases several products.
@@ -338,66 +361,80 @@ impl<'a, 'f> Product<'a, 'f> {
     }
 
     /// Returns the images of a workload that belong to this product, if there are any.
-    fn part(&self, workload: &'a Workload) -> Option<Part<'a>> {
-        let has_same = |key| workload.setting(key) == self.leader.setting(key);
-        let has_source = workload.setting(AnnotationKey::Repo).is_some();
-        if has_source && !has_same(AnnotationKey::TagPattern) {
+    fn part(&self, workload: &'a Workload) -> Option<ApplicationPart<'a>> {
+        if self.differs_in(workload, AnnotationKey::TagPattern) {
             return None;
         }
 
-        // Whoever gives a workload a source of its own has said that it is another product.
-        let is_apart = has_source && !has_same(AnnotationKey::Repo);
-        // A hook of the followed image gets the running version, and has a hint of its own.
-        let is_hook = workload.runs != Runs::Always;
-        let belongs = |image: &str| {
-            (!is_hook && self.is_same(image)) || (!is_apart && self.is_sibling(image))
-        };
-
-        // Whoever lists a pod's containers has decided about the others.
-        let has_list = has_source && workload.setting(AnnotationKey::Container).is_some();
-        let is_wanted = |container: &&LiveContainer| {
-            belongs(&container.image) && (!has_list || self.is_same(&container.image))
-        };
-        let mut containers: Vec<_> = workload.containers.iter().filter(is_wanted).collect();
-
-        if has_source && !is_apart {
-            let followed = workload.followed();
-            let has_same_tag = |container: &&LiveContainer| {
-                parse_image(&container.image).is_some_and(|image| image.tag() == self.image.tag())
-            };
-            if followed.iter().any(has_same_tag) {
-                let is_own = |container: &&LiveContainer| {
-                    followed.contains(container) || is_wanted(container)
-                };
-                containers = workload.containers.iter().filter(is_own).collect();
-            }
-        }
-
-        let arguments = workload.arguments.iter().map(String::as_str);
-        let arguments: Vec<_> =
-            arguments.filter(|image| self.has_siblings && belongs(image)).collect();
+        let containers = self.containers_of(workload);
+        let arguments: Vec<_> = workload
+            .arguments
+            .iter()
+            .map(String::as_str)
+            .filter(|image| self.has_siblings && self.includes(workload, image))
+            .collect();
         if containers.is_empty() && arguments.is_empty() {
             return None;
         }
-        Some(Part { workload, containers, arguments })
+        Some(ApplicationPart { workload, containers, arguments })
     }
 
-    fn is_same(&self, image: &str) -> bool {
+    fn containers_of(&self, workload: &'a Workload) -> Vec<&'a LiveContainer> {
+        // A workload that follows the same source at the same tag brings all that it follows.
+        let followed = workload.followed();
+        let follows_same_version = !self.differs_in(workload, AnnotationKey::Repo)
+            && followed.iter().any(|container| self.has_same_tag(&container.image));
+        // Whoever lists a pod's containers has decided about the others.
+        let has_list = workload.setting(AnnotationKey::Repo).is_some()
+            && workload.setting(AnnotationKey::Container).is_some();
+
+        let mut containers = Vec::new();
+        for container in &workload.containers {
+            let is_left_out = has_list && !self.is_leaders_image(&container.image);
+            if (follows_same_version && followed.contains(&container))
+                || (!is_left_out && self.includes(workload, &container.image))
+            {
+                containers.push(container);
+            }
+        }
+        containers
+    }
+
+    /// Whether an image of this workload belongs to the product.
+    fn includes(&self, workload: &Workload, image: &str) -> bool {
+        // A hook of the followed image gets the running version, and has a hint of its own.
+        let is_hook = workload.runs != Runs::Always;
+        // Whoever gives a workload a source of its own has said that it is another product.
+        let has_other_source = self.differs_in(workload, AnnotationKey::Repo);
+        (!is_hook && self.is_leaders_image(image)) || (!has_other_source && self.is_sibling(image))
+    }
+
+    /// Whether a workload has a source, and another value of this setting than the leader.
+    fn differs_in(&self, workload: &Workload, key: AnnotationKey) -> bool {
+        workload.setting(AnnotationKey::Repo).is_some()
+            && workload.setting(key) != self.leader.setting(key)
+    }
+
+    fn has_same_tag(&self, image: &str) -> bool {
+        parse_image(image).is_some_and(|image| image.tag() == self.image.tag())
+    }
+
+    fn is_leaders_image(&self, image: &str) -> bool {
         self.containers.iter().any(|container| container.image == image)
     }
 
     fn is_sibling(&self, image: &str) -> bool {
         self.has_siblings
             && !self.followed.contains(image)
-            && self.containers.first().is_some_and(|own| are_siblings(&own.image, image))
+            && self.containers.first().is_some_and(|leading| are_siblings(&leading.image, image))
     }
 }
 
 /// Whether two images are in one registry folder and have the same tag.
 pub(super) fn are_siblings(left: &str, right: &str) -> bool {
-    parse_image(left).zip(parse_image(right)).is_some_and(|(left, right)| {
-        left.tag() == right.tag() && folder(&left).is_some() && folder(&left) == folder(&right)
-    })
+    let Some(left) = parse_image(left) else { return false };
+    let Some(right) = parse_image(right) else { return false };
+    left.tag() == right.tag() && folder(&left).is_some() && folder(&left) == folder(&right)
 }
 
 /// The registry, and the path without its last name. Docker Hub's official images share a folder,

@@ -3,13 +3,11 @@
 //! People do what this message says, so it looks at the whole chart. An approval starts a version
 //! without the chart's hooks, and so it is not offered if one of them may migrate data.
 
-use belay_workload::image::ImageRef;
-
 use crate::{
     Settings,
     chart::{Chart, Runs, Workload},
     kept::KeptImage,
-    parse_image,
+    tag_of,
 };
 
 /// The warning that the chart's change of an image is not applied.
@@ -32,7 +30,7 @@ impl Chart<'_> {
     ) -> Vec<Override<'k>> {
         let mut overrides: Vec<Override<'_>> = Vec::new();
         for image in kept {
-            let Some(warning) = self.override_of(image, unapproved(image), settings) else {
+            let Some(warning) = self.warning_for(image, unapproved(image), settings) else {
                 continue;
             };
             match overrides.iter_mut().find(|earlier| moves_with(image, earlier.image)) {
@@ -49,7 +47,7 @@ impl Chart<'_> {
                     format!("{warning}. That also covers {} in its group", others.join(", "));
             }
             if settings.hides_hooks && image.is_behind_chart() {
-                let hooks = self.hooks_of(image, kept);
+                let hooks = self.describe_hooks(image, kept);
                 *warning = format!(
                     "{warning}. Helm 3 hides hooks from post-renderers, so the chart's version \
                      still runs in {hooks}"
@@ -61,21 +59,22 @@ impl Chart<'_> {
 
     /// Names the hooks that run this image, or an image that moves with it. Under Helm 3, only the
     /// hooks of the deployed revision are known.
-    fn hooks_of(self, image: &KeptImage, kept: &[KeptImage]) -> String {
-        let runs_image = |hook: &&Workload| {
-            let mut images = kept.iter().filter(|other| moves_with(other, image));
-            hook.runs == Runs::AtUpgrades
-                && images.any(|other| hook.runs_a_version_of(&other.chart))
-        };
-        let names: Vec<_> =
-            self.workloads.iter().filter(runs_image).map(Workload::short_name).collect();
+    fn describe_hooks(self, image: &KeptImage, kept: &[KeptImage]) -> String {
+        let moving: Vec<_> = kept.iter().filter(|other| moves_with(other, image)).collect();
+        let names: Vec<_> = self
+            .workloads
+            .iter()
+            .filter(|hook| hook.runs == Runs::AtUpgrades)
+            .filter(|hook| moving.iter().any(|other| hook.runs_a_version_of(&other.chart)))
+            .map(Workload::short_name)
+            .collect();
         if names.is_empty() {
             return "any hook of this image".to_owned();
         }
         format!("the hook {}", names.join(" and the hook "))
     }
 
-    fn override_of(
+    fn warning_for(
         self,
         image: &KeptImage,
         unapproved: &[String],
@@ -91,8 +90,8 @@ impl Chart<'_> {
     }
 
     fn approval_skips_a_hook(self, image: &KeptImage) -> bool {
-        let own = self.workloads.iter().find(|workload| workload.keeps(image));
-        own.and_then(|own| self.skipped_hook(own)).is_some()
+        let workload = self.workloads.iter().find(|workload| workload.keeps(image));
+        workload.is_some_and(|workload| self.skipped_hook(workload).is_some())
     }
 }
 
@@ -100,15 +99,11 @@ impl Chart<'_> {
 fn moves_with(image: &KeptImage, other: &KeptImage) -> bool {
     let is_same_workload = image.kind == other.kind && image.name == other.name;
     let is_same_group = image.group.is_some() && image.group == other.group;
-    let has_same_tag = |left: &str, right: &str| {
-        parse_image(left).as_ref().map(ImageRef::tag)
-            == parse_image(right).as_ref().map(ImageRef::tag)
-    };
     image.namespace == other.namespace
         && (is_same_workload || is_same_group)
         && image.is_behind_chart()
-        && has_same_tag(&image.chart, &other.chart)
-        && has_same_tag(&image.live, &other.live)
+        && tag_of(&image.chart) == tag_of(&other.chart)
+        && tag_of(&image.live) == tag_of(&other.live)
 }
 
 #[cfg(test)]
