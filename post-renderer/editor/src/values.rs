@@ -13,10 +13,10 @@ use crate::{
         origin::{Origin, Reached, origin},
     },
     splice::{
-        Change,
+        Replacement,
         preserve::{collection_end, overwrite},
         replace,
-        scalar::{Style, write},
+        scalar::{Style, to_yaml},
         text,
     },
     verify,
@@ -27,8 +27,8 @@ const DEFAULT_INDENT: usize = 2;
 /// Why a value cannot be set. No variant quotes the file, which may hold secrets.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SetError {
-    #[error("at {position}, {what}")]
-    Impossible { position: Position, what: &'static str },
+    #[error("at {position}, {reason}")]
+    Impossible { position: Position, reason: &'static str },
     #[error("the file lacks this item of the list, and Helm does not merge lists")]
     MissingItem,
     #[error("the result would not be valid YAML")]
@@ -39,8 +39,8 @@ pub enum SetError {
 /// must not start with a byte order mark.
 pub fn set(file: &str, path: &FieldPath, value: &str) -> Result<String, SetError> {
     let impossible = |obstacle: Obstacle| SetError::Impossible {
-        position: Position::of(file.as_bytes(), obstacle.at),
-        what: obstacle.what,
+        position: Position::of(file.as_bytes(), obstacle.offset),
+        reason: obstacle.reason,
     };
     let origin = origin(file, path).map_err(impossible)?;
 
@@ -72,11 +72,11 @@ struct ValueEdit<'a> {
 }
 
 impl ValueEdit<'_> {
-    fn changes(&self) -> Result<Vec<Change>, Obstacle> {
+    fn changes(&self) -> Result<Vec<Replacement>, Obstacle> {
         match &self.origin.reached {
             Reached::Nothing => Ok(vec![self.append_to_file()]),
             Reached::Mapping(layout) if self.missing.is_empty() => {
-                Err(Obstacle { at: layout.at, what: "it holds a mapping" })
+                Err(Obstacle { offset: layout.offset, reason: "it holds a mapping" })
             }
             Reached::Mapping(layout) if layout.flow => Ok(vec![self.add_in_flow(layout)]),
             Reached::Mapping(layout) => Ok(vec![self.add_in_block(layout)?]),
@@ -84,8 +84,8 @@ impl ValueEdit<'_> {
         }
     }
 
-    fn overwrite(&self, parent: &Layout, entry: &Entry) -> Result<Vec<Change>, Obstacle> {
-        let obstacle = |what| Err(Obstacle { at: entry.value.start, what });
+    fn overwrite(&self, parent: &Layout, entry: &Entry) -> Result<Vec<Replacement>, Obstacle> {
+        let obstacle = |reason| Err(Obstacle { offset: entry.value.start, reason });
         match entry.form {
             Form::Collection => return obstacle("it holds a list"),
             Form::Unusable => return obstacle("its YAML tag or anchor allows no string"),
@@ -100,38 +100,41 @@ impl ValueEdit<'_> {
         }
         if entry.form == Form::Empty && !parent.flow {
             let end = text::line_end(self.input, entry.key.end);
-            return Ok(vec![self.lines_after(end, self.column(entry) + self.indent())]);
+            let column = text::column(self.input, entry.key.start) + self.indent();
+            return Ok(vec![self.lines_after(end, column)]);
         }
         overwrite(self.input, parent, entry, format!("{{{}}}", self.flow_entry()))
     }
 
-    fn append_to_file(&self) -> Change {
+    fn append_to_file(&self) -> Replacement {
         let end = self.input.len();
         let line_break = text::line_break(self.input, end);
         let is_at_line_start = text::line_start(self.input, end) == end;
         let before = if is_at_line_start { "" } else { line_break };
-        Change::new(end..end, format!("{before}{}{line_break}", self.block_entry(0, line_break)))
+        let entry = self.block_entry(0, line_break);
+        Replacement::insert(end, format!("{before}{entry}{line_break}"))
     }
 
-    fn add_in_flow(&self, layout: &Layout) -> Change {
+    fn add_in_flow(&self, layout: &Layout) -> Replacement {
         match layout.entries.last() {
             Some(last) if last.form != Form::Empty => {
-                Change::new(last.value.end..last.value.end, format!(", {}", self.flow_entry()))
+                Replacement::insert(last.value.end, format!(", {}", self.flow_entry()))
             }
             last => {
-                let at = layout.at + 1;
+                let after_brace = layout.offset + 1;
                 let comma = if last.is_some() { ", " } else { "" };
-                Change::new(at..at, self.flow_entry() + comma)
+                Replacement::insert(after_brace, self.flow_entry() + comma)
             }
         }
     }
 
-    fn add_in_block(&self, layout: &Layout) -> Result<Change, Obstacle> {
+    fn add_in_block(&self, layout: &Layout) -> Result<Replacement, Obstacle> {
         let Some(first) = layout.entries.first() else {
-            return Err(Obstacle { at: layout.at, what: "its mapping has no entry" });
+            return Err(Obstacle { offset: layout.offset, reason: "its mapping has no entry" });
         };
-        let column = self.column(first);
+        let column = text::column(self.input, first.key.start);
 
+        // A line break after a block scalar at the end of the file would change its value.
         for entry in layout.entries.iter().rev() {
             let end = text::line_end(self.input, collection_end(self.input, entry));
             if end < self.input.len() || !self.origin.ends_in_block {
@@ -142,13 +145,13 @@ impl ValueEdit<'_> {
         // The only entry is a block scalar at the very end of the file.
         let start = text::line_start(self.input, first.key.start);
         let line_break = text::line_break(self.input, start);
-        Ok(Change::new(start..start, self.block_entry(column, line_break) + line_break))
+        Ok(Replacement::insert(start, self.block_entry(column, line_break) + line_break))
     }
 
     /// Inserts the missing keys below the line that ends at `end`.
-    fn lines_after(&self, end: usize, column: usize) -> Change {
+    fn lines_after(&self, end: usize, column: usize) -> Replacement {
         let line_break = text::line_break(self.input, end);
-        Change::new(end..end, format!("{line_break}{}", self.block_entry(column, line_break)))
+        Replacement::insert(end, format!("{line_break}{}", self.block_entry(column, line_break)))
     }
 
     /// The missing keys and the value, one key on each line.
@@ -158,32 +161,28 @@ impl ValueEdit<'_> {
             let spaces = " ".repeat(column + depth * self.indent());
             lines.push(format!("{spaces}{}:", self.key(key)));
         }
-        format!("{} {}", lines.join(line_break), write(&self.value.into(), Style::Double))
+        format!("{} {}", lines.join(line_break), to_yaml(&self.value.into(), Style::Double))
     }
 
     /// The missing keys and the value on one line, such as `image: {tag: "1.2.0"}`.
     fn flow_entry(&self) -> String {
         let keys: Vec<_> = self.missing.iter().map(|key| self.key(key)).collect();
-        let value = write(&self.value.into(), Style::Double);
+        let value = to_yaml(&self.value.into(), Style::Double);
         format!("{}: {value}{}", keys.join(": {"), "}".repeat(keys.len().saturating_sub(1)))
     }
 
     fn key(&self, key: &str) -> String {
-        write(&key.into(), if self.is_json { Style::Double } else { Style::Plain })
+        to_yaml(&key.into(), if self.is_json { Style::Double } else { Style::Plain })
     }
 
     fn scalar_in_place_of(&self, entry: &Entry) -> String {
         let is_unquoted = entry.form == Form::Plain && entry.text.is_some() && !self.is_json;
         match entry.form {
-            Form::SingleQuoted => write(&self.value.into(), Style::Single),
+            Form::SingleQuoted => to_yaml(&self.value.into(), Style::Single),
             _ if is_unquoted && is_dotted_version(self.value) => self.value.to_owned(),
-            _ if is_unquoted => write(&self.value.into(), Style::Plain),
-            _ => write(&self.value.into(), Style::Double),
+            _ if is_unquoted => to_yaml(&self.value.into(), Style::Plain),
+            _ => to_yaml(&self.value.into(), Style::Double),
         }
-    }
-
-    fn column(&self, entry: &Entry) -> usize {
-        entry.key.start - text::line_start(self.input, entry.key.start)
     }
 
     fn indent(&self) -> usize {

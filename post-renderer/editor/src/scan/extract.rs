@@ -13,7 +13,7 @@ use crate::scan::{
     Container, ContainerList, FILENAME_ANNOTATION, Form, HOOK_ANNOTATION, Layout, Obstacle, Target,
     WorkloadKind,
     layout::{Merge, entries_of, text_of},
-    tree::{Kind, NodeId, ParseError, Tree},
+    tree::{NodeId, NodeKind, ParseError, Tree},
 };
 
 /// How deeply merge keys and Lists may be nested. Through an alias, either can contain itself.
@@ -25,7 +25,7 @@ const BUDGET_PER_NODE: usize = 64;
 
 /// A node with aliases resolved.
 #[derive(Debug, Clone, Copy)]
-struct Resolved {
+struct ResolvedNode {
     node: NodeId,
     /// Set if editing the node would also change another place. It is the offset of the alias or
     /// merge key that shares the node.
@@ -80,7 +80,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
     /// `items` holds the object's index in each enclosing List.
     fn collect_targets(
         &self,
-        object: Resolved,
+        object: ResolvedNode,
         inherited: Option<Inherited<'_>>,
         items: &mut Vec<usize>,
         targets: &mut Vec<Target>,
@@ -100,7 +100,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         }
 
         let Some(item_kind) = kind.strip_suffix("List") else { return Ok(()) };
-        let Some(list) = self.get(object, "items")? else { return Ok(()) };
+        let Some(list) = self.lookup(object, "items")? else { return Ok(()) };
         if items.len() >= MAX_FOLLOWED {
             return Err(self.parse_error(list.node, "Lists are nested too deeply"));
         }
@@ -121,18 +121,18 @@ impl<'t, 'a> Extractor<'t, 'a> {
 
     fn target(
         &self,
-        object: Resolved,
+        object: ResolvedNode,
         kind: WorkloadKind,
         items: &[usize],
     ) -> Result<Target, ParseError> {
         let mut name = None;
         let mut namespace = None;
-        if let Some(metadata) = self.get(object, "metadata")? {
+        if let Some(metadata) = self.lookup(object, "metadata")? {
             name = non_empty(self.text(metadata, "name")?);
             namespace = non_empty(self.text(metadata, "namespace")?);
         }
         let replicas = self
-            .path(object, &["spec", "replicas"])?
+            .lookup_path(object, &["spec", "replicas"])?
             .map(|value| text_of(&self.tree.nodes[value.node]).unwrap_or_default().to_owned());
 
         let mut target = Target {
@@ -156,14 +156,18 @@ impl<'t, 'a> Extractor<'t, 'a> {
     }
 
     /// Fills in the fields of `target` that come from the workload's own annotations.
-    fn read_annotations(&self, object: Resolved, target: &mut Target) -> Result<(), ParseError> {
-        let Some(annotations) = self.path(object, &["metadata", "annotations"])? else {
+    fn read_annotations(
+        &self,
+        object: ResolvedNode,
+        target: &mut Target,
+    ) -> Result<(), ParseError> {
+        let Some(annotations) = self.lookup_path(object, &["metadata", "annotations"])? else {
             return Ok(());
         };
 
         target.has_annotations = matches!(
             &self.tree.nodes[annotations.node].kind,
-            Kind::Mapping { entries, .. } if !entries.is_empty()
+            NodeKind::Mapping { entries, .. } if !entries.is_empty()
         );
         self.visit_annotations(annotations, 0, &mut |key, value| match key {
             HOOK_ANNOTATION => target.hook = true,
@@ -174,13 +178,13 @@ impl<'t, 'a> Extractor<'t, 'a> {
 
     fn pod_annotations(
         &self,
-        object: Resolved,
+        object: ResolvedNode,
         kind: WorkloadKind,
     ) -> Result<BTreeMap<String, String>, ParseError> {
         let mut prefixed = BTreeMap::new();
         if let Some((_, template_path)) = kind.pod_spec_path().split_last()
-            && let Some(template) = self.path(object, template_path)?
-            && let Some(annotations) = self.path(template, &["metadata", "annotations"])?
+            && let Some(template) = self.lookup_path(object, template_path)?
+            && let Some(annotations) = self.lookup_path(template, &["metadata", "annotations"])?
         {
             self.visit_annotations(annotations, 0, &mut |key, value| {
                 self.insert_if_prefixed(&mut prefixed, key, value);
@@ -205,11 +209,11 @@ impl<'t, 'a> Extractor<'t, 'a> {
     /// earlier one.
     fn visit_annotations(
         &self,
-        map: Resolved,
+        map: ResolvedNode,
         depth: usize,
         visit: &mut dyn FnMut(&str, &str),
     ) -> Result<(), ParseError> {
-        let Kind::Mapping { entries, .. } = &self.tree.nodes[map.node].kind else {
+        let NodeKind::Mapping { entries, .. } = &self.tree.nodes[map.node].kind else {
             return Ok(());
         };
         self.spend(1 + entries.len(), map.node)?;
@@ -233,16 +237,16 @@ impl<'t, 'a> Extractor<'t, 'a> {
 
     fn containers(
         &self,
-        object: Resolved,
+        object: ResolvedNode,
         kind: WorkloadKind,
     ) -> Result<Vec<Container>, ParseError> {
-        let Some(pod_spec) = self.path(object, kind.pod_spec_path())? else {
+        let Some(pod_spec) = self.lookup_path(object, kind.pod_spec_path())? else {
             return Ok(Vec::new());
         };
 
         let mut containers = Vec::new();
         for list in [ContainerList::Containers, ContainerList::InitContainers] {
-            let Some(sequence) = self.get(pod_spec, list.as_str())? else { continue };
+            let Some(sequence) = self.lookup(pod_spec, list.as_str())? else { continue };
             for (index, item) in self.items(sequence).enumerate() {
                 containers.push(self.container(list, index, item)?);
             }
@@ -254,14 +258,14 @@ impl<'t, 'a> Extractor<'t, 'a> {
         &self,
         list: ContainerList,
         index: usize,
-        map: Resolved,
+        map: ResolvedNode,
     ) -> Result<Container, ParseError> {
         let mut layout = self.layout(map, "image")?.unwrap_or_default();
         if let Some(entry) = layout.entry()
             && matches!(entry.form, Form::Collection | Form::Unusable)
         {
-            let what = "the image is no string that can be replaced";
-            layout.obstacle = Some(Obstacle { at: entry.key.start, what });
+            let reason = "the image is no string that can be replaced";
+            layout.obstacle = Some(Obstacle { offset: entry.key.start, reason });
         }
 
         Ok(Container {
@@ -276,7 +280,9 @@ impl<'t, 'a> Extractor<'t, 'a> {
 
     /// Returns the layout of the field at a path of keys and indices.
     pub(crate) fn field(&self, path: &FieldPath) -> Option<Layout> {
-        let (Element::Field(key), parents) = path.elements().split_last()? else { return None };
+        let (Element::Field(key), parents) = path.elements().split_last()? else {
+            return None;
+        };
         let mut map = self.resolve(self.tree.root?);
         for element in parents {
             map = self.step(map, element).ok()??;
@@ -298,27 +304,31 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Ok((current.node, path.elements().len()))
     }
 
-    fn step(&self, current: Resolved, element: &Element) -> Result<Option<Resolved>, ParseError> {
+    fn step(
+        &self,
+        current: ResolvedNode,
+        element: &Element,
+    ) -> Result<Option<ResolvedNode>, ParseError> {
         Ok(match element {
-            Element::Field(key) => self.get(current, key)?,
-            Element::Index(at) => {
-                usize::try_from(*at).ok().and_then(|at| self.items(current).nth(at))
+            Element::Field(key) => self.lookup(current, key)?,
+            Element::Index(index) => {
+                usize::try_from(*index).ok().and_then(|index| self.items(current).nth(index))
             }
             Element::Key(_) | Element::Value(_) => None,
         })
     }
 
     /// Returns the layout of the field `name`, or `None` if `map` is not a mapping.
-    fn layout(&self, map: Resolved, name: &str) -> Result<Option<Layout>, ParseError> {
+    fn layout(&self, map: ResolvedNode, name: &str) -> Result<Option<Layout>, ParseError> {
         let node = &self.tree.nodes[map.node];
-        let Kind::Mapping { entries, flow } = &node.kind else { return Ok(None) };
+        let NodeKind::Mapping { entries, flow } = &node.kind else { return Ok(None) };
         self.spend(entries.len(), map.node)?;
 
-        let mut layout = Layout { at: node.span.start, flow: *flow, ..Layout::default() };
+        let mut layout = Layout { offset: node.span.start, flow: *flow, ..Layout::default() };
         for (index, &(key, value)) in entries.iter().enumerate() {
             if self.is_merge(key) {
                 for source in self.merged_mappings(value) {
-                    if let Some(merged) = self.get(source, name)? {
+                    if let Some(merged) = self.lookup(source, name)? {
                         let text = text_of(&self.tree.nodes[merged.node]).map(str::to_owned);
                         layout.merge = Some(Merge { entry: index, text });
                         break;
@@ -334,32 +344,36 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Ok(Some(layout))
     }
 
-    fn path(&self, object: Resolved, keys: &[&str]) -> Result<Option<Resolved>, ParseError> {
+    fn lookup_path(
+        &self,
+        object: ResolvedNode,
+        keys: &[&str],
+    ) -> Result<Option<ResolvedNode>, ParseError> {
         let mut current = object;
         for key in keys {
-            let Some(next) = self.get(current, key)? else { return Ok(None) };
+            let Some(next) = self.lookup(current, key)? else { return Ok(None) };
             current = next;
         }
         Ok(Some(current))
     }
 
-    fn text(&self, map: Resolved, key: &str) -> Result<Option<&'t str>, ParseError> {
-        Ok(self.get(map, key)?.and_then(|value| text_of(&self.tree.nodes[value.node])))
+    fn text(&self, map: ResolvedNode, key: &str) -> Result<Option<&'t str>, ParseError> {
+        Ok(self.lookup(map, key)?.and_then(|value| text_of(&self.tree.nodes[value.node])))
     }
 
     /// Looks up a key. The mapping's own last entry wins, and merge keys are the fallback.
-    fn get(&self, map: Resolved, name: &str) -> Result<Option<Resolved>, ParseError> {
-        self.get_at_depth(map, name, 0)
+    fn lookup(&self, map: ResolvedNode, name: &str) -> Result<Option<ResolvedNode>, ParseError> {
+        self.lookup_at_depth(map, name, 0)
     }
 
     /// `depth` is the number of merge keys that led to `map`.
-    fn get_at_depth(
+    fn lookup_at_depth(
         &self,
-        map: Resolved,
+        map: ResolvedNode,
         name: &str,
         depth: usize,
-    ) -> Result<Option<Resolved>, ParseError> {
-        let Kind::Mapping { entries, .. } = &self.tree.nodes[map.node].kind else {
+    ) -> Result<Option<ResolvedNode>, ParseError> {
+        let NodeKind::Mapping { entries, .. } = &self.tree.nodes[map.node].kind else {
             return Ok(None);
         };
         self.spend(1 + entries.len(), map.node)?;
@@ -367,7 +381,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         for &(key, value) in entries.iter().rev() {
             if self.is_key(key, name) {
                 let value = self.resolve(value);
-                return Ok(Some(Resolved { shared: map.shared.or(value.shared), ..value }));
+                return Ok(Some(ResolvedNode { shared: map.shared.or(value.shared), ..value }));
             }
         }
 
@@ -379,9 +393,12 @@ impl<'t, 'a> Extractor<'t, 'a> {
                 return Err(self.parse_error(key, "merge keys are nested too deeply"));
             }
             for source in self.merged_mappings(value) {
-                if let Some(merged) = self.get_at_depth(source, name, depth + 1)? {
-                    let at = self.tree.nodes[value].span.start;
-                    return Ok(Some(Resolved { shared: merged.shared.or(Some(at)), ..merged }));
+                if let Some(merged) = self.lookup_at_depth(source, name, depth + 1)? {
+                    let offset = self.tree.nodes[value].span.start;
+                    return Ok(Some(ResolvedNode {
+                        shared: merged.shared.or(Some(offset)),
+                        ..merged
+                    }));
                 }
             }
         }
@@ -389,13 +406,13 @@ impl<'t, 'a> Extractor<'t, 'a> {
     }
 
     fn is_key(&self, key: NodeId, name: &str) -> bool {
-        matches!(&self.tree.nodes[key].kind, Kind::Scalar { text, .. } if text == name)
+        matches!(&self.tree.nodes[key].kind, NodeKind::Scalar { text, .. } if text == name)
     }
 
     /// `<<` is a merge key only if it is unquoted, or has the `!!merge` tag that Helm 4 writes.
     fn is_merge(&self, key: NodeId) -> bool {
         match &self.tree.nodes[key].kind {
-            Kind::Scalar { text, style, tag } if text == "<<" => match tag {
+            NodeKind::Scalar { text, style, tag } if text == "<<" => match tag {
                 Some(tag) => {
                     tag.suffix_in_namespace("tag:yaml.org,2002:").as_deref() == Some("merge")
                 }
@@ -407,34 +424,34 @@ impl<'t, 'a> Extractor<'t, 'a> {
 
     /// Returns the mappings that a merge key includes. Its value is one mapping or a sequence of
     /// them.
-    fn merged_mappings(&self, value: NodeId) -> impl Iterator<Item = Resolved> {
+    fn merged_mappings(&self, value: NodeId) -> impl Iterator<Item = ResolvedNode> {
         let value = self.resolve(value);
-        let is_sequence = matches!(self.tree.nodes[value.node].kind, Kind::Sequence { .. });
+        let is_sequence = matches!(self.tree.nodes[value.node].kind, NodeKind::Sequence { .. });
         let single = if is_sequence { None } else { Some(value) };
         single.into_iter().chain(self.items(value))
     }
 
     /// Returns the items of a sequence, and nothing for any other node.
-    fn items(&self, list: Resolved) -> impl Iterator<Item = Resolved> {
+    fn items(&self, list: ResolvedNode) -> impl Iterator<Item = ResolvedNode> {
         let items = match &self.tree.nodes[list.node].kind {
-            Kind::Sequence { items } => items.as_slice(),
+            NodeKind::Sequence { items } => items.as_slice(),
             _ => &[],
         };
         items.iter().map(move |&item| {
             let item = self.resolve(item);
-            Resolved { shared: list.shared.or(item.shared), ..item }
+            ResolvedNode { shared: list.shared.or(item.shared), ..item }
         })
     }
 
     /// Follows an alias, and records whether the node is shared.
-    fn resolve(&self, node: NodeId) -> Resolved {
+    fn resolve(&self, node: NodeId) -> ResolvedNode {
         let written = &self.tree.nodes[node];
         match written.kind {
-            Kind::Alias(anchor) => Resolved {
+            NodeKind::Alias(anchor) => ResolvedNode {
                 node: self.tree.anchors.get(&anchor).copied().unwrap_or(node),
                 shared: Some(written.span.start),
             },
-            _ => Resolved {
+            _ => ResolvedNode {
                 node,
                 shared: self.tree.uses.get(&written.anchor).map(|uses| uses.first),
             },
@@ -451,8 +468,8 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Ok(())
     }
 
-    fn parse_error(&self, node: NodeId, what: &str) -> ParseError {
-        ParseError { at: self.tree.nodes[node].span.start, what: what.to_owned() }
+    fn parse_error(&self, node: NodeId, reason: &str) -> ParseError {
+        ParseError { offset: self.tree.nodes[node].span.start, reason: reason.to_owned() }
     }
 }
 
@@ -461,9 +478,9 @@ fn non_empty(text: Option<&str>) -> Option<String> {
 }
 
 /// Returns the reason why the field cannot be edited, if there is one.
-fn obstacle(map: Resolved, layout: &Layout) -> Option<Obstacle> {
-    if let Some(at) = map.shared {
-        return Some(Obstacle { at, what: "its mapping is read through an alias too" });
+fn obstacle(map: ResolvedNode, layout: &Layout) -> Option<Obstacle> {
+    if let Some(offset) = map.shared {
+        return Some(Obstacle { offset, reason: "its mapping is read through an alias too" });
     }
 
     if let (Some(merge), Some(&last)) = (&layout.merge, layout.own_entries.last())
@@ -471,14 +488,14 @@ fn obstacle(map: Resolved, layout: &Layout) -> Option<Obstacle> {
     {
         // Parsers disagree here: Go's yaml.v2, which Helm uses, lets the later entry win, and
         // yaml.v3 does not.
-        let at = layout.entries[merge.entry].key.start;
-        return Some(Obstacle { at, what: "a merge key after it brings another one" });
+        let offset = layout.entries[merge.entry].key.start;
+        return Some(Obstacle { offset, reason: "a merge key after it brings another one" });
     }
 
     let entry = layout.entry()?;
     if entry.form == Form::Unusable {
-        let what = "its tag or anchor does not allow another value";
-        return Some(Obstacle { at: entry.key.start, what });
+        let reason = "its tag or anchor does not allow another value";
+        return Some(Obstacle { offset: entry.key.start, reason });
     }
     None
 }

@@ -22,14 +22,15 @@ pub struct Field {
     pub(crate) layout: Layout,
 }
 
-pub(super) fn index_element(at: usize) -> Element {
-    Element::Index(at.try_into().unwrap_or(i64::MAX))
+pub(super) fn index_element(index: usize) -> Element {
+    Element::Index(index.try_into().unwrap_or(i64::MAX))
 }
 
 impl Target {
     /// Converts a path within the workload to a path from its document's root.
     pub fn in_document(&self, path: &FieldPath) -> FieldPath {
-        let root = self.items.iter().flat_map(|&at| [Element::field("items"), index_element(at)]);
+        let root =
+            self.items.iter().flat_map(|&index| [Element::field("items"), index_element(index)]);
         FieldPath::new(root.chain(path.elements().iter().cloned()).collect())
     }
 
@@ -62,9 +63,9 @@ impl Target {
 impl Manifest<'_> {
     /// Locates any field. This never fails: if the field cannot be edited, an edit reports why.
     pub fn field(&self, document: usize, path: FieldPath, subject: String) -> Field {
-        let at = self.documents[document].body;
-        let layout = self.layout(document, &path).unwrap_or_else(|what| Layout {
-            obstacle: Some(Obstacle { at, what }),
+        let offset = self.documents[document].body;
+        let layout = self.layout(document, &path).unwrap_or_else(|reason| Layout {
+            obstacle: Some(Obstacle { offset, reason }),
             ..Layout::default()
         });
         Field { document, path, subject, is_image: false, layout }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use granit_parser::ScalarStyle;
 
-use crate::scan::tree::{AnchorId, Kind, NO_ANCHOR, Node, NodeId, Tree};
+use crate::scan::tree::{AnchorId, NO_ANCHOR, Node, NodeId, NodeKind, Tree};
 
 /// How a value is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,9 +34,9 @@ pub enum Form {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Obstacle {
     /// An offset into the input.
-    pub at: usize,
+    pub offset: usize,
     /// The reason, as part of a sentence.
-    pub what: &'static str,
+    pub reason: &'static str,
 }
 
 /// An entry of a mapping.
@@ -68,7 +68,7 @@ pub(crate) struct Merge {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Layout {
     /// The offset of the mapping.
-    pub(crate) at: usize,
+    pub(crate) offset: usize,
     /// Whether the mapping is written in braces.
     pub(crate) flow: bool,
     pub(crate) entries: Vec<Entry>,
@@ -104,26 +104,26 @@ const NULLS: [&str; 5] = ["", "~", "null", "Null", "NULL"];
 /// Returns the text of a scalar, or `None` for null and for collections.
 pub(crate) fn text_of<'n>(node: &'n Node<'_>) -> Option<&'n str> {
     match &node.kind {
-        Kind::Scalar { text, style: ScalarStyle::Plain, tag }
+        NodeKind::Scalar { text, style: ScalarStyle::Plain, tag }
             if NULLS.contains(&text.as_ref())
                 && tag.as_ref().is_none_or(|tag| tag.core_suffix() == Some("null")) =>
         {
             None
         }
-        Kind::Scalar { text, .. } => Some(text),
+        NodeKind::Scalar { text, .. } => Some(text),
         _ => None,
     }
 }
 
 pub(crate) fn form_of(node: &Node<'_>) -> Form {
     match &node.kind {
-        Kind::Alias(_) => Form::Alias,
-        Kind::Scalar { tag: Some(tag), .. }
+        NodeKind::Alias(_) => Form::Alias,
+        NodeKind::Scalar { tag: Some(tag), .. }
             if tag.core_suffix() != Some("str") && tag.original() != "!" =>
         {
             Form::Unusable
         }
-        Kind::Scalar { style, tag, .. } => match style {
+        NodeKind::Scalar { style, tag, .. } => match style {
             ScalarStyle::Plain
                 if node.span.is_empty() && (tag.is_some() || node.anchor != NO_ANCHOR) =>
             {
@@ -135,7 +135,9 @@ pub(crate) fn form_of(node: &Node<'_>) -> Form {
             ScalarStyle::DoubleQuoted => Form::DoubleQuoted,
             ScalarStyle::Literal | ScalarStyle::Folded => Form::Block,
         },
-        Kind::Mapping { .. } | Kind::Sequence { .. } | Kind::Dropped => Form::Collection,
+        NodeKind::Mapping { .. } | NodeKind::Sequence { .. } | NodeKind::Dropped => {
+            Form::Collection
+        }
     }
 }
 
@@ -147,7 +149,7 @@ pub(crate) fn entries_of(tree: &Tree<'_>, pairs: &[(NodeId, NodeId)]) -> Vec<Ent
 fn entry_of(tree: &Tree<'_>, key: NodeId, value: NodeId) -> Entry {
     let node = &tree.nodes[value];
     let (anchor, resolved) = match node.kind {
-        Kind::Alias(anchor) => (anchor, tree.anchors.get(&anchor).map(|&id| &tree.nodes[id])),
+        NodeKind::Alias(anchor) => (anchor, tree.anchors.get(&anchor).map(|&id| &tree.nodes[id])),
         _ => (node.anchor, Some(node)),
     };
     Entry {

@@ -19,7 +19,7 @@ use std::{borrow::Cow, collections::BTreeMap, fmt};
 
 use belay_connect::dialect::{Keep, to_standard_yaml};
 use belay_workload::ContainerName;
-use memchr::memmem::Finder;
+use memchr::memmem;
 
 pub use belay_workload::WorkloadKind;
 
@@ -51,6 +51,9 @@ pub const HOOK_ANNOTATION: &str = belay_render_rules::hooks::ANNOTATION;
 const MAX_ALIASED_NODES: usize = 400_000;
 const TOO_MANY_ALIASES: &str = "the aliases of its document expand to more than 400,000 nodes";
 const NOT_STANDARD: &str = "what stands there is not standard YAML, and readers differ about it";
+
+/// libyaml and its ports treat these as line breaks, and other parsers do not.
+const UNICODE_LINE_BREAKS: [char; 3] = ['\u{85}', '\u{2028}', '\u{2029}'];
 
 /// A YAML stream and the workloads in it.
 #[derive(Debug, Clone)]
@@ -146,8 +149,8 @@ pub struct Position {
 
 impl Position {
     /// Converts a byte offset into `input`.
-    pub fn of(input: &[u8], at: usize) -> Self {
-        let before = &input[..at.min(input.len())];
+    pub fn of(input: &[u8], offset: usize) -> Self {
+        let before = &input[..offset.min(input.len())];
         let line_start = memchr::memrchr(b'\n', before).map_or(0, |newline| newline + 1);
         let line = memchr::memchr_iter(b'\n', before).count() + 1;
         let characters = before[line_start..].iter().filter(|&&byte| starts_character(byte));
@@ -178,7 +181,8 @@ pub enum ScanError {
     TooLarge(usize),
     /// The input is UTF-16, which kubectl accepts but this scanner does not.
     #[error(
-        "read the manifests: they are UTF-16; convert them to UTF-8, for example with `iconv -f UTF-16 -t UTF-8`"
+        "read the manifests: they are UTF-16; convert them to UTF-8, for example with \
+         `iconv -f UTF-16 -t UTF-8`"
     )]
     Utf16,
     /// A document that is, or looks like, a target cannot be parsed.
@@ -206,7 +210,7 @@ pub fn read<'a>(
         return Err(ScanError::TooLarge(input.len()));
     }
     // This is the word "kind" in UTF-16.
-    if Finder::new("k\0i\0n\0d\0").find(input).is_some() {
+    if memmem::find(input, b"k\0i\0n\0d\0").is_some() {
         return Err(ScanError::Utf16);
     }
 
@@ -240,15 +244,15 @@ pub(crate) fn read_document(
     let body = document.body(input);
     let unreadable = |parse_error: ParseError| ScanError::Unreadable {
         document: index + 1,
-        position: Position::of(input, parse_error.at),
-        cause: Syntax(parse_error.what),
+        position: Position::of(input, parse_error.offset),
+        cause: Syntax(parse_error.reason),
     };
 
     let text = match std::str::from_utf8(body) {
         Ok(text) => text,
         Err(error) if looks_like_target(body) => {
-            let at = document.body + error.valid_up_to();
-            return Err(unreadable(ParseError { at, what: "not UTF-8".to_owned() }));
+            let offset = document.body + error.valid_up_to();
+            return Err(unreadable(ParseError { offset, reason: "not UTF-8".to_owned() }));
         }
         Err(_) => return Ok(Vec::new()),
     };
@@ -268,16 +272,16 @@ pub(crate) fn read_document(
     match second_attempt {
         Ok(targets) => {
             // A Unicode line break can hide a workload from every parser but libyaml and Helm's.
-            if let Some(at) = line_break
+            if let Some(offset) = line_break
                 && let Some(targets) =
-                    targets_by_libyaml(&standard, document.body + at, index, prefix)
+                    targets_by_libyaml(&standard, document.body + offset, index, prefix)
             {
                 return Ok(targets);
             }
             Ok(targets.unwrap_or_default())
         }
         Err(parse_error) if parse_error.is_too_deep() => Err(unreadable(parse_error)),
-        Err(parse_error) => targets_by_libyaml(&standard, parse_error.at, index, prefix)
+        Err(parse_error) => targets_by_libyaml(&standard, parse_error.offset, index, prefix)
             .ok_or_else(|| unreadable(parse_error)),
     }
 }
@@ -300,10 +304,10 @@ fn targets_in(
 
     let mut targets = extractor.targets()?;
     if !targets.is_empty()
-        && let Some(at) = unicode_line_break(text.as_bytes())
+        && let Some(offset) = unicode_line_break(text.as_bytes())
     {
-        let what = "U+0085, U+2028 or U+2029, which some YAML readers take for the end of a line";
-        return Err(ParseError { at: base + at, what: what.to_owned() });
+        let reason = "U+0085, U+2028 or U+2029, which some YAML readers take for the end of a line";
+        return Err(ParseError { offset: base + offset, reason: reason.to_owned() });
     }
 
     if tree.aliased > MAX_ALIASED_NODES {
@@ -313,29 +317,33 @@ fn targets_in(
 }
 
 /// Finds the targets in a document that only libyaml and Helm accept. libyaml gives no offsets, so
-/// their images can be read but not edited. An attempt to edit one reports the offset `at`.
-fn targets_by_libyaml(text: &str, at: usize, index: usize, prefix: &str) -> Option<Vec<Target>> {
-    let json = libyaml::as_json(text)?.replace(['\u{85}', '\u{2028}', '\u{2029}'], " ");
+/// their images can be read but not edited. An attempt to edit one reports the offset `offset`.
+fn targets_by_libyaml(
+    text: &str,
+    offset: usize,
+    index: usize,
+    prefix: &str,
+) -> Option<Vec<Target>> {
+    let json = libyaml::as_json(text)?.replace(UNICODE_LINE_BREAKS, " ");
     let mut targets = targets_in(&json, 0, index, prefix).ok()??;
-    mark_uneditable(&mut targets, at, NOT_STANDARD);
+    mark_uneditable(&mut targets, offset, NOT_STANDARD);
     Some(targets)
 }
 
-fn mark_uneditable(targets: &mut [Target], at: usize, what: &'static str) {
+fn mark_uneditable(targets: &mut [Target], offset: usize, reason: &'static str) {
     for container in targets.iter_mut().flat_map(|target| &mut target.containers) {
-        container.layout.obstacle = Some(Obstacle { at, what });
+        container.layout.obstacle = Some(Obstacle { offset, reason });
     }
 }
 
-/// Finds a character that libyaml and its ports treat as a line break and other parsers do not. It
-/// makes the document ambiguous.
+/// Finds one of the [`UNICODE_LINE_BREAKS`], which make a document ambiguous.
 fn unicode_line_break(body: &[u8]) -> Option<usize> {
     if body.is_ascii() {
         return None;
     }
-    ["\u{85}", "\u{2028}", "\u{2029}"]
+    UNICODE_LINE_BREAKS
         .iter()
-        .find_map(|line_break| Finder::new(line_break).find(body))
+        .find_map(|line_break| memmem::find(body, line_break.encode_utf8(&mut [0; 4]).as_bytes()))
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::scan::{
     Entry, Form, Layout, NOT_STANDARD, Obstacle,
     extract::Extractor,
     layout::entries_of,
-    tree::{self, Kind, NodeId, Tree},
+    tree::{self, NodeId, NodeKind, Tree},
     unicode_line_break,
 };
 
@@ -42,12 +42,12 @@ pub(crate) enum Reached {
 
 /// Follows `path` in the first document of `text` as far as it leads.
 pub(crate) fn origin(text: &str, path: &FieldPath) -> Result<Origin, Obstacle> {
-    if let Some(at) = unicode_line_break(text.as_bytes()) {
-        return Err(Obstacle { at, what: NOT_STANDARD });
+    if let Some(offset) = unicode_line_break(text.as_bytes()) {
+        return Err(Obstacle { offset, reason: NOT_STANDARD });
     }
     let standard = to_standard_yaml(text, Keep::Spans);
     let (tree, parsed) = tree::build(&standard, 0, tree::Retain::Everything);
-    parsed.map_err(|error| Obstacle { at: error.at, what: NOT_STANDARD })?;
+    parsed.map_err(|error| Obstacle { offset: error.offset, reason: NOT_STANDARD })?;
 
     let Some(root) = tree.root else {
         return Ok(Origin {
@@ -58,36 +58,35 @@ pub(crate) fn origin(text: &str, path: &FieldPath) -> Result<Origin, Obstacle> {
         });
     };
     let (node, depth) = Extractor::new(&tree, 0, "").deepest(root, path).map_err(|error| {
-        Obstacle { at: error.at, what: "its merge keys are too many to follow" }
+        Obstacle { offset: error.offset, reason: "its merge keys are too many to follow" }
     })?;
 
-    let reached = match layout_of(&tree, node) {
+    let mut reached = match layout_of(&tree, node) {
         Some(layout) => Reached::Mapping(layout),
         None => value_at(&tree, node),
     };
     let is_empty = matches!(&reached, Reached::Value { entry, .. } if entry.form == Form::Empty);
+    if node == root && is_empty {
+        reached = Reached::Nothing;
+    }
+
     let ends_in_block = matches!(
         tree.nodes.last().map(|last| &last.kind),
-        Some(Kind::Scalar { style: ScalarStyle::Literal | ScalarStyle::Folded, .. })
+        Some(NodeKind::Scalar { style: ScalarStyle::Literal | ScalarStyle::Folded, .. })
     );
-    Ok(Origin {
-        reached: if node == root && is_empty { Reached::Nothing } else { reached },
-        depth,
-        indent: indent(text, &tree, root),
-        ends_in_block,
-    })
+    Ok(Origin { reached, depth, indent: indent(text, &tree, root), ends_in_block })
 }
 
 /// Returns `None` if the node is not a mapping.
 fn layout_of(tree: &Tree<'_>, node: NodeId) -> Option<Layout> {
-    let Kind::Mapping { entries, flow } = &tree.nodes[node].kind else { return None };
-    let at = tree.nodes[node].span.start;
-    Some(Layout { at, flow: *flow, entries: entries_of(tree, entries), ..Layout::default() })
+    let NodeKind::Mapping { entries, flow } = &tree.nodes[node].kind else { return None };
+    let offset = tree.nodes[node].span.start;
+    Some(Layout { offset, flow: *flow, entries: entries_of(tree, entries), ..Layout::default() })
 }
 
 fn value_at(tree: &Tree<'_>, node: NodeId) -> Reached {
     for (id, candidate) in tree.nodes.iter().enumerate() {
-        if let Kind::Mapping { entries, .. } = &candidate.kind
+        if let NodeKind::Mapping { entries, .. } = &candidate.kind
             && let Some(index) = entries.iter().position(|&(_, value)| value == node)
             && let Some(parent) = layout_of(tree, id)
         {
@@ -104,11 +103,13 @@ fn value_at(tree: &Tree<'_>, node: NodeId) -> Reached {
 fn indent(text: &str, tree: &Tree<'_>, root: NodeId) -> Option<usize> {
     let column = |node: NodeId| {
         let before = text.get(..tree.nodes[node].span.start)?;
-        Some(before.len() - before.rfind('\n').map_or(0, |at| at + 1))
+        Some(before.len() - before.rfind('\n').map_or(0, |newline| newline + 1))
     };
-    let Kind::Mapping { entries, flow: false } = &tree.nodes[root].kind else { return None };
+    let NodeKind::Mapping { entries, flow: false } = &tree.nodes[root].kind else { return None };
     entries.iter().find_map(|&(key, value)| {
-        let Kind::Mapping { entries, flow: false } = &tree.nodes[value].kind else { return None };
+        let NodeKind::Mapping { entries, flow: false } = &tree.nodes[value].kind else {
+            return None;
+        };
         let &(first_key, _) = entries.first()?;
         column(first_key)?.checked_sub(column(key)?).filter(|&width| width > 0)
     })

@@ -34,15 +34,15 @@ impl Precheck {
 
 /// Whether an escape in a double-quoted scalar could encode a letter or join two lines.
 fn has_escaped_letters(body: &[u8]) -> bool {
-    memchr_iter(b'\\', body).any(|at| {
-        let digits = match body.get(at + 1) {
+    memchr_iter(b'\\', body).any(|offset| {
+        let digits = match body.get(offset + 1) {
             Some(b'x') => 2,
             Some(b'u') => 4,
             Some(b'U') => 8,
             Some(b'\n' | b'\r') => return true,
             _ => return false,
         };
-        body.get(at + 2..at + 2 + digits)
+        body.get(offset + 2..offset + 2 + digits)
             .and_then(|hex| std::str::from_utf8(hex).ok())
             .and_then(|hex| u32::from_str_radix(hex, 16).ok())
             .and_then(char::from_u32)
@@ -54,11 +54,11 @@ fn has_escaped_letters(body: &[u8]) -> bool {
 /// anywhere if it is in flow style.
 pub(crate) fn looks_like_target(body: &[u8]) -> bool {
     let is_flow = body.trim_ascii_start().first() == Some(&b'{');
-    Finder::new("kind").find_iter(body).any(|at| {
-        let is_quoted = at > 0 && matches!(body[at - 1], b'"' | b'\'');
-        let start = at - usize::from(is_quoted);
+    Finder::new("kind").find_iter(body).any(|offset| {
+        let is_quoted = offset > 0 && matches!(body[offset - 1], b'"' | b'\'');
+        let start = offset - usize::from(is_quoted);
         let at_line_start = start == 0 || matches!(body[start - 1], b'\n' | b'\r');
-        (is_flow || at_line_start) && names_workload_or_list(&body[at + "kind".len()..])
+        (is_flow || at_line_start) && names_workload_or_list(&body[offset + "kind".len()..])
     })
 }
 

@@ -19,7 +19,7 @@ pub(crate) const NO_ANCHOR: AnchorId = 0;
 
 /// The role of a node in a Kubernetes object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Role {
+enum NodeRole {
     Object,
     Items,
     Metadata,
@@ -36,7 +36,7 @@ enum Role {
     Elsewhere,
 }
 
-impl Role {
+impl NodeRole {
     /// Returns the role of the value under `key` in a mapping that has this role.
     fn child(self, key: &str) -> Self {
         match (self, key) {
@@ -73,7 +73,7 @@ impl Role {
 }
 
 #[derive(Debug)]
-pub(crate) enum Kind<'a> {
+pub(crate) enum NodeKind<'a> {
     Scalar {
         text: Cow<'a, str>,
         style: ScalarStyle,
@@ -93,7 +93,7 @@ pub(crate) enum Kind<'a> {
 
 #[derive(Debug)]
 pub(crate) struct Node<'a> {
-    pub(crate) kind: Kind<'a>,
+    pub(crate) kind: NodeKind<'a>,
     /// Offsets into the input. For a block collection, only the start is exact.
     pub(crate) span: Range<usize>,
     /// May be [`NO_ANCHOR`].
@@ -102,7 +102,7 @@ pub(crate) struct Node<'a> {
 
 /// How many aliases refer to an anchor, and the offset of the first.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Uses {
+pub(crate) struct AliasUses {
     pub(crate) count: usize,
     pub(crate) first: usize,
 }
@@ -110,13 +110,13 @@ pub(crate) struct Uses {
 #[derive(Debug)]
 pub(crate) struct ParseError {
     /// Offset into the input.
-    pub(crate) at: usize,
-    pub(crate) what: String,
+    pub(crate) offset: usize,
+    pub(crate) reason: String,
 }
 
 impl ParseError {
     pub(super) fn is_too_deep(&self) -> bool {
-        self.what == too_deep()
+        self.reason == too_deep()
     }
 }
 
@@ -130,7 +130,7 @@ pub(crate) struct Tree<'a> {
     pub(crate) nodes: Vec<Node<'a>>,
     pub(crate) root: Option<NodeId>,
     pub(crate) anchors: HashMap<AnchorId, NodeId>,
-    pub(crate) uses: HashMap<AnchorId, Uses>,
+    pub(crate) uses: HashMap<AnchorId, AliasUses>,
     /// How many nodes the aliases would expand to.
     pub(crate) aliased: usize,
 }
@@ -139,7 +139,7 @@ pub(crate) struct Tree<'a> {
 struct OpenCollection {
     /// `None` if the tree has no node for it.
     node: Option<NodeId>,
-    role: Role,
+    role: NodeRole,
     /// Whether all descendants are kept, as they are below an anchor.
     keeps_all: bool,
     is_mapping: bool,
@@ -153,7 +153,7 @@ struct OpenCollection {
 struct PendingKey {
     /// `None` if the tree has no node for it.
     node: Option<NodeId>,
-    value_role: Role,
+    value_role: NodeRole,
 }
 
 /// Which nodes a tree keeps.
@@ -196,8 +196,8 @@ pub(crate) fn build(text: &str, base: usize, retain: Retain) -> (Tree<'_>, Resul
             Ok((Event::DocumentEnd | Event::StreamEnd, _)) => return (builder.tree, Ok(())),
             Ok((event, span)) => builder.handle(event, span),
             Err(error) => Err(ParseError {
-                at: base + error.marker().byte_offset().unwrap_or(0).min(text.len()),
-                what: if *error.kind() == ErrorKind::RecursionLimitExceeded {
+                offset: base + error.marker().byte_offset().unwrap_or(0).min(text.len()),
+                reason: if *error.kind() == ErrorKind::RecursionLimitExceeded {
                     too_deep()
                 } else {
                     error.info()
@@ -219,16 +219,16 @@ impl<'a> Builder<'a> {
         match event {
             Event::Scalar(text, style, anchor, tag) => {
                 let key = if self.expects_key() { Some(text.clone()) } else { None };
-                let node = self.store(Kind::Scalar { text, style, tag }, span, anchor);
+                let node = self.store(NodeKind::Scalar { text, style, tag }, span, anchor);
                 self.attach(node, key.as_deref());
             }
             Event::Alias(anchor) => self.add_alias(anchor, span),
             Event::MappingStart(style, anchor, _) => {
                 let flow = style == StructureStyle::Flow;
-                self.open(Kind::Mapping { entries: Vec::new(), flow }, span, anchor)?;
+                self.open(NodeKind::Mapping { entries: Vec::new(), flow }, span, anchor)?;
             }
             Event::SequenceStart(_, anchor, _) => {
-                self.open(Kind::Sequence { items: Vec::new() }, span, anchor)?;
+                self.open(NodeKind::Sequence { items: Vec::new() }, span, anchor)?;
             }
             Event::MappingEnd | Event::SequenceEnd => self.close(span.end),
             _ => {}
@@ -241,28 +241,29 @@ impl<'a> Builder<'a> {
         self.expanded = self.expanded.saturating_add(size);
         self.tree.aliased = self.tree.aliased.saturating_add(size);
 
-        let uses = self.tree.uses.entry(anchor).or_insert(Uses { count: 0, first: span.start });
+        let uses =
+            self.tree.uses.entry(anchor).or_insert(AliasUses { count: 0, first: span.start });
         uses.count += 1;
 
-        let node = self.store(Kind::Alias(anchor), span, NO_ANCHOR);
+        let node = self.store(NodeKind::Alias(anchor), span, NO_ANCHOR);
         self.attach(node, None);
     }
 
     fn open(
         &mut self,
-        kind: Kind<'a>,
+        kind: NodeKind<'a>,
         span: Range<usize>,
         anchor: AnchorId,
     ) -> Result<(), ParseError> {
         if self.stack.len() >= MAX_NESTING {
-            return Err(ParseError { at: span.start, what: too_deep() });
+            return Err(ParseError { offset: span.start, reason: too_deep() });
         }
 
-        let is_mapping = matches!(kind, Kind::Mapping { .. });
+        let is_mapping = matches!(kind, NodeKind::Mapping { .. });
         let role = self.next_role();
         let keeps_all = self.keeps_all() || anchor != NO_ANCHOR;
-        let is_dropped = matches!(role, Role::Elsewhere | Role::Value) && !keeps_all;
-        let node = self.store(if is_dropped { Kind::Dropped } else { kind }, span, anchor);
+        let is_dropped = matches!(role, NodeRole::Elsewhere | NodeRole::Value) && !keeps_all;
+        let node = self.store(if is_dropped { NodeKind::Dropped } else { kind }, span, anchor);
         self.attach(node, None);
 
         self.stack.push(OpenCollection {
@@ -291,11 +292,11 @@ impl<'a> Builder<'a> {
         self.stack.last().is_some_and(|parent| parent.is_mapping && parent.pending_key.is_none())
     }
 
-    fn next_role(&self) -> Role {
-        let Some(parent) = self.stack.last() else { return Role::Object };
+    fn next_role(&self) -> NodeRole {
+        let Some(parent) = self.stack.last() else { return NodeRole::Object };
         match &parent.pending_key {
             Some(key) => key.value_role,
-            None if parent.is_mapping => Role::Elsewhere,
+            None if parent.is_mapping => NodeRole::Elsewhere,
             None => parent.role.item(),
         }
     }
@@ -313,16 +314,24 @@ impl<'a> Builder<'a> {
     fn parent_needs_next_node(&self) -> bool {
         let Some(parent) = self.stack.last() else { return false };
         let is_parent_kept = parent.node.is_some_and(|node| {
-            matches!(self.tree.nodes[node].kind, Kind::Mapping { .. } | Kind::Sequence { .. })
+            matches!(
+                self.tree.nodes[node].kind,
+                NodeKind::Mapping { .. } | NodeKind::Sequence { .. }
+            )
         });
-        is_parent_kept && (parent.role == Role::Container || self.expects_key())
+        is_parent_kept && (parent.role == NodeRole::Container || self.expects_key())
     }
 
     /// Counts a node, and adds it to the tree if it may be needed.
-    fn store(&mut self, kind: Kind<'a>, span: Range<usize>, anchor: AnchorId) -> Option<NodeId> {
+    fn store(
+        &mut self,
+        kind: NodeKind<'a>,
+        span: Range<usize>,
+        anchor: AnchorId,
+    ) -> Option<NodeId> {
         self.expanded = self.expanded.saturating_add(1);
 
-        let is_needed = self.next_role() != Role::Elsewhere
+        let is_needed = self.next_role() != NodeRole::Elsewhere
             || self.keeps_all()
             || anchor != NO_ANCHOR
             || self.parent_needs_next_node();
@@ -348,7 +357,7 @@ impl<'a> Builder<'a> {
 
         if !parent.is_mapping {
             if let (Some(sequence), Some(item)) = (parent.node, node)
-                && let Kind::Sequence { items } = &mut self.tree.nodes[sequence].kind
+                && let NodeKind::Sequence { items } = &mut self.tree.nodes[sequence].kind
             {
                 items.push(item);
             }
@@ -357,12 +366,12 @@ impl<'a> Builder<'a> {
 
         // In a mapping, keys and values alternate.
         let Some(pending_key) = parent.pending_key.take() else {
-            let value_role = key_text.map_or(Role::Elsewhere, |key| parent.role.child(key));
+            let value_role = key_text.map_or(NodeRole::Elsewhere, |key| parent.role.child(key));
             parent.pending_key = Some(PendingKey { node, value_role });
             return;
         };
         if let (Some(mapping), Some(key), Some(value)) = (parent.node, pending_key.node, node)
-            && let Kind::Mapping { entries, .. } = &mut self.tree.nodes[mapping].kind
+            && let NodeKind::Mapping { entries, .. } = &mut self.tree.nodes[mapping].kind
         {
             entries.push((key, value));
         }

@@ -1,7 +1,7 @@
 //! Adds comment lines to documents.
 
 use crate::{
-    splice::{Change, replace, text},
+    splice::{Replacement, replace, text},
     split::{Document, split},
 };
 
@@ -16,28 +16,28 @@ pub fn add_comments(input: &[u8], lines: &[(usize, String)]) -> Vec<u8> {
     replace(input, changes)
 }
 
-fn insert_line(input: &[u8], document: &Document, line: &str) -> Change {
-    let at = content_start(input, document);
-    let line_break = text::line_break(input, at);
+fn insert_line(input: &[u8], document: &Document, line: &str) -> Replacement {
+    let offset = content_start(input, document);
+    let line_break = text::line_break(input, offset);
 
     // The content may be on the same line as the separator.
-    let follows_separator = input[..at].trim_ascii_end().ends_with(b"---")
-        && !matches!(input[..at].last(), Some(b'\n' | b'\r'));
+    let follows_separator = input[..offset].trim_ascii_end().ends_with(b"---")
+        && !matches!(input[..offset].last(), Some(b'\n' | b'\r'));
     let before = if follows_separator { line_break } else { "" };
-    Change::new(at..at, format!("{before}{line}{line_break}"))
+    Replacement::insert(offset, format!("{before}{line}{line_break}"))
 }
 
 /// Skips the blank lines and comments at the start of a document, but never its last line.
 fn content_start(input: &[u8], document: &Document) -> usize {
-    let mut at = document.body;
+    let mut offset = document.body;
     loop {
-        let end = text::line_end(input, at);
+        let end = text::line_end(input, offset);
         if end >= document.range.end
-            || !matches!(input[at..end].trim_ascii_start(), [] | [b'#', ..])
+            || !matches!(input[offset..end].trim_ascii_start(), [] | [b'#', ..])
         {
-            return at;
+            return offset;
         }
-        at = text::after_break(input, end);
+        offset = text::after_break(input, end);
     }
 }
 

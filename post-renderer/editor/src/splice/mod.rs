@@ -95,12 +95,12 @@ pub struct Spliced<'a> {
 #[non_exhaustive]
 pub enum SpliceError {
     /// The manifest is written in a way that prevents the edit.
-    #[error("edit {subject} at {position}: {what}")]
+    #[error("edit {subject} at {position}: {reason}")]
     Impossible {
         subject: String,
         /// Relative to the whole input.
         position: Position,
-        what: &'static str,
+        reason: &'static str,
     },
     /// The live image is empty or contains invalid characters.
     #[error("edit {subject}: the live image {image:?} is no image reference")]
@@ -111,14 +111,22 @@ pub enum SpliceError {
 
 /// A replacement for a range of the input.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Change {
+pub(crate) struct Replacement {
     range: Range<usize>,
     text: String,
 }
 
-impl Change {
+impl Replacement {
     pub(crate) fn new(range: Range<usize>, text: String) -> Self {
         Self { range, text }
+    }
+
+    pub(crate) fn insert(offset: usize, text: String) -> Self {
+        Self::new(offset..offset, text)
+    }
+
+    fn delete(range: Range<usize>) -> Self {
+        Self::new(range, String::new())
     }
 }
 
@@ -163,7 +171,7 @@ impl ReplacedAliases {
 struct Removal {
     /// The indices of the entries, in order.
     entries: Vec<usize>,
-    changes: Vec<Change>,
+    changes: Vec<Replacement>,
 }
 
 /// Collects the changes of all edits.
@@ -171,7 +179,7 @@ struct Splicer<'a> {
     input: &'a [u8],
     aliases: ReplacedAliases,
     /// The changes that write values.
-    writes: Vec<Change>,
+    writes: Vec<Replacement>,
     /// The removal from each mapping, by the mapping's offset.
     removals: BTreeMap<usize, Removal>,
 }
@@ -195,8 +203,8 @@ pub fn apply<'a>(manifest: &Manifest<'a>, edits: &[Edit]) -> Result<Spliced<'a>,
         refuse_unwritable_image(edit)?;
         let outcome = splicer.add(edit).map_err(|obstacle| SpliceError::Impossible {
             subject: edit.field.subject.clone(),
-            position: Position::of(manifest.input, obstacle.at),
-            what: obstacle.what,
+            position: Position::of(manifest.input, obstacle.offset),
+            reason: obstacle.reason,
         })?;
         outcomes.push(outcome);
     }
@@ -242,13 +250,13 @@ impl<'a> Splicer<'a> {
             return Ok(Outcome::Unchanged);
         }
         let Some(Element::Field(key)) = path.elements().last() else {
-            return Err(Obstacle { at: layout.at, what: "it has no key" });
+            return Err(Obstacle { offset: layout.offset, reason: "it has no key" });
         };
 
         let outcome = if edit.is_strip() {
             match self.remove(*document, layout) {
                 Ok(()) => return Ok(Outcome::Stripped),
-                Err(obstacle) => Outcome::PreservedInstead(obstacle.what),
+                Err(obstacle) => Outcome::PreservedInstead(obstacle.reason),
             }
         } else {
             Outcome::Preserved
@@ -264,7 +272,7 @@ impl<'a> Splicer<'a> {
 
     /// Adds the field to the removal from its mapping. After an error, that removal is as before.
     fn remove(&mut self, document: usize, layout: &Layout) -> Result<(), Obstacle> {
-        let removal = self.removals.entry(layout.at).or_default();
+        let removal = self.removals.entry(layout.offset).or_default();
         let mut entries = [&removal.entries[..], &layout.own_entries].concat();
         entries.sort_unstable();
 
@@ -286,7 +294,7 @@ impl<'a> Splicer<'a> {
 }
 
 /// Returns a copy of `input` with the changes applied. They may be given in any order.
-pub(crate) fn replace(input: &[u8], mut changes: Vec<Change>) -> Vec<u8> {
+pub(crate) fn replace(input: &[u8], mut changes: Vec<Replacement>) -> Vec<u8> {
     changes.sort_by_key(|change| (change.range.start, change.range.end));
     let added: usize = changes.iter().map(|change| change.text.len()).sum();
     let mut output = Vec::with_capacity(input.len() + added);

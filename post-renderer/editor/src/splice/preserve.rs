@@ -9,8 +9,8 @@ use serde_json::Value;
 use crate::{
     scan::{Entry, Form, Layout, Merge, Obstacle},
     splice::{
-        Change,
-        scalar::{Style, is_plain, write},
+        Replacement,
+        scalar::{Style, is_plain, to_yaml},
         text,
     },
 };
@@ -22,7 +22,7 @@ pub(super) fn preserve(
     key: &str,
     value: &Value,
     remaining_aliases: impl Fn(&Entry) -> usize,
-) -> Result<Option<Vec<Change>>, Obstacle> {
+) -> Result<Option<Vec<Replacement>>, Obstacle> {
     let Some(entry) = layout.entry() else {
         return match &layout.merge {
             Some(merge) => override_merged(input, layout, merge, key, value),
@@ -35,10 +35,7 @@ pub(super) fn preserve(
     if entry.text.as_deref().is_some_and(|text| value == text && (is_string || is_plain(text))) {
         return Ok(None);
     }
-    if entry.form != Form::Alias && remaining_aliases(entry) > 0 {
-        let what = "an alias elsewhere reads its anchor";
-        return Err(Obstacle { at: entry.value.start, what });
-    }
+    check_anchor_is_unused(entry, remaining_aliases)?;
 
     let is_null = entry.text.is_none();
     let style = match entry.form {
@@ -48,7 +45,21 @@ pub(super) fn preserve(
         _ if layout.flow && is_null => Style::Double,
         _ => Style::Plain,
     };
-    overwrite(input, layout, entry, write(value, style)).map(Some)
+    overwrite(input, layout, entry, to_yaml(value, style)).map(Some)
+}
+
+/// Fails if editing the entry would also change an alias that stays in the document.
+pub(super) fn check_anchor_is_unused(
+    entry: &Entry,
+    remaining_aliases: impl Fn(&Entry) -> usize,
+) -> Result<(), Obstacle> {
+    if entry.form != Form::Alias && remaining_aliases(entry) > 0 {
+        return Err(Obstacle {
+            offset: entry.value.start,
+            reason: "an alias elsewhere reads its anchor",
+        });
+    }
+    Ok(())
 }
 
 /// Returns the changes that put `value`, which is YAML already, in place of an entry's value.
@@ -57,16 +68,17 @@ pub(crate) fn overwrite(
     layout: &Layout,
     entry: &Entry,
     value: String,
-) -> Result<Vec<Change>, Obstacle> {
+) -> Result<Vec<Replacement>, Obstacle> {
     Ok(match entry.form {
         Form::Block => overwrite_block_scalar(input, entry, value)?,
         Form::Collection if !is_flow(input, entry) => {
             let colon = text::colon_after(input, entry.key.end);
-            let colon = colon.ok_or(Obstacle { at: entry.key.start, what: "it has no colon" })?;
-            vec![Change::new(colon + 1..collection_end(input, entry), format!(" {value}"))]
+            let colon =
+                colon.ok_or(Obstacle { offset: entry.key.start, reason: "it has no colon" })?;
+            vec![Replacement::new(colon + 1..collection_end(input, entry), format!(" {value}"))]
         }
         Form::Empty => vec![fill_empty(input, layout, entry, &value)?],
-        _ => vec![Change::new(entry.value.clone(), value)],
+        _ => vec![Replacement::new(entry.value.clone(), value)],
     })
 }
 
@@ -96,7 +108,7 @@ pub(crate) fn collection_end(input: &[u8], entry: &Entry) -> usize {
         return entry.value.end;
     }
 
-    let column = entry.key.start - text::line_start(input, entry.key.start);
+    let column = text::column(input, entry.key.start);
     let mut end = text::line_end(input, entry.key.end);
     let mut start = text::after_break(input, end);
 
@@ -120,24 +132,26 @@ fn add_first_entry(
     layout: &Layout,
     key: &str,
     value: &Value,
-) -> Result<Change, Obstacle> {
-    let entry = |style| format!("{}: {}", write(&key.into(), style), write(value, style));
+) -> Result<Replacement, Obstacle> {
+    let format_entry =
+        |style| format!("{}: {}", to_yaml(&key.into(), style), to_yaml(value, style));
     if layout.flow {
-        let at = layout.at + 1;
+        let after_brace = layout.offset + 1;
         let comma = if layout.entries.is_empty() { "" } else { ", " };
         // A flow mapping may be JSON, which needs double quotes.
-        return Ok(Change::new(at..at, entry(Style::Double) + comma));
+        return Ok(Replacement::insert(after_brace, format_entry(Style::Double) + comma));
     }
 
-    let first = layout.entries.first().map_or(layout.at, |first| first.key.start);
+    let first = layout.entries.first().map_or(layout.offset, |first| first.key.start);
     let start = text::line_start(input, first);
     if input[start..first].contains(&b'-') {
-        return Err(Obstacle { at: first, what: "its mapping starts after a dash" });
+        return Err(Obstacle { offset: first, reason: "its mapping starts after a dash" });
     }
 
     let indent = text::skip_blanks(input, start) - start;
-    let line = format!("{:indent$}{}{}", "", entry(Style::Plain), text::line_break(input, first));
-    Ok(Change::new(start..start, line))
+    let line =
+        format!("{:indent$}{}{}", "", format_entry(Style::Plain), text::line_break(input, first));
+    Ok(Replacement::insert(start, line))
 }
 
 /// Puts `value` in place of the indicator, such as `|`, and removes the lines below. A comment
@@ -146,13 +160,13 @@ fn overwrite_block_scalar(
     input: &[u8],
     entry: &Entry,
     value: String,
-) -> Result<Vec<Change>, Obstacle> {
+) -> Result<Vec<Replacement>, Obstacle> {
     let obstacle =
-        || Obstacle { at: entry.key.start, what: "the block scalar's start cannot be found" };
+        || Obstacle { offset: entry.key.start, reason: "the block scalar's start cannot be found" };
     let indicator = text::block_indicator(input, entry.key.end).ok_or_else(obstacle)?;
     let first_line_end = text::line_end(input, indicator.end);
     let end = block_end(input, entry).ok_or_else(obstacle)?.max(first_line_end);
-    Ok(vec![Change::new(indicator, value), Change::new(first_line_end..end, String::new())])
+    Ok(vec![Replacement::new(indicator, value), Replacement::delete(first_line_end..end)])
 }
 
 /// Gives a value to a key that has none. In a flow mapping, even the colon may be missing.
@@ -161,11 +175,11 @@ fn fill_empty(
     layout: &Layout,
     entry: &Entry,
     value: &str,
-) -> Result<Change, Obstacle> {
+) -> Result<Replacement, Obstacle> {
     match text::colon_after(input, entry.key.end) {
-        Some(colon) => Ok(Change::new(colon + 1..colon + 1, format!(" {value}"))),
-        None if layout.flow => Ok(Change::new(entry.key.end..entry.key.end, format!(": {value}"))),
-        None => Err(Obstacle { at: entry.key.start, what: "it has no colon" }),
+        Some(colon) => Ok(Replacement::insert(colon + 1, format!(" {value}"))),
+        None if layout.flow => Ok(Replacement::insert(entry.key.end, format!(": {value}"))),
+        None => Err(Obstacle { offset: entry.key.start, reason: "it has no colon" }),
     }
 }
 
@@ -177,7 +191,7 @@ fn override_merged(
     merge: &Merge,
     key: &str,
     value: &Value,
-) -> Result<Option<Vec<Change>>, Obstacle> {
+) -> Result<Option<Vec<Replacement>>, Obstacle> {
     if merge.text.as_deref().is_some_and(|text| value == text && is_plain(text)) {
         return Ok(None);
     }
@@ -188,23 +202,23 @@ fn override_merged(
     let is_end_exact =
         entry.form == Form::Alias || matches!(input[..end].last(), Some(b'}' | b']'));
     let obstacle = Obstacle {
-        at: entry.key.start,
-        what: "it comes from a merge key whose end cannot be told",
+        offset: entry.key.start,
+        reason: "it comes from a merge key whose end cannot be told",
     };
     if !is_end_exact {
         return Err(obstacle);
     }
 
-    let key = write(&key.into(), Style::Plain);
-    let value = write(value, Style::Plain);
+    let key = to_yaml(&key.into(), Style::Plain);
+    let value = to_yaml(value, Style::Plain);
     if layout.flow {
-        return Ok(Some(vec![Change::new(end..end, format!(", {key}: {value}"))]));
+        return Ok(Some(vec![Replacement::insert(end, format!(", {key}: {value}"))]));
     }
 
-    let line_end = text::rest_is_trivia(input, end).ok_or(obstacle)?;
+    let line_end = text::line_end_after_trivia(input, end).ok_or(obstacle)?;
     let prefix = &input[text::line_start(input, entry.key.start)..entry.key.start];
     let indent = prefix.iter().take_while(|byte| matches!(byte, b' ' | b'-')).count();
     let line_break = text::line_break(input, end);
     let line = format!("{line_break}{:indent$}{key}: {value}", "");
-    Ok(Some(vec![Change::new(line_end..line_end, line)]))
+    Ok(Some(vec![Replacement::insert(line_end, line)]))
 }

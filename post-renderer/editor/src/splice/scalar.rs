@@ -19,7 +19,7 @@ pub(crate) enum Style {
 
 /// Formats `value`. A string gets double quotes if `style` cannot express it, and any other value
 /// is written as JSON.
-pub(crate) fn write(value: &Value, style: Style) -> String {
+pub(crate) fn to_yaml(value: &Value, style: Style) -> String {
     match (value.as_str(), style) {
         (Some(text), Style::Plain) if is_plain(text) => text.to_owned(),
         (Some(text), Style::Single) if !text.contains(needs_escape) => {
@@ -114,12 +114,12 @@ mod tests {
         #[case] value: &str,
         #[case] expected: &str,
     ) {
-        assert_eq!(write(&value.into(), Style::Plain), expected);
+        assert_eq!(to_yaml(&value.into(), Style::Plain), expected);
     }
 
     #[test]
     fn single_quotes_are_doubled() {
-        assert_eq!(write(&"it's".into(), Style::Single), "'it''s'");
+        assert_eq!(to_yaml(&"it's".into(), Style::Single), "'it''s'");
     }
 
     #[rstest]

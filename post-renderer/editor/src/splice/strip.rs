@@ -9,8 +9,8 @@ use std::ops::Range;
 use crate::{
     scan::{Entry, Form, Layout, Obstacle},
     splice::{
-        Change,
-        preserve::{block_end, collection_end},
+        Replacement,
+        preserve::{block_end, check_anchor_is_unused, collection_end},
         text,
     },
 };
@@ -21,21 +21,18 @@ pub(super) fn strip(
     input: &[u8],
     layout: &Layout,
     remaining_aliases: impl Fn(&Entry) -> usize,
-) -> Result<Vec<Change>, Obstacle> {
+) -> Result<Vec<Replacement>, Obstacle> {
     if let Some(merge) = &layout.merge {
-        let at = layout.entries[merge.entry].key.start;
-        return Err(Obstacle { at, what: "a merge key brings it back" });
+        let offset = layout.entries[merge.entry].key.start;
+        return Err(Obstacle { offset, reason: "a merge key brings it back" });
     }
 
     let removed = layout.own_entries.iter().map(|&index| &layout.entries[index]);
     if let Some(entry) = removed.clone().find(|entry| entry.form == Form::Unusable) {
-        return Err(Obstacle { at: entry.key.start, what: "a value has a tag" });
+        return Err(Obstacle { offset: entry.key.start, reason: "a value has a tag" });
     }
     for entry in removed {
-        if entry.form != Form::Alias && remaining_aliases(entry) > 0 {
-            let what = "an alias elsewhere reads its anchor";
-            return Err(Obstacle { at: entry.value.start, what });
-        }
+        check_anchor_is_unused(entry, &remaining_aliases)?;
     }
 
     if layout.flow { strip_from_flow(input, layout) } else { strip_from_block(input, layout) }
@@ -86,24 +83,24 @@ fn is_spaces(bytes: &[u8]) -> bool {
     bytes.iter().all(|&byte| byte == b' ')
 }
 
-fn strip_from_block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
+fn strip_from_block(input: &[u8], layout: &Layout) -> Result<Vec<Replacement>, Obstacle> {
     let removes_all = layout.own_entries.len() == layout.entries.len();
     let mut changes = Vec::new();
     let mut dash: Option<Range<usize>> = None;
 
     for &index in &layout.own_entries {
         let entry = &layout.entries[index];
-        let obstacle = Obstacle { at: entry.key.start, what: "it shares its line" };
+        let obstacle = Obstacle { offset: entry.key.start, reason: "it shares its line" };
         let prefix = line_prefix(input, entry).ok_or(obstacle)?;
         let value_end = entry_end(input, entry, layout.flow).ok_or(obstacle)?;
-        let line_end = text::rest_is_trivia(input, value_end).ok_or(obstacle)?;
+        let line_end = text::line_end_after_trivia(input, value_end).ok_or(obstacle)?;
         let entry_start = prefix.line_start + prefix.column;
 
         if prefix.has_dash {
             dash = Some(prefix.line_start..entry_start);
         } else if index == 0 && removes_all {
             // A block mapping without entries would be null.
-            changes.push(Change::new(entry_start..line_end, "{}".to_owned()));
+            changes.push(Replacement::new(entry_start..line_end, "{}".to_owned()));
             continue;
         }
 
@@ -117,7 +114,7 @@ fn strip_from_block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstac
         } else {
             prefix.line_start
         };
-        changes.push(Change::new(start..end, String::new()));
+        changes.push(Replacement::delete(start..end));
     }
 
     if let Some(dash) = dash {
@@ -127,8 +124,8 @@ fn strip_from_block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstac
 }
 
 /// Moves the list item's dash from the removed entry to the first remaining one.
-fn move_dash(input: &[u8], layout: &Layout, dash: &Range<usize>) -> Result<Change, Obstacle> {
-    let obstacle = |at| Obstacle { at, what: "there is no key to move the dash to" };
+fn move_dash(input: &[u8], layout: &Layout, dash: &Range<usize>) -> Result<Replacement, Obstacle> {
+    let obstacle = |offset| Obstacle { offset, reason: "there is no key to move the dash to" };
     let next = (0..layout.entries.len())
         .find(|&index| !is_removed(layout, index))
         .map(|index| &layout.entries[index])
@@ -139,18 +136,19 @@ fn move_dash(input: &[u8], layout: &Layout, dash: &Range<usize>) -> Result<Chang
     if !input.get(indent.clone()).is_some_and(is_spaces) {
         return Err(obstacle(next.key.start));
     }
-    Ok(Change::new(indent, String::from_utf8_lossy(&input[dash.clone()]).into_owned()))
+    Ok(Replacement::new(indent, String::from_utf8_lossy(&input[dash.clone()]).into_owned()))
 }
 
-fn strip_from_flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
+fn strip_from_flow(input: &[u8], layout: &Layout) -> Result<Vec<Replacement>, Obstacle> {
     let mut changes = Vec::new();
     // An entry starts after the opening brace or the preceding comma.
-    let mut start = text::skip_trivia(input, layout.at + 1);
+    let mut start = text::skip_trivia(input, layout.offset + 1);
     // The comma after the latest entry that is kept.
     let mut kept_comma = None;
 
     for (index, entry) in layout.entries.iter().enumerate() {
-        let obstacle = Obstacle { at: entry.key.start, what: "the flow mapping is written oddly" };
+        let obstacle =
+            Obstacle { offset: entry.key.start, reason: "the flow mapping is written oddly" };
         let end = entry_end(input, entry, layout.flow).ok_or(obstacle)?;
         let after = text::skip_trivia(input, end);
         let comma = if input.get(after) == Some(&b',') { Some(after) } else { None };
@@ -163,7 +161,7 @@ fn strip_from_flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacl
             match (comma, kept_comma) {
                 (Some(comma), _) => changes.push(remove_with_comma(input, start, comma + 1)),
                 (None, Some(kept)) => changes.extend(remove_last(input, kept, start, end)),
-                (None, None) => changes.push(Change::new(start..end, String::new())),
+                (None, None) => changes.push(Replacement::delete(start..end)),
             }
         } else {
             kept_comma = comma;
@@ -174,17 +172,17 @@ fn strip_from_flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacl
 }
 
 /// Removes an entry whose comma ends at `end`, and the spaces that would be left over.
-fn remove_with_comma(input: &[u8], start: usize, end: usize) -> Change {
+fn remove_with_comma(input: &[u8], start: usize, end: usize) -> Replacement {
     let range = with_rest_of_line(input, start, end)
         .unwrap_or_else(|| start..text::skip_blanks(input, end));
-    Change::new(range, String::new())
+    Replacement::delete(range)
 }
 
 /// Widens the range of an entry that is the last on its line, so that it includes the spaces before
 /// it and the comment after it. If the entry is alone on the line, the line break is included too.
 /// Returns `None` if something else follows on the line.
 fn with_rest_of_line(input: &[u8], start: usize, end: usize) -> Option<Range<usize>> {
-    let line_end = text::rest_is_trivia(input, end)?;
+    let line_end = text::line_end_after_trivia(input, end)?;
     let before = text::skip_blanks_back(input, start);
     let starts_line = before > 0 && matches!(input[before - 1], b'\n' | b'\r');
     if starts_line {
@@ -194,12 +192,12 @@ fn with_rest_of_line(input: &[u8], start: usize, end: usize) -> Option<Range<usi
 }
 
 /// Removes the last entry, which has no trailing comma, and the comma before it.
-fn remove_last(input: &[u8], comma: usize, start: usize, end: usize) -> Vec<Change> {
+fn remove_last(input: &[u8], comma: usize, start: usize, end: usize) -> Vec<Replacement> {
     let directly_follows_comma =
         input[comma + 1..start].iter().all(|byte| matches!(byte, b' ' | b'\t'));
     if directly_follows_comma {
-        let end = text::rest_is_trivia(input, end).unwrap_or(end);
-        return vec![Change::new(comma..end, String::new())];
+        let end = text::line_end_after_trivia(input, end).unwrap_or(end);
+        return vec![Replacement::delete(comma..end)];
     }
 
     // Line breaks, comments or other removed entries lie between the comma and this entry. Those
@@ -211,7 +209,7 @@ fn remove_last(input: &[u8], comma: usize, start: usize, end: usize) -> Vec<Chan
     };
     let entry = with_rest_of_line(input, start, end).unwrap_or(start..end);
     vec![
-        Change::new(comma..comma_end, String::new()),
-        Change::new(entry.start.max(comma_end)..entry.end, String::new()),
+        Replacement::delete(comma..comma_end),
+        Replacement::delete(entry.start.max(comma_end)..entry.end),
     ]
 }

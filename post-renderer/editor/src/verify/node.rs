@@ -52,7 +52,7 @@ impl TypedNode {
         let (Element::Field(name), parents) = path.elements().split_last()? else { return None };
         let map = parents.iter().try_fold(self, |node, element| match element {
             Element::Field(name) => node.value_of(name),
-            Element::Index(at) => node.item(usize::try_from(*at).ok()?),
+            Element::Index(index) => node.item(usize::try_from(*index).ok()?),
             Element::Key(_) | Element::Value(_) => None,
         })?;
 
@@ -73,9 +73,9 @@ impl TypedNode {
         entries.iter_mut().rfind(|(key, _)| key.is_key(name)).map(|(_, value)| value)
     }
 
-    fn item(&mut self, at: usize) -> Option<&mut Self> {
+    fn item(&mut self, index: usize) -> Option<&mut Self> {
         let Self::Sequence(items) = self.untagged() else { return None };
-        items.get_mut(at)
+        items.get_mut(index)
     }
 
     fn untagged(&mut self) -> &mut Self {

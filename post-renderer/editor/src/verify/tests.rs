@@ -57,8 +57,8 @@ fn many_edited_documents_are_all_checked() {
 
     for corrupted in [0, 21, 39] {
         let mut text = String::from_utf8(good.bytes.to_vec()).unwrap();
-        let at = text.find(&format!("name: web-{corrupted}}}")).unwrap();
-        let tty = text[..at].rfind("tty: true").unwrap();
+        let offset = text.find(&format!("name: web-{corrupted}}}")).unwrap();
+        let tty = text[..offset].rfind("tty: true").unwrap();
         text.replace_range(tty..tty + "tty: true".len(), "tty: null");
         let bad = Spliced { bytes: Cow::Owned(text.into_bytes()), outcomes: good.outcomes.clone() };
         check(&manifest, &edits, &bad).unwrap_err();
