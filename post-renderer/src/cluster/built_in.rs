@@ -12,31 +12,46 @@ use k8s_openapi::{
     kube_aggregator::pkg::apis::apiregistration::v1::APIService,
 };
 
-trait Scope {
+/// How the API server serves a kind.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ApiResource<'a> {
+    /// The name in URLs and RBAC rules, such as `deployments`.
+    pub(super) name: &'a str,
+    pub(super) is_namespaced: bool,
+}
+
+struct BuiltInKind {
+    api_version: &'static str,
+    kind: &'static str,
+    resource: ApiResource<'static>,
+}
+
+trait KindScope {
     const IS_NAMESPACED: bool;
 }
 
-impl Scope for NamespaceResourceScope {
+impl KindScope for NamespaceResourceScope {
     const IS_NAMESPACED: bool = true;
 }
 
-impl Scope for ClusterResourceScope {
+impl KindScope for ClusterResourceScope {
     const IS_NAMESPACED: bool = false;
 }
 
 macro_rules! kinds {
     ($($kind:ty)*) => {
-        &[$((
-            <$kind>::API_VERSION,
-            <$kind>::KIND,
-            <$kind>::URL_PATH_SEGMENT,
-            <<$kind as Resource>::Scope>::IS_NAMESPACED,
-        )),*]
+        &[$(BuiltInKind {
+            api_version: <$kind>::API_VERSION,
+            kind: <$kind>::KIND,
+            resource: ApiResource {
+                name: <$kind>::URL_PATH_SEGMENT,
+                is_namespaced: <<$kind as Resource>::Scope>::IS_NAMESPACED,
+            },
+        }),*]
     };
 }
 
-/// The API version, the kind, the resource name, and whether the kind is namespaced.
-const KINDS: &[(&str, &str, &str, bool)] = kinds! {
+const KINDS: &[BuiltInKind] = kinds! {
     APIService CustomResourceDefinition
     admission::MutatingWebhookConfiguration admission::ValidatingWebhookConfiguration
     admission::ValidatingAdmissionPolicy admission::ValidatingAdmissionPolicyBinding
@@ -52,10 +67,8 @@ const KINDS: &[(&str, &str, &str, bool)] = kinds! {
     scheduling::PriorityClass storage::CSIDriver storage::StorageClass
 };
 
-/// Returns the resource name of a kind, and whether it is namespaced.
-pub(super) fn resource(api_version: &str, kind: &str) -> Option<(&'static str, bool)> {
-    let mut kinds = KINDS.iter();
-    let &(.., resource, is_namespaced) =
-        kinds.find(|&&(version, name, ..)| version == api_version && name == kind)?;
-    Some((resource, is_namespaced))
+pub(super) fn resource(api_version: &str, kind: &str) -> Option<ApiResource<'static>> {
+    let known =
+        KINDS.iter().find(|known| known.api_version == api_version && known.kind == kind)?;
+    Some(known.resource)
 }

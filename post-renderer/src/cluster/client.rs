@@ -30,7 +30,7 @@ pub struct Cluster {
     pub(super) server: String,
     token: Option<SecretString>,
     /// The `Date` of the first response.
-    first_answer: Arc<OnceLock<Timestamp>>,
+    first_response_time: Arc<OnceLock<Timestamp>>,
 }
 
 impl Cluster {
@@ -56,13 +56,13 @@ impl Cluster {
         let service =
             belay_connect::transport(&destination.config, options).map_err(client_error)?;
         let token = destination.config.auth_info.token.clone();
-        Ok(Self { service, server, token, first_answer: Arc::default() })
+        Ok(Self { service, server, token, first_response_time: Arc::default() })
     }
 
     /// When this run began to read, by the API server's clock. The operator compares that with
     /// times from the cluster, and the clock of the machine that runs Helm may be wrong.
     pub(crate) fn time_of_reading(&self) -> Option<Timestamp> {
-        self.first_answer.get().copied()
+        self.first_response_time.get().copied()
     }
 
     /// Returns the status and the whole body. An HTTP error status is not an `Err`.
@@ -80,16 +80,16 @@ impl Cluster {
         body: Body,
     ) -> Result<(StatusCode, Bytes), FetchError> {
         let request = request.body(body).map_err(|error| self.unreachable(&error))?;
-        let answer = self.service.clone().oneshot(request).await;
-        let answer = answer.map_err(|error| self.unreachable(error.as_ref()))?;
-        if let Some(date) = answer.headers().get(header::DATE)
+        let response = self.service.clone().oneshot(request).await;
+        let response = response.map_err(|error| self.unreachable(error.as_ref()))?;
+        if let Some(date) = response.headers().get(header::DATE)
             && let Ok(time) = DateTimeParser::new().parse_timestamp(date.as_bytes())
         {
-            self.first_answer.get_or_init(|| time);
+            self.first_response_time.get_or_init(|| time);
         }
 
-        let status = answer.status();
-        let body = Limited::new(answer.into_body(), MAX_RESPONSE_BYTES);
+        let status = response.status();
+        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES);
         let body = body.collect().await.map_err(|error| {
             if error.is::<LengthLimitError>() {
                 let limit = MAX_RESPONSE_BYTES >> 20;

@@ -6,7 +6,7 @@ use kube::{Config, config::AuthInfo};
 
 use crate::{
     cluster::ConfigError,
-    locate::{Access, Place, Source, Sourced},
+    locate::{Access, Location, Source, Sourced},
 };
 
 /// The resolved cluster, with the source of each setting.
@@ -27,20 +27,20 @@ pub struct Destination {
 ///
 /// Fails if the configuration is unusable, or points to a different server than `expected` or than
 /// Helm uses.
-pub fn resolve(place: &Place, expected: Option<&str>) -> Result<Destination, ConfigError> {
-    let mut destination = load(&place.access)?;
+pub fn resolve(location: &Location, expected: Option<&str>) -> Result<Destination, ConfigError> {
+    let mut destination = load(&location.access)?;
     let mut default_namespace = destination.namespace.value.clone();
-    if let Some(helm) = &place.helm_access {
-        let helms = load(helm)?;
-        ensure_same("the API server", &destination.server.value, &helms.server.value)?;
-        if place.namespace.is_none() {
-            ensure_same("the namespace", &default_namespace, &helms.namespace.value)?;
+    if let Some(helm) = &location.helm_access {
+        let helms_destination = load(helm)?;
+        ensure_same("the API server", &destination.server.value, &helms_destination.server.value)?;
+        if location.namespace.is_none() {
+            ensure_same("the namespace", &default_namespace, &helms_destination.namespace.value)?;
         }
-        default_namespace = helms.namespace.value;
+        default_namespace = helms_destination.namespace.value;
     }
 
-    if let Some(namespace) = &place.namespace {
-        if place.namespace_must_be_default {
+    if let Some(namespace) = &location.namespace {
+        if location.namespace_must_be_default {
             ensure_same("the namespace", &namespace.value, &default_namespace)?;
         }
         destination.namespace = namespace.clone();
@@ -58,11 +58,11 @@ pub fn resolve(place: &Place, expected: Option<&str>) -> Result<Destination, Con
     Ok(destination)
 }
 
-fn ensure_same(what: &'static str, ours: &str, helms: &str) -> Result<(), ConfigError> {
+fn ensure_same(setting: &'static str, ours: &str, helms: &str) -> Result<(), ConfigError> {
     if normalize_url(ours) == normalize_url(helms) {
         return Ok(());
     }
-    Err(ConfigError::DiffersFromHelm { what, ours: ours.to_owned(), helms: helms.to_owned() })
+    Err(ConfigError::DiffersFromHelm { setting, ours: ours.to_owned(), helms: helms.to_owned() })
 }
 
 /// Normalizes a URL for comparison, so that `https://Host:443/` equals `https://host`.
@@ -71,6 +71,7 @@ fn normalize_url(url: &str) -> String {
     let (Some(scheme), Some(host)) = (uri.scheme_str(), uri.host()) else {
         return url.trim().trim_end_matches('/').to_owned();
     };
+
     let default_port = if scheme == "http" { 80 } else { 443 };
     let port = uri.port_u16().unwrap_or(default_port);
     let host = host.to_ascii_lowercase();
@@ -83,10 +84,12 @@ fn load(access: &Access) -> Result<Destination, ConfigError> {
     }
 
     let access = access.clone();
-    let context_from = (access.context.as_ref().map(|setting| setting.from))
-        .or(access.kubeconfig.as_ref().map(|setting| setting.from))
-        .unwrap_or(Source::HelmDefault);
-    let server_from = access.server.as_ref().map_or(context_from, |setting| setting.from);
+    let context_source = match (&access.context, &access.kubeconfig) {
+        (Some(context), _) => context.source,
+        (None, Some(kubeconfig)) => kubeconfig.source,
+        (None, None) => Source::HelmDefault,
+    };
+    let server_source = access.server.as_ref().map_or(context_source, |server| server.source);
 
     let overrides = Overrides {
         kubeconfig: value(access.kubeconfig),
@@ -106,12 +109,12 @@ fn load(access: &Access) -> Result<Destination, ConfigError> {
 
     let endpoint = belay_connect::resolve(&overrides, &belay_connect::environment())
         .map_err(ConfigError::Resolve)?;
-    let server = Sourced::new(endpoint.server(), server_from);
+    let server = Sourced::new(endpoint.server(), server_source);
     let context =
         if endpoint.in_cluster { Some("in-cluster".to_owned()) } else { endpoint.context };
     Ok(Destination {
         server,
-        context: context.map(|name| Sourced::new(name, context_from)),
+        context: context.map(|name| Sourced::new(name, context_source)),
         namespace: Sourced::new(endpoint.config.default_namespace.clone(), Source::HelmDefault),
         config: endpoint.config,
     })

@@ -20,12 +20,12 @@ pub enum ConfigError {
     UnexpectedServer { server: String, expected: String },
     /// One of belay's options points to a different server or namespace than Helm's default.
     #[error(
-        "use {what} {ours}: Helm, which has no such option on its command line, applies to \
+        "use {setting} {ours}: Helm, which has no such option on its command line, applies to \
          {helms}; leave the option out, or give it to Helm too"
     )]
     DiffersFromHelm {
         /// "the API server" or "the namespace".
-        what: &'static str,
+        setting: &'static str,
         ours: String,
         helms: String,
     },
@@ -48,8 +48,9 @@ fn hint(error: &belay_connect::ConfigError) -> &'static str {
 }
 
 impl Cluster {
-    pub(super) fn failed(&self, what: &str) -> FetchError {
-        FetchError::Failed(format!("{} {what}", self.server))
+    /// `predicate` is the rest of a sentence whose subject is the API server.
+    pub(super) fn failed(&self, predicate: &str) -> FetchError {
+        FetchError::Failed(format!("{} {predicate}", self.server))
     }
 
     /// The error for a request that got no response. It includes all causes, because Helm shows the
@@ -71,7 +72,7 @@ impl Cluster {
 
     /// The error for a status other than 200 or 404. `rule` is the RBAC rule to suggest on a 403.
     pub(super) fn refused(&self, status: StatusCode, body: &[u8], rule: &str) -> FetchError {
-        let message = Status::of(body).message;
+        let message = Status::parse(body).message;
         match status.as_u16() {
             401 => self.failed(
                 "did not authenticate the request (401); check the credentials of the kubeconfig",

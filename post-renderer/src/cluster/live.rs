@@ -1,6 +1,6 @@
 //! Reads live workloads and extracts the fields that decisions need.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_ownership::{FieldPath, Ownership};
@@ -12,6 +12,7 @@ use belay_workload::{Applied, ContainerChoice, ContainerName, Spec};
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Deserialize;
+use serde_json::Value;
 
 use crate::{
     cluster::{
@@ -25,15 +26,32 @@ use crate::{
 
 /// Identifies a workload.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ObjectKey {
+pub struct WorkloadKey {
     pub kind: WorkloadKind,
     pub namespace: String,
     pub name: String,
 }
 
-impl ObjectKey {
+impl WorkloadKey {
     pub fn new(kind: WorkloadKind, namespace: &str, name: &str) -> Self {
         Self { kind, namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+
+    pub(super) fn api_path(&self) -> Result<String, FetchError> {
+        let workloads =
+            collection(self.kind.api_version(), self.kind.plural(), Some(&self.namespace))?;
+        Ok(format!("{workloads}/{}", segment(&self.name)?))
+    }
+
+    /// The RBAC rule that allows `verb` on the workload.
+    pub(super) fn rbac_rule(&self, verb: &str) -> String {
+        rule(self.kind.api_version(), self.kind.plural(), verb, Some(&self.namespace))
+    }
+}
+
+impl fmt::Display for WorkloadKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}/{}", self.kind, self.namespace, self.name)
     }
 }
 
@@ -67,16 +85,16 @@ pub struct LiveWorkload {
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Object {
+struct RawWorkload {
     api_version: String,
     kind: String,
-    metadata: Metadata,
+    metadata: RawMetadata,
     spec: Spec,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Metadata {
+struct RawMetadata {
     name: String,
     namespace: String,
     #[serde(default)]
@@ -90,7 +108,7 @@ impl Cluster {
     /// Reads each workload with one GET. Results are in the order of `keys`.
     pub async fn workloads(
         &self,
-        keys: &[ObjectKey],
+        keys: &[WorkloadKey],
         prefix: &AnnotationPrefix,
     ) -> Vec<WorkloadRead> {
         first_then_rest(keys.iter().map(|key| self.workload(key, prefix))).await
@@ -98,39 +116,35 @@ impl Cluster {
 
     pub(crate) async fn workload(
         &self,
-        key: &ObjectKey,
+        key: &WorkloadKey,
         prefix: &AnnotationPrefix,
     ) -> WorkloadRead {
-        let ObjectKey { kind, namespace, name } = key;
-        let api_version = kind.api_version();
-        let resource = kind.plural();
-        let workloads = collection(api_version, resource, Some(namespace))?;
-        let path = format!("{workloads}/{}", segment(name)?);
-
+        let path = key.api_path()?;
         let (status, body) = self.get(&path, JSON).await?;
+
         let invalid = |why: String| self.invalid_response(&key.to_string(), &why);
         match status {
             StatusCode::OK => {
                 let workload = parse(key, &body, prefix).map_err(invalid)?;
                 Ok(Some(LiveWorkload { response: Some((body, path)), ..workload }))
             }
-            StatusCode::NOT_FOUND => check_not_found(name, &body).map(|()| None).map_err(invalid),
-            _ => {
-                let rule = rule(api_version, resource, "get", Some(namespace));
-                Err(self.refused(status, &body, &rule))
+            StatusCode::NOT_FOUND => {
+                check_not_found(&key.name, &body).map_err(invalid)?;
+                Ok(None)
             }
+            _ => Err(self.refused(status, &body, &key.rbac_rule("get"))),
         }
     }
 }
 
 /// Parses a workload. The error says why `body` is not the workload that `key` names.
 pub(super) fn parse(
-    key: &ObjectKey,
+    key: &WorkloadKey,
     body: &[u8],
     prefix: &AnnotationPrefix,
 ) -> Result<LiveWorkload, String> {
-    let object: Object = serde_json::from_slice(body).map_err(|error| error.to_string())?;
-    let Metadata { name, namespace, annotations, deletion_timestamp, managed_fields: ownership } =
+    let object: RawWorkload = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+    let RawMetadata { name, namespace, annotations, deletion_timestamp, managed_fields } =
         object.metadata;
 
     if WorkloadKind::of(&object.api_version, &object.kind) != Some(key.kind)
@@ -139,7 +153,7 @@ pub(super) fn parse(
     {
         return Err("it is another object".to_owned());
     }
-    if let Some(undecodable) = ownership.undecodable().first() {
+    if let Some(undecodable) = managed_fields.undecodable().first() {
         // The entry that cannot be decoded might own the image.
         return Err(format!(
             "its managedFields: the entry of {:?}: {}",
@@ -151,7 +165,7 @@ pub(super) fn parse(
     Ok(LiveWorkload {
         kind: key.kind,
         annotations: annotations.unwrap_or_default(),
-        ownership,
+        ownership: managed_fields,
         replicas: object.spec.replicas.map(i64::from),
         is_being_deleted: deletion_timestamp.is_some(),
         containers: pod.containers(),
@@ -160,15 +174,9 @@ pub(super) fn parse(
     })
 }
 
-impl std::fmt::Display for ObjectKey {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} {}/{}", self.kind, self.namespace, self.name)
-    }
-}
-
 impl LiveWorkload {
     /// Returns the whole object, or `None` if it came from a file.
-    pub(crate) fn whole(&self) -> Option<FetchedObject> {
+    pub(crate) fn whole_object(&self) -> Option<FetchedObject> {
         let (body, path) = self.response.as_ref()?;
         Some(FetchedObject { value: serde_json::from_slice(body).ok()?, path: Some(path.clone()) })
     }
@@ -183,13 +191,13 @@ impl LiveWorkload {
 
     /// Pairs the live replicas with the chart's. DaemonSets and CronJobs have none.
     pub fn replicas(&self, chart: Option<&str>) -> Option<Replicas> {
-        let number = |text: &str| match text.parse::<i64>() {
-            Ok(number) => number.into(),
-            Err(_) => text.into(),
+        let chart = match chart {
+            Some(text) => text.parse::<i64>().map_or_else(|_| text.into(), Value::from),
+            None => Value::Null,
         };
         let owners = self.ownership.at(&replicas::path()).owners;
         Some(Replicas {
-            chart: chart.map(number).unwrap_or_default(),
+            chart,
             live: self.replicas?,
             owners: owners.iter().map(|owner| owner.entry.identity().clone()).collect(),
         })
@@ -255,8 +263,8 @@ impl LiveWorkload {
             AfterUpgrade::NoRepo => Followed::No,
             AfterUpgrade::LeftOut => {
                 // Another operator may own the image of a container that Belay leaves out.
-                let belay = self.annotation_owners(AnnotationKey::Release);
-                let is_belays = belay.iter().any(|owner| owners.contains(owner));
+                let operators = self.annotation_owners(AnnotationKey::Release);
+                let is_belays = operators.iter().any(|operator| owners.contains(operator));
                 if is_belays { Followed::Formerly } else { Followed::No }
             }
             AfterUpgrade::Followed { is_followed_now } => {

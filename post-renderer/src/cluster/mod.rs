@@ -17,10 +17,10 @@ pub use self::{
     client::Cluster,
     config::{Destination, resolve},
     error::ConfigError,
-    live::{AfterUpgrade, LiveWorkload, ObjectKey, WorkloadRead},
+    live::{AfterUpgrade, LiveWorkload, WorkloadKey, WorkloadRead},
 };
 pub(crate) use self::{
     objects::{FetchedObject, ObjectRef, concurrently},
-    record::Records,
+    record::{NamedRecord, Records},
     saved::{SavedFileError, SavedObjects, read_saved},
 };

@@ -11,7 +11,8 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
 use crate::cluster::{
-    Cluster, built_in,
+    Cluster,
+    built_in::{self, ApiResource},
     path::{base, collection, rule, segment},
     status::check_not_found,
 };
@@ -52,6 +53,13 @@ pub(crate) struct FetchedObject {
     pub(crate) path: Option<String>,
 }
 
+/// One page of a list.
+#[derive(Default)]
+struct Page {
+    items: Vec<Value>,
+    continue_token: Option<String>,
+}
+
 /// Runs requests concurrently and returns the results in order.
 pub(crate) async fn concurrently<T>(
     requests: impl IntoIterator<Item = impl Future<Output = T>>,
@@ -82,11 +90,12 @@ impl Cluster {
             .filter(|object| built_in::resource(object.api_version, object.kind).is_none())
             .map(|object| object.api_version)
             .collect();
-        let discover = async |version| (version, self.discover(version).await);
-        let served = concurrently(custom_versions.into_iter().map(discover)).await;
-        let served = BTreeMap::from_iter(served);
+        let requests = custom_versions
+            .into_iter()
+            .map(async |version| (version, self.discover(version).await));
+        let served = BTreeMap::from_iter(concurrently(requests).await);
 
-        let read = async |object: &ObjectRef<'_>| {
+        let requests = wanted.iter().map(async |object| {
             let mut resource = built_in::resource(object.api_version, object.kind);
             if resource.is_none() {
                 let resources = served[object.api_version].as_ref().map_err(FetchError::clone)?;
@@ -96,24 +105,24 @@ impl Cluster {
                 Some(resource) if !object.name.is_empty() => self.object(*object, resource).await,
                 _ => Ok(None),
             }
-        };
-        first_then_rest(wanted.iter().map(read)).await
+        });
+        first_then_rest(requests).await
     }
 
     /// Returns the resources that the API server serves in an API version.
     async fn discover(&self, api_version: &str) -> Result<Vec<Value>, FetchError> {
         let path = base(api_version)?;
         let rule = format!("nonResourceURLs: [\"{path}\"], verbs: [\"get\"] in a ClusterRole");
-        Ok(self.page(&path, "resources", &rule).await?.0)
+        Ok(self.page(&path, "resources", &rule).await?.items)
     }
 
     async fn object(
         &self,
         wanted: ObjectRef<'_>,
-        (resource, is_namespaced): (&str, bool),
+        ApiResource { name: resource, is_namespaced }: ApiResource<'_>,
     ) -> Result<Option<FetchedObject>, FetchError> {
         let ObjectRef { api_version, kind, namespace, name } = wanted;
-        let namespace = is_namespaced.then_some(namespace);
+        let namespace = if is_namespaced { Some(namespace) } else { None };
         let path = format!("{}/{}", collection(api_version, resource, namespace)?, segment(name)?);
 
         let (status, body) = self.get(&path, JSON).await?;
@@ -137,38 +146,33 @@ impl Cluster {
         namespace: &str,
         field_selector: Option<&str>,
     ) -> Result<Vec<Value>, FetchError> {
-        let mut first = collection(api_version, resource, Some(namespace))? + "?limit=500";
+        let mut first_path = collection(api_version, resource, Some(namespace))? + "?limit=500";
         if let Some(selector) = field_selector {
-            first.push_str("&fieldSelector=");
-            first.extend(utf8_percent_encode(selector, NON_ALPHANUMERIC));
+            first_path.push_str("&fieldSelector=");
+            first_path.extend(utf8_percent_encode(selector, NON_ALPHANUMERIC));
         }
 
         let rule = rule(api_version, resource, "list", Some(namespace));
-        let mut all = Vec::new();
-        let mut next = Some(first.clone());
+        let mut all_items = Vec::new();
+        let mut next = Some(first_path.clone());
         while let Some(path) = next {
-            let (items, token) = self.page(&path, "items", &rule).await?;
-            all.extend(items);
-            next = token.map(|token| {
-                format!("{first}&continue={}", utf8_percent_encode(&token, NON_ALPHANUMERIC))
+            let page = self.page(&path, "items", &rule).await?;
+            all_items.extend(page.items);
+            next = page.continue_token.map(|token| {
+                format!("{first_path}&continue={}", utf8_percent_encode(&token, NON_ALPHANUMERIC))
             });
         }
 
         // The items of a list lack these two fields.
-        for item in all.iter_mut().filter(|item| item.is_object()) {
+        for item in all_items.iter_mut().filter(|item| item.is_object()) {
             item["apiVersion"] = api_version.into();
             item["kind"] = kind.into();
         }
-        Ok(all)
+        Ok(all_items)
     }
 
-    /// Returns the array under `key` in the response, and the `continue` token.
-    async fn page(
-        &self,
-        path: &str,
-        key: &str,
-        rule: &str,
-    ) -> Result<(Vec<Value>, Option<String>), FetchError> {
+    /// Reads one page, whose items are under `key` in the response.
+    async fn page(&self, path: &str, key: &str, rule: &str) -> Result<Page, FetchError> {
         let (status, body) = self.get(path, JSON).await?;
         let mut list: Value = serde_json::from_slice(&body).unwrap_or_default();
         // The API server reports an unserved kind in one of these two ways. A proxy's 404 matches
@@ -177,37 +181,39 @@ impl Cluster {
         match (status, list.get_mut(key).map(Value::take)) {
             (StatusCode::OK, Some(Value::Array(items))) => {
                 let token = list["metadata"]["continue"].as_str().filter(|token| !token.is_empty());
-                Ok((items, token.map(str::to_owned)))
+                Ok(Page { items, continue_token: token.map(str::to_owned) })
             }
             (StatusCode::OK, _) => Err(self.invalid_response(path, &format!("it has no {key}"))),
-            (StatusCode::NOT_FOUND, _) if is_unserved => Ok((Vec::new(), None)),
+            (StatusCode::NOT_FOUND, _) if is_unserved => Ok(Page::default()),
             _ => Err(self.refused(status, &body, rule)),
         }
     }
 
-    /// Sends a server-side apply as a dry run.
+    /// Sends a server-side apply as a dry run. `more_query` is appended to the URL.
     async fn try_apply(
         &self,
         path: &str,
         object: &Value,
         manager: &str,
-        force: bool,
+        more_query: &str,
     ) -> Result<(StatusCode, Bytes), FetchError> {
         let manager = utf8_percent_encode(manager, NON_ALPHANUMERIC);
-        let force = if force { "&force=true" } else { "" };
-        let request = Request::patch(format!("{path}?dryRun=All&fieldManager={manager}{force}"))
-            .header(header::ACCEPT, JSON)
-            .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
+        let request =
+            Request::patch(format!("{path}?dryRun=All&fieldManager={manager}{more_query}"))
+                .header(header::ACCEPT, JSON)
+                .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
         self.send(request, object.to_string().into_bytes().into()).await
     }
 
     /// Whether validation and admission accept `object` in a forced dry run. `None` if the answer
     /// does not tell.
     pub(crate) async fn accepts(&self, path: &str, object: &Value, manager: &str) -> Option<bool> {
-        let (status, _) = self.try_apply(path, object, manager, true).await.ok()?;
-        match status.as_u16() {
-            200 | 201 => Some(true),
-            400 | 403 | 422 => Some(false),
+        let (status, _) = self.try_apply(path, object, manager, "&force=true").await.ok()?;
+        match status {
+            StatusCode::OK | StatusCode::CREATED => Some(true),
+            StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN | StatusCode::UNPROCESSABLE_ENTITY => {
+                Some(false)
+            }
             _ => None,
         }
     }
@@ -219,10 +225,10 @@ impl Cluster {
         object: &Value,
         manager: &str,
     ) -> Result<Vec<ReportedConflict>, FetchError> {
-        let (status, body) = self.try_apply(path, object, manager, false).await?;
-        let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
-        let conflicts = ReportedConflict::of_status(&answer);
-        if (status.is_success() && answer["kind"] == object["kind"]) || !conflicts.is_empty() {
+        let (status, body) = self.try_apply(path, object, manager, "").await?;
+        let response: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let conflicts = ReportedConflict::of_status(&response);
+        if (status.is_success() && response["kind"] == object["kind"]) || !conflicts.is_empty() {
             return Ok(conflicts);
         }
 
@@ -233,11 +239,11 @@ impl Cluster {
     }
 }
 
-/// Finds a kind among discovered resources, and returns its name and whether it is namespaced.
-fn find_resource<'r>(resources: &'r [Value], kind: &str) -> Option<(&'r str, bool)> {
+/// Finds a kind among discovered resources.
+fn find_resource<'r>(resources: &'r [Value], kind: &str) -> Option<ApiResource<'r>> {
     resources.iter().filter(|resource| resource["kind"] == kind).find_map(|resource| {
         // A name with a slash is a subresource.
         let name = resource["name"].as_str().filter(|name| !name.contains('/'))?;
-        Some((name, resource["namespaced"] == true))
+        Some(ApiResource { name, is_namespaced: resource["namespaced"] == true })
     })
 }

@@ -21,14 +21,14 @@ use crate::cluster::{
 const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
 #[derive(Debug, Deserialize)]
-struct List {
+struct MetadataList {
     kind: String,
     /// The API server returns `null` for an empty metadata list.
-    items: Option<Vec<Item>>,
+    items: Option<Vec<MetadataItem>>,
 }
 
 #[derive(Debug, Deserialize)]
-struct Item {
+struct MetadataItem {
     metadata: Metadata,
 }
 
@@ -42,10 +42,17 @@ struct Metadata {
 /// The records of a release that matter for its next upgrade.
 #[derive(Debug, Default)]
 pub(crate) struct Records {
-    /// The newest record, and then the deployed one if that is another. Each comes with its name.
-    pub(crate) current: Vec<(String, Record)>,
+    /// The newest record, and then the deployed one if that is another.
+    pub(crate) current: Vec<NamedRecord>,
     /// The record that Helm's automatic rollback restores, unless that is the last of `current`.
     pub(crate) restored: Option<Record>,
+}
+
+#[derive(Debug)]
+pub(crate) struct NamedRecord {
+    /// The name of its Secret or ConfigMap.
+    pub(crate) name: String,
+    pub(crate) record: Record,
 }
 
 impl Cluster {
@@ -71,7 +78,7 @@ impl Cluster {
         let query = utf8_percent_encode(&selector, NON_ALPHANUMERIC);
         let body =
             get(format!("{records_path}?labelSelector={query}"), METADATA_LIST, "list").await?;
-        let list: List =
+        let list: MetadataList =
             serde_json::from_slice(&body).map_err(|error| invalid_response(error.to_string()))?;
         if !list.kind.ends_with("List") {
             return Err(invalid_response(format!("it is a {}", list.kind)));
@@ -85,10 +92,10 @@ impl Cluster {
             list.items.iter().flatten().map(|item| (&item.metadata.name, &item.metadata.labels));
         let mut records = Records::default();
         for name in helm_record::newest_and_deployed(items.clone()) {
-            records.current.push((name.clone(), read(name).await?));
+            records.current.push(NamedRecord { name: name.clone(), record: read(name).await? });
         }
         if let Some(name) = helm_record::restored_on_failure(items)
-            && records.current.last().is_none_or(|(last, _)| last != name)
+            && records.current.last().is_none_or(|last| last.name != *name)
         {
             records.restored = Some(read(name).await?);
         }
@@ -103,6 +110,7 @@ fn decode(driver: Driver, object: &[u8]) -> Result<Record, String> {
         Driver::Secret => BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?,
         Driver::ConfigMap => release.into(),
     };
+
     let mut record: Record = helm_record::decode(&release)?;
     record.stored_size = release.len();
     Ok(record)

@@ -10,12 +10,12 @@ use belay_connect::file;
 use serde_json::Value;
 use tower::BoxError;
 
-use super::{LiveWorkload, ObjectKey, live};
+use super::{LiveWorkload, WorkloadKey, live};
 use crate::scan::WorkloadKind;
 
 /// The contents of the file.
 pub(crate) struct SavedObjects {
-    pub(crate) workloads: BTreeMap<ObjectKey, LiveWorkload>,
+    pub(crate) workloads: BTreeMap<WorkloadKey, LiveWorkload>,
     /// All objects, including the workloads.
     pub(crate) objects: Vec<Value>,
 }
@@ -42,7 +42,7 @@ fn read(path: &Path, prefix: &AnnotationPrefix) -> Result<SavedObjects, BoxError
     let mut workloads = BTreeMap::new();
     let objects = file::objects(&file::read(path)?)?;
     for object in &objects {
-        let Some(key) = key(object)? else { continue };
+        let Some(key) = workload_key(object)? else { continue };
         // Without managedFields, every image would appear to belong to the chart.
         if object["metadata"]["managedFields"].as_array().is_none_or(Vec::is_empty) {
             return Err(format!("{key} has no managedFields").into());
@@ -58,13 +58,19 @@ fn read(path: &Path, prefix: &AnnotationPrefix) -> Result<SavedObjects, BoxError
 }
 
 /// Returns `None` if the object is not a workload.
-fn key(object: &Value) -> Result<Option<ObjectKey>, BoxError> {
-    let field = |path: &str| {
-        let missing = || format!("an object has no {}", path[1..].replace('/', "."));
-        object.pointer(path).and_then(Value::as_str).ok_or_else(missing)
-    };
-    let Some(kind) = WorkloadKind::of(field("/apiVersion")?, field("/kind")?) else {
-        return Ok(None);
-    };
-    Ok(Some(ObjectKey::new(kind, field("/metadata/namespace")?, field("/metadata/name")?)))
+fn workload_key(object: &Value) -> Result<Option<WorkloadKey>, BoxError> {
+    let api_version = required_text(object, "/apiVersion")?;
+    let kind = required_text(object, "/kind")?;
+    let Some(kind) = WorkloadKind::of(api_version, kind) else { return Ok(None) };
+
+    let namespace = required_text(object, "/metadata/namespace")?;
+    let name = required_text(object, "/metadata/name")?;
+    Ok(Some(WorkloadKey::new(kind, namespace, name)))
+}
+
+fn required_text<'o>(object: &'o Value, pointer: &str) -> Result<&'o str, BoxError> {
+    match object.pointer(pointer).and_then(Value::as_str) {
+        Some(text) => Ok(text),
+        None => Err(format!("an object has no {}", pointer[1..].replace('/', ".")).into()),
+    }
 }

@@ -3,6 +3,9 @@
 use belay_connect::redact::one_line;
 use serde::Deserialize;
 
+/// How much of a response that is not a `Status`, such as a proxy's page, is shown.
+const MAX_SHOWN_BYTES: usize = 200;
+
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Status {
@@ -21,12 +24,13 @@ struct Details {
 impl Status {
     /// Parses an error response. If it is not a `Status`, the start of the body becomes the
     /// message.
-    pub(super) fn of(body: &[u8]) -> Self {
+    pub(super) fn parse(body: &[u8]) -> Self {
         let status: Self = serde_json::from_slice(body).unwrap_or_default();
         if status.kind == "Status" && !status.message.is_empty() {
             return Self { message: one_line(&status.message), ..status };
         }
-        let text = String::from_utf8_lossy(&body[..body.len().min(200)]);
+
+        let text = String::from_utf8_lossy(&body[..body.len().min(MAX_SHOWN_BYTES)]);
         Self { message: one_line(text.trim()), ..Self::default() }
     }
 }
@@ -34,7 +38,7 @@ impl Status {
 /// Checks that a 404 is the API server's `NotFound` for this object. Otherwise a proxy's 404 page
 /// would look like a first install.
 pub(super) fn check_not_found(name: &str, body: &[u8]) -> Result<(), String> {
-    let status = Status::of(body);
+    let status = Status::parse(body);
     let names_object = status.details.as_ref().is_some_and(|details| details.name == name);
     if status.kind == "Status" && status.reason == "NotFound" && names_object {
         return Ok(());
@@ -49,9 +53,9 @@ mod tests {
     #[test]
     fn a_servers_message_becomes_one_line_of_limited_length() {
         let long = format!("{{\"kind\":\"Status\",\"message\":\"a\\nb{}\"}}", "c".repeat(10_000));
-        let message = Status::of(long.as_bytes()).message;
+        let message = Status::parse(long.as_bytes()).message;
         assert!(message.starts_with("a b") && message.len() == 500, "{message}");
         let page = format!("<html>\n{}", "d".repeat(10_000));
-        assert_eq!(Status::of(page.as_bytes()).message.len(), 200);
+        assert_eq!(Status::parse(page.as_bytes()).message.len(), 200);
     }
 }

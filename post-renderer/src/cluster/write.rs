@@ -5,13 +5,9 @@ use belay_render_rules::{FetchError, Settings};
 use http::{Request, header};
 use serde_json::{Value, json};
 
-use crate::cluster::{
-    Cluster, ObjectKey,
-    objects::JSON,
-    path::{collection, rule, segment},
-};
+use crate::cluster::{Cluster, WorkloadKey, objects::JSON};
 
-impl ObjectKey {
+impl WorkloadKey {
     /// Returns the `kubectl` command with which a person can send this patch to the workload.
     pub(crate) fn patch_command(
         &self,
@@ -33,7 +29,7 @@ impl Cluster {
     /// Sets one annotation, and leaves the others alone.
     pub(crate) async fn annotate(
         &self,
-        workload: &ObjectKey,
+        workload: &WorkloadKey,
         name: &str,
         value: &str,
     ) -> Result<(), FetchError> {
@@ -43,7 +39,7 @@ impl Cluster {
 
     pub(crate) async fn json_patch(
         &self,
-        workload: &ObjectKey,
+        workload: &WorkloadKey,
         operations: &Value,
     ) -> Result<(), FetchError> {
         self.patch(workload, "application/json-patch+json", operations).await
@@ -51,12 +47,11 @@ impl Cluster {
 
     async fn patch(
         &self,
-        ObjectKey { kind, namespace, name }: &ObjectKey,
+        workload: &WorkloadKey,
         content_type: &str,
         patch: &Value,
     ) -> Result<(), FetchError> {
-        let workloads = collection(kind.api_version(), kind.plural(), Some(namespace))?;
-        let request = Request::patch(format!("{workloads}/{}?fieldManager=belay", segment(name)?))
+        let request = Request::patch(format!("{}?fieldManager=belay", workload.api_path()?))
             .header(header::ACCEPT, JSON)
             .header(header::CONTENT_TYPE, content_type);
 
@@ -64,8 +59,6 @@ impl Cluster {
         if status.is_success() {
             return Ok(());
         }
-
-        let needed_rule = rule(kind.api_version(), kind.plural(), "patch", Some(namespace));
-        Err(self.refused(status, &body, &needed_rule))
+        Err(self.refused(status, &body, &workload.rbac_rule("patch")))
     }
 }

@@ -261,7 +261,7 @@ pub(super) static UNKNOWN_FLAG_KINDS: [Flag; 4] =
     [switch("new", ALL), value("new", ALL), switch("new", ROOT), value("new", ROOT)];
 
 /// Flags that [`FLAGS`] lacks, and what they are assumed to be. The names include their dashes.
-pub(super) type Learned = BTreeMap<String, &'static Flag>;
+pub(super) type LearnedFlags = BTreeMap<String, &'static Flag>;
 
 /// Looks up a flag by its long name.
 pub fn long(name: &str, scope: Scope) -> Option<&'static Flag> {

@@ -109,7 +109,7 @@ pub struct Invocation {
     /// The flags in [`Invocation::given`] that Helm found by accident in another argument. Helm's
     /// first pass does not know the command's flags, so `--post-renderer-args -n` and `-fnope.yaml`
     /// set the namespace. The forms `--post-renderer-args=-n` and `--values=nope.yaml` do not.
-    pub strays: Vec<&'static str>,
+    pub accidental: Vec<&'static str>,
     /// `--server-side`. Also `None` for a value that Helm rejects.
     pub server_side: Option<ServerSide>,
     /// `--dry-run`. `helm template` is always a dry run, so there `--validate` and Helm 3's

@@ -5,7 +5,7 @@
 //! letter; and `-test.…` is skipped.
 
 use super::{
-    flags::{self, Arity, Flag, Learned, Scope},
+    flags::{self, Arity, Flag, LearnedFlags, Scope},
     invocation::ParseProblem,
 };
 
@@ -17,7 +17,7 @@ pub(super) type OnFlag<'t, 'a> =
     dyn FnMut(&'static Flag, Option<&'a str>) -> Result<(), BadValue> + 't;
 
 #[derive(Default)]
-pub(super) struct Parsed<'a> {
+pub(super) struct ParsedArguments<'a> {
     /// The positional arguments.
     pub(super) names: Vec<&'a str>,
     pub(super) problem: Option<ParseProblem>,
@@ -33,9 +33,9 @@ pub(super) fn read<'a>(
     args: &'a [String],
     skip: Option<usize>,
     scope: Scope,
-    learned: &Learned,
+    learned: &LearnedFlags,
     on_flag: &mut OnFlag<'_, 'a>,
-) -> Parsed<'a> {
+) -> ParsedArguments<'a> {
     let mut reader = ArgumentReader {
         args,
         skip,
@@ -44,7 +44,7 @@ pub(super) fn read<'a>(
         scope,
         learned,
         on_flag,
-        parsed: Parsed::default(),
+        parsed: ParsedArguments::default(),
     };
     while let Some(word) = reader.next_word() {
         reader.position = reader.next;
@@ -60,8 +60,8 @@ pub(super) fn read<'a>(
                 Ok(())
             }
             Some(rest) => match rest.strip_prefix('-') {
-                Some(flag) => reader.long(flag),
-                None => reader.group(rest),
+                Some(flag) => reader.read_long(flag),
+                None => reader.read_group(rest),
             },
         };
         match step {
@@ -83,9 +83,9 @@ struct ArgumentReader<'r, 'a> {
     /// The position of the current argument, counted from 1.
     position: usize,
     scope: Scope,
-    learned: &'r Learned,
+    learned: &'r LearnedFlags,
     on_flag: &'r mut OnFlag<'r, 'a>,
-    parsed: Parsed<'a>,
+    parsed: ParsedArguments<'a>,
 }
 
 impl<'a> ArgumentReader<'_, 'a> {
@@ -103,14 +103,14 @@ impl<'a> ArgumentReader<'_, 'a> {
     }
 
     /// Passes a flag and its value to the caller.
-    fn give(&mut self, flag: &'static Flag, value: Option<&'a str>) -> Result<(), ParseProblem> {
+    fn emit(&mut self, flag: &'static Flag, value: Option<&'a str>) -> Result<(), ParseProblem> {
         (self.on_flag)(flag, value).map_err(|BadValue| ParseProblem::Value { flag: flag.name })
     }
 
     /// Uses the next argument as the flag's value.
-    fn give_next(&mut self, flag: &'static Flag) -> Result<(), ParseProblem> {
+    fn emit_with_next(&mut self, flag: &'static Flag) -> Result<(), ParseProblem> {
         let value = self.next_word().ok_or(ParseProblem::MissingValue { flag: flag.name })?;
-        self.give(flag, Some(value))
+        self.emit(flag, Some(value))
     }
 
     fn learned(&self, name: &str) -> Option<&'static Flag> {
@@ -118,7 +118,7 @@ impl<'a> ArgumentReader<'_, 'a> {
     }
 
     /// Handles an unknown flag, whose value may be the next argument.
-    fn unknown(&mut self, name: String) -> Result<(), ParseProblem> {
+    fn skip_unknown(&mut self, name: String) -> Result<(), ParseProblem> {
         if !self.learned.contains_key(&name) {
             self.parsed.unknown.get_or_insert(name);
         }
@@ -132,7 +132,7 @@ impl<'a> ArgumentReader<'_, 'a> {
     }
 
     /// Parses `--flag…`. `text` has no leading dashes.
-    fn long(&mut self, text: &'a str) -> Result<(), ParseProblem> {
+    fn read_long(&mut self, text: &'a str) -> Result<(), ParseProblem> {
         if text.starts_with(['-', '=']) {
             return Err(ParseProblem::Syntax { argument: self.position });
         }
@@ -151,29 +151,29 @@ impl<'a> ArgumentReader<'_, 'a> {
                 return Err(ParseProblem::UnknownFlag { argument: self.position });
             }
             // With `=`, the value cannot be mistaken for a positional argument.
-            return if value.is_some() { Ok(()) } else { self.unknown(dashed) };
+            return if value.is_some() { Ok(()) } else { self.skip_unknown(dashed) };
         };
         match value {
-            None if flag.arity == Arity::Value => self.give_next(flag),
-            value => self.give(flag, value),
+            None if flag.arity == Arity::Value => self.emit_with_next(flag),
+            value => self.emit(flag, value),
         }
     }
 
     /// Parses `-abc…`. `text` has no leading dash.
-    fn group(&mut self, text: &'a str) -> Result<(), ParseProblem> {
-        let after = self.next;
+    fn read_group(&mut self, text: &'a str) -> Result<(), ParseProblem> {
+        let next_argument = self.next;
         for (index, letter) in text.bytes().enumerate() {
             // Each letter sees the same next argument, even if the previous letter consumed it.
-            self.next = after;
+            self.next = next_argument;
             let rest = &text.as_bytes()[index..];
             if rest.starts_with(b"test.") {
                 return Ok(());
             }
 
-            let with_value = rest.len() > 2 && rest[1] == b'=';
+            let has_equals_sign = rest.len() > 2 && rest[1] == b'=';
             let dashed = format!("-{}", char::from(letter));
             let mut flag = flags::short(letter, self.scope);
-            if flag.is_none() && letter.is_ascii() && !with_value {
+            if flag.is_none() && letter.is_ascii() && !has_equals_sign {
                 flag = self.learned(&dashed);
             }
 
@@ -181,24 +181,24 @@ impl<'a> ArgumentReader<'_, 'a> {
                 if self.scope == Scope::Root && letter == b'h' {
                     return Err(ParseProblem::UnknownFlag { argument: self.position });
                 }
-                if with_value {
+                if has_equals_sign {
                     return Ok(());
                 }
-                self.unknown(dashed)?;
+                self.skip_unknown(dashed)?;
                 continue;
             };
 
             // Known letters are ASCII, so this is a character boundary.
-            let written = |from: usize| text.get(index + from..).unwrap_or_default();
-            if with_value {
-                return self.give(flag, Some(written(2)));
+            let after_letter = text.get(index + 1..).unwrap_or_default();
+            if has_equals_sign {
+                return self.emit(flag, after_letter.strip_prefix('='));
             }
             if flag.arity != Arity::Value {
-                self.give(flag, None)?;
+                self.emit(flag, None)?;
             } else if rest.len() > 1 {
-                return self.give(flag, Some(written(1)));
+                return self.emit(flag, Some(after_letter));
             } else {
-                return self.give_next(flag);
+                return self.emit_with_next(flag);
             }
         }
         Ok(())

@@ -50,15 +50,13 @@ fn share(helm: u32) -> Option<File> {
 
     // A seccomp filter may kill the process instead of refusing the system call.
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    if status
-        .lines()
-        .filter_map(|line| line.strip_prefix("Seccomp:"))
-        .any(|mode| mode.trim() != "0")
-    {
+    let mut modes = status.lines().filter_map(|line| line.strip_prefix("Seccomp:"));
+    if modes.any(|mode| mode.trim() != "0") {
         return None;
     }
 
-    let helm = pidfd_open(Pid::from_raw(helm.try_into().ok()?)?, PidfdFlags::empty()).ok()?;
+    let pid = Pid::from_raw(helm.try_into().ok()?)?;
+    let helm = pidfd_open(pid, PidfdFlags::empty()).ok()?;
     pidfd_getfd(helm, 2, PidfdGetfdFlags::empty()).ok().map(File::from)
 }
 

@@ -8,7 +8,7 @@
 use super::{
     Command, Invocation,
     command_line::parse_with,
-    flags::{Arity, Learned, Scope, UNKNOWN_FLAG_KINDS},
+    flags::{Arity, LearnedFlags, Scope, UNKNOWN_FLAG_KINDS},
 };
 
 /// With more unknown flags than this, the readings are not tried.
@@ -17,7 +17,7 @@ const MAX_UNKNOWN: usize = 3;
 /// Parses the arguments that follow the program name. `help` returns Helm's help for a command, and
 /// is called only if the readings of an unknown flag differ.
 pub fn parse(args: &[String], help: impl FnOnce(&str) -> Option<String>) -> Invocation {
-    let (uncertain, unknown) = parse_with(args, &Learned::new());
+    let (uncertain, unknown) = parse_with(args, &LearnedFlags::new());
     if unknown.is_none() {
         return uncertain;
     }
@@ -27,7 +27,7 @@ pub fn parse(args: &[String], help: impl FnOnce(&str) -> Option<String>) -> Invo
         Command::Template => "template",
         _ => "upgrade",
     };
-    let mut candidates = readings(args, &Learned::new(), MAX_UNKNOWN);
+    let mut candidates = readings(args, &LearnedFlags::new(), MAX_UNKNOWN);
     if candidates.as_ref().is_none_or(|candidates| candidates.len() > 1) {
         candidates = help(command).and_then(|text| readings(args, &flags_in(&text), MAX_UNKNOWN));
     }
@@ -38,17 +38,22 @@ pub fn parse(args: &[String], help: impl FnOnce(&str) -> Option<String>) -> Invo
 }
 
 /// Returns the different readings that Helm would accept, or `None` if there are too many to try.
-fn readings(args: &[String], learned: &Learned, remaining_flags: usize) -> Option<Vec<Invocation>> {
+fn readings(
+    args: &[String],
+    learned: &LearnedFlags,
+    remaining_flags: usize,
+) -> Option<Vec<Invocation>> {
     let (invocation, unknown) = parse_with(args, learned);
     let Some(name) = unknown else {
         return Some(if invocation.problem.is_none() { vec![invocation] } else { Vec::new() });
     };
 
+    let remaining_flags = remaining_flags.checked_sub(1)?;
     let mut distinct = Vec::new();
     for flag in &UNKNOWN_FLAG_KINDS {
         let mut learned = learned.clone();
         learned.insert(name.clone(), flag);
-        for reading in readings(args, &learned, remaining_flags.checked_sub(1)?)? {
+        for reading in readings(args, &learned, remaining_flags)? {
             if !distinct.contains(&reading) {
                 distinct.push(reading);
             }
@@ -58,8 +63,8 @@ fn readings(args: &[String], learned: &Learned, remaining_flags: usize) -> Optio
 }
 
 /// Reads lines such as `  -n, --namespace string   what it is for`.
-fn flags_in(help: &str) -> Learned {
-    let mut learned = Learned::new();
+fn flags_in(help: &str) -> LearnedFlags {
+    let mut learned = LearnedFlags::new();
     let mut is_global = false;
     for line in help.lines().skip_while(|line| *line != "Flags:") {
         is_global |= line == "Global Flags:";

@@ -30,11 +30,10 @@ pub fn manifest() -> String {
 /// Creates or updates the plugin, and returns its folder.
 pub(super) fn install(helm: &Helm, program: &Path) -> Result<PathBuf, InstallError> {
     let first = helm.plugins.first().ok_or(InstallError::NoPluginFolder)?;
-    let (folder, is_new) = match installed(helm)? {
-        Some(folder) => (folder, false),
-        None => (first.join(NAME), true),
-    };
-    let failed = |cause: io::Error| {
+    let earlier = installed(helm)?;
+    let is_new = earlier.is_none();
+    let folder = earlier.unwrap_or_else(|| first.join(NAME));
+    let write_error = |cause: io::Error| {
         let advice = match cause.kind() {
             ErrorKind::AlreadyExists => "move it away",
             _ => "set HELM_PLUGINS to a folder that you can write to",
@@ -43,21 +42,21 @@ pub(super) fn install(helm: &Helm, program: &Path) -> Result<PathBuf, InstallErr
     };
 
     if is_new {
-        fs::create_dir_all(first).and_then(|()| fs::create_dir(&folder)).map_err(failed)?;
+        fs::create_dir_all(first).and_then(|()| fs::create_dir(&folder)).map_err(write_error)?;
     }
-    let filled = fill(&folder, program);
-    if filled.is_err() && is_new {
+    let result = fill(&folder, program);
+    if result.is_err() && is_new {
         // Report the original error, not a failed cleanup.
         let _ = fs::remove_dir_all(&folder);
     }
-    filled.map_err(failed)?;
+    result.map_err(write_error)?;
     Ok(folder)
 }
 
 /// Finds the folder of an earlier installation. Fails if any folder holds another plugin with this
 /// name, because Helm rejects duplicates.
 fn installed(helm: &Helm) -> Result<Option<PathBuf>, InstallError> {
-    let mut own = None;
+    let mut own_folder = None;
     for plugins in &helm.plugins {
         let entries = fs::read_dir(plugins).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         for entry in if_present(plugins, entries)?.unwrap_or_default() {
@@ -67,14 +66,14 @@ fn installed(helm: &Helm) -> Result<Option<PathBuf>, InstallError> {
             let plugin =
                 serde_yaml::from_str::<serde_yaml::Value>(text.trim_start_matches('\u{feff}'));
             if text.starts_with(MARK) {
-                own = Some(entry.path());
+                own_folder = Some(entry.path());
             } else if plugin.is_ok_and(|plugin| plugin["name"] == NAME) {
                 let helm = helm.program.clone();
                 return Err(InstallError::OtherPlugin { folder: entry.path(), helm });
             }
         }
     }
-    Ok(own)
+    Ok(own_folder)
 }
 
 /// Turns the error for a path that does not exist into `None`.

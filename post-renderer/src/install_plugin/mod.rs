@@ -26,7 +26,7 @@ use crate::{
 /// `helm plugin uninstall belay`.
 #[derive(Debug, Parser)]
 #[command(name = "install-plugin", bin_name = "belay install-plugin", max_term_width = 100)]
-pub struct Cli {
+pub struct InstallCli {
     /// The Helm 4 to register with, if it is not on PATH as helm or helm4
     #[arg(long, value_name = "PROGRAM")]
     helm: Option<PathBuf>,
@@ -41,7 +41,7 @@ pub fn is_requested() -> bool {
 
 pub fn main() -> ExitCode {
     // Ignore errors from printing: a closed stream does not change what was installed.
-    match run(Cli::parse_from(env::args_os().skip(1))) {
+    match run(InstallCli::parse_from(env::args_os().skip(1))) {
         Ok(()) => Exit::Done.into(),
         Err(why) => {
             let _ = writeln!(io::stderr(), "belay: cannot install the Helm plugin: {why}");
@@ -74,7 +74,7 @@ enum InstallError {
     Write { folder: PathBuf, cause: io::Error, advice: &'static str },
 }
 
-fn run(cli: Cli) -> Result<(), InstallError> {
+fn run(cli: InstallCli) -> Result<(), InstallError> {
     let helms = match cli.helm {
         Some(program) => vec![Helm::ask(&program)?],
         None => Helm::on_path()?,
@@ -97,14 +97,14 @@ fn run(cli: Cli) -> Result<(), InstallError> {
         program.display()
     );
 
-    let shares_folder = |other: &&Helm| !other.needs_plugin() && other.plugins == helm.plugins;
-    if let Some(old) = helms.iter().find(shares_folder) {
+    let helm_3 = helms.iter().find(|other| !other.needs_plugin() && other.plugins == helm.plugins);
+    if let Some(helm_3) = helm_3 {
         let _ = writeln!(
             io::stderr(),
             "Warning: {} is Helm 3 and uses the same folder, where it now cannot load its own \
              plugins. To avoid that, run `{} plugin uninstall belay`, give Helm 4 its own \
              HELM_DATA_HOME, and install again with --helm.",
-            old.program.display(),
+            helm_3.program.display(),
             helm.program.display()
         );
     }

@@ -2,14 +2,14 @@
 //!
 //! Reading from the wrong place is the worst failure: the object is not found, the run looks like a
 //! first install, and Helm resets the image. So it is an error if a setting contradicts Helm's
-//! command line, or if no source gives the place. This module does no I/O.
+//! command line, or if no source says where Helm applies. This module does no I/O.
 
 mod options;
 mod resolve;
 
 use std::{fmt, path::PathBuf};
 
-pub use self::options::Options;
+pub use self::options::LocationOptions;
 use crate::helm::{Environment, Parent, Secret};
 use resolve::{Sources, agreed};
 
@@ -48,16 +48,16 @@ impl fmt::Display for Source {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sourced<T> {
     pub value: T,
-    pub from: Source,
+    pub source: Source,
 }
 
 impl<T> Sourced<T> {
-    pub fn new(value: T, from: Source) -> Self {
-        Self { value, from }
+    pub fn new(value: T, source: Source) -> Self {
+        Self { value, source }
     }
 
     fn is_belays(&self) -> bool {
-        matches!(self.from, Source::Belay(_) | Source::BelayVariable(_))
+        matches!(self.source, Source::Belay(_) | Source::BelayVariable(_))
     }
 }
 
@@ -79,7 +79,7 @@ pub struct Access {
 
 /// Where Helm applies the manifests.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct Location {
     pub access: Access,
     /// Helm's own settings, if one of belay's options overrides a Helm default. Both must resolve
     /// to the same server.
@@ -96,12 +96,12 @@ pub struct Place {
 pub enum LocateError {
     /// Two sources disagree about a setting.
     #[error(
-        "{what}: {ours} says {our_value}, but {helms} says {helms_value}; belay must look where \
+        "{setting}: {ours} says {our_value}, but {helms} says {helms_value}; belay must look where \
          Helm applies, so make them agree or leave {ours} out"
     )]
     Contradiction {
         /// The setting, as the message names it.
-        what: &'static str,
+        setting: &'static str,
         ours: Source,
         /// `[redacted]` for a secret.
         our_value: String,
@@ -109,9 +109,9 @@ pub enum LocateError {
         helms_value: String,
     },
     /// No source gives the setting.
-    #[error("{what} is unknown: {why}; add `{add}` to belay's arguments")]
+    #[error("{setting} is unknown: {why}; add `{add}` to belay's arguments")]
     Unknown {
-        what: &'static str,
+        setting: &'static str,
         why: String,
         /// The option that the user should add.
         add: &'static str,
@@ -125,11 +125,11 @@ pub enum LocateError {
 ///
 /// Fails if sources disagree, or if none gives a required setting.
 pub fn locate(
-    given: &Options,
+    given: &LocationOptions,
     environment: &Environment,
     parent: &Parent,
     named_by_documents: bool,
-) -> Result<Place, LocateError> {
+) -> Result<Location, LocateError> {
     let helm = parent.helm();
     let mut access = access(&Sources { given, environment, helm })?;
     let namespace = namespace(given, environment, parent)?;
@@ -137,11 +137,11 @@ pub fn locate(
     if let Some(why) = why_defaults_are_unknown(parent) {
         if access.kubeconfig.is_none() && access.context.is_none() && access.server.is_none() {
             let add = "--kube-context NAME";
-            return Err(LocateError::Unknown { what: "the cluster", why, add });
+            return Err(LocateError::Unknown { setting: "the cluster", why, add });
         }
         if namespace.is_none() && !named_by_documents {
             let add = "--namespace NAME";
-            return Err(LocateError::Unknown { what: "the namespace", why, add });
+            return Err(LocateError::Unknown { setting: "the namespace", why, add });
         }
     }
 
@@ -152,12 +152,12 @@ pub fn locate(
     // If the namespace is belay's, Helm has none. Otherwise the two were already compared.
     let namespace_must_be_default =
         helm.is_some() && namespace.as_ref().is_some_and(Sourced::is_belays);
-    Ok(Place { access, helm_access, namespace, namespace_must_be_default })
+    Ok(Location { access, helm_access, namespace, namespace_must_be_default })
 }
 
 /// Returns the namespace from belay's options, the environment or Helm's command line.
 pub(crate) fn namespace(
-    given: &Options,
+    given: &LocationOptions,
     environment: &Environment,
     parent: &Parent,
 ) -> Result<Option<Sourced<String>>, LocateError> {
@@ -167,7 +167,7 @@ pub(crate) fn namespace(
 
 /// Returns the release name from belay's options or Helm's command line.
 pub(crate) fn release(
-    given: &Options,
+    given: &LocationOptions,
     parent: &Parent,
 ) -> Result<Option<Sourced<String>>, LocateError> {
     let helms = parent.helm().and_then(|helm| helm.release.clone());

@@ -7,7 +7,7 @@ use crate::{
 
 /// belay's options that select a cluster, a namespace and a release.
 #[derive(Debug, Clone, Default)]
-pub struct Options {
+pub struct LocationOptions {
     /// The options shared with Helm. Paths are absolute, and an empty context means the current
     /// one.
     pub kube: KubeFlags,
@@ -16,11 +16,11 @@ pub struct Options {
     pub variables: Vec<String>,
 }
 
-impl Options {
+impl LocationOptions {
     /// Pairs the value of an option with its source, which is the flag or its variable.
     pub(super) fn sourced<T>(&self, flag: &'static str, value: Option<T>) -> Option<Sourced<T>> {
         let is_variable = self.variables.iter().any(|name| name == flag);
-        let from = if is_variable { Source::BelayVariable(flag) } else { Source::Belay(flag) };
-        Some(Sourced::new(value?, from))
+        let source = if is_variable { Source::BelayVariable(flag) } else { Source::Belay(flag) };
+        Some(Sourced::new(value?, source))
     }
 }

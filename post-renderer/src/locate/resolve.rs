@@ -4,49 +4,49 @@ use std::path::PathBuf;
 
 use crate::{
     helm::{Environment, Invocation, KubeFlags, Secret},
-    locate::{LocateError, Options, Source, Sourced},
+    locate::{LocateError, LocationOptions, Source, Sourced},
 };
 
 /// belay's options, Helm's environment variables, and Helm's command line if Helm was found.
 pub(super) struct Sources<'s> {
-    pub(super) given: &'s Options,
+    pub(super) given: &'s LocationOptions,
     pub(super) environment: &'s Environment,
     pub(super) helm: Option<&'s Invocation>,
 }
 
 impl Sources<'_> {
-    /// Resolves the setting with this flag and Helm variable. Errors call it `what`.
-    pub(super) fn get<T: Setting>(
+    /// Resolves the setting with this flag and Helm variable. `setting` is its name in errors.
+    pub(super) fn get<T: SettingValue>(
         &self,
-        what: &'static str,
+        setting: &'static str,
         flag: &'static str,
         variable: &'static str,
         field: fn(&KubeFlags) -> Option<&T>,
     ) -> Result<Option<Sourced<T>>, LocateError> {
         let ours = self.given.sourced(flag, field(&self.given.kube).cloned());
-        let setting_from = |flags, from| Some(Sourced::new(field(flags)?.clone(), from));
+        let setting_from = |flags, source| Some(Sourced::new(field(flags)?.clone(), source));
         let variable = setting_from(&self.environment.kube, Source::HelmVariable(variable));
 
         // Without a visible Helm, belay's option wins.
         let Some(helm) = self.helm else { return Ok(ours.or(variable)) };
         // A flag with an empty value is unset, but still overrides the variable.
         let variable = if helm.given.contains(&flag) { None } else { variable };
-        agreed(what, ours, setting_from(&helm.kube, Source::HelmCommandLine).or(variable))
+        agreed(setting, ours, setting_from(&helm.kube, Source::HelmCommandLine).or(variable))
     }
 }
 
 /// Returns Helm's value, or else belay's. Fails if they differ.
-pub(super) fn agreed<T: Setting>(
-    what: &'static str,
+pub(super) fn agreed<T: SettingValue>(
+    setting: &'static str,
     ours: Option<Sourced<T>>,
     helms: Option<Sourced<T>>,
 ) -> Result<Option<Sourced<T>>, LocateError> {
     match (ours, helms) {
         (Some(ours), Some(helms)) if ours.value != helms.value => Err(LocateError::Contradiction {
-            what,
-            ours: ours.from,
+            setting,
+            ours: ours.source,
             our_value: ours.value.shown(),
-            helms: helms.from,
+            helms: helms.source,
             helms_value: helms.value.shown(),
         }),
         (ours, helms) => Ok(helms.or(ours)),
@@ -54,24 +54,24 @@ pub(super) fn agreed<T: Setting>(
 }
 
 /// The value of a setting that two sources may disagree about.
-pub(super) trait Setting: Clone + PartialEq + std::fmt::Debug {
+pub(super) trait SettingValue: Clone + PartialEq + std::fmt::Debug {
     /// Formats the value for an error message.
     fn shown(&self) -> String {
         format!("{self:?}")
     }
 }
 
-impl Setting for String {}
+impl SettingValue for String {}
 
-impl Setting for Secret {}
+impl SettingValue for Secret {}
 
-impl Setting for PathBuf {
+impl SettingValue for PathBuf {
     fn shown(&self) -> String {
         self.display().to_string()
     }
 }
 
-impl Setting for Vec<String> {
+impl SettingValue for Vec<String> {
     fn shown(&self) -> String {
         self.join(",")
     }

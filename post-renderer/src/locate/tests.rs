@@ -20,11 +20,11 @@ fn hidden() -> Parent {
     Parent::Hidden { why: "this platform does not show it".to_owned() }
 }
 
-fn namespace(value: &str) -> Options {
-    Options { kube: variable(value).kube, ..Options::default() }
+fn namespace(value: &str) -> LocationOptions {
+    LocationOptions { kube: variable(value).kube, ..LocationOptions::default() }
 }
 
-fn with_context(mut given: Options, value: &str) -> Options {
+fn with_context(mut given: LocationOptions, value: &str) -> LocationOptions {
     given.kube.kube_context = Some(value.to_owned());
     given
 }
@@ -39,16 +39,22 @@ fn variable(namespace: &str) -> Environment {
 
 #[test]
 fn a_plain_helm_upgrade_uses_helms_defaults() {
-    let place = locate(&Options::default(), &nothing(), &helm(|_| {}), false).unwrap();
-    assert_eq!(place.access, Access::default());
-    assert_eq!(place.helm_access, None);
-    assert_eq!(place.namespace, None);
-    let release = release(&Options::default(), &helm(|_| {})).unwrap();
+    let location = locate(&LocationOptions::default(), &nothing(), &helm(|_| {}), false).unwrap();
+    assert_eq!(location.access, Access::default());
+    assert_eq!(location.helm_access, None);
+    assert_eq!(location.namespace, None);
+    let release = release(&LocationOptions::default(), &helm(|_| {})).unwrap();
     assert_eq!(release, Some(Sourced::new("web".to_owned(), Source::HelmCommandLine)));
 }
 
 #[rstest]
-#[case::helms_flag(Options::default(), nothing(), Some("shop"), "shop", Source::HelmCommandLine)]
+#[case::helms_flag(
+    LocationOptions::default(),
+    nothing(),
+    Some("shop"),
+    "shop",
+    Source::HelmCommandLine
+)]
 #[case::the_option_agrees(
     namespace("shop"),
     nothing(),
@@ -57,14 +63,14 @@ fn a_plain_helm_upgrade_uses_helms_defaults() {
     Source::HelmCommandLine
 )]
 #[case::helms_variable(
-    Options::default(),
+    LocationOptions::default(),
     variable("shop"),
     None,
     "shop",
     Source::HelmVariable("HELM_NAMESPACE")
 )]
 #[case::flag_over_variable(
-    Options::default(),
+    LocationOptions::default(),
     variable("a"),
     Some("b"),
     "b",
@@ -72,17 +78,17 @@ fn a_plain_helm_upgrade_uses_helms_defaults() {
 )]
 #[case::the_option_alone(namespace("shop"), nothing(), None, "shop", OPTION)]
 fn the_namespace_comes_from_helm_or_else_from_the_option(
-    #[case] given: Options,
+    #[case] given: LocationOptions,
     #[case] environment: Environment,
     #[case] flag: Option<&str>,
     #[case] value: &str,
     #[case] from: Source,
 ) {
     let parent = helm(|helm| helm.kube.namespace = flag.map(str::to_owned));
-    let place = locate(&given, &environment, &parent, false).unwrap();
-    assert_eq!(place.namespace, Some(Sourced::new(value.to_owned(), from)));
+    let location = locate(&given, &environment, &parent, false).unwrap();
+    assert_eq!(location.namespace, Some(Sourced::new(value.to_owned(), from)));
     // If Helm has no namespace, belay's must match Helm's default, which is in the kubeconfig.
-    assert_eq!(place.namespace_must_be_default, from == OPTION);
+    assert_eq!(location.namespace_must_be_default, from == OPTION);
 }
 
 #[rstest]
@@ -99,7 +105,7 @@ fn the_namespace_comes_from_helm_or_else_from_the_option(
     "--namespace says \"a\", but HELM_NAMESPACE says \"b\""
 )]
 fn a_contradiction_fails_and_names_both_sources(
-    #[case] given: Options,
+    #[case] given: LocationOptions,
     #[case] environment: Environment,
     #[case] flag: Option<&str>,
     #[case] words: &str,
@@ -112,7 +118,7 @@ fn a_contradiction_fails_and_names_both_sources(
 #[test]
 fn a_token_is_compared_but_never_shown() {
     let token = |text: &str| text.parse::<Secret>().unwrap();
-    let mut given = Options::default();
+    let mut given = LocationOptions::default();
     given.kube.kube_token = Some(token("hunter2"));
     let parent = helm(|helm| helm.kube.kube_token = Some(token("hunter3")));
     let error = locate(&given, &nothing(), &parent, false).unwrap_err();
@@ -121,21 +127,29 @@ fn a_token_is_compared_but_never_shown() {
 }
 
 #[rstest]
-#[case::a_shell(shell(), Options::default(), "the cluster is unknown: the parent process is bash")]
+#[case::a_shell(
+    shell(),
+    LocationOptions::default(),
+    "the cluster is unknown: the parent process is bash"
+)]
 #[case::a_hidden_parent(
     hidden(),
-    Options::default(),
+    LocationOptions::default(),
     "cannot be read: this platform does not show it; add `--kube-context NAME`"
 )]
-#[case::no_namespace(shell(), with_context(Options::default(), "prod"), "the namespace is unknown")]
+#[case::no_namespace(
+    shell(),
+    with_context(LocationOptions::default(), "prod"),
+    "the namespace is unknown"
+)]
 #[case::an_uncertain_helm(
     helm(|helm| helm.problem = Some(crate::helm::ParseProblem::Encoding)),
-    Options::default(),
+    LocationOptions::default(),
     "could not be understood in full"
 )]
-fn the_run_fails_if_no_source_gives_the_place(
+fn the_run_fails_if_no_source_says_where_helm_applies(
     #[case] parent: Parent,
-    #[case] given: Options,
+    #[case] given: LocationOptions,
     #[case] words: &str,
 ) {
     let error = locate(&given, &nothing(), &parent, false).unwrap_err().to_string();
@@ -146,46 +160,50 @@ fn the_run_fails_if_no_source_gives_the_place(
 fn an_empty_flag_hides_helms_variable() {
     let parent = helm(|helm| helm.given = vec!["namespace"]);
     assert_eq!(
-        locate(&Options::default(), &variable("a"), &parent, false).unwrap().namespace,
+        locate(&LocationOptions::default(), &variable("a"), &parent, false).unwrap().namespace,
         None
     );
 }
 
 #[test]
 fn documents_that_all_name_their_namespace_need_no_other() {
-    let given = with_context(Options::default(), "prod");
-    let place = locate(&given, &nothing(), &shell(), true).unwrap();
-    assert_eq!(place.namespace, None);
+    let given = with_context(LocationOptions::default(), "prod");
+    let location = locate(&given, &nothing(), &shell(), true).unwrap();
+    assert_eq!(location.namespace, None);
 }
 
 #[test]
 fn an_empty_context_selects_the_current_one() {
     let given = with_context(namespace("shop"), "");
-    let place = locate(&given, &nothing(), &shell(), false).unwrap();
-    assert_eq!(place.access.context, None);
+    let location = locate(&given, &nothing(), &shell(), false).unwrap();
+    assert_eq!(location.access.context, None);
 }
 
 #[test]
 fn without_a_visible_helm_an_option_wins_over_helms_variable() {
     let given = with_context(namespace("a"), "prod");
-    let place = locate(&given, &variable("b"), &hidden(), false).unwrap();
-    assert_eq!(place.namespace, Some(Sourced::new("a".to_owned(), OPTION)));
-    assert!(!place.namespace_must_be_default);
+    let location = locate(&given, &variable("b"), &hidden(), false).unwrap();
+    assert_eq!(location.namespace, Some(Sourced::new("a".to_owned(), OPTION)));
+    assert!(!location.namespace_must_be_default);
 }
 
 #[test]
 fn an_option_that_replaces_a_default_of_helms_must_lead_to_the_same_server() {
-    let given = with_context(Options::default(), "copy");
-    let place = locate(&given, &nothing(), &helm(|_| {}), false).unwrap();
-    assert_eq!(place.access.context.map(|setting| setting.value).as_deref(), Some("copy"));
-    assert_eq!(place.helm_access, Some(Access::default()));
+    let given = with_context(LocationOptions::default(), "copy");
+    let location = locate(&given, &nothing(), &helm(|_| {}), false).unwrap();
+    assert_eq!(location.access.context.map(|setting| setting.value).as_deref(), Some("copy"));
+    assert_eq!(location.helm_access, Some(Access::default()));
 }
 
 #[rstest]
 #[case::the_option(vec![], "--release")]
 #[case::its_variable(vec!["release".to_owned()], "BELAY_RELEASE")]
 fn a_release_that_contradicts_helm_fails(#[case] variables: Vec<String>, #[case] source: &str) {
-    let given = Options { release: Some("api".to_owned()), variables, ..Options::default() };
+    let given = LocationOptions {
+        release: Some("api".to_owned()),
+        variables,
+        ..LocationOptions::default()
+    };
     let error = release(&given, &helm(|_| {})).unwrap_err().to_string();
     assert!(error.contains(&format!("the release: {source} says \"api\"")), "{error}");
 }
@@ -206,6 +224,6 @@ fn certificates_are_checked_unless_helm_does_not(
     });
     let mut environment = nothing();
     environment.kube.kube_insecure_skip_tls_verify = variable;
-    let place = locate(&Options::default(), &environment, &parent, false).unwrap();
-    assert_eq!(place.access.insecure_skip_tls_verify, expected);
+    let location = locate(&LocationOptions::default(), &environment, &parent, false).unwrap();
+    assert_eq!(location.access.insecure_skip_tls_verify, expected);
 }

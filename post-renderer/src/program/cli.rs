@@ -1,11 +1,6 @@
 //! `belay`'s options. The comments on [`Cli`] and on its values are the text of `--help`.
 
-use std::{
-    env,
-    ffi::{OsStr, OsString},
-    path::PathBuf,
-    time::Duration,
-};
+use std::{env, ffi::OsString, path::PathBuf, time::Duration};
 
 use belay_api::AnnotationPrefix;
 use belay_render_rules::{
@@ -13,19 +8,19 @@ use belay_render_rules::{
     owners::{self, KeepField},
 };
 use clap::{
-    Arg, CommandFactory as _, FromArgMatches as _, Id, Parser, ValueEnum,
+    Arg, CommandFactory as _, FromArgMatches as _, Parser, ValueEnum,
     builder::{BoolishValueParser, Resettable, TypedValueParser as _},
     parser::ValueSource,
 };
 
 use crate::{
     helm::{KubeFlags, ServerSide},
-    locate::Options,
+    locate::LocationOptions,
 };
 
 const USAGE: &str = "belay [OPTIONS]\n       belay install-plugin    (once, for Helm 4)";
 const KEEP: &str = "What to keep";
-const PLACE: &str = "Where Helm applies (read from Helm's command line if not given)";
+const LOCATION: &str = "Where Helm applies (read from Helm's command line if not given)";
 const RUN: &str = "The run and its report";
 
 /// Stops Helm from resetting an image that an operator owns, or replicas that an autoscaler sets.
@@ -113,10 +108,10 @@ pub struct Cli {
 
     /// The Helm release; by default, the one on Helm's command line or the one that the live
     /// objects belong to
-    #[arg(long, value_name = "NAME", env = "BELAY_RELEASE", help_heading = PLACE)]
+    #[arg(long, value_name = "NAME", env = "BELAY_RELEASE", help_heading = LOCATION)]
     pub release: Option<String>,
 
-    #[command(flatten, next_help_heading = PLACE)]
+    #[command(flatten, next_help_heading = LOCATION)]
     kube: KubeFlags,
 
     /// Whether Helm uses server-side apply; auto detects it from the input, Helm's command line or
@@ -126,12 +121,12 @@ pub struct Cli {
         value_enum,
         default_value_t = ServerSide::Auto,
         env = "BELAY_SERVER_SIDE",
-        help_heading = PLACE
+        help_heading = LOCATION
     )]
     pub server_side: ServerSide,
 
     /// Fail if the API server is not this one
-    #[arg(long, value_name = "URL", env = "BELAY_EXPECT_SERVER", help_heading = PLACE)]
+    #[arg(long, value_name = "URL", env = "BELAY_EXPECT_SERVER", help_heading = LOCATION)]
     pub expect_server: Option<String>,
 
     /// Let the chart's images replace the running ones in this run, as plain Helm would. The
@@ -219,7 +214,7 @@ pub struct Cli {
 
     /// The options that select the cluster, with whether each came from a flag or a variable.
     #[arg(skip)]
-    place: Options,
+    location: LocationOptions,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -314,13 +309,14 @@ impl Cli {
         let mut matches =
             command.try_get_matches_from(arguments.into_iter().map(Into::<OsString>::into))?;
 
-        let is_variable =
-            |id: &&Id| matches.value_source(id.as_str()) == Some(ValueSource::EnvVariable);
-        let variables =
-            matches.ids().filter(is_variable).map(|id| id.as_str().replace('_', "-")).collect();
+        let variables = matches
+            .ids()
+            .filter(|id| matches.value_source(id.as_str()) == Some(ValueSource::EnvVariable))
+            .map(|id| id.as_str().replace('_', "-"))
+            .collect();
 
         let mut cli = Self::from_arg_matches_mut(&mut matches)?;
-        cli.place = cli.place_options(variables);
+        cli.location = cli.location_options(variables);
         if cli.keeps(Fields::Jobs) && !cli.keeps(Fields::Image) {
             let why = "--fields jobs copies the images that are kept; use --fields image,jobs";
             return Err(Self::command().error(clap::error::ErrorKind::ArgumentConflict, why));
@@ -361,11 +357,11 @@ impl Cli {
     }
 
     /// The options that select the cluster, namespace and release.
-    pub fn place(&self) -> &Options {
-        &self.place
+    pub fn location(&self) -> &LocationOptions {
+        &self.location
     }
 
-    fn place_options(&self, variables: Vec<String>) -> Options {
+    fn location_options(&self, variables: Vec<String>) -> LocationOptions {
         let mut kube = self.kube.clone();
         let mut release = self.release.clone();
 
@@ -382,7 +378,7 @@ impl Cli {
         for path in [&mut kube.kubeconfig, &mut kube.kube_ca_file] {
             *path = path.take().map(absolute);
         }
-        Options { kube, release, variables }
+        LocationOptions { kube, release, variables }
     }
 }
 
@@ -398,9 +394,11 @@ fn absolute(path: PathBuf) -> PathBuf {
 /// Treats an empty variable as unset, since CI pipelines often define them. The exception is the
 /// context, where empty means the current one.
 fn without_empty_variable(argument: Arg) -> Arg {
-    let is_empty = |name: &OsStr| env::var_os(name).is_some_and(|value| value.is_empty());
-    let unset = argument.get_env().is_some_and(is_empty) && argument.get_id() != "kube_context";
-    if unset { argument.env(Resettable::Reset) } else { argument }
+    let value = argument.get_env().and_then(env::var_os);
+    if value.is_some_and(|value| value.is_empty()) && argument.get_id() != "kube_context" {
+        return argument.env(Resettable::Reset);
+    }
+    argument
 }
 
 fn parse_keep_owner(name: &str) -> Result<String, &'static str> {

@@ -15,7 +15,7 @@ use crate::{
 /// Helm 4 rejects empty output, but accepts this.
 const NO_DOCUMENT: &[u8] = b"# belay: the chart renders no document\n";
 
-pub(super) fn answer<'i>(
+pub(super) fn output_for<'i>(
     context: &Context,
     manifest: &Manifest<'i>,
     report: &mut Report,
@@ -47,7 +47,7 @@ fn may_delete(
     let is_upgrade = match context.parent.helm() {
         Some(helm) => helm.command == Command::Upgrade && !helm.is_dry_run(),
         // Without the release's name, an install of a chart with nothing but hooks looks the same.
-        None if context.is_embedded() => context.cli.place().release.is_some(),
+        None if context.is_embedded() => context.cli.location().release.is_some(),
         None => {
             matches!(context.parent, Parent::Hidden { .. })
                 && context.environment.plugin_name.is_some()

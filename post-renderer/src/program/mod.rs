@@ -24,9 +24,10 @@ use self::{
     cli::{Cli, Fields, Reporting},
     exit::Exit,
     process::{
-        guard::{Guard, Signals},
+        error::RunError,
         input, output,
         reporter::Reporter,
+        watchdog::{Signals, Watchdog},
     },
 };
 use crate::{
@@ -91,16 +92,16 @@ pub fn main() -> ExitCode {
 
     let reporter = Reporter::new(cli.reporting(), under_helm, helm_id);
     reporter.catch_panics();
-    let guard = Guard::start(cli.timeout, parent_id, signals, reporter.clone());
+    let watchdog = Watchdog::start(cli.timeout, parent_id, signals, reporter.clone());
     let is_planning = parent.helm().is_none() && parent::is_planning();
     let context = Context { cli, environment, parent, is_planning, reporter };
 
     let mut report = Report::new();
     let result = run(&context, &mut report);
-    guard.stop();
+    watchdog.stop();
 
-    if let Err(why) = result {
-        context.reporter.fail(report, why);
+    if let Err(error) = result {
+        context.reporter.fail(report, error.to_string());
         return Exit::Failed.into();
     }
 
@@ -130,13 +131,11 @@ fn usage(error: &clap::Error, under_helm: bool, helm_id: Option<u32>) -> Exit {
     if has_reached_helm || error.print().is_ok() { Exit::Usage } else { Exit::Failed }
 }
 
-fn run(context: &Context, report: &mut Report) -> Result<(), String> {
+fn run(context: &Context, report: &mut Report) -> Result<(), RunError> {
     // Under Helm 3, a wrapper script may redirect the report, so `--explain` is allowed there.
     let is_direct = context.parent.helm().is_some_and(|helm| !helm.behind_script);
     if context.cli.explain && (is_direct || context.environment.plugin_name.is_some()) {
-        return Err("--explain writes no manifests, and Helm would take the report for them; run \
-                    `helm template … | belay --explain --namespace NAME --kube-context NAME`"
-            .to_owned());
+        return Err(RunError::ExplainUnderHelm);
     }
 
     let input = input::read(io::stdin().lock())?;
@@ -150,6 +149,5 @@ fn run(context: &Context, report: &mut Report) -> Result<(), String> {
     }
 
     context.reporter.save_progress(report);
-    output::write(&manifests)
-        .map_err(|error| format!("write the manifests to standard output: {error}"))
+    output::write(&manifests).map_err(RunError::Output)
 }

@@ -9,7 +9,7 @@ use crate::{
         decide::Decisions,
         edit, empty,
         process::error::RunError,
-        read::{self, Facts, Revisions, Run, is_always_read},
+        read::{self, RelatedObjects, Revisions, Run, is_always_read},
         write,
     },
     report::Report,
@@ -54,7 +54,7 @@ fn keep_fields<'i>(
     }
 
     if manifest.input.trim_ascii().is_empty() {
-        let output = empty::answer(context, manifest, report)?;
+        let output = empty::output_for(context, manifest, report)?;
         refuse_if_strict(context, report)?;
         return Ok(output.into());
     }
@@ -63,14 +63,14 @@ fn keep_fields<'i>(
     let (reader, observed) = read::release(context, manifest, report)?;
     let revisions = Revisions::parse(context, &observed);
     let run = Run::new(context, manifest, &observed, &revisions);
-    let facts = Facts::read(&run, &reader, report)?;
+    let related = RelatedObjects::read(&run, &reader, report)?;
 
-    let mut decisions = Decisions::draft(&run, &facts, report)?;
-    check::give_up_invalid_values(&run, &reader, &facts, &mut decisions.fields);
+    let mut decisions = Decisions::draft(&run, &related, report)?;
+    check::give_up_invalid_values(&run, &reader, &related, &mut decisions.fields);
     decisions.complete(&run, report)?;
 
     let output = edit::apply(&run, manifest, &decisions, report)?;
-    check::output(&run, &reader, &facts, &decisions, &output, report)?;
+    check::output(&run, &reader, &related, &decisions, &output, report)?;
     refuse_if_strict(context, report)?;
 
     if let Some(connection) = &reader.connection {

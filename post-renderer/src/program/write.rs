@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::{
     cluster::{Cluster, concurrently},
     program::{
-        decide::Write,
+        decide::WorkloadPatches,
         process::error::WriteError,
         read::{Connection, Run},
     },
@@ -24,7 +24,7 @@ const HANDOVER_ATTEMPTS: usize = 3;
 pub(super) fn carry_out(
     run: &Run<'_>,
     Connection { cluster, runtime }: &Connection,
-    writes: &[Write<'_>],
+    writes: &[WorkloadPatches<'_>],
     report: &mut Report,
 ) -> Result<(), WriteError> {
     runtime.block_on(mark_upgrade(run, cluster, writes, report))?;
@@ -47,7 +47,7 @@ pub(super) fn carry_out(
 async fn mark_upgrade(
     run: &Run<'_>,
     cluster: &Cluster,
-    writes: &[Write<'_>],
+    writes: &[WorkloadPatches<'_>],
     report: &mut Report,
 ) -> Result<(), WriteError> {
     let name = run.context.cli.annotation_prefix.key(AnnotationKey::HelmUpgrade);
@@ -81,7 +81,7 @@ async fn mark_upgrade(
 async fn hand_over(
     run: &Run<'_>,
     cluster: &Cluster,
-    Write { key, parts, .. }: &Write<'_>,
+    WorkloadPatches { key, parts, .. }: &WorkloadPatches<'_>,
     report: &mut Report,
 ) -> Result<(), WriteError> {
     let purposes: Vec<_> = parts.iter().map(ToString::to_string).collect();
@@ -91,12 +91,13 @@ async fn hand_over(
     loop {
         let workload = match cluster.workload(key, &run.context.cli.annotation_prefix).await {
             Ok(workload) => workload,
-            Err(error) => {
-                let cause = error.to_string();
+            Err(cause) => {
                 return Err(WriteError::Read { workload: key.to_string(), purpose, cause });
             }
         };
-        let Some(live) = workload.and_then(|workload| workload.whole()) else { return Ok(()) };
+        let Some(live) = workload.and_then(|workload| workload.whole_object()) else {
+            return Ok(());
+        };
         let operations = handover::patch(&live.value, key.kind, parts, &run.settings);
         if operations.is_empty() {
             return Ok(());

@@ -1,4 +1,6 @@
 //! The report of a run: where it read from, how Helm applies, each decision, and the outcome.
+//!
+//! The names of these types and their comments are published in the report's JSON schema.
 
 pub mod file;
 mod text;
@@ -8,7 +10,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::{locate::Sourced, splice::Outcome};
+use crate::locate::Sourced;
 
 /// The report of one run, as `--report json` prints it.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
@@ -61,7 +63,7 @@ pub struct Input {
     pub bytes: usize,
     /// The number of documents that contain more than comments.
     pub documents: usize,
-    /// Workloads: Deployments, StatefulSets and DaemonSets, and CronJobs that the chart puts in a group.
+    /// The number of Deployments, StatefulSets and DaemonSets, and of CronJobs in a group.
     pub workloads: usize,
 }
 
@@ -82,7 +84,7 @@ impl Fact {
 
 impl From<&Sourced<String>> for Fact {
     fn from(setting: &Sourced<String>) -> Self {
-        Self::new(&setting.value, setting.from.to_string())
+        Self::new(&setting.value, setting.source.to_string())
     }
 }
 
@@ -132,7 +134,7 @@ pub struct FieldLine {
     /// The live value. Omitted for a Secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub live_value: Option<Value>,
-    /// The owner of the live value (a field manager, an autoscaler or a workload), or why it is not kept.
+    /// Who set the live value (a manager, an autoscaler or a workload), or why it is not kept.
     pub reason: String,
     /// The whole line, as in the text report.
     pub sentence: String,
@@ -193,7 +195,7 @@ impl Report {
     }
 
     /// Formats only where the run looked, and how Helm applies.
-    pub fn facts(self) -> String {
+    pub fn text_of_settings(self) -> String {
         let Self { server, context, namespace, release, apply, .. } = self;
         Self { server, context, namespace, release, apply, ..Self::new() }.text()
     }
@@ -237,15 +239,5 @@ impl From<FieldDecision> for Word {
             FieldDecision::Pass => Self::Pass,
             FieldDecision::Fail => Self::Fail,
         }
-    }
-}
-
-/// Returns a note if a field could not be stripped and was preserved instead.
-pub fn outcome_note(sentence: &str, outcome: Outcome) -> Option<String> {
-    match outcome {
-        Outcome::PreservedInstead(why) => {
-            Some(format!("{sentence}: preserved instead of stripped, since {why}"))
-        }
-        Outcome::Preserved | Outcome::Stripped | Outcome::Unchanged => None,
     }
 }

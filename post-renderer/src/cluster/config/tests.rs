@@ -34,8 +34,8 @@ fn fixture() -> Fixture {
     Fixture { _folder: folder, access: Access { kubeconfig, ..Access::default() } }
 }
 
-fn place(access: Access) -> Place {
-    Place { access, helm_access: None, namespace: None, namespace_must_be_default: false }
+fn location(access: Access) -> Location {
+    Location { access, helm_access: None, namespace: None, namespace_must_be_default: false }
 }
 
 fn ours(value: &str) -> Sourced<String> {
@@ -44,7 +44,7 @@ fn ours(value: &str) -> Sourced<String> {
 
 #[test]
 fn the_current_context_gives_server_and_namespace() {
-    let destination = resolve(&place(fixture().access), None).unwrap();
+    let destination = resolve(&location(fixture().access), None).unwrap();
     assert_eq!(destination.server.value, "https://Dev.example:6443");
     assert_eq!(destination.context.map(|setting| setting.value).as_deref(), Some("dev"));
     assert_eq!(destination.namespace.value, "shop");
@@ -54,14 +54,14 @@ fn the_current_context_gives_server_and_namespace() {
 fn a_context_without_a_namespace_means_default() {
     let fixture = fixture();
     let access = Access { context: Some(ours("prod")), ..fixture.access };
-    assert_eq!(resolve(&place(access), None).unwrap().namespace.value, "default");
+    assert_eq!(resolve(&location(access), None).unwrap().namespace.value, "default");
 }
 
 #[test]
 fn an_unknown_context_is_an_error_that_lists_the_known_ones() {
     let fixture = fixture();
     let access = Access { context: Some(ours("test")), ..fixture.access };
-    let error = resolve(&place(access), None).unwrap_err().to_string();
+    let error = resolve(&location(access), None).unwrap_err().to_string();
     assert_eq!(
         error,
         "context \"test\" does not exist in the kubeconfig, which has dev, prod, copy"
@@ -71,7 +71,7 @@ fn an_unknown_context_is_an_error_that_lists_the_known_ones() {
 #[test]
 fn a_named_kubeconfig_must_exist() {
     let kubeconfig = Some(Sourced::new(PathBuf::from("/nowhere/at/all"), Source::HelmCommandLine));
-    let error = resolve(&place(Access { kubeconfig, ..Access::default() }), None).unwrap_err();
+    let error = resolve(&location(Access { kubeconfig, ..Access::default() }), None).unwrap_err();
     assert!(error.to_string().contains("/nowhere/at/all"), "{error}");
 }
 
@@ -83,7 +83,7 @@ fn a_named_kubeconfig_must_exist() {
 #[case("http://dev.example:6443", false)]
 fn only_the_expected_server_is_used(#[case] expected: &str, #[case] fits: bool) {
     let fixture = fixture();
-    match resolve(&place(fixture.access), Some(expected)) {
+    match resolve(&location(fixture.access), Some(expected)) {
         Ok(_) => assert!(fits),
         Err(error @ ConfigError::UnexpectedServer { .. }) => {
             assert!(!fits && !error.to_string().contains("secret"), "{error}");
@@ -101,8 +101,8 @@ fn an_option_that_overrides_helms_default_must_lead_to_the_same_server(
 ) {
     let fixture = fixture();
     let access = Access { context: Some(ours(context)), ..fixture.access.clone() };
-    let place = Place { helm_access: Some(fixture.access), ..place(access) };
-    let error = resolve(&place, None).err().map(|error| error.to_string());
+    let location = Location { helm_access: Some(fixture.access), ..location(access) };
+    let error = resolve(&location, None).err().map(|error| error.to_string());
     assert_eq!(error.is_some(), differs.is_some(), "{error:?}");
     assert!(error.unwrap_or_default().contains(differs.unwrap_or_default()));
 }
@@ -116,8 +116,9 @@ fn a_namespace_in_place_of_helms_default_must_be_that_default(
 ) {
     let fixture = fixture();
     let namespace = Some(Sourced::new(namespace.to_owned(), Source::Belay("namespace")));
-    let place = Place { namespace, namespace_must_be_default: true, ..place(fixture.access) };
-    assert_eq!(resolve(&place, None).is_ok(), fits);
+    let location =
+        Location { namespace, namespace_must_be_default: true, ..location(fixture.access) };
+    assert_eq!(resolve(&location, None).is_ok(), fits);
 }
 
 #[test]
@@ -133,7 +134,7 @@ fn an_option_overrides_what_the_kubeconfig_says() {
         insecure_skip_tls_verify: true,
         ..fixture.access
     };
-    let destination = resolve(&place(access), None).unwrap();
+    let destination = resolve(&location(access), None).unwrap();
     assert_eq!(
         destination.server,
         Sourced::new("https://10.0.0.1:6443".to_owned(), Source::HelmCommandLine)
@@ -149,6 +150,6 @@ fn an_authority_without_a_certificate_is_an_error() {
     let fixture = fixture();
     let path = fixture.access.kubeconfig.as_ref().unwrap().value.clone();
     let ca_file = Some(Sourced::new(path, Source::HelmCommandLine));
-    let error = resolve(&place(Access { ca_file, ..fixture.access }), None).unwrap_err();
+    let error = resolve(&location(Access { ca_file, ..fixture.access }), None).unwrap_err();
     assert!(error.to_string().ends_with("it holds no certificate"), "{error}");
 }

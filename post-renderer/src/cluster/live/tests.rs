@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use super::*;
 use crate::scan::ContainerList;
 
-fn key() -> ObjectKey {
-    ObjectKey::new(WorkloadKind::Deployment, "shop", "web")
+fn key() -> WorkloadKey {
+    WorkloadKey::new(WorkloadKind::Deployment, "shop", "web")
 }
 
 fn deployment(annotations: &Value) -> Value {

@@ -80,7 +80,7 @@ proptest! {
     #[test]
     fn random_arguments_never_cause_a_panic(args in vec(argument(), 0..12)) {
         let invocation = parse(&args);
-        prop_assert!(invocation.strays.iter().all(|flag| invocation.given.contains(flag)));
+        prop_assert!(invocation.accidental.iter().all(|flag| invocation.given.contains(flag)));
     }
 
     #[test]

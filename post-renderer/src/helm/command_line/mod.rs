@@ -15,20 +15,20 @@ use clap::ValueEnum as _;
 
 use super::{
     Command, DryRun, Invocation, ParseProblem, Secret, ServerSide,
-    flags::{self, Arity, Flag, Learned, Meaning, Scope},
+    flags::{self, Arity, Flag, LearnedFlags, Meaning, Scope},
     parse_bool,
-    pflag::{self, BadValue, Parsed},
+    pflag::{self, BadValue, ParsedArguments},
 };
 
 /// Parses the arguments that follow the program name.
 ///
 /// Relative paths are left for [`Invocation::resolve`].
 pub fn parse(args: &[String]) -> Invocation {
-    parse_with(args, &Learned::new()).0
+    parse_with(args, &LearnedFlags::new()).0
 }
 
 /// Like [`parse`], with more flags known. Also returns the first flag that is still unknown.
-pub(super) fn parse_with(args: &[String], learned: &Learned) -> (Invocation, Option<String>) {
+pub(super) fn parse_with(args: &[String], learned: &LearnedFlags) -> (Invocation, Option<String>) {
     let command_index = find_command(args, learned);
     let command = command_index.map_or(Command::Foreign, |index| parse_command(&args[index]));
     let scope = match command {
@@ -39,27 +39,29 @@ pub(super) fn parse_with(args: &[String], learned: &Learned) -> (Invocation, Opt
     };
 
     // Helm's first pass knows only the global flags.
-    let mut draft = Draft::default();
-    draft.invocation.command = command;
-    pflag::read(args, None, Scope::Root, learned, &mut |flag, value| draft.set(flag, value));
+    let mut builder = InvocationBuilder::default();
+    builder.invocation.command = command;
+    pflag::read(args, None, Scope::Root, learned, &mut |flag, value| builder.set(flag, value));
     let Some(scope) = scope else {
         // An unknown flag may have taken the command for its value.
         let before = &args[..command_index.unwrap_or(args.len())];
         let unknown = pflag::read(before, None, Scope::Root, learned, &mut |_, _| Ok(())).unknown;
-        return (draft.finish().with_problem(ParseProblem::Command), unknown);
+        return (builder.finish().with_problem(ParseProblem::Command), unknown);
     };
 
     // Its last pass knows the command's flags too.
-    draft.first_pass = mem::take(&mut draft.invocation.given);
-    let Parsed { names, problem, unknown } =
-        pflag::read(args, command_index, scope, learned, &mut |flag, value| draft.set(flag, value));
-    let (release, release_problem) = match draft.release(&names, scope) {
+    builder.first_pass = mem::take(&mut builder.invocation.given);
+    let ParsedArguments { names, problem, unknown } =
+        pflag::read(args, command_index, scope, learned, &mut |flag, value| {
+            builder.set(flag, value)
+        });
+    let (release, release_problem) = match builder.release(&names, scope) {
         Ok(release) => (release, None),
         Err(problem) => (None, Some(problem)),
     };
 
-    let malformed = draft.malformed();
-    let mut invocation = draft.finish();
+    let malformed = builder.malformed();
+    let mut invocation = builder.finish();
     invocation.release = release;
     for problem in [problem, release_problem, malformed].into_iter().flatten() {
         invocation = invocation.with_problem(problem);
@@ -69,7 +71,7 @@ pub(super) fn parse_with(args: &[String], learned: &Learned) -> (Invocation, Opt
 
 /// Returns the index of the command. Like cobra, it takes the first argument that is neither a flag
 /// nor, judging by the global flags alone, a flag's value.
-fn find_command(args: &[String], learned: &Learned) -> Option<usize> {
+fn find_command(args: &[String], learned: &LearnedFlags) -> Option<usize> {
     let mut index = 0;
     while let Some(word) = args.get(index) {
         if word == "--" {
@@ -79,18 +81,24 @@ fn find_command(args: &[String], learned: &Learned) -> Option<usize> {
             return Some(index);
         }
 
-        let learned = learned.get(word).copied().filter(|flag| flag.known_to(Scope::Root));
-        let stands_alone =
-            |flag: Option<&Flag>| flag.or(learned).is_some_and(|flag| flag.arity != Arity::Value);
-        let takes_next = !word.contains('=')
-            && match (word.strip_prefix("--"), word.as_bytes()) {
-                (Some(name), _) => !stands_alone(flags::long(name, Scope::Root)),
-                (None, [b'-', letter]) => !stands_alone(flags::short(*letter, Scope::Root)),
-                _ => false,
-            };
-        index += if takes_next { 2 } else { 1 };
+        index += if takes_next_argument(word, learned) { 2 } else { 1 };
     }
     None
+}
+
+/// Whether Helm takes the argument after `word` for its value while it looks for the command.
+fn takes_next_argument(word: &str, learned: &LearnedFlags) -> bool {
+    if word.contains('=') {
+        return false;
+    }
+
+    let known = match (word.strip_prefix("--"), word.as_bytes()) {
+        (Some(name), _) => flags::long(name, Scope::Root),
+        (None, [b'-', letter]) => flags::short(*letter, Scope::Root),
+        _ => return false,
+    };
+    let learned = learned.get(word).copied().filter(|flag| flag.known_to(Scope::Root));
+    known.or(learned).is_none_or(|flag| flag.arity == Arity::Value)
 }
 
 fn parse_command(word: &str) -> Command {
@@ -110,7 +118,7 @@ fn parse_command(word: &str) -> Command {
 
 /// Accumulates flags during parsing.
 #[derive(Default)]
-struct Draft<'a> {
+struct InvocationBuilder<'a> {
     invocation: Invocation,
     /// The global flags seen in the first pass.
     first_pass: Vec<&'static str>,
@@ -121,7 +129,7 @@ struct Draft<'a> {
     name_template: bool,
 }
 
-impl<'a> Draft<'a> {
+impl<'a> InvocationBuilder<'a> {
     fn set(&mut self, flag: &'static Flag, value: Option<&'a str>) -> Result<(), BadValue> {
         let text = value.unwrap_or_default();
         let is_on = match flag.arity {
@@ -129,7 +137,7 @@ impl<'a> Draft<'a> {
             Arity::Value | Arity::OptionalValue => true,
         };
         // An empty value counts as unset.
-        let non_empty = || Some(text.to_owned()).filter(|text| !text.is_empty());
+        let non_empty = || if text.is_empty() { None } else { Some(text.to_owned()) };
         let invocation = &mut self.invocation;
         let kube = &mut invocation.kube;
 
@@ -189,18 +197,20 @@ impl<'a> Draft<'a> {
     }
 
     fn server_side(&self) -> Result<Option<ServerSide>, ParseProblem> {
-        let read = |text| {
-            ServerSide::from_str(text, false)
-                .map_err(|_| ParseProblem::Value { flag: "server-side" })
-        };
-        self.server_side.map(read).transpose()
+        let Some(text) = self.server_side else { return Ok(None) };
+        match ServerSide::from_str(text, false) {
+            Ok(server_side) => Ok(Some(server_side)),
+            Err(_) => Err(ParseProblem::Value { flag: "server-side" }),
+        }
     }
 
     fn dry_run(&self) -> Result<Option<DryRun>, ParseProblem> {
-        let template = self.invocation.command == Command::Template;
-        let read =
-            |text| parse_dry_run(text, template).ok_or(ParseProblem::Value { flag: "dry-run" });
-        let dry_run = self.dry_run.map(read).transpose()?;
+        let mut dry_run = None;
+        if let Some(text) = self.dry_run {
+            let parsed = parse_dry_run(text, &self.invocation.command);
+            dry_run = Some(parsed.ok_or(ParseProblem::Value { flag: "dry-run" })?);
+        }
+
         // Only `helm template` has `--validate`.
         Ok(if self.validate { Some(DryRun::Server) } else { dry_run })
     }
@@ -214,11 +224,13 @@ impl<'a> Draft<'a> {
         let server_side = self.server_side().unwrap_or_default();
         let dry_run = self.dry_run().unwrap_or_default();
         let mut invocation = Invocation { server_side, dry_run, ..self.invocation };
+
         let last_pass = mem::take(&mut invocation.given);
-        invocation.strays =
+        invocation.accidental =
             self.first_pass.iter().copied().filter(|flag| !last_pass.contains(flag)).collect();
         invocation.given =
             without_duplicates(self.first_pass.into_iter().chain(last_pass).collect());
+
         // Each pass appends the groups again.
         invocation.kube.kube_as_group =
             without_duplicates(mem::take(&mut invocation.kube.kube_as_group));
@@ -233,17 +245,17 @@ fn without_duplicates<T: Clone + Eq + std::hash::Hash>(mut items: Vec<T>) -> Vec
 }
 
 /// Parses a `--dry-run` value. A value that both Helm 3 and Helm 4 accept means the same in both.
-fn parse_dry_run(text: &str, template: bool) -> Option<DryRun> {
-    let none = if template { DryRun::Server } else { DryRun::None };
+fn parse_dry_run(text: &str, command: &Command) -> Option<DryRun> {
+    let is_template = *command == Command::Template;
     match text {
         // Helm 4 uses `unset` internally for the flag without a value.
         "client" | "unset" => Some(DryRun::Client),
         "server" => Some(DryRun::Server),
-        "none" | "false" => Some(none),
-        "" => Some(if template { DryRun::Client } else { DryRun::None }),
+        "none" | "false" => Some(if is_template { DryRun::Server } else { DryRun::None }),
+        "" => Some(if is_template { DryRun::Client } else { DryRun::None }),
         _ => match parse_bool(text) {
             Some(true) => Some(DryRun::Client),
-            Some(false) if !template => Some(DryRun::None),
+            Some(false) if !is_template => Some(DryRun::None),
             Some(false) | None => None,
         },
     }

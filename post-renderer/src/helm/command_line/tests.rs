@@ -64,7 +64,7 @@ fn every_flag_sets_its_own_field() {
             "kube-tls-server-name",
             "kube-insecure-skip-tls-verify",
         ],
-        strays: vec![],
+        accidental: vec![],
         server_side: Some(ServerSide::False),
         dry_run: Some(DryRun::Server),
         force_replace: true,
@@ -346,8 +346,8 @@ fn helm_takes_its_own_flags_out_of_other_arguments(
 ) {
     let invocation = line(&format!("upgrade web ./c {args}"));
     assert_eq!(invocation.kube.namespace.as_deref(), namespace);
-    assert_eq!(invocation.strays == ["namespace"], namespace.is_some());
-    assert_eq!(invocation.given, invocation.strays);
+    assert_eq!(invocation.accidental == ["namespace"], namespace.is_some());
+    assert_eq!(invocation.given, invocation.accidental);
     assert_eq!(invocation.release.as_deref(), Some("web"));
     assert!(invocation.problem.is_none());
 }
@@ -356,7 +356,7 @@ fn helm_takes_its_own_flags_out_of_other_arguments(
 fn a_real_flag_wins_over_one_found_inside_another_argument() {
     let invocation = line("upgrade web ./c -n shop --description -note");
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
-    assert_eq!(invocation.strays, [""; 0]);
+    assert_eq!(invocation.accidental, [""; 0]);
 }
 
 #[test]

@@ -63,13 +63,18 @@ pub fn id() -> Option<u32> {
 /// Searches this process's ancestors for Helm.
 pub fn detect() -> Parent {
     let parent_id = id();
-    let parent = match parent_id.or_else(|| platform::process(std::process::id()).ok()?.parent) {
+    let parent = match parent_id.or_else(parent_id_in_process_table) {
         None => Parent::Hidden { why: "this platform does not show it".to_owned() },
         Some(0) => Parent::Hidden { why: "it runs in another PID namespace".to_owned() },
         Some(parent) => search(parent, platform::process),
     };
+
     // If the parent exited meanwhile, another process may have reused its ID.
     if id() == parent_id { parent } else { Parent::Hidden { why: "it has ended".to_owned() } }
+}
+
+fn parent_id_in_process_table() -> Option<u32> {
+    platform::process(std::process::id()).ok()?.parent
 }
 
 /// Whether OpenTofu or Terraform runs above this process, and only makes a plan. Its Helm provider
@@ -79,9 +84,10 @@ pub fn is_planning() -> bool {
 }
 
 fn is_planning_above(id: u32, read: impl Fn(u32) -> Result<Process, String>) -> bool {
-    let is_terraform =
-        |(_, process): &(u32, Process)| matches!(&*process.program(), "tofu" | "terraform");
-    let Some((_, terraform)) = ancestors(id, &read).find(is_terraform) else { return false };
+    let terraform = ancestors(id, &read)
+        .map(|(_, process)| process)
+        .find(|process| matches!(&*process.program(), "tofu" | "terraform"));
+    let Some(terraform) = terraform else { return false };
 
     let mut words = terraform.arguments.iter().skip(1).map(|word| word.to_string_lossy());
     let command = words.find(|word| !word.starts_with('-')).unwrap_or_default();
@@ -102,8 +108,11 @@ struct Process {
 impl Process {
     /// The base name of its executable, or an empty string if that is not visible.
     fn program(&self) -> String {
-        let called = self.executable.as_deref().or(self.arguments.first().map(AsRef::as_ref));
-        name::base(&called.map(|path| path.to_string_lossy()).unwrap_or_default()).to_owned()
+        let first_argument = self.arguments.first().map(AsRef::as_ref);
+        let Some(path) = self.executable.as_deref().or(first_argument) else {
+            return String::new();
+        };
+        name::base(&path.to_string_lossy()).to_owned()
     }
 }
 
@@ -112,8 +121,8 @@ fn ancestors(
     id: u32,
     read: &impl Fn(u32) -> Result<Process, String>,
 ) -> impl Iterator<Item = (u32, Process)> {
-    let numbered = |id| Some((id, read(id).ok()?));
-    std::iter::successors(numbered(id), move |(_, child)| numbered(child.parent?))
+    let read_with_id = |id| Some((id, read(id).ok()?));
+    std::iter::successors(read_with_id(id), move |(_, child)| read_with_id(child.parent?))
         .take(MAX_ANCESTORS)
 }
 

@@ -27,6 +27,7 @@ pub(super) fn process(id: u32) -> Result<Process, String> {
 /// count, which would give flags the wrong values. This process inherited that environment, so it
 /// can recognize them.
 pub(super) fn ends_in_a_variable(arguments: &[OsString]) -> bool {
-    let variable = arguments.last().and_then(|last| last.to_str()?.split_once('='));
-    variable.is_some_and(|(name, value)| env::var_os(name).is_some_and(|own| own == value))
+    let Some(last) = arguments.last().and_then(|last| last.to_str()) else { return false };
+    let Some((name, value)) = last.split_once('=') else { return false };
+    env::var_os(name).is_some_and(|inherited| inherited == value)
 }

@@ -26,7 +26,8 @@ pub(super) fn process(id: u32) -> Result<Process, String> {
 /// `stat` has the form `PID (NAME) STATE PARENT …`, and the name may contain spaces and
 /// parentheses.
 fn parent(stat: &str) -> Option<u32> {
-    stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
+    let (_, after_name) = stat.rsplit_once(") ")?;
+    after_name.split(' ').nth(1)?.parse().ok()
 }
 
 fn without_suffix<'b>(bytes: &'b [u8], suffix: &[u8]) -> &'b OsStr {

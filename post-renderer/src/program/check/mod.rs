@@ -4,15 +4,15 @@ mod newline;
 mod record_size;
 mod replacement;
 mod review;
+mod rollback;
 mod validate;
-mod way_back;
 
 pub(super) use self::validate::give_up_invalid_values;
 use crate::{
     program::{
         decide::Decisions,
         process::error::RunError,
-        read::{Facts, Reader, Run},
+        read::{Reader, RelatedObjects, Run},
     },
     report::Report,
 };
@@ -21,17 +21,17 @@ use crate::{
 pub(super) fn output(
     run: &Run<'_>,
     reader: &Reader,
-    facts: &Facts<'_>,
+    related: &RelatedObjects<'_>,
     decisions: &Decisions<'_>,
     output: &[u8],
     report: &mut Report,
 ) -> Result<(), RunError> {
-    way_back::RollbackCheck { run, reader, decisions }.check(output, report)?;
+    rollback::RollbackCheck { run, reader, decisions }.check(output, report)?;
     report.warn(record_size::warning(run.observed, &decisions.fields, output));
     if run.is_helm_4 {
         report.warn(newline::warnings(run));
     }
     report.warn(replacement::warnings(run));
-    review::chart(run, facts, decisions, report);
+    review::chart(run, related, decisions, report);
     Ok(())
 }

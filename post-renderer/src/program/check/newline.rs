@@ -35,11 +35,9 @@ pub(super) fn warnings(Run { context, manifest, observed, .. }: &Run<'_>) -> Vec
     for object in &objects {
         let Some((path, text)) = last_text(&object.value) else { continue };
         let previous = history.as_ref().ok().and_then(|history| history.of(&object.value).ok());
-        let file_goes_on =
-            || template(manifest, object.document) == template(manifest, object.document + 1);
         let verb = match previous.and_then(|previous| previous.text(&path)) {
             Some(before) if before.ends_with('\n') && !text.ends_with('\n') => "loses",
-            None if file_goes_on() && *helm_cuts => "may lose",
+            None if template_continues(manifest, object.document) && *helm_cuts => "may lose",
             _ => continue,
         };
 
@@ -55,10 +53,16 @@ pub(super) fn warnings(Run { context, manifest, observed, .. }: &Run<'_>) -> Vec
     warnings
 }
 
+/// Whether the next document comes from the same template file.
+fn template_continues(manifest: &Manifest<'_>, document: usize) -> bool {
+    template(manifest, document) == template(manifest, document + 1)
+}
+
 /// The name of the template that a document comes from, according to Helm 4's annotation.
 fn template<'i>(manifest: &Manifest<'i>, document: usize) -> Option<&'i str> {
-    let body = str::from_utf8(manifest.documents.get(document)?.body(manifest.input)).ok()?;
-    let rest = body.split_once(FILENAME_ANNOTATION)?.1.trim_start_matches([':', ' ', '\'', '"']);
+    let body = manifest.documents.get(document)?.body(manifest.input);
+    let (_, rest) = str::from_utf8(body).ok()?.split_once(FILENAME_ANNOTATION)?;
+    let rest = rest.trim_start_matches([':', ' ', '\'', '"']);
     rest.split(['\'', '"', '\n']).next()
 }
 
@@ -94,7 +98,8 @@ fn last_text(mut value: &Value) -> Option<(FieldPath, &str)> {
                 (Element::field(key.as_str()), field)
             }
             Value::Array(items) => {
-                (Element::Index(items.len().checked_sub(1)?.try_into().ok()?), items.last()?)
+                let last = items.last()?;
+                (Element::Index(i64::try_from(items.len() - 1).ok()?), last)
             }
             other => return Some((path, other.as_str()?)),
         };

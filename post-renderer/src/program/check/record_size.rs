@@ -23,7 +23,7 @@ pub(super) fn warning(
 
     // Assume that the chart and the values are as large as in the last revision. Try a generous
     // upper bound first, which needs no compression.
-    let (_, last) = observed.newest_record().ok()?;
+    let last = &observed.newest_record().ok()?.record;
     let is_too_large = |size| size + MARGIN > MAX_STORED_BYTES;
     if !is_too_large(last.stored_size + output.len() * 2) {
         return None;

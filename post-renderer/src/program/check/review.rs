@@ -16,7 +16,7 @@ use crate::{
     cluster::ObjectRef,
     program::{
         decide::Decisions,
-        read::{self, Facts, Run},
+        read::{self, RelatedObjects, Run},
     },
     report::Report,
     scan::HOOK_ANNOTATION,
@@ -24,7 +24,7 @@ use crate::{
 
 pub(super) fn chart(
     run: &Run<'_>,
-    facts: &Facts<'_>,
+    related: &RelatedObjects<'_>,
     decisions: &Decisions<'_>,
     report: &mut Report,
 ) {
@@ -39,7 +39,7 @@ pub(super) fn chart(
         return;
     }
 
-    let mut workloads = rendered(run);
+    let mut workloads = rendered_workloads(run);
     // Helm 3 shows a post-renderer no hooks, but those of the deployed revision are in its record.
     let mut advice = Vec::new();
     if settings.hides_hooks
@@ -47,7 +47,7 @@ pub(super) fn chart(
         && let Some(record) = observed.deployed_record()
     {
         for manifest in &record.upgrade_hooks {
-            let hooks = hooks(run, manifest);
+            let hooks = parse_hooks(run, manifest);
             if record.hooks.contains(manifest) {
                 advice.extend(hooks.iter().filter_map(|hook| skew::hidden_hook(hook, kept)));
             }
@@ -58,13 +58,14 @@ pub(super) fn chart(
     let chart = Chart { workloads: &workloads, prefix, release: observed.release.as_deref() };
     let unapproved = |image: &KeptImage| {
         let target = (image.namespace.clone(), image.target.clone().unwrap_or_default());
-        facts.unapproved.get(&target).map_or(&[][..], Vec::as_slice)
+        related.unapproved.get(&target).map_or(&[][..], Vec::as_slice)
     };
     let overrides = chart.overrides(kept, unapproved, settings);
 
     // The operator itself reports on settings that were all made with kubectl. Treating the chart
     // as unchanged suppresses their hints.
-    let earlier = || if is_mentioned { deployed(run, &workloads) } else { workloads.clone() };
+    let earlier =
+        || if is_mentioned { deployed_workloads(run, &workloads) } else { workloads.clone() };
     advice.extend(chart.advice(kept, overrides, earlier));
     for Advice { is_harm, sentence } in advice {
         if is_harm {
@@ -77,7 +78,7 @@ pub(super) fn chart(
 }
 
 /// The objects of this run that have a pod template.
-fn rendered(run: &Run<'_>) -> Vec<Workload> {
+fn rendered_workloads(run: &Run<'_>) -> Vec<Workload> {
     let Run { context, manifest, observed, .. } = run;
     let mut workloads: Vec<_> = run.non_hook_workloads().map(from_scanned).collect();
 
@@ -139,7 +140,7 @@ fn set_by_hand(workload: &read::Workload<'_>) -> BTreeMap<String, String> {
     workload.set_by_hand().map(|(key, value)| (key.to_string(), value.to_owned())).collect()
 }
 
-fn hooks(run: &Run<'_>, manifest: &str) -> Vec<Workload> {
+fn parse_hooks(run: &Run<'_>, manifest: &str) -> Vec<Workload> {
     let objects = file::objects(manifest.as_bytes()).unwrap_or_default();
     let namespace = &run.observed.namespace;
     let prefix = &run.context.cli.annotation_prefix;
@@ -147,15 +148,17 @@ fn hooks(run: &Run<'_>, manifest: &str) -> Vec<Workload> {
 }
 
 /// The chart of the deployed revision, as far as `belay` saw it then.
-fn deployed(run: &Run<'_>, next: &[Workload]) -> Vec<Workload> {
+fn deployed_workloads(run: &Run<'_>, next: &[Workload]) -> Vec<Workload> {
     let Run { context, observed, revisions, settings, .. } = run;
-    let record = observed.deployed_record().filter(|record| record.status == "deployed");
-    let Some(record) = record else { return Vec::new() };
+    let Some(record) = observed.deployed_record() else { return Vec::new() };
+    if record.status != "deployed" {
+        return Vec::new();
+    }
     let Ok(history) = &revisions.history else { return Vec::new() };
 
     let next: BTreeMap<_, _> =
         next.iter().map(|workload| ((&*workload.kind, &*workload.name), workload)).collect();
-    let joined: BTreeMap<_, _> = run
+    let rendered: BTreeMap<_, _> = run
         .non_hook_workloads()
         .map(|workload| ((workload.target.kind.as_str(), workload.name()), workload))
         .collect();
@@ -169,22 +172,23 @@ fn deployed(run: &Run<'_>, next: &[Workload]) -> Vec<Workload> {
         else {
             continue;
         };
-        if let Some(joined) = joined.get(&key) {
-            workload.settings.append(&mut set_by_hand(joined));
+        if let Some(rendered) = rendered.get(&key) {
+            workload.settings.append(&mut set_by_hand(rendered));
         }
         workloads.push(workload);
     }
 
     // At a first install, Helm 3 had no record to find the hooks in.
     if !settings.hides_hooks || record.revision > 1 {
-        workloads.extend(record.upgrade_hooks.iter().flat_map(|manifest| hooks(run, manifest)));
+        workloads
+            .extend(record.upgrade_hooks.iter().flat_map(|manifest| parse_hooks(run, manifest)));
     }
     workloads
 }
 
 /// Returns one message for each image that the user has accepted.
 fn acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'_>) -> Vec<String> {
-    let mut lines = Vec::new();
+    let mut messages = Vec::new();
     for pod in &decisions.pods {
         for (container, _) in pod.containers().filter(|(_, verdict)| verdict.is_accepted) {
             let question = pod.workload.question(container);
@@ -196,8 +200,8 @@ fn acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'_>) -> Ve
                 .iter()
                 .find(|workload| workload.kind == question.kind && workload.name == question.name);
             let migration = workload.and_then(|workload| chart.migration(workload));
-            lines.push(kept::acceptance(&question, running, migration, &run.settings));
+            messages.push(kept::acceptance(&question, running, migration, &run.settings));
         }
     }
-    lines
+    messages
 }

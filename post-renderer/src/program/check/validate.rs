@@ -10,7 +10,7 @@ use crate::{
     cluster::{Cluster, concurrently},
     program::{
         decide::{DecidedField, FieldLocation},
-        read::{Connection, Facts, Reader, Run, SharedObject},
+        read::{Connection, Reader, RelatedObjects, Run, SharedObject},
     },
 };
 
@@ -18,38 +18,42 @@ use crate::{
 pub(crate) fn give_up_invalid_values(
     run: &Run<'_>,
     reader: &Reader,
-    facts: &Facts<'_>,
+    related: &RelatedObjects<'_>,
     fields: &mut [DecidedField],
 ) {
     let Some(Connection { cluster, runtime }) = &reader.connection else { return };
-    let dry_runs = facts.shared.iter().map(|shared| refused(run, cluster, shared, fields));
-    let answers = runtime.block_on(concurrently(dry_runs));
+    let dry_runs = related.shared.iter().map(|shared| refused_values(run, cluster, shared, fields));
+    let results = runtime.block_on(concurrently(dry_runs));
 
-    let refused: Vec<_> = answers.into_iter().flatten().flatten().collect();
+    let refused: Vec<_> = results.into_iter().flatten().flatten().collect();
     for field in fields.iter_mut().filter(|field| refused.contains(&field.location)) {
         field.change(FieldVerdict::refused);
     }
 }
 
-/// Returns the locations of the kept values that the API server refuses in one object.
-async fn refused(
+/// Returns the locations of the kept values that the API server refuses in one object. Returns
+/// `None` if it refuses none, or if that cannot be found out.
+async fn refused_values(
     run: &Run<'_>,
     cluster: &Cluster,
     SharedObject { object, path, comparison, fields, .. }: &SharedObject<'_>,
     decided: &[DecidedField],
 ) -> Option<Vec<FieldLocation>> {
     let locate = |path: &FieldPath| FieldLocation::in_object(object, path);
-    let is_kept = |DecidedField { location, verdict, .. }: &&DecidedField| {
-        *location == locate(&verdict.path)
-            && verdict.decision.keeps()
-            && verdict.chart != verdict.live
-    };
-    let kept: Vec<_> = decided.iter().filter(is_kept).map(|field| &field.verdict.path).collect();
+    let kept: Vec<_> = decided
+        .iter()
+        .filter(|field| {
+            field.keeps_another_value() && field.location == locate(&field.verdict.path)
+        })
+        .map(|field| &field.verdict.path)
+        .collect();
+    if kept.is_empty() {
+        return None;
+    }
 
     let whole = comparison.keeping(fields, &kept);
     let previous = run.revisions.previous(&object.value);
-    if kept.is_empty() || previous.is_ok_and(|previous| comparison.stays_as_it_is(&whole, previous))
-    {
+    if previous.is_ok_and(|previous| comparison.stays_as_it_is(&whole, previous)) {
         return None;
     }
 

@@ -20,9 +20,10 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
         for setting in AnnotationKey::of_workloads().filter_map(|key| workload.setting(key)) {
             let name = prefix.key(setting.key);
             // Server-side apply deletes nothing that a person owns.
-            if setting.effect() != Some(Effect::Removes) || run.settings.apply != Apply::ServerSide
-            {
-                report.hint(setting.describe(&name).map(|line| format!("{workload}: {line}")));
+            let survives = setting.effect() == Some(Effect::Removes)
+                && run.settings.apply == Apply::ServerSide;
+            if !survives {
+                report.hint(setting.describe(&name).map(|text| format!("{workload}: {text}")));
             }
             if setting.effect() == Some(Effect::Keeps) {
                 let path = workload.annotation_path(setting.key);
@@ -54,10 +55,12 @@ fn mark_for_manifest(
     if !run.context.is_writing() {
         // A preview repeats the stored mark, or helm-diff would always show a difference.
         let path = workload.annotation_path(AnnotationKey::HelmUpgrade);
-        return workload.previous.as_ref().ok()?.stored(&path).as_str().map(Value::from);
+        let previous = workload.previous.as_ref().ok()?;
+        return previous.stored(&path).as_str().map(Value::from);
     }
     if let Some(image) = decisions.pods.iter().find_map(|pod| pod.ran_before(workload)) {
-        return Some(mark::of_recreated(image, run.observed.time?).to_annotation().into());
+        let mark = mark::of_recreated(image, run.observed.time?);
+        return Some(mark.to_annotation().into());
     }
     if !run.settings.force {
         return None;

@@ -17,7 +17,7 @@ use crate::{
     cluster::ObjectRef,
     program::{
         cli::Fields,
-        read::{Facts, Run, ScaledWorkload, SharedObject, may_be_a_job},
+        read::{RelatedObjects, Run, ScaledWorkload, SharedObject, may_be_a_job},
     },
     report::{FieldLine, Report},
     scan::{HOOK_ANNOTATION, Object, Target},
@@ -53,8 +53,9 @@ pub(crate) struct DecidedField {
 impl DecidedField {
     fn new(object: ObjectRef<'_>, location: FieldLocation, verdict: FieldVerdict) -> Self {
         let ObjectRef { kind, namespace, name, .. } = object;
-        let reportable =
-            |value: &Value| (!is_secret(kind) && !value.is_null()).then(|| value.clone());
+        let reportable = |value: &Value| {
+            if is_secret(kind) || value.is_null() { None } else { Some(value.clone()) }
+        };
         let line = FieldLine {
             decision: verdict.decision.into(),
             kind: kind.to_owned(),
@@ -80,16 +81,18 @@ impl DecidedField {
         *self = Self::new(object, self.location.clone(), change(self.verdict.clone()));
     }
 
-    /// Whether this keeps a value of a Secret that the chart does not have.
+    /// Whether this keeps a live value that differs from the chart's.
+    pub(crate) fn keeps_another_value(&self) -> bool {
+        self.verdict.decision.keeps() && self.verdict.chart != self.verdict.live
+    }
+
     pub(crate) fn keeps_a_secret(&self) -> bool {
-        let FieldVerdict { decision, chart, live, .. } = &self.verdict;
-        is_secret(&self.line.kind) && decision.keeps() && chart != live
+        is_secret(&self.line.kind) && self.keeps_another_value()
     }
 
     /// Whether the manifest must change.
     pub(crate) fn is_edit(&self) -> bool {
-        let FieldVerdict { decision, chart, live, .. } = &self.verdict;
-        *decision == FieldDecision::Strip || (decision.keeps() && chart != live)
+        self.verdict.decision == FieldDecision::Strip || self.keeps_another_value()
     }
 
     pub(super) fn warnings(&self, settings: &Settings) -> Vec<String> {
@@ -101,19 +104,19 @@ impl DecidedField {
 /// Returns at most one verdict per field. The rule of `--fields all` runs last.
 pub(super) fn decide(
     run: &Run<'_>,
-    facts: &Facts<'_>,
+    related: &RelatedObjects<'_>,
     kept: &[KeptImage],
     report: &mut Report,
 ) -> Vec<DecidedField> {
     let mut decided = Vec::new();
     if run.context.cli.keeps(Fields::Jobs) {
-        decided = decide_jobs(run, facts, kept, report);
+        decided = decide_jobs(run, related, kept, report);
     }
 
     // These fields have a rule of their own, so the rule of `--fields all` must leave them alone.
-    let mut settled = if facts.shared.is_empty() { Vec::new() } else { own_annotations(run) };
+    let mut settled = if related.shared.is_empty() { Vec::new() } else { own_annotations(run) };
 
-    for ScaledWorkload { workload, replicas, autoscaler } in &facts.scaled {
+    for ScaledWorkload { workload, replicas, autoscaler } in &related.scaled {
         let target = workload.target;
         let location = FieldLocation::in_target(target, &replicas::path());
         if matches!(autoscaler, Ok(Some(_))) || replicas::is_left_over(&replicas.owners, autoscaler)
@@ -121,15 +124,22 @@ pub(super) fn decide(
             settled.push(location.clone());
         }
 
-        let named = (target.kind.as_str(), workload.namespace, workload.name());
-        let (kind, namespace, name) = named;
-        let reference = ObjectRef { api_version: "apps/v1", kind, namespace, name };
+        let kind = target.kind.as_str();
+        let namespace = workload.namespace;
+        let name = workload.name();
         let previous = || workload.previous.clone().map(|_| workload.revisions.clone());
-        let verdict = replicas::decide(named, replicas, autoscaler, previous, &run.settings);
+        let verdict = replicas::decide(
+            (kind, namespace, name),
+            replicas,
+            autoscaler,
+            previous,
+            &run.settings,
+        );
+        let reference = ObjectRef { api_version: "apps/v1", kind, namespace, name };
         decided.extend(verdict.map(|verdict| DecidedField::new(reference, location, verdict)));
     }
 
-    for SharedObject { object, comparison, fields, conflicts, .. } in &facts.shared {
+    for SharedObject { object, comparison, fields, conflicts, .. } in &related.shared {
         let previous = || run.revisions.previous(&object.value);
         for verdict in comparison.decide(fields, conflicts.as_deref(), previous, &run.settings) {
             let new = DecidedField::in_object(object, ObjectRef::of(&comparison.live, ""), verdict);
@@ -153,8 +163,8 @@ fn own_annotations(run: &Run<'_>) -> Vec<FieldLocation> {
         let settings = AnnotationKey::of_workloads()
             .filter(|key| workload.setting(*key).is_some_and(|setting| setting.effect().is_some()));
         for key in settings.chain([AnnotationKey::HelmUpgrade]) {
-            locations
-                .push(FieldLocation::in_target(workload.target, &workload.annotation_path(key)));
+            let path = workload.annotation_path(key);
+            locations.push(FieldLocation::in_target(workload.target, &path));
         }
     }
     locations
@@ -163,7 +173,7 @@ fn own_annotations(run: &Run<'_>) -> Vec<FieldLocation> {
 /// Gives hooks, Jobs and CronJobs the images that their workloads keep.
 fn decide_jobs(
     run: &Run<'_>,
-    facts: &Facts<'_>,
+    related: &RelatedObjects<'_>,
     kept: &[KeptImage],
     report: &mut Report,
 ) -> Vec<DecidedField> {
@@ -188,7 +198,7 @@ fn decide_jobs(
             continue;
         }
 
-        let live = match facts.jobs.iter().find(|(job, _)| job.value == object.value) {
+        let live = match related.jobs.iter().find(|(job, _)| job.value == object.value) {
             Some((_, read)) => read.as_ref().map(|live| live.as_ref().map(|live| &live.value)),
             None => Ok(None),
         };

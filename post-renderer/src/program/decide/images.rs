@@ -16,7 +16,7 @@ use super::FieldLocation;
 use crate::{
     program::{
         process::error::RunError,
-        read::{Facts, Run, Workload, is_always_read},
+        read::{RelatedObjects, Run, Workload, is_always_read},
     },
     report::Report,
     scan::Container,
@@ -62,7 +62,7 @@ impl<'a> PodVerdicts<'a> {
 
 pub(super) fn decide<'a>(
     run: &'a Run<'a>,
-    facts: &Facts<'_>,
+    related: &RelatedObjects<'_>,
     report: &mut Report,
 ) -> Result<Vec<PodVerdicts<'a>>, RunError> {
     let mut pods = Vec::new();
@@ -73,7 +73,7 @@ pub(super) fn decide<'a>(
             });
             let mut pod =
                 PodVerdicts { workload, verdicts: verdicts.collect(), is_recreated: false };
-            start_as_before(run, facts, &mut pod, report);
+            restore_deleted_version(run, related, &mut pod, report);
             pods.push(pod);
         }
     }
@@ -81,7 +81,7 @@ pub(super) fn decide<'a>(
         return Ok(pods);
     }
 
-    let leaders = kept(run, &pods);
+    let leaders = kept_images(run, &pods);
     for pod in &mut pods {
         join_group(pod, &leaders);
         align_containers(pod);
@@ -97,9 +97,9 @@ pub(super) fn decide<'a>(
 }
 
 /// Gives a workload that does not exist the version that ran before it was deleted.
-fn start_as_before(
+fn restore_deleted_version(
     run: &Run<'_>,
-    facts: &Facts<'_>,
+    related: &RelatedObjects<'_>,
     pod: &mut PodVerdicts<'_>,
     report: &mut Report,
 ) {
@@ -108,29 +108,29 @@ fn start_as_before(
         return;
     }
     let Some(target) = workload.target_name() else { return };
-    let Some(releases) = facts.releases.get(&(workload.namespace.to_owned(), target)) else {
+    let Some(releases) = related.releases.get(&(workload.namespace.to_owned(), target)) else {
         return;
     };
 
     let is_held_at_a_tag =
         workload.upcoming(AnnotationKey::Hold).is_some_and(|hold| hold != "true");
-    if is_held_at_a_tag || workload.upcoming(AnnotationKey::Mode) == Some("observe") {
+    if is_held_at_a_tag || workload.is_only_observed() {
         return;
     }
 
     for (container, verdict) in workload.target.containers.iter().zip(&mut pod.verdicts) {
         let question = workload.question(container);
         if workload.following(container) != Following::No
-            && let Some(before) =
+            && let Some(restored) =
                 recreated::decide(&question, releases, &run.context.cli.annotation_prefix)
         {
-            report.hint(before.decision.image().map(|image| {
+            report.hint(restored.decision.image().map(|image| {
                 format!(
                     "{workload} is created with {image}, which ran before it was deleted. The \
                      chart's older version may not understand the data that it has written"
                 )
             }));
-            *verdict = before;
+            *verdict = restored;
             pod.is_recreated = true;
         }
     }
@@ -186,10 +186,10 @@ fn align_containers(pod: &mut PodVerdicts<'_>) {
 fn check_accepted_names(run: &Run<'_>) -> Result<(), RunError> {
     let AcceptImage::Of(values) = &run.settings.accept_image else { return Ok(()) };
     for value in values {
-        let is_named = |workload: &Workload<'_>| {
-            accept::names(value, workload.target.kind.as_str(), workload.name())
-        };
-        if !run.non_hook_workloads().any(is_named) {
+        let is_in_chart = run
+            .non_hook_workloads()
+            .any(|workload| accept::names(value, workload.target.kind.as_str(), workload.name()));
+        if !is_in_chart {
             let workloads =
                 run.non_hook_workloads().map(|workload| workload.name().to_owned()).collect();
             return Err(RunError::NoSuchWorkload { name: value.clone(), workloads });
@@ -210,8 +210,7 @@ fn accept(run: &Run<'_>, pod: &mut PodVerdicts<'_>, report: &mut Report) {
 
 /// The group in which Belay follows this container after the upgrade.
 fn group<'a>(workload: &Workload<'a>, container: &Container) -> Option<&'a str> {
-    let is_observed = workload.upcoming(AnnotationKey::Mode) == Some("observe");
-    if workload.following(container) == Following::No || is_observed {
+    if workload.following(container) == Following::No || workload.is_only_observed() {
         return None;
     }
     workload.upcoming(AnnotationKey::Group)
@@ -233,20 +232,20 @@ fn leader<'k>(
 }
 
 /// Collects the live images that the verdicts keep.
-pub(super) fn kept(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<KeptImage> {
+pub(super) fn kept_images(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<KeptImage> {
     let mut kept = Vec::new();
-    let mut places = Vec::new();
+    let mut containers = Vec::new();
     for pod in pods.iter().filter(|pod| !pod.workload.target.hook) {
         for (container, verdict) in pod.containers() {
             if let Some(image) = kept_image(run, pod.workload, container, verdict) {
                 kept.push(image);
-                places.push((pod.workload, container));
+                containers.push((pod.workload, container));
             }
         }
     }
 
     // A new member has no earlier image. It counts as changed if its group's leader does.
-    for (index, (workload, container)) in places.into_iter().enumerate() {
+    for (index, (workload, container)) in containers.into_iter().enumerate() {
         if workload.live().is_none() {
             let leader = leader(workload, container, &kept);
             kept[index].change = leader.map(|leader| leader.change.clone()).unwrap_or_default();
@@ -287,9 +286,10 @@ fn change_in_chart(
     container: &Container,
     live: &str,
 ) -> Change {
-    let Some(chart) = container.image.as_deref().filter(|chart| *chart != live) else {
+    let Some(chart) = container.image.as_deref() else { return Change::No };
+    if chart == live {
         return Change::No;
-    };
+    }
     if !run.context.is_deploying() && run.observed.newest_record().is_err() {
         // Without Helm, there may never be a revision to compare with. Only a higher version is
         // certainly a change.

@@ -4,27 +4,27 @@
 mod annotations;
 mod fields;
 mod images;
+mod reporting;
 mod writes;
 
 use belay_render_rules::{
-    Apply, Decision, FieldDecision, FieldVerdict, Settings, chart_value::ChartValue,
-    kept::KeptImage,
+    Decision, FieldDecision, FieldVerdict, chart_value::ChartValue, kept::KeptImage,
 };
 use serde_json::{Map, Value};
 
 pub(super) use self::{
     fields::{DecidedField, FieldLocation},
     images::PodVerdicts,
-    writes::Write,
+    writes::WorkloadPatches,
 };
 use crate::{
-    helm::{Invocation, ParseProblem},
+    helm::Invocation,
     program::{
         cli::Fields,
         process::error::RunError,
-        read::{Facts, Run},
+        read::{RelatedObjects, Run},
     },
-    report::{Fact, Line, Report},
+    report::Report,
     scan::Target,
 };
 
@@ -39,23 +39,23 @@ pub(crate) struct Decisions<'a> {
     /// The comments to add, each with the index of its document.
     pub(crate) chart_values: Vec<(usize, ChartValue)>,
     /// What `belay` itself writes to the cluster.
-    pub(crate) writes: Vec<Write<'a>>,
+    pub(crate) writes: Vec<WorkloadPatches<'a>>,
 }
 
 impl<'a> Decisions<'a> {
     /// Decides each image and field. The API server may still refuse a kept value.
     pub(crate) fn draft(
         run: &'a Run<'a>,
-        facts: &Facts<'_>,
+        related: &RelatedObjects<'_>,
         report: &mut Report,
     ) -> Result<Self, RunError> {
         let mut decisions = Self::default();
         if run.context.cli.keeps(Fields::Image) {
-            decisions.pods = images::decide(run, facts, report)?;
+            decisions.pods = images::decide(run, related, report)?;
         }
         if !run.context.cli.offline && decisions.failures().is_empty() {
-            let kept = images::kept(run, &decisions.pods);
-            decisions.fields = fields::decide(run, facts, &kept, report);
+            let kept = images::kept_images(run, &decisions.pods);
+            decisions.fields = fields::decide(run, related, &kept, report);
         }
         Ok(decisions)
     }
@@ -67,19 +67,19 @@ impl<'a> Decisions<'a> {
         run: &'a Run<'a>,
         report: &mut Report,
     ) -> Result<(), RunError> {
-        let settings = &run.settings;
+        // Helm prints the manifests of a dry run, so they must not get the live values of Secrets.
         if run.context.parent.helm().is_some_and(Invocation::is_dry_run) {
             for field in self.fields.iter_mut().filter(|field| field.keeps_a_secret()) {
                 field.change(FieldVerdict::concealed);
             }
         }
-        report.warn(self.fields.iter().flat_map(|field| field.warnings(settings)));
+        report.warn(self.fields.iter().flat_map(|field| field.warnings(&run.settings)));
 
         // A Job's image has a warning of its own, and must not count among the kept images. So the
         // verdicts about Jobs are merged only after those are collected.
         self.merge_image_verdicts(|verdict| verdict.container.is_none());
         if self.failures().is_empty() {
-            self.kept = images::kept(run, &self.pods);
+            self.kept = images::kept_images(run, &self.pods);
         }
         self.merge_image_verdicts(|verdict| verdict.container.is_some());
 
@@ -90,9 +90,7 @@ impl<'a> Decisions<'a> {
             }
         }
 
-        self.report_apply_method(run, report);
-        self.report_verdicts(report);
-        warn_about_options(run, report);
+        self.add_to_report(run, report);
         let failures = self.failures();
         if !failures.is_empty() {
             return Err(RunError::Verdicts(failures));
@@ -132,58 +130,6 @@ impl<'a> Decisions<'a> {
         });
     }
 
-    /// Reports how Helm applies, and the hooks that make stripping unsafe.
-    fn report_apply_method(&self, run: &Run<'_>, report: &mut Report) {
-        if let Some((method, from)) = &run.observed.apply {
-            let word = match method {
-                Apply::ClientSide => Some("client-side"),
-                Apply::ServerSide => Some("server-side"),
-                Apply::Unknown if self.kept.is_empty() && self.fields.is_empty() => None,
-                Apply::Unknown => Some("unknown"),
-            };
-            report.apply = word.map(|word| Fact::new(word, from));
-        }
-
-        if let Some(hook) = &run.hooks.first {
-            let note = format!("nothing is stripped, because {hook} may run before Helm applies");
-            report.notes.push(note);
-        }
-        if let Some(hook) = &run.hooks.before_rollback
-            && self.strips()
-        {
-            report.warn([format!(
-                "{hook} runs before a rollback to this revision, which lacks the fields that belay \
-                 strips. If that hook deletes their object, the rollback cannot create it again: \
-                 then give belay --mode=preserve"
-            )]);
-        }
-    }
-
-    fn report_verdicts(&self, report: &mut Report) {
-        report.fields.extend(self.fields.iter().map(|field| field.line.clone()));
-        for pod in &self.pods {
-            let workload = pod.workload;
-            for (container, verdict) in pod.containers() {
-                report.warn(verdict.notes.iter().map(|note| format!("{workload}: {note}")));
-                let is_warned = matches!(verdict.decision, Decision::Pass { warning: Some(_) });
-                if is_warned && !verdict.is_accepted {
-                    report.alerts.push(verdict.sentence.clone());
-                }
-                report.decisions.push(Line {
-                    decision: (&verdict.decision).into(),
-                    kind: workload.target.kind.to_string(),
-                    namespace: workload.namespace.to_owned(),
-                    name: workload.target.name.clone().unwrap_or_default(),
-                    container: container.name.clone().unwrap_or_default(),
-                    list: container.list.as_str(),
-                    chart_image: container.image.clone(),
-                    live_image: verdict.decision.image().map(str::to_owned),
-                    sentence: verdict.sentence.clone(),
-                });
-            }
-        }
-    }
-
     /// Returns the messages of all failed verdicts. Containers that fail for the same cause share
     /// one message.
     fn failures(&self) -> Vec<String> {
@@ -211,43 +157,5 @@ impl<'a> Decisions<'a> {
         let fields =
             self.fields.iter().filter(|field| field.verdict.decision == FieldDecision::Fail);
         images.chain(fields.map(|field| field.line.sentence.clone())).collect()
-    }
-}
-
-/// Warns of options and command lines that may not do what their user thinks.
-fn warn_about_options(run: &Run<'_>, report: &mut Report) {
-    let Run { context, observed, settings, .. } = run;
-    let has_read = observed.apply.is_some();
-    if !context.cli.keeps(Fields::All) && has_read {
-        if settings.keep_owners != Settings::default().keep_owners {
-            report.warn(["--keep-owner has no effect without --fields all".to_owned()]);
-        } else if !settings.keep_fields.is_empty() {
-            report.warn(["--keep-field has no effect without --fields all".to_owned()]);
-        }
-    }
-
-    if let Some(helm) = context.parent.helm() {
-        report.warn(helm.strays.iter().map(|flag| {
-            format!(
-                "Helm takes --{flag} out of another argument of its command line; write that \
-                 argument with `=`, as in --post-renderer-args=-n"
-            )
-        }));
-        if has_read {
-            report.warn(helm.problem.map(ParseProblem::explained));
-        }
-    } else if let Some(missing) = run.non_hook_workloads().find(|workload| workload.is_missing())
-        && context.cli.live.is_none()
-    {
-        let warning = format!(
-            "warning: {missing} was not found, and no Helm is visible to confirm the place; \
-             unless this is a first install, this may be the wrong namespace or cluster"
-        );
-        // A program that embeds Helm is never visible, so `--strict` would refuse all its installs.
-        if context.cli.strict && context.is_embedded() {
-            report.notes.push(warning);
-        } else {
-            report.warn([warning]);
-        }
     }
 }

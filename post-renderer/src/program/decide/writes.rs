@@ -14,15 +14,15 @@ use serde_json::json;
 
 use super::PodVerdicts;
 use crate::{
-    cluster::{LiveWorkload, ObjectKey},
+    cluster::{LiveWorkload, WorkloadKey},
     program::read::{Run, Workload},
     report::Report,
     scan::Container,
 };
 
 /// The patches that `belay` sends to one live workload.
-pub(crate) struct Write<'a> {
-    pub(crate) key: &'a ObjectKey,
+pub(crate) struct WorkloadPatches<'a> {
+    pub(crate) key: &'a WorkloadKey,
     /// The annotation `helm-upgrade`.
     pub(crate) mark: Option<UpgradeMark>,
     /// What gets another field manager.
@@ -33,7 +33,7 @@ pub(super) fn decide<'a>(
     run: &Run<'_>,
     pods: &[PodVerdicts<'a>],
     report: &mut Report,
-) -> Vec<Write<'a>> {
+) -> Vec<WorkloadPatches<'a>> {
     let mut writes = Vec::new();
     for pod in pods.iter().filter(|pod| !pod.workload.target.hook) {
         let Some(key) = &pod.workload.key else { continue };
@@ -45,11 +45,10 @@ pub(super) fn decide<'a>(
             parts.clear();
         }
         if mark.as_ref().is_some_and(|mark| !mark.unguarded.is_empty()) {
-            parts.push(Part::Mark(
-                run.context.cli.annotation_prefix.key(AnnotationKey::HelmUpgrade),
-            ));
+            let name = run.context.cli.annotation_prefix.key(AnnotationKey::HelmUpgrade);
+            parts.push(Part::Mark(name));
         }
-        writes.push(Write { key, mark, parts });
+        writes.push(WorkloadPatches { key, mark, parts });
     }
     writes
 }
@@ -88,8 +87,12 @@ fn mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Option<Upg
         is_guarded: has(AnnotationKey::Release)
             || containers.iter().any(|container| !container.is_helms),
         containers,
-        restorable: run.observed.records.is_ok().then(|| restorable_images(workload)),
-        is_first: run.observed.newest_record().is_ok_and(|(_, record)| record.revision == 1),
+        restorable: if run.observed.records.is_ok() {
+            Some(restorable_images(workload))
+        } else {
+            None
+        },
+        is_first: run.observed.newest_record().is_ok_and(|newest| newest.record.revision == 1),
         earlier: live.annotation(AnnotationKey::HelmUpgrade).and_then(UpgradeMark::parse),
         // A program that embeds Helm does not show whether it rolls back by itself.
         is_atomic: helm.is_none_or(|helm| helm.rollback_on_failure),
@@ -104,15 +107,18 @@ fn mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Option<Upg
 /// takes the newest one, and an automatic rollback the newest that did not fail.
 fn restorable_images<'a>(workload: &Workload<'a>) -> Vec<&'a str> {
     let next: Vec<_> = workload.followed_containers().map(Container::full_name).collect();
-    let is_followed = |image: &jobs::Image<'_>| {
-        let is_its_container =
-            |name: &ContainerName| name.name == image.container && name.list() == image.list;
-        workload.followed_now.iter().chain(&next).any(is_its_container)
-    };
+    let followed: Vec<_> = workload.followed_now.iter().chain(&next).collect();
 
-    let revisions = workload.revisions.iter().chain(&workload.restored);
-    let images = revisions.flat_map(|revision| jobs::images(revision.object()));
-    images.filter(is_followed).map(|image| image.image).collect()
+    workload
+        .revisions
+        .iter()
+        .chain(&workload.restored)
+        .flat_map(|revision| jobs::images(revision.object()))
+        .filter(|image| {
+            followed.iter().any(|name| name.name == image.container && name.list() == image.list)
+        })
+        .map(|image| image.image)
+        .collect()
 }
 
 /// Finds the parts that Helm must own alone. Server-side apply would otherwise leave them in place,

@@ -58,12 +58,13 @@ pub(super) fn edits(
         field: manifest.field(target.document, path, format!("the annotations of {workload}")),
         action: Action::Preserve(value),
     };
-    if target.has_annotations {
-        let entry = |(key, value): (String, _)| edit(map.clone().join(Element::field(&key)), value);
-        annotations.into_iter().map(entry).collect()
-    } else {
-        vec![edit(map, annotations.into())]
+    if !target.has_annotations {
+        return vec![edit(map, annotations.into())];
     }
+    annotations
+        .into_iter()
+        .map(|(key, value)| edit(map.clone().join(Element::field(&key)), value))
+        .collect()
 }
 
 #[cfg(test)]

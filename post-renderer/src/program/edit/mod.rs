@@ -10,11 +10,12 @@ use belay_render_rules::{Decision, FieldDecision};
 use crate::{
     helm::Command,
     program::{
+        Context,
         decide::{DecidedField, Decisions},
         process::error::RunError,
         read::Run,
     },
-    report::{FieldLine, Report, outcome_note},
+    report::{FieldLine, Report},
     scan::Manifest,
     splice::{self, Action, Edit, Outcome, Spliced},
     split, verify,
@@ -26,7 +27,6 @@ pub(super) fn apply<'i>(
     decisions: &Decisions<'_>,
     report: &mut Report,
 ) -> Result<Cow<'i, [u8]>, RunError> {
-    let context = run.context;
     let (mut edits, sentences) = image_edits(decisions);
     let fields: Vec<_> = decisions.fields.iter().filter(|field| field.is_edit()).collect();
     edits.extend(fields.iter().map(|field| field_edit(manifest, field)));
@@ -43,14 +43,10 @@ pub(super) fn apply<'i>(
     for (sentence, outcome) in sentences.into_iter().zip(&mut outcomes) {
         report.notes.extend(outcome_note(sentence, outcome));
     }
-    let is_printed = match context.parent.helm() {
-        Some(helm) => helm.command == Command::Template,
-        None => !context.cli.explain,
-    };
     for (field, outcome) in fields.into_iter().zip(outcomes) {
         let FieldLine { path, name, namespace, sentence, .. } = &field.line;
         report.notes.extend(outcome_note(sentence, outcome));
-        if is_printed && field.keeps_a_secret() && outcome != Outcome::Stripped {
+        if field.keeps_a_secret() && outcome != Outcome::Stripped && is_printed(run.context) {
             report.warn([format!(
                 "the output has the live value of {path} of Secret {namespace}/{name}; keep it out \
                  of logs"
@@ -70,7 +66,7 @@ pub(super) fn apply<'i>(
             .map_err(|error| RunError::Edit { cause: error.into(), advice })?;
         output = commented.into();
     }
-    if context.signs()
+    if run.context.signs()
         && let Some(signed) = signature::sign(&output)
     {
         output = signed.into();
@@ -81,6 +77,20 @@ pub(super) fn apply<'i>(
         check_document_count(manifest, output)?;
     }
     Ok(output)
+}
+
+/// Returns a note if a field could not be stripped and was preserved instead.
+fn outcome_note(sentence: &str, outcome: Outcome) -> Option<String> {
+    let Outcome::PreservedInstead(why) = outcome else { return None };
+    Some(format!("{sentence}: preserved instead of stripped, since {why}"))
+}
+
+/// Whether the manifests are probably shown to somebody, and not applied.
+fn is_printed(context: &Context) -> bool {
+    match context.parent.helm() {
+        Some(helm) => helm.command == Command::Template,
+        None => !context.cli.explain,
+    }
 }
 
 /// Makes the edits, and checks the result with the independent parser. `advice` ends any error.
@@ -99,6 +109,7 @@ fn apply_and_verify<'i>(
 /// Returns the edits, and the line in the report for each.
 fn image_edits<'d>(decisions: &'d Decisions<'_>) -> (Vec<Edit>, Vec<&'d str>) {
     let mut edits = Vec::new();
+    let mut sentences = Vec::new();
     for pod in &decisions.pods {
         for (container, verdict) in pod.containers() {
             let action = match &verdict.decision {
@@ -107,10 +118,11 @@ fn image_edits<'d>(decisions: &'d Decisions<'_>) -> (Vec<Edit>, Vec<&'d str>) {
                 Decision::Pass { .. } | Decision::Fail { .. } => continue,
             };
             let field = pod.workload.target.image(container);
-            edits.push((Edit { field, action }, verdict.sentence.as_str()));
+            edits.push(Edit { field, action });
+            sentences.push(verdict.sentence.as_str());
         }
     }
-    edits.into_iter().unzip()
+    (edits, sentences)
 }
 
 fn field_edit(manifest: &Manifest<'_>, field: &DecidedField) -> Edit {

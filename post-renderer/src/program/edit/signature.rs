@@ -10,18 +10,20 @@ use crate::{scan::HOOK_ANNOTATION, splice, split, verify};
 
 /// Returns the signed manifests, or `None` if they cannot take a signature.
 pub(super) fn sign(output: &[u8]) -> Option<Vec<u8>> {
-    // Helm stores hooks apart from the manifest. The smallest document is the quickest to verify.
-    let documents = split::split(output);
-    let bodies = documents.iter().enumerate().filter(|(_, document)| document.has_content);
-    let (index, _) = bodies
-        .map(|(index, document)| (index, document.body(output)))
-        .filter(|(_, body)| {
-            let has = |word: &str| memmem::find(body, word.as_bytes()).is_some();
-            has("kind") && !has(HOOK_ANNOTATION)
-        })
-        .min_by_key(|(_, body)| body.len())?;
+    // The smallest document is the quickest to verify.
+    let (index, _) = split::split(output)
+        .into_iter()
+        .enumerate()
+        .filter(|(_, document)| document.has_content && is_stored_object(document.body(output)))
+        .min_by_key(|(_, document)| document.body(output).len())?;
 
     let signed = splice::add_comments(output, &[(index, ChartValue::signature().comment())]);
     verify::same_values(output, &signed).ok()?;
     Some(signed)
+}
+
+/// Whether a document becomes part of the revision's manifest. Helm stores hooks apart from it.
+fn is_stored_object(body: &[u8]) -> bool {
+    memmem::find(body, b"kind").is_some()
+        && memmem::find(body, HOOK_ANNOTATION.as_bytes()).is_none()
 }

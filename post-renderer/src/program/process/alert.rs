@@ -38,6 +38,6 @@ pub(crate) fn show(helm: Option<u32>, alerts: &[String]) -> bool {
 }
 
 /// Writes each line with one call, so that other writers to the same pipe do not cut into it.
-fn write(mut to: impl Write, lines: &[String]) -> io::Result<()> {
-    lines.iter().try_for_each(|line| to.write_all(line.as_bytes()))
+fn write(mut stream: impl Write, lines: &[String]) -> io::Result<()> {
+    lines.iter().try_for_each(|line| stream.write_all(line.as_bytes()))
 }

@@ -6,6 +6,7 @@ use belay_connect::error_chain;
 use belay_render_rules::FetchError;
 
 use crate::{
+    MAX_INPUT,
     cluster::{ConfigError, SavedFileError},
     locate::LocateError,
     scan::ScanError,
@@ -17,6 +18,12 @@ const READS_ALL: &str = "--fields all must read every object of the release";
 /// nothing else.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RunError {
+    #[error("read the manifests from standard input: {0}")]
+    Input(io::Error),
+    #[error("read the manifests: they are larger than {} MiB", MAX_INPUT >> 20)]
+    InputTooLarge,
+    #[error("write the manifests to standard output: {0}")]
+    Output(io::Error),
     #[error("{}", error_chain(.0))]
     Scan(#[from] ScanError),
     #[error("{0}")]
@@ -34,6 +41,11 @@ pub(crate) enum RunError {
          upgrade once with `--post-renderer belay` or with no post-renderer"
     )]
     EmptyInput,
+    #[error(
+        "--explain writes no manifests, and Helm would take the report for them; run \
+         `helm template … | belay --explain --namespace NAME --kube-context NAME`"
+    )]
+    ExplainUnderHelm,
     #[error("--offline ignores the objects of --live; leave one of them out")]
     OfflineAndLive,
     #[error(
@@ -111,16 +123,10 @@ pub(crate) enum WriteError {
     #[error("--strict stops before Helm changes anything: {warning}")]
     Strict { warning: String },
     #[error("read {workload} again, so that {purpose}: {cause}")]
-    Read { workload: String, purpose: String, cause: String },
+    Read { workload: String, purpose: String, cause: FetchError },
     #[error(
         "edit the managedFields of {workload}, so that {purpose}: {cause}. Run `{command}`, which \
          restarts no pod, and upgrade again"
     )]
     Patch { workload: String, purpose: String, cause: FetchError, command: String },
-}
-
-impl From<RunError> for String {
-    fn from(error: RunError) -> Self {
-        error.to_string()
-    }
 }

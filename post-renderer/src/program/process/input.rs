@@ -2,18 +2,17 @@
 
 use std::io::Read;
 
+use super::error::RunError;
 use crate::MAX_INPUT;
 
 /// Reads to the end. Fails if there is more than [`MAX_INPUT`].
-pub(crate) fn read(from: impl Read) -> Result<Vec<u8>, String> {
+pub(crate) fn read(stream: impl Read) -> Result<Vec<u8>, RunError> {
     let mut input = Vec::new();
     let limit = u64::try_from(MAX_INPUT).unwrap_or(u64::MAX).saturating_add(1);
-    from.take(limit)
-        .read_to_end(&mut input)
-        .map_err(|error| format!("read the manifests from standard input: {error}"))?;
+    stream.take(limit).read_to_end(&mut input).map_err(RunError::Input)?;
 
     if input.len() > MAX_INPUT {
-        return Err(format!("read the manifests: they are larger than {} MiB", MAX_INPUT >> 20));
+        return Err(RunError::InputTooLarge);
     }
     Ok(input)
 }
@@ -24,7 +23,7 @@ mod tests {
 
     #[test]
     fn endless_input_is_refused() {
-        let error = read(std::io::repeat(b'a')).unwrap_err();
+        let error = read(std::io::repeat(b'a')).unwrap_err().to_string();
         assert!(error.contains("256 MiB"), "{error}");
     }
 

@@ -3,7 +3,7 @@
 mod alert;
 pub(super) mod error;
 pub mod exit;
-pub(super) mod guard;
 pub(super) mod input;
 pub(super) mod output;
 pub(super) mod reporter;
+pub(super) mod watchdog;

@@ -60,8 +60,8 @@ impl Reporter {
         let default_hook = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
             default_hook(info);
-            let place = info.location().map(|place| format!(" at {place}")).unwrap_or_default();
-            let why = format!("an internal error{place}; please report it as a bug");
+            let location = info.location().map(|line| format!(" at {line}")).unwrap_or_default();
+            let why = format!("an internal error{location}; please report it as a bug");
             reporter.fail(reporter.progress(), why);
         }));
     }
@@ -80,7 +80,7 @@ impl Reporter {
         let (error, is_shown) = self.fail_without_stderr(&report, why);
         let text = match self.format {
             // Helm 3 prints our standard error too, and would repeat the error.
-            Format::Text if is_shown => report.facts(),
+            Format::Text if is_shown => report.text_of_settings(),
             Format::Text => {
                 let report = Report { succeeded: false, ..report };
                 format!("{}belay: {}\n", report.text(), one_line(&error))

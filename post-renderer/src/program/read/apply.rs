@@ -2,10 +2,12 @@
 
 use belay_render_rules::Apply;
 
+use super::{DetectedApply, Observed};
 use crate::{
+    cluster::NamedRecord,
     helm::ServerSide,
     locate::Source,
-    program::{Context, process::error::RunError, read::Observed},
+    program::{Context, process::error::RunError},
     scan::{FILENAME_ANNOTATION, Manifest},
 };
 
@@ -18,11 +20,11 @@ pub(crate) fn is_from_helm_4(manifest: &Manifest<'_>) -> bool {
     }
 }
 
-/// Returns the apply method and its source, if they are known without contacting the cluster.
+/// Returns the apply method, if it is known without contacting the cluster.
 pub(super) fn known_method(
     context: &Context,
     manifest: &Manifest<'_>,
-) -> Result<Option<(Apply, String)>, RunError> {
+) -> Result<Option<DetectedApply>, RunError> {
     // The output of `helm template` never has Helm 4's annotation, so `--explain` needs the
     // release's record.
     let is_helm_3 = !context.cli.explain && !is_from_helm_4(manifest);
@@ -31,6 +33,7 @@ pub(super) fn known_method(
     let helms = helm.and_then(|helm| method_of(helm.server_side?));
 
     let contradiction = |ours, helms| Err(RunError::ServerSideContradiction { ours, helms });
+    let detected = |method, source: String| Ok(Some(DetectedApply { method, source }));
     match (ours, helms) {
         (Some(Apply::ServerSide), _) if is_helm_3 && helm.is_some() => {
             contradiction(true, "this is Helm 3, which applies on the client side")
@@ -41,9 +44,9 @@ pub(super) fn known_method(
         (Some(Apply::ClientSide), Some(Apply::ServerSide)) => {
             contradiction(false, "helm's command line says true")
         }
-        (Some(apply), _) => Ok(Some((apply, "--server-side".to_owned()))),
-        (None, _) if is_helm_3 => Ok(Some((Apply::ClientSide, "the input is Helm 3's".to_owned()))),
-        (None, Some(apply)) => Ok(Some((apply, Source::HelmCommandLine.to_string()))),
+        (Some(method), _) => detected(method, "--server-side".to_owned()),
+        (None, _) if is_helm_3 => detected(Apply::ClientSide, "the input is Helm 3's".to_owned()),
+        (None, Some(method)) => detected(method, Source::HelmCommandLine.to_string()),
         (None, None) => Ok(None),
     }
 }
@@ -56,10 +59,12 @@ fn method_of(server_side: ServerSide) -> Option<Apply> {
     }
 }
 
-/// Returns the apply method in the release's newest record, and a description of that source.
-pub(super) fn recorded_method(observed: &Observed) -> (Apply, String) {
+/// Returns the apply method in the release's newest record.
+pub(super) fn recorded_method(observed: &Observed) -> DetectedApply {
     match observed.newest_record() {
-        Ok((name, record)) => (record.apply, format!("the record {name}")),
-        Err(why) => (Apply::Unknown, why),
+        Ok(NamedRecord { name, record }) => {
+            DetectedApply { method: record.apply, source: format!("the record {name}") }
+        }
+        Err(why) => DetectedApply { method: Apply::Unknown, source: why },
     }
 }

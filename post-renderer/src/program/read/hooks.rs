@@ -6,7 +6,7 @@ use memchr::memmem::Finder;
 use crate::{
     helm::Command,
     program::{Context, read::Observed},
-    scan::{HOOK_ANNOTATION, Manifest},
+    scan::{HOOK_ANNOTATION, Manifest, Object},
 };
 
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub(crate) struct Hooks {
 }
 
 impl Hooks {
-    pub(super) fn of(context: &Context, manifest: &Manifest<'_>, observed: &Observed) -> Self {
+    pub(super) fn find(context: &Context, manifest: &Manifest<'_>, observed: &Observed) -> Self {
         let helm = context.parent.helm();
         let word = Finder::new(HOOK_ANNOTATION);
         let (objects, unreadable) = manifest.objects(|body| word.find(body).is_some());
@@ -30,19 +30,24 @@ impl Hooks {
         let is_upgrade = if helm.is_some_and(|helm| helm.command == Command::Install) {
             Some(false)
         } else {
-            observed.newest_record().ok().map(|(_, record)| record.status != "uninstalled")
+            observed.newest_record().ok().map(|newest| newest.record.status != "uninstalled")
         };
 
-        let find = |test: &dyn Fn(&serde_json::Value) -> bool| {
-            let hook = observed.reference(objects.iter().find(|object| test(&object.value))?);
-            Some(format!("the hook {} {}", hook.kind, hook.name))
-        };
-        let first = if helm.is_some_and(|helm| helm.no_hooks) {
-            None
-        } else {
-            find(&|object| hooks::runs_first(object, is_upgrade))
-                .or_else(|| unreadable.first().map(|_| "a hook that cannot be read".to_owned()))
-        };
-        Self { first, before_rollback: find(&hooks::runs_before_rollback) }
+        let mut first = None;
+        if !helm.is_some_and(|helm| helm.no_hooks) {
+            let hook = objects.iter().find(|hook| hooks::runs_first(&hook.value, is_upgrade));
+            first = hook.map(|hook| describe(hook, observed));
+            if first.is_none() && !unreadable.is_empty() {
+                first = Some("a hook that cannot be read".to_owned());
+            }
+        }
+
+        let before_rollback = objects.iter().find(|hook| hooks::runs_before_rollback(&hook.value));
+        Self { first, before_rollback: before_rollback.map(|hook| describe(hook, observed)) }
     }
+}
+
+fn describe(hook: &Object, observed: &Observed) -> String {
+    let reference = observed.reference(hook);
+    format!("the hook {} {}", reference.kind, reference.name)
 }

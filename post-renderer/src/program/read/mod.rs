@@ -1,21 +1,21 @@
 //! Step 1: reads everything that the decisions need.
 //!
 //! [`release`] reads the workloads and Helm's records. [`Run`] joins them with the manifest, and
-//! [`Facts`] adds the objects that only some workloads need, such as autoscalers.
+//! [`RelatedObjects`] adds the objects that only some workloads need, such as autoscalers.
 
 mod apply;
-mod facts;
 mod hooks;
 mod observed;
 mod reader;
+mod related;
 mod run;
 mod workload;
 
 pub(super) use self::{
     apply::is_from_helm_4,
-    facts::{Facts, ScaledWorkload, SharedObject, may_be_a_job},
-    observed::{Observed, is_always_read},
+    observed::{DetectedApply, Observed, is_always_read},
     reader::{Connection, Reader, observe},
+    related::{RelatedObjects, ScaledWorkload, SharedObject, may_be_a_job},
     run::{Revisions, Run},
     workload::Workload,
 };
@@ -23,7 +23,7 @@ use crate::{
     helm::Command,
     program::{Context, cli::Fields, process::error::RunError},
     report::Report,
-    scan::{Manifest, Target},
+    scan::Manifest,
 };
 
 /// Reads the live workloads and Helm's records. It contacts no cluster if the chart has nothing
@@ -38,9 +38,11 @@ pub(super) fn release(
         return Ok(Default::default());
     }
 
-    let can_be_read =
-        |target: &&Target| !target.hook && !target.containers.is_empty() && target.name.is_some();
-    let targets: Vec<_> = manifest.targets.iter().filter(can_be_read).collect();
+    let targets: Vec<_> = manifest
+        .targets
+        .iter()
+        .filter(|target| !target.hook && !target.containers.is_empty() && target.name.is_some())
+        .collect();
     let reads_all = cli.keeps(Fields::All) && report.input.documents > 0;
     if reads_all || targets.iter().any(|target| is_always_read(target)) {
         let known = apply::known_method(context, manifest)?;

@@ -8,7 +8,9 @@ use belay_render_rules::{Apply, history::History, record::Record};
 use jiff::Timestamp;
 
 use crate::{
-    cluster::{FetchedObject, LiveWorkload, ObjectKey, ObjectRef, Records, WorkloadRead},
+    cluster::{
+        FetchedObject, LiveWorkload, NamedRecord, ObjectRef, Records, WorkloadKey, WorkloadRead,
+    },
     scan::{Object, Target, WorkloadKind},
 };
 
@@ -19,6 +21,13 @@ pub(crate) fn is_always_read(target: &Target) -> bool {
         || target.annotations.contains_key(AnnotationKey::Group.as_str())
 }
 
+/// How Helm will apply the manifests.
+pub(crate) struct DetectedApply {
+    pub(crate) method: Apply,
+    /// How that is known, or why it is not.
+    pub(crate) source: String,
+}
+
 pub(crate) struct Observed {
     /// The namespace for documents that do not set one.
     pub(crate) namespace: String,
@@ -27,9 +36,9 @@ pub(crate) struct Observed {
     pub(crate) cluster_flags: String,
     /// When the cluster was read, if it was.
     pub(crate) time: Option<Timestamp>,
-    /// How Helm applies, and how that is known. Absent if no workload was asked for.
-    pub(crate) apply: Option<(Apply, String)>,
-    pub(crate) workloads: BTreeMap<ObjectKey, WorkloadRead>,
+    /// Absent if no workload was asked for.
+    pub(crate) apply: Option<DetectedApply>,
+    pub(crate) workloads: BTreeMap<WorkloadKey, WorkloadRead>,
     /// With `--fields all`, every rendered object except hooks, paired with its live object.
     pub(crate) all: Vec<(Object, Option<FetchedObject>)>,
     /// Helm's records of the release, or the reason why they are unknown.
@@ -59,9 +68,9 @@ impl Observed {
         }
     }
 
-    pub(crate) fn key(&self, target: &Target) -> Option<ObjectKey> {
+    pub(crate) fn key(&self, target: &Target) -> Option<WorkloadKey> {
         let name = target.name.as_deref()?;
-        Some(ObjectKey::new(target.kind, self.namespace_of(target), name))
+        Some(WorkloadKey::new(target.kind, self.namespace_of(target), name))
     }
 
     pub(crate) fn reference<'a>(&'a self, object: &'a Object) -> ObjectRef<'a> {
@@ -91,8 +100,8 @@ impl Observed {
         self.records.as_ref().is_ok_and(|records| records.current.is_empty())
     }
 
-    /// Returns the newest record, and its name.
-    pub(crate) fn newest_record(&self) -> Result<&(String, Record), String> {
+    /// Returns the newest record, or the reason why it is unknown.
+    pub(crate) fn newest_record(&self) -> Result<&NamedRecord, String> {
         let release = self.release.as_deref().unwrap_or_default();
         let newest = self.records.as_ref()?.current.first();
         newest.ok_or_else(|| format!("the release {release} has no record"))
@@ -100,7 +109,8 @@ impl Observed {
 
     /// Returns the record that Helm diffs against.
     pub(crate) fn deployed_record(&self) -> Option<&Record> {
-        self.records.as_ref().ok()?.current.last().map(|(_, record)| record)
+        let deployed = self.records.as_ref().ok()?.current.last()?;
+        Some(&deployed.record)
     }
 
     /// Parses the documents that `wanted` accepts, in the revision that Helm diffs against and then
@@ -108,7 +118,7 @@ impl Observed {
     pub(crate) fn history(&self, wanted: impl Fn(&str) -> bool) -> Result<History, String> {
         self.newest_record()?;
         let records = self.records.as_ref()?.current.iter().rev();
-        Ok(self.parse(records.map(|(_, record)| record), wanted))
+        Ok(self.parse(records.map(|named| &named.record), wanted))
     }
 
     pub(crate) fn parse<'r>(

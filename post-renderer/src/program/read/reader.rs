@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 use super::{Observed, is_always_read};
 use crate::{
     cluster::{
-        self, Cluster, FetchedObject, LiveWorkload, ObjectKey, ObjectRef, Records, SavedObjects,
+        self, Cluster, FetchedObject, LiveWorkload, ObjectRef, Records, SavedObjects, WorkloadKey,
         WorkloadRead,
     },
     locate::{self, Access, Source, Sourced},
@@ -57,20 +57,24 @@ impl Reader {
         Some(FetchedObject { value: value.clone(), path: None })
     }
 
-    /// Lists a kind in a namespace. `kind` holds the API version, the kind and the resource name.
+    /// Lists a kind in a namespace. `resource` holds the API version, the kind and the plural name.
     /// The selector does not apply to the `--live` file.
     pub(super) fn list(
         &self,
-        kind: (&str, &str, &str),
+        resource: (&str, &str, &str),
         namespace: &str,
         field_selector: Option<&str>,
     ) -> Result<Vec<Value>, FetchError> {
         if let Some(Connection { cluster, runtime }) = &self.connection {
-            return runtime.block_on(cluster.list(kind, namespace, field_selector));
+            return runtime.block_on(cluster.list(resource, namespace, field_selector));
         }
-        let is_wanted =
-            |saved: &&Value| saved["kind"] == kind.1 && saved["metadata"]["namespace"] == namespace;
-        Ok(self.saved.iter().filter(is_wanted).cloned().collect())
+
+        let (_, kind, _) = resource;
+        let listed = self
+            .saved
+            .iter()
+            .filter(|saved| saved["kind"] == kind && saved["metadata"]["namespace"] == namespace);
+        Ok(listed.cloned().collect())
     }
 }
 
@@ -80,8 +84,8 @@ fn already_read(observed: &Observed, wanted: ObjectRef<'_>) -> Option<ObjectRead
         return Some(Ok(live.clone()));
     }
     let kind = WorkloadKind::of(wanted.api_version, wanted.kind)?;
-    match observed.workloads.get(&ObjectKey::new(kind, wanted.namespace, wanted.name))? {
-        Ok(Some(workload)) => workload.whole().map(|whole| Ok(Some(whole))),
+    match observed.workloads.get(&WorkloadKey::new(kind, wanted.namespace, wanted.name))? {
+        Ok(Some(workload)) => workload.whole_object().map(|object| Ok(Some(object))),
         Ok(None) => Some(Ok(None)),
         Err(why) => Some(Err(why.clone())),
     }
@@ -94,7 +98,7 @@ pub(crate) fn observe(
     targets: &[&Target],
     report: &mut Report,
 ) -> Result<(Reader, Observed), RunError> {
-    let configured = locate::release(context.cli.place(), &context.parent)?;
+    let configured = locate::release(context.cli.location(), &context.parent)?;
     let (reader, mut observed) = match &context.cli.live {
         Some(path) => from_file(context, path, targets, report)?,
         None => from_cluster(context, targets, report)?,
@@ -131,17 +135,20 @@ fn read_records(
 fn read_workloads(
     observed: &mut Observed,
     targets: &[&Target],
-    mut read: impl FnMut(&[ObjectKey]) -> Vec<WorkloadRead>,
+    mut read: impl FnMut(&[WorkloadKey]) -> Vec<WorkloadRead>,
 ) {
-    for reads_the_rest in [false, true] {
-        if reads_the_rest && !observed.live_workloads().any(LiveWorkload::is_in_group) {
-            return;
-        }
-        let wanted = targets.iter().filter(|target| reads_the_rest || is_always_read(target));
-        let keys: BTreeSet<_> = wanted.filter_map(|target| observed.key(target)).collect();
+    let mut read_new = |observed: &mut Observed, targets: &[&Target]| {
+        let keys: BTreeSet<_> = targets.iter().filter_map(|target| observed.key(target)).collect();
         let keys: Vec<_> =
             keys.into_iter().filter(|key| !observed.workloads.contains_key(key)).collect();
         observed.workloads.extend(keys.iter().cloned().zip(read(&keys)));
+    };
+
+    let always_read: Vec<_> =
+        targets.iter().copied().filter(|target| is_always_read(target)).collect();
+    read_new(observed, &always_read);
+    if observed.live_workloads().any(LiveWorkload::is_in_group) {
+        read_new(observed, targets);
     }
 }
 
@@ -184,9 +191,9 @@ fn from_cluster(
 ) -> Result<(Reader, Observed), RunError> {
     let Context { cli, environment, parent, reporter, .. } = context;
     let needs_no_namespace = all_name_their_namespace(context, targets);
-    let place = locate::locate(cli.place(), environment, parent, needs_no_namespace)?;
+    let location = locate::locate(cli.location(), environment, parent, needs_no_namespace)?;
     let expected = cli.expect_server.as_deref().filter(|url| !url.is_empty());
-    let destination = cluster::resolve(&place, expected)?;
+    let destination = cluster::resolve(&location, expected)?;
 
     report.server = Some(Fact::from(&destination.server));
     report.context = destination.context.as_ref().map(Fact::from);
@@ -200,7 +207,7 @@ fn from_cluster(
 
     let mut observed = Observed {
         namespace: destination.namespace.value,
-        cluster_flags: kubectl_flags(place.access),
+        cluster_flags: kubectl_flags(location.access),
         ..Observed::default()
     };
     read_workloads(&mut observed, targets, |keys| {
@@ -228,12 +235,12 @@ fn from_file(
     let file = path.display();
     let SavedObjects { mut workloads, objects: saved } =
         cluster::read_saved(path, &cli.annotation_prefix)?;
-    let is_bare = |object: &Value| object["metadata"]["managedFields"].is_null();
-    if cli.keeps(Fields::All) && !saved.is_empty() && saved.iter().all(is_bare) {
+    let has_no_owners = saved.iter().all(|object| object["metadata"]["managedFields"].is_null());
+    if cli.keeps(Fields::All) && !saved.is_empty() && has_no_owners {
         return Err(RunError::NoManagedFields(path.to_owned()));
     }
 
-    let configured = locate::namespace(cli.place(), environment, parent)?;
+    let configured = locate::namespace(cli.location(), environment, parent)?;
     let mut namespaces: BTreeSet<_> = workloads.keys().map(|key| key.namespace.clone()).collect();
     if cli.keeps(Fields::All) && namespaces.is_empty() {
         let named = saved.iter().filter_map(|object| object["metadata"]["namespace"].as_str());
@@ -248,6 +255,7 @@ fn from_file(
         }
         (None, _) => Sourced::new("default".to_owned(), Source::HelmDefault),
     };
+
     report.namespace = Some(Fact::from(&namespace));
     report.notes.push(format!(
         "the live objects are from {file}; a workload that it lacks counts as not installed"

@@ -26,13 +26,7 @@ pub(crate) struct Revisions {
 
 impl Revisions {
     pub(crate) fn parse(context: &Context, observed: &Observed) -> Self {
-        let is_needed = |document: &str| {
-            let has = |word: &str| document.contains(word);
-            // A CRD can be megabytes long, and mentions all sorts of things.
-            let may_matter = !has("\nkind: CustomResourceDefinition")
-                && ["apps/v1", "batch/v1", "TargetRef", "kind: Rollout"].into_iter().any(has);
-            context.cli.keeps(Fields::All) || has(MARK) || may_matter
-        };
+        let is_needed = |document: &str| context.cli.keeps(Fields::All) || may_matter(document);
         let restored = observed.records.as_ref().ok().and_then(|records| records.restored.as_ref());
         Self {
             history: observed.history(is_needed),
@@ -50,6 +44,18 @@ impl Revisions {
     pub(crate) fn each(&self, object: &Value) -> Vec<Previous<'_>> {
         self.history.iter().flat_map(|history| history.each(object)).collect()
     }
+}
+
+/// Whether a stored document may hold a workload, a Job or an autoscaler, or has been edited.
+fn may_matter(document: &str) -> bool {
+    if document.contains(MARK) {
+        return true;
+    }
+
+    // A CRD can be megabytes long, and mentions all sorts of things.
+    let words = ["apps/v1", "batch/v1", "TargetRef", "kind: Rollout"];
+    !document.contains("\nkind: CustomResourceDefinition")
+        && words.iter().any(|word| document.contains(word))
 }
 
 /// One run of `belay`, after the cluster has been read.
@@ -75,9 +81,9 @@ impl<'a> Run<'a> {
         let cli = &context.cli;
         let helm = context.parent.helm();
         let is_helm_4 = is_from_helm_4(manifest);
-        let apply = observed.apply.as_ref().map_or(Apply::Unknown, |(method, _)| *method);
+        let apply = observed.apply.as_ref().map_or(Apply::Unknown, |apply| apply.method);
         let hooks = if apply == Apply::ServerSide {
-            Hooks::of(context, manifest, observed)
+            Hooks::find(context, manifest, observed)
         } else {
             Hooks::default()
         };

@@ -5,7 +5,7 @@ use std::fmt;
 use belay_api::{NamedValue as _, TargetName, annotations::AnnotationKey};
 use belay_ownership::{FieldPath, Operation};
 use belay_render_rules::{
-    Live, Owner, Question, Role,
+    Live, Question, Role,
     by_hand::{Effect, Setting},
     history::{Previous, UnknownPrevious},
     kept::Following,
@@ -17,7 +17,7 @@ use serde_json::json;
 
 use super::{Observed, Revisions};
 use crate::{
-    cluster::{AfterUpgrade, LiveWorkload, ObjectKey, WorkloadRead},
+    cluster::{AfterUpgrade, LiveWorkload, WorkloadKey, WorkloadRead},
     program::Context,
     scan::{Container, Target},
 };
@@ -28,7 +28,7 @@ pub(crate) struct Workload<'a> {
     pub(crate) target: &'a Target,
     pub(crate) namespace: &'a str,
     /// Absent if the manifest gives it no name.
-    pub(crate) key: Option<ObjectKey>,
+    pub(crate) key: Option<WorkloadKey>,
     /// The result of reading the live workload. Absent if it was not asked for.
     pub(crate) fetched: Option<&'a WorkloadRead>,
     /// The workload in the revision that Helm diffs against, or else in a failed one after that.
@@ -80,13 +80,14 @@ impl<'a> Workload<'a> {
     /// Predicts which containers the operator will follow after the upgrade.
     fn choose_containers(&self) -> Vec<ContainerName> {
         // A chart may leave the image to the operator, or have a placeholder for it.
-        let rendered = |container: &Container| {
-            let chart = container.image.as_deref().map(str::trim);
-            let chart = chart.filter(|image| image.parse::<ImageRef>().is_ok());
-            let image = chart.or_else(|| self.live_image(container)).unwrap_or_default();
-            LiveContainer { name: container.full_name(), image: image.to_owned() }
-        };
-        let pod: Vec<_> = self.target.containers.iter().map(rendered).collect();
+        let mut pod = Vec::new();
+        for container in &self.target.containers {
+            let image = match container.image.as_deref().map(str::trim) {
+                Some(chart) if chart.parse::<ImageRef>().is_ok() => chart,
+                _ => self.live_image(container).unwrap_or_default(),
+            };
+            pod.push(LiveContainer { name: container.full_name(), image: image.to_owned() });
+        }
 
         // `edited` stays empty, because a person's edit of an image is not in the chart.
         let owned = self.live().map(|live| live.applied().owned).unwrap_or_default();
@@ -142,11 +143,10 @@ impl<'a> Workload<'a> {
             key == AnnotationKey::Hold && workload.annotation(AnnotationKey::HeldBy).is_some();
         // `kubectl rollout undo` brings back the values of an old ReplicaSet, which nobody has
         // chosen.
-        let is_undo = |owner: &Owner| {
-            owner.manager == "kubectl"
-                && owner.operation == Operation::Update
-                && key != AnnotationKey::Hold
-        };
+        let is_undone = key != AnnotationKey::Hold
+            && owners
+                .iter()
+                .any(|owner| owner.manager == "kubectl" && owner.operation == Operation::Update);
         let is_unchanged = !self.revisions.is_empty()
             && self.revisions.iter().all(|revision| revision.has_rendered(&path, &chart.into()));
         Some(Setting {
@@ -154,7 +154,7 @@ impl<'a> Workload<'a> {
             chart,
             live,
             is_by_hand: is_held_by_person || owners.iter().any(|owner| !is_helm(&owner.manager)),
-            is_unchanged: is_unchanged && !owners.iter().any(is_undo),
+            is_unchanged: is_unchanged && !is_undone,
             was_in_manifest: self.previous.as_ref().is_ok_and(|old| !old.stored(&path).is_null()),
         })
     }
@@ -173,6 +173,11 @@ impl<'a> Workload<'a> {
         let is_dropped = setting.was_in_manifest
             || (self.context.is_deploying() && owners.iter().any(|owner| is_helm(&owner.manager)));
         if chart.is_some() || is_dropped { chart } else { setting.live }
+    }
+
+    /// Whether the operator will only report versions after this upgrade, and deploy none.
+    pub(crate) fn is_only_observed(&self) -> bool {
+        self.upcoming(AnnotationKey::Mode) == Some("observe")
     }
 
     /// The settings of the live workload that the manifest lacks, and that outlast the upgrade.
@@ -207,14 +212,17 @@ impl<'a> Workload<'a> {
     /// If the chart has renamed a followed container to this one, returns that container's live
     /// image. A dropped container counts if it has the same repository and variant.
     pub(crate) fn predecessor(&self, container: &Container) -> Option<&'a str> {
-        self.live()?.annotation(AnnotationKey::Release)?;
-        let chart: ImageRef = container.image.as_deref()?.trim().parse().ok()?;
-        let is_like_chart = |live: ImageRef| {
-            live.repository().is_copy_of(chart.repository()) && !live.is_other_variant(&chart)
-        };
+        let is_updated = self.live()?.annotation(AnnotationKey::Release).is_some();
+        if !is_updated {
+            return None;
+        }
 
+        let chart: ImageRef = container.image.as_deref()?.trim().parse().ok()?;
         let renamed = self.dropped_containers().find(|live| {
-            self.followed_now.contains(&live.name) && live.image.parse().is_ok_and(is_like_chart)
+            let Ok(image) = live.image.parse::<ImageRef>() else { return false };
+            self.followed_now.contains(&live.name)
+                && image.repository().is_copy_of(chart.repository())
+                && !image.is_other_variant(&chart)
         })?;
         if self.following(container) == Following::No { None } else { Some(&renamed.image) }
     }

@@ -60,13 +60,13 @@ impl Signals {
 
 /// A thread that can exit the process, since the main thread may block forever on a read or write.
 #[derive(Debug)]
-pub(crate) struct Guard {
+pub(crate) struct Watchdog {
     /// Dropping this tells the thread to stop.
     running: mpsc::Sender<()>,
     thread: JoinHandle<()>,
 }
 
-impl Guard {
+impl Watchdog {
     pub(crate) fn start(
         timeout: Duration,
         parent_id: Option<u32>,

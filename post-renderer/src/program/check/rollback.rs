@@ -130,11 +130,11 @@ impl RollbackCheck<'_> {
                     && (is_automatic || settings.force || !is_helm_4),
             };
 
-            if let Some(left) = upgrade.left_behind(&chart_values, settings)
+            if let Some(left_behind) = upgrade.left_behind(&chart_values, settings)
                 && let Ok(Some(FetchedObject { path: Some(path), .. })) = &live
-                && self.makes_upgrade_fail(path, &left)
+                && self.makes_upgrade_fail(path, &left_behind)
             {
-                report.warn([left.sentence]);
+                report.warn([left_behind.sentence]);
             }
 
             match upgrade.danger(settings) {
@@ -167,21 +167,19 @@ impl RollbackCheck<'_> {
     }
 
     /// Whether the API server rejects the object only because of the fields that stay on it.
-    fn makes_upgrade_fail(&self, path: &str, left: &LeftBehind) -> bool {
+    fn makes_upgrade_fail(&self, path: &str, left_behind: &LeftBehind) -> bool {
         let Some(Connection { cluster, runtime }) = &self.reader.connection else { return false };
-        let accepts = |object| runtime.block_on(cluster.accepts(path, object, &left.manager));
-        accepts(&left.with) == Some(false) && accepts(&left.without) == Some(true)
+        let accepts =
+            |object| runtime.block_on(cluster.accepts(path, object, &left_behind.manager));
+        accepts(&left_behind.with) == Some(false) && accepts(&left_behind.without) == Some(true)
     }
 
     /// Whether admission refuses a dry run of the image that the revision has in place of a kept
     /// one.
     fn is_refused(&self, previous: Previous<'_>, kept: &KeptImage) -> bool {
         let reference = ObjectRef::of(previous.object(), &self.run.observed.namespace);
-        let Some(Ok(Some(FetchedObject { path: Some(path), .. }))) =
-            self.reader.objects(self.run.observed, &[reference]).pop()
-        else {
-            return false;
-        };
+        let live = self.reader.objects(self.run.observed, &[reference]).pop();
+        let Some(Ok(Some(FetchedObject { path: Some(path), .. }))) = live else { return false };
         let Some(Connection { cluster, runtime }) = &self.reader.connection else { return false };
         let Ok(kind) = reference.kind.parse::<WorkloadKind>() else { return false };
         let images = jobs::images(previous.object());
@@ -208,7 +206,7 @@ impl RollbackCheck<'_> {
             kept.workload() == workload
                 && images
                     .iter()
-                    .any(|old| old.container == kept.container && old.image != kept.live)
+                    .any(|stored| stored.container == kept.container && stored.image != kept.live)
         })?;
 
         let conflicts =

@@ -46,9 +46,12 @@ pub(crate) struct SharedObject<'a> {
 /// A target's namespace and name.
 type TargetKey = (String, String);
 
+/// The live autoscalers by their kind and namespace, so that each list is requested only once.
+type AutoscalerLists<'a> = BTreeMap<(&'a str, &'a str), Result<Vec<Value>, FetchError>>;
+
 /// What was read from the cluster besides the workloads and Helm's records.
 #[derive(Default)]
-pub(crate) struct Facts<'a> {
+pub(crate) struct RelatedObjects<'a> {
     /// The rendered Jobs that are not hooks, each with its live object.
     pub(crate) jobs: Vec<(Object, ObjectRead)>,
     pub(crate) scaled: Vec<ScaledWorkload<'a>>,
@@ -59,7 +62,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) unapproved: BTreeMap<TargetKey, Vec<String>>,
 }
 
-impl<'a> Facts<'a> {
+impl<'a> RelatedObjects<'a> {
     /// Reads only what the rules selected by `--fields` need.
     pub(crate) fn read(
         run: &'a Run<'a>,
@@ -67,25 +70,25 @@ impl<'a> Facts<'a> {
         report: &mut Report,
     ) -> Result<Self, RunError> {
         let cli = &run.context.cli;
-        let mut facts = Self::default();
+        let mut related = Self::default();
         if cli.offline || (run.observed.has_failed_read() && cli.keeps(Fields::Image)) {
-            return Ok(facts);
+            return Ok(related);
         }
 
         if cli.keeps(Fields::Image) {
-            facts.read_releases(run, reader, report);
-            facts.read_unapproved(run, reader);
+            related.read_releases(run, reader, report);
+            related.read_unapproved(run, reader);
         }
         if cli.keeps(Fields::Jobs) {
-            facts.read_jobs(run, reader);
+            related.read_jobs(run, reader);
         }
         if cli.keeps(Fields::Replicas) {
-            facts.read_autoscalers(run, reader, report)?;
+            related.read_autoscalers(run, reader, report)?;
         }
         if cli.keeps(Fields::All) {
-            facts.read_shared(run, reader, report)?;
+            related.read_shared(run, reader, report)?;
         }
-        Ok(facts)
+        Ok(related)
     }
 
     fn read_releases(&mut self, run: &Run<'_>, reader: &Reader, report: &mut Report) {
@@ -155,39 +158,11 @@ impl<'a> Facts<'a> {
         report: &mut Report,
     ) -> Result<(), RunError> {
         let mut rendered = None;
-        let mut lists = BTreeMap::new();
+        let mut lists = AutoscalerLists::new();
         for workload in run.non_hook_workloads() {
             let Some(replicas) = changed_replicas(run, workload)? else { continue };
-            let Workload { target, namespace, .. } = *workload;
-            let find = |objects: &[&Value]| {
-                replicas::autoscaler(objects.iter().copied(), target.kind.as_str(), workload.name())
-            };
-
             let rendered = rendered.get_or_insert_with(|| rendered_autoscalers(run, report));
-            let in_namespace: Vec<_> = rendered
-                .iter()
-                .filter(|object| run.observed.reference(object).namespace == namespace)
-                .map(|object| &object.value)
-                .collect();
-            let history = || run.revisions.history.as_ref().ok();
-            let stays = |live: &&Value| {
-                find(&[live]).is_some()
-                    && !replicas::is_outgoing(live, &in_namespace, history, &run.settings)
-            };
-
-            // An autoscaler in the chart saves the requests for the live ones.
-            let mut autoscaler = Ok(find(&in_namespace));
-            for resource in AUTOSCALERS {
-                if matches!(autoscaler, Ok(Some(_))) {
-                    break;
-                }
-                let list = lists
-                    .entry((resource, namespace))
-                    .or_insert_with(|| reader.list(resource, namespace, None));
-                let listed =
-                    list.as_ref().map(|list| find(&list.iter().filter(stays).collect::<Vec<_>>()));
-                autoscaler = replicas::either(autoscaler, listed.map_err(FetchError::clone));
-            }
+            let autoscaler = find_autoscaler(run, reader, workload, rendered, &mut lists);
             self.scaled.push(ScaledWorkload { workload, replicas, autoscaler });
         }
 
@@ -231,10 +206,10 @@ impl<'a> Facts<'a> {
             let manager = comparison.helm_manager(settings);
             Some(cluster.dry_run((*path)?, &comparison.body, manager).await)
         });
-        let answers = runtime.block_on(concurrently(dry_runs));
-        for (answer, shared) in answers.into_iter().zip(&mut self.shared) {
+        let results = runtime.block_on(concurrently(dry_runs));
+        for (result, shared) in results.into_iter().zip(&mut self.shared) {
             let ObjectRef { kind, name, .. } = observed.reference(shared.object);
-            match answer {
+            match result {
                 None => {}
                 Some(Ok(conflicts)) => shared.conflicts = Some(conflicts),
                 Some(Err(why)) => report.warn([format!(
@@ -251,8 +226,9 @@ fn is_behind_chart(workload: &Workload<'_>) -> bool {
     let release = workload.live().and_then(|live| live.annotation(AnnotationKey::Release));
     release.is_some()
         && workload.followed_containers().any(|container| {
-            let images = container.image.as_deref().zip(workload.live_image(container));
-            images.and_then(|(chart, live)| compare(chart, live)) == Some(Ordering::Greater)
+            let Some(chart) = &container.image else { return false };
+            let Some(live) = workload.live_image(container) else { return false };
+            compare(chart, live) == Some(Ordering::Greater)
         })
 }
 
@@ -263,11 +239,52 @@ fn changed_replicas(run: &Run<'_>, workload: &Workload<'_>) -> Result<Option<Rep
         return Err(RunError::UnreadableReplicas { workload, cause: cause.clone() });
     }
 
+    let Some(live) = workload.live() else { return Ok(None) };
+    let Some(count) = live.replicas(workload.target.replicas.as_deref()) else { return Ok(None) };
     let had_none =
         || workload.previous.as_ref().is_ok_and(|old| old.stored(&replicas::path()).is_null());
-    let chart = workload.target.replicas.as_deref();
-    let replicas = workload.live().and_then(|live| live.replicas(chart));
-    Ok(replicas.filter(|count| count.differ() && !count.is_untouched(&run.settings, had_none)))
+    let is_changed = count.differ() && !count.is_untouched(&run.settings, had_none);
+    Ok(if is_changed { Some(count) } else { None })
+}
+
+/// Looks for a workload's autoscaler in the chart, and then among the live ones that outlast the
+/// upgrade. An autoscaler in the chart saves the requests.
+fn find_autoscaler<'a>(
+    run: &Run<'_>,
+    reader: &Reader,
+    workload: &Workload<'a>,
+    rendered: &[Object],
+    lists: &mut AutoscalerLists<'a>,
+) -> Search {
+    let kind = workload.target.kind.as_str();
+    let namespace = workload.namespace;
+    let name = workload.name();
+    let rendered: Vec<_> = rendered
+        .iter()
+        .filter(|object| run.observed.reference(object).namespace == namespace)
+        .map(|object| &object.value)
+        .collect();
+    let history = || run.revisions.history.as_ref().ok();
+
+    let mut search = Ok(replicas::autoscaler(rendered.iter().copied(), kind, name));
+    for resource @ (_, autoscaler_kind, _) in AUTOSCALERS {
+        if matches!(search, Ok(Some(_))) {
+            break;
+        }
+
+        let list = lists
+            .entry((autoscaler_kind, namespace))
+            .or_insert_with(|| reader.list(resource, namespace, None));
+        let listed = list.as_ref().map_err(FetchError::clone).map(|list| {
+            let staying = list.iter().filter(|live| {
+                replicas::autoscaler([*live], kind, name).is_some()
+                    && !replicas::is_outgoing(live, &rendered, history, &run.settings)
+            });
+            replicas::autoscaler(staying, kind, name)
+        });
+        search = replicas::either(search, listed);
+    }
+    search
 }
 
 fn rendered_autoscalers(run: &Run<'_>, report: &mut Report) -> Vec<Object> {

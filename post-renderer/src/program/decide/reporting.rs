@@ -1,0 +1,111 @@
+//! Puts the decisions into the report, with the warnings that concern the whole run.
+
+use belay_render_rules::{Apply, Decision, Settings};
+
+use super::Decisions;
+use crate::{
+    helm::ParseProblem,
+    program::{
+        cli::Fields,
+        read::{DetectedApply, Run},
+    },
+    report::{Fact, Line, Report},
+};
+
+impl Decisions<'_> {
+    pub(super) fn add_to_report(&self, run: &Run<'_>, report: &mut Report) {
+        self.report_apply_method(run, report);
+        self.report_verdicts(report);
+        warn_about_options(run, report);
+    }
+
+    /// Reports how Helm applies, and the hooks that make stripping unsafe.
+    fn report_apply_method(&self, run: &Run<'_>, report: &mut Report) {
+        if let Some(DetectedApply { method, source }) = &run.observed.apply {
+            let word = match method {
+                Apply::ClientSide => Some("client-side"),
+                Apply::ServerSide => Some("server-side"),
+                Apply::Unknown if self.kept.is_empty() && self.fields.is_empty() => None,
+                Apply::Unknown => Some("unknown"),
+            };
+            report.apply = word.map(|word| Fact::new(word, source));
+        }
+
+        if let Some(hook) = &run.hooks.first {
+            let note = format!("nothing is stripped, because {hook} may run before Helm applies");
+            report.notes.push(note);
+        }
+        if let Some(hook) = &run.hooks.before_rollback
+            && self.strips()
+        {
+            report.warn([format!(
+                "{hook} runs before a rollback to this revision, which lacks the fields that belay \
+                 strips. If that hook deletes their object, the rollback cannot create it again: \
+                 then give belay --mode=preserve"
+            )]);
+        }
+    }
+
+    fn report_verdicts(&self, report: &mut Report) {
+        report.fields.extend(self.fields.iter().map(|field| field.line.clone()));
+        for pod in &self.pods {
+            let workload = pod.workload;
+            for (container, verdict) in pod.containers() {
+                report.warn(verdict.notes.iter().map(|note| format!("{workload}: {note}")));
+                let is_warned = matches!(verdict.decision, Decision::Pass { warning: Some(_) });
+                if is_warned && !verdict.is_accepted {
+                    report.alerts.push(verdict.sentence.clone());
+                }
+                report.decisions.push(Line {
+                    decision: (&verdict.decision).into(),
+                    kind: workload.target.kind.to_string(),
+                    namespace: workload.namespace.to_owned(),
+                    name: workload.target.name.clone().unwrap_or_default(),
+                    container: container.name.clone().unwrap_or_default(),
+                    list: container.list.as_str(),
+                    chart_image: container.image.clone(),
+                    live_image: verdict.decision.image().map(str::to_owned),
+                    sentence: verdict.sentence.clone(),
+                });
+            }
+        }
+    }
+}
+
+/// Warns of options and command lines that may not do what their user thinks.
+fn warn_about_options(run: &Run<'_>, report: &mut Report) {
+    let Run { context, observed, settings, .. } = run;
+    let has_read_objects = observed.apply.is_some();
+    if !context.cli.keeps(Fields::All) && has_read_objects {
+        if settings.keep_owners != Settings::default().keep_owners {
+            report.warn(["--keep-owner has no effect without --fields all".to_owned()]);
+        } else if !settings.keep_fields.is_empty() {
+            report.warn(["--keep-field has no effect without --fields all".to_owned()]);
+        }
+    }
+
+    if let Some(helm) = context.parent.helm() {
+        report.warn(helm.accidental.iter().map(|flag| {
+            format!(
+                "Helm takes --{flag} out of another argument of its command line; write that \
+                 argument with `=`, as in --post-renderer-args=-n"
+            )
+        }));
+        if has_read_objects {
+            report.warn(helm.problem.map(ParseProblem::explained));
+        }
+    } else if let Some(missing) = run.non_hook_workloads().find(|workload| workload.is_missing())
+        && context.cli.live.is_none()
+    {
+        let warning = format!(
+            "warning: {missing} was not found, and no Helm is visible to confirm the place; \
+             unless this is a first install, this may be the wrong namespace or cluster"
+        );
+        // A program that embeds Helm is never visible, so `--strict` would refuse all its installs.
+        if context.cli.strict && context.is_embedded() {
+            report.notes.push(warning);
+        } else {
+            report.warn([warning]);
+        }
+    }
+}
