@@ -17,13 +17,13 @@ pub struct Comparison {
     pub ordinal: i64,
     /// The pods of the run that failed.
     pub release: Sample,
-    /// The pods of the previous version. It counts none until Belay has seen one.
+    /// The pods of the previous version. The sample is empty until Belay has seen such a pod.
     pub previous: Sample,
     /// Who is to blame. It is absent until the rollback's pods have shown that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub finding: Option<AtFaultReason>,
-    /// Set if the previous version's pods have failed only beside the release's, which may have
-    /// caused that.
+    /// Set if the previous version's pods have only failed while the release's pods were running
+    /// too. The release may then have caused their failure.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub provisional: bool,
     /// When the release's pods were gone, if the old pods were still failing then.
@@ -35,7 +35,8 @@ impl Comparison {
     /// `None` if the annotation is missing or damaged. The Release's conditions and its block keep
     /// what was concluded from it.
     pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
-        serde_json::from_str(annotation(&release.metadata, prefix, AnnotationKey::Comparison)?).ok()
+        let text = annotation(&release.metadata, prefix, AnnotationKey::Comparison)?;
+        serde_json::from_str(text).ok()
     }
 
     pub fn to_annotation(&self) -> String {

@@ -6,7 +6,7 @@ use super::{ContainerFacts, Exit};
 
 /// The exit codes of a process that the kubelet stopped: it exited on SIGTERM, was killed by
 /// SIGKILL, or was killed by SIGTERM.
-const STOPPED: [i32; 3] = [0, 137, 143];
+const STOPPED_BY_KUBELET: [i32; 3] = [0, 137, 143];
 
 /// Why a container does not run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,21 +27,21 @@ impl ContainerFacts {
     /// Why it does not run. A crash loop cycles through `running`, `terminated` and `waiting`. All
     /// three count as a crash until the container is ready.
     pub fn problem(&self) -> Option<Problem> {
-        let mentions = |phrases: &[&str]| {
-            let message = self.message.as_deref().unwrap_or_default();
-            phrases.iter().any(|phrase| message.contains(phrase))
-        };
-        Some(match self.waiting.as_deref() {
+        let problem = match self.waiting.as_deref() {
             Some("InvalidImageName") => Problem::InvalidImageName,
             Some(
                 "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "RegistryUnavailable",
             ) => Problem::ImagePull,
-            Some("CreateContainerConfigError") if mentions(&["runAsNonRoot"]) => {
+            Some("CreateContainerConfigError") if self.message_mentions(&["runAsNonRoot"]) => {
                 Problem::ImageCannotRun
             }
             Some("CreateContainerConfigError") => Problem::Config,
             Some("CreateContainerError")
-                if mentions(&["deadline exceeded", "is reserved", "no space left"]) =>
+                if self.message_mentions(&[
+                    "deadline exceeded",
+                    "is reserved",
+                    "no space left",
+                ]) =>
             {
                 Problem::Runtime
             }
@@ -51,7 +51,13 @@ impl ContainerFacts {
                 Problem::Crash
             }
             Some(_) | None => return None,
-        })
+        };
+        Some(problem)
+    }
+
+    fn message_mentions(&self, phrases: &[&str]) -> bool {
+        let message = self.message.as_deref().unwrap_or_default();
+        phrases.iter().any(|phrase| message.contains(phrase))
     }
 
     /// The status that kubectl shows for its problem, and the details. Both stay the same during
@@ -59,16 +65,17 @@ impl ContainerFacts {
     pub fn summary(&self) -> Option<(&str, String)> {
         let waiting = self.waiting.as_deref().unwrap_or_default();
         let message = self.message.as_deref().unwrap_or_default();
-        Some(match self.problem()? {
-            Problem::Crash => ("CrashLoopBackOff", self.restart_details()),
+
+        match self.problem()? {
+            Problem::Crash => Some(("CrashLoopBackOff", self.restart_details())),
             Problem::ImagePull if matches!(waiting, "ErrImagePull" | "ImagePullBackOff") => {
                 // A back-off repeats the error after a preamble.
                 let error =
                     message.split_once("ErrImagePull: ").map_or(message, |(_, error)| error);
-                ("ImagePullBackOff", error.to_owned())
+                Some(("ImagePullBackOff", error.to_owned()))
             }
-            _ => (waiting, message.to_owned()),
-        })
+            _ => Some((waiting, message.to_owned())),
+        }
     }
 
     /// Describes its last exit and its restart count, followed by the kubelet's message.
@@ -76,7 +83,10 @@ impl ContainerFacts {
         let mut parts = Vec::new();
         if let Some(exit) = &self.exit {
             parts.push(exit.describe());
-            if self.has_liveness_probe && STOPPED.contains(&exit.code) && !exit.is_out_of_memory() {
+            if self.has_liveness_probe
+                && STOPPED_BY_KUBELET.contains(&exit.code)
+                && !exit.is_out_of_memory()
+            {
                 parts.push("probably stopped by its liveness probe".to_owned());
             }
         }
@@ -87,7 +97,8 @@ impl ContainerFacts {
         // The message of a back-off only says how long the back-off lasts.
         let is_back_off = self.waiting.as_deref() == Some("CrashLoopBackOff");
         let waiting_message = if is_back_off { None } else { self.message.as_ref() };
-        match self.exit.as_ref().and_then(|exit| exit.message.as_ref()).or(waiting_message) {
+        let exit_message = self.exit.as_ref().and_then(|exit| exit.message.as_ref());
+        match exit_message.or(waiting_message) {
             Some(message) => format!("{}: {message}", parts.join(", ")),
             None => parts.join(", "),
         }

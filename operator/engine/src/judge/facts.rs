@@ -72,7 +72,8 @@ impl Facts {
 
     /// Whether a rollout stops every old pod before a new one serves.
     pub(crate) fn rolls_with_downtime(&self) -> bool {
-        self.recreates || (1..=self.max_unavailable).contains(&self.wanted)
+        let all_may_be_unavailable = self.wanted > 0 && self.max_unavailable >= self.wanted;
+        self.recreates || all_may_be_unavailable
     }
 
     /// How long a Ready pod takes to become available, during which the rollout shows no progress.
@@ -194,7 +195,9 @@ impl PodFacts {
     /// The value of `images`. It is compared only among the pods of one observation.
     pub fn hash_images<'i>(images: impl Iterator<Item = &'i str>) -> u64 {
         let mut hasher = DefaultHasher::new();
-        images.for_each(|image| image.hash(&mut hasher));
+        for image in images {
+            image.hash(&mut hasher);
+        }
         hasher.finish()
     }
 }

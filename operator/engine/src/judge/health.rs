@@ -7,10 +7,11 @@ use jiff::{SignedDuration, Timestamp};
 use super::{ContainerFacts, PodFacts, Problem, pods};
 use crate::time;
 
-/// One restart is common while a pod starts, for example before its sidecar listens.
+/// The restarts after which a container counts as crashing. One restart is common while a pod
+/// starts, for example before its sidecar listens.
 pub(crate) const RESTARTS: i32 = 2;
-/// The kubelet restarts a container at once, unless it has crashed shortly before.
-const BACK_OFF: SignedDuration = SignedDuration::from_secs(5);
+/// How soon the kubelet restarts a container, unless that has crashed shortly before.
+const IMMEDIATE_RESTART: SignedDuration = SignedDuration::from_secs(5);
 /// The kubelet forgets a container's crashes once it has run for this long.
 const LONGEST_RUN: SignedDuration = SignedDuration::from_mins(10);
 
@@ -54,19 +55,12 @@ fn is_looping(
     now: Timestamp,
     wake: &mut Option<Timestamp>,
 ) -> bool {
-    let mut is_before = |moment: Option<Timestamp>| match moment {
-        Some(moment) if now < moment => {
-            time::earlier(wake, moment);
-            true
-        }
-        _ => false,
-    };
-
     if container.restarts < RESTARTS {
         return false;
     }
     if container.running {
-        return settle.is_some_and(|settle| is_before(stable_at(container, settle)));
+        let stable = settle.and_then(|settle| stable_at(container, settle));
+        return wake_if_ahead(stable, now, wake);
     }
     if container.problem() != Some(Problem::Crash) {
         return false;
@@ -77,15 +71,35 @@ fn is_looping(
 
     // A container that has just exited may be restarted at once.
     let exited = container.exit.as_ref().and_then(|exit| exit.finished);
-    !is_before(exited.map(|exited| time::plus(exited, BACK_OFF)))
+    let restart_due = exited.map(|exited| time::plus(exited, IMMEDIATE_RESTART));
+    !wake_if_ahead(restart_due, now, wake)
+}
+
+/// Returns whether `moment` is still ahead. If it is, `wake` is moved to it.
+fn wake_if_ahead(moment: Option<Timestamp>, now: Timestamp, wake: &mut Option<Timestamp>) -> bool {
+    match moment {
+        Some(moment) if now < moment => {
+            time::earlier(wake, moment);
+            true
+        }
+        _ => false,
+    }
 }
 
 /// When a running container has run for long enough to end its crash loop.
 fn stable_at(container: &ContainerFacts, settle: Duration) -> Option<Timestamp> {
-    let last_run = container.exit.as_ref().and_then(|exit| exit.started.zip(exit.finished));
-    let last_run = last_run.map(|(started, finished)| time::between(started, finished));
-    let twice = last_run.filter(|run| *run < LONGEST_RUN).unwrap_or_default().saturating_mul(2);
-    Some(time::plus(container.started?, twice.min(LONGEST_RUN).max(time::signed(settle))))
+    let started = container.started?;
+    let twice_last_run = match last_run(container) {
+        Some(run) if run < LONGEST_RUN => run.saturating_mul(2).min(LONGEST_RUN),
+        _ => SignedDuration::ZERO,
+    };
+    Some(time::plus(started, twice_last_run.max(time::signed(settle))))
+}
+
+/// How long the container ran before its last exit.
+fn last_run(container: &ContainerFacts) -> Option<SignedDuration> {
+    let exit = container.exit.as_ref()?;
+    Some(time::between(exit.started?, exit.finished?))
 }
 
 /// If pods are missing only because they are starting, the time at which the first is overdue. A
@@ -95,20 +109,23 @@ pub(crate) fn starting_until(
     served: Timestamp,
     deadline: Duration,
 ) -> Option<Timestamp> {
-    let unready = || pods::new(observed).filter(|pod| !pod.ready);
-    if unready().any(pods::is_broken) {
+    let unready = pods::new(observed).filter(|pod| !pod.ready);
+    if unready.clone().any(pods::is_broken) {
         return None;
     }
 
     // If all are Ready, the newest waits for `minReadySeconds`.
     let newest = pods::new(observed).map(|pod| pod.created).max();
-    let created = unready().map(|pod| pod.created).min().or(newest)?;
-    (created >= served).then(|| time::after(created, deadline))
+    let created = unready.map(|pod| pod.created).min().or(newest)?;
+    if created < served {
+        return None;
+    }
+    Some(time::after(created, deadline))
 }
 
 /// Describes a pod of the current template that keeps crashing or cannot pull its image.
 pub(crate) fn cannot_run(observed: &[PodFacts]) -> Option<String> {
-    pods::containers(observed).find_map(|(pod, container)| match container.problem()? {
+    pods::new_containers(observed).find_map(|(pod, container)| match container.problem()? {
         Problem::Config | Problem::Runtime => None,
         Problem::Crash if container.restarts < RESTARTS => None,
         _ => pods::describe(pod, container),

@@ -8,7 +8,7 @@ mod comparison;
 mod container;
 mod facts;
 pub(crate) mod health;
-mod pod;
+mod pod_facts;
 pub(crate) mod pods;
 mod rollout;
 mod sample;
@@ -168,6 +168,7 @@ pub fn is_environmental(
         | HealthyReason::Unschedulable
         | HealthyReason::QuotaExceeded
         | HealthyReason::AdmissionDenied => true,
+        // Either side can cause these. With `fail_fast`, they count against the release.
         HealthyReason::ImagePullFailed | HealthyReason::CreateContainerConfigError => !fail_fast,
         _ => false,
     }

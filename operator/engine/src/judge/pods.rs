@@ -1,4 +1,8 @@
 //! Finds the evidence about a rollout in its pods.
+//!
+//! A workload's status only counts its pods. It says neither why a pod is not ready, nor whether
+//! the release or the cluster is to blame. For example, an evicted pod and a crashing one both
+//! lower `availableReplicas`, but only the second counts against the release.
 
 use belay_api::{
     limits,
@@ -13,9 +17,21 @@ use super::{
 use crate::time;
 
 /// The number of restarts that proves a crash loop.
-pub(super) const CRASHES: i32 = 3;
+pub(super) const CRASH_LOOP_RESTARTS: i32 = 3;
 /// The longest quotation from another program's message.
 const MAX_MESSAGE: usize = 500;
+/// The phrases with which registries and container runtimes say that an image does not exist or is
+/// forbidden. A plain 401 is not among them, because token services return it intermittently.
+const NO_IMAGE_PHRASES: [&str; 8] = [
+    "not found",
+    "manifest unknown",
+    "name unknown",
+    "denied",
+    "403 forbidden",
+    "no match for platform",
+    "no matching manifest",
+    "does not match the specified platform",
+];
 
 /// A problem that can fail a rollout before its deadline.
 pub(crate) struct EarlyFailure {
@@ -31,51 +47,50 @@ pub(super) fn early_failure(
     terms: &Terms,
     is_degraded: bool,
 ) -> Option<EarlyFailure> {
-    containers(pods)
-        .filter_map(|(pod, container)| {
-            let (reason, not_started) = early_reason(pods, pod, container, terms, is_degraded)?;
-            let due = due(pod, container, terms);
-            let failure = Failure { reason, message: describe(pod, container)?, not_started };
-            Some((EarlyFailure { due, failure }, container.exit.is_none()))
-        })
-        // Among problems that are due together, prefer one whose message can name an exit code.
-        .min_by_key(|(early, lacks_exit)| (early.due, *lacks_exit))
-        .map(|(early, _)| early)
+    let failures = new_containers(pods).filter_map(|(pod, container)| {
+        let failure = container_failure(pods, pod, container, terms, is_degraded)?;
+        Some((container, EarlyFailure { due: due_time(pod, container, terms), failure }))
+    });
+
+    // Among problems that are due together, prefer one whose message can name an exit code.
+    let (_, soonest) =
+        failures.min_by_key(|(container, early)| (early.due, container.exit.is_none()))?;
+    Some(soonest)
 }
 
-/// The reasons with which a container's problem fails the rollout early, if it can do that.
-fn early_reason(
+/// The failure that a container's problem causes, if that problem can fail the rollout early.
+fn container_failure(
     pods: &[PodFacts],
     pod: &PodFacts,
     container: &ContainerFacts,
     terms: &Terms,
     is_degraded: bool,
-) -> Option<(HealthyReason, Option<ContainersStartedReason>)> {
-    Some(match container.problem()? {
-        Problem::InvalidImageName => (HealthyReason::InvalidImageName, None),
-        Problem::Config => (HealthyReason::CreateContainerConfigError, None),
-        Problem::ImageCannotRun => (
-            HealthyReason::CreateContainerConfigError,
-            Some(ContainersStartedReason::ImageCannotRun),
-        ),
-        Problem::Runtime => (
-            HealthyReason::CreateContainerConfigError,
-            Some(ContainersStartedReason::EnvironmentNotReady),
-        ),
-        Problem::ImagePull if has_no_image(pods, container) => {
-            (HealthyReason::ImagePullFailed, None)
+) -> Option<Failure> {
+    let problem = container.problem()?;
+    let reason = match problem {
+        Problem::InvalidImageName => HealthyReason::InvalidImageName,
+        Problem::Config | Problem::ImageCannotRun | Problem::Runtime => {
+            HealthyReason::CreateContainerConfigError
         }
-        Problem::ImagePull if is_degraded => (HealthyReason::ImagePullTimedOut, None),
+        Problem::ImagePull if has_no_image(pods, container) => HealthyReason::ImagePullFailed,
+        Problem::ImagePull if is_degraded => HealthyReason::ImagePullTimedOut,
         Problem::Crash if is_in_crash_loop(pod, container, terms) => {
-            (HealthyReason::CrashLoopBackOff, None)
+            HealthyReason::CrashLoopBackOff
         }
         Problem::ImagePull | Problem::Crash => return None,
-    })
+    };
+
+    let not_started = match problem {
+        Problem::ImageCannotRun => Some(ContainersStartedReason::ImageCannotRun),
+        Problem::Runtime => Some(ContainersStartedReason::EnvironmentNotReady),
+        _ => None,
+    };
+    Some(Failure { reason, message: describe(pod, container)?, not_started })
 }
 
 /// When a container's problem will have lasted long enough. The time that its pod spent waiting for
 /// a node does not count.
-fn due(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> Timestamp {
+fn due_time(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> Timestamp {
     let since = pod.started.unwrap_or(pod.created).max(terms.applied);
     time::plus(since, container.grace_period(time::signed(terms.fast)))
 }
@@ -83,13 +98,13 @@ fn due(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> Timestamp {
 /// Finds a container that has restarted three times without becoming ready, whether or not it runs
 /// at this moment.
 pub(crate) fn crash_loop(pods: &[PodFacts], terms: &Terms) -> Option<EarlyFailure> {
-    let (pod, container) = containers(pods).find(|(pod, container)| {
+    let (pod, container) = new_containers(pods).find(|(pod, container)| {
         container.problem() == Some(Problem::Crash)
-            && container.restarts >= CRASHES
+            && container.restarts >= CRASH_LOOP_RESTARTS
             && pod.created >= terms.applied
     })?;
     let failure = Failure::new(HealthyReason::CrashLoopBackOff, describe(pod, container)?);
-    Some(EarlyFailure { due: due(pod, container, terms), failure })
+    Some(EarlyFailure { due: due_time(pod, container, terms), failure })
 }
 
 /// Whether the container is in a crash loop. A running container is allowed one more restart,
@@ -97,39 +112,24 @@ pub(crate) fn crash_loop(pods: &[PodFacts], terms: &Terms) -> Option<EarlyFailur
 /// because the restarts of older pods may have had other causes.
 fn is_in_crash_loop(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> bool {
     container.problem() == Some(Problem::Crash)
-        && container.restarts >= CRASHES + i32::from(container.running)
+        && container.restarts >= CRASH_LOOP_RESTARTS + i32::from(container.running)
         && pod.created >= terms.applied
 }
 
 /// Whether a container of the pod cannot start, or crashes again and again.
 pub(super) fn is_broken(pod: &PodFacts) -> bool {
-    pod.containers.iter().any(|container| {
-        container
-            .problem()
-            .is_some_and(|problem| problem != Problem::Crash || container.restarts >= CRASHES)
+    pod.containers.iter().any(|container| match container.problem() {
+        Some(Problem::Crash) => container.restarts >= CRASH_LOOP_RESTARTS,
+        Some(_) => true,
+        None => false,
     })
 }
 
+/// Whether the pull error is permanent. It is not if another new pod has pulled the same image.
 fn has_no_image(pods: &[PodFacts], container: &ContainerFacts) -> bool {
-    container.message.as_deref().is_some_and(says_there_is_no_image) && !was_pulled(pods, container)
-}
-
-/// Whether a pull error says that the image does not exist or is forbidden, and not that the pull
-/// failed temporarily. A plain 401 does not count, because token services return it intermittently.
-fn says_there_is_no_image(message: &str) -> bool {
+    let Some(message) = &container.message else { return false };
     let message = message.to_ascii_lowercase();
-    [
-        "not found",
-        "manifest unknown",
-        "name unknown",
-        "denied",
-        "403 forbidden",
-        "no match for platform",
-        "no matching manifest",
-        "does not match the specified platform",
-    ]
-    .iter()
-    .any(|words| message.contains(words))
+    NO_IMAGE_PHRASES.iter().any(|phrase| message.contains(phrase)) && !was_pulled(pods, container)
 }
 
 fn was_pulled(pods: &[PodFacts], container: &ContainerFacts) -> bool {
@@ -146,20 +146,23 @@ pub(super) fn trouble(facts: &Facts) -> Option<Trouble> {
     }
 
     let pods = facts.pods.as_deref()?;
-    new(pods).find_map(|pod| {
-        if let Some(message) = &pod.unschedulable {
-            let message = format!("pod {}: {}", pod.name, limits::clip(message, MAX_MESSAGE));
-            return Some(Trouble { kind: TroubleKind::Unschedulable, message });
-        }
-        pod.containers.iter().find_map(|container| {
-            let kind = match container.problem()? {
-                Problem::Config | Problem::ImageCannotRun | Problem::Runtime => TroubleKind::Config,
-                Problem::Crash => TroubleKind::Crash,
-                Problem::ImagePull => TroubleKind::ImagePull,
-                Problem::InvalidImageName => return None,
-            };
-            Some(Trouble { kind, message: describe(pod, container)? })
-        })
+    new(pods).find_map(pod_trouble)
+}
+
+fn pod_trouble(pod: &PodFacts) -> Option<Trouble> {
+    if let Some(message) = &pod.unschedulable {
+        let message = format!("pod {}: {}", pod.name, limits::clip(message, MAX_MESSAGE));
+        return Some(Trouble { kind: TroubleKind::Unschedulable, message });
+    }
+
+    pod.containers.iter().find_map(|container| {
+        let kind = match container.problem()? {
+            Problem::Config | Problem::ImageCannotRun | Problem::Runtime => TroubleKind::Config,
+            Problem::Crash => TroubleKind::Crash,
+            Problem::ImagePull => TroubleKind::ImagePull,
+            Problem::InvalidImageName => return None,
+        };
+        Some(Trouble { kind, message: describe(pod, container)? })
     })
 }
 
@@ -177,8 +180,8 @@ fn creation_trouble(failure: &ReplicaFailure) -> Option<Trouble> {
 }
 
 /// Whether a container that is being restarted is down right now.
-pub(super) fn is_down(pods: &[PodFacts]) -> bool {
-    containers(pods)
+pub(super) fn has_crashed_container(pods: &[PodFacts]) -> bool {
+    new_containers(pods)
         .any(|(_, container)| container.problem() == Some(Problem::Crash) && !container.running)
 }
 
@@ -191,30 +194,32 @@ pub(super) struct Unready {
 
 /// Explains why new pods are not ready, preferring a pod in which the release has started.
 pub(super) fn unready(pods: &[PodFacts], terms: &Terms) -> Option<Unready> {
-    let has_started = |pod: &PodFacts| {
-        let mut ran = pod.containers.iter().filter(|container| container.has_run());
-        ran.clone().any(|container| terms.followed.contains(&container.name))
-            && ran.any(|container| !container.has_completed())
-    };
-
     let mut unready = new(pods).filter(|pod| !pod.ready);
-    match unready.clone().find(|pod| has_started(pod)) {
-        Some(pod) => Some(Unready { cause: not_ready(pod), never_started: false }),
-        None => unready.next().map(|pod| Unready { cause: not_started(pod), never_started: true }),
+    if let Some(pod) = unready.clone().find(|pod| has_release_started(pod, terms)) {
+        return Some(Unready { cause: why_not_ready(pod), never_started: false });
     }
+
+    let pod = unready.next()?;
+    Some(Unready { cause: why_not_started(pod), never_started: true })
 }
 
-fn not_ready(pod: &PodFacts) -> String {
-    let Some(container) =
-        pod.containers.iter().find(|container| container.running && !container.ready)
-    else {
-        return format!("pod {} is not ready", pod.name);
-    };
+/// Whether a followed container has run in this pod. It does not count if the only containers that
+/// have run are init containers, and they have all succeeded.
+fn has_release_started(pod: &PodFacts, terms: &Terms) -> bool {
+    let mut started = pod.containers.iter().filter(|container| container.has_run());
+    started.clone().any(|container| terms.followed.contains(&container.name))
+        && started.any(|container| !container.has_completed())
+}
+
+fn why_not_ready(pod: &PodFacts) -> String {
+    let unready = pod.containers.iter().find(|container| container.running && !container.ready);
+    let Some(container) = unready else { return format!("pod {} is not ready", pod.name) };
+
     let text = format!("pod {} {} is running but not ready", pod.name, container.name);
-    if container.restarts > 0 { join(&text, &container.restart_details()) } else { text }
+    if container.restarts > 0 { with_details(&text, &container.restart_details()) } else { text }
 }
 
-fn not_started(pod: &PodFacts) -> String {
+fn why_not_started(pod: &PodFacts) -> String {
     let text = format!("pod {} never started", pod.name);
     let cause = match pod.containers.iter().find(|container| container.running) {
         Some(other) => format!("it waits for {}", other.name),
@@ -227,7 +232,7 @@ fn not_started(pod: &PodFacts) -> String {
         }
         None => format!("it may be waiting for the volume {}", pod.volumes.join(" or ")),
     };
-    join(&text, &cause)
+    with_details(&text, &cause)
 }
 
 /// Finds a pod which shows that the image does not work, although the rollout succeeded earlier.
@@ -239,63 +244,74 @@ pub(super) fn evidence_against(
     succeeded: Timestamp,
     terms: &Terms,
 ) -> Option<String> {
-    let is_unready = |pod: &&PodFacts| {
-        let crashes = pod.containers.iter().any(|container| {
-            terms.followed.contains(&container.name) && is_in_crash_loop(pod, container, terms)
-        });
-        !pod.ready && pod.unschedulable.is_none() && (was_there(pod, succeeded) || crashes)
-    };
-    new(pods).find(is_unready).map(|pod| {
-        let problem = pod.containers.iter().find_map(|container| describe(pod, container));
-        problem.unwrap_or_else(|| not_ready(pod))
+    let pod = new(pods).find(|pod| {
+        !pod.ready
+            && pod.unschedulable.is_none()
+            && (existed_before(pod, succeeded) || has_followed_crash_loop(pod, terms))
+    })?;
+
+    let problem = pod.containers.iter().find_map(|container| describe(pod, container));
+    Some(problem.unwrap_or_else(|| why_not_ready(pod)))
+}
+
+fn has_followed_crash_loop(pod: &PodFacts, terms: &Terms) -> bool {
+    pod.containers.iter().any(|container| {
+        terms.followed.contains(&container.name) && is_in_crash_loop(pod, container, terms)
     })
 }
 
 /// Whether so few pods fail that the bake may wait for them. A pod that was created after
 /// `succeeded` and is still starting counts for neither side.
 pub(super) fn only_few_fail(pods: &[PodFacts], succeeded: Timestamp, max_unavailable: i32) -> bool {
-    let started = new(pods).filter(|pod| pod.ready || was_there(pod, succeeded) || is_broken(pod));
+    let started =
+        new(pods).filter(|pod| pod.ready || existed_before(pod, succeeded) || is_broken(pod));
     Sample::of(started, |pod| pod.is_failing(succeeded)).is_small_minority(max_unavailable)
 }
 
 /// Whether the pod existed before the rollout succeeded. Both times are whole seconds, so a pod
 /// created in the same second may be a replacement, and does not count.
-fn was_there(pod: &PodFacts, succeeded: Timestamp) -> bool {
+fn existed_before(pod: &PodFacts, succeeded: Timestamp) -> bool {
     pod.created < succeeded
 }
 
 /// The pods that run the release from an earlier template, because somebody has changed a setting.
-fn before_change(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> {
+fn with_earlier_settings(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> {
     let images = new(pods).find_map(|pod| pod.images);
     pods.iter().filter(move |pod| !pod.is_new && images.is_some() && pod.images == images)
 }
 
 /// Whether somebody has changed the pod template, but not its images.
 pub(crate) fn has_other_template(pods: &[PodFacts]) -> bool {
-    before_change(pods).next().is_some()
+    with_earlier_settings(pods).next().is_some()
 }
 
-/// Whether the release's pods from before that change still serve.
+/// Whether the release's pods from before a change of the pod template still serve.
 pub(crate) fn own_pods_serve(pods: &[PodFacts]) -> bool {
-    let mut staying = before_change(pods).filter(|pod| !pod.deleting && !pod.disrupted).peekable();
+    let mut staying =
+        with_earlier_settings(pods).filter(|pod| !pod.deleting && !pod.disrupted).peekable();
     staying.peek().is_some()
         && staying.all(|pod| {
-            pod.ready && pod.containers.iter().all(|container| container.restarts < CRASHES)
+            pod.ready
+                && pod.containers.iter().all(|container| container.restarts < CRASH_LOOP_RESTARTS)
         })
 }
 
 /// Whether a pod of an earlier version is still shutting down.
 pub(crate) fn old_pods_remain(pods: &[PodFacts]) -> bool {
-    let is_ending = |pod: &&PodFacts| {
-        let has_ended = pod.disrupted && !pod.ready;
-        !pod.is_new && pod.deleting && !has_ended
-    };
-    pods.iter().filter(is_ending).count() > before_change(pods).filter(is_ending).count()
+    let ending = pods.iter().filter(|pod| is_old_and_ending(pod)).count();
+    let ending_of_this_version =
+        with_earlier_settings(pods).filter(|pod| is_old_and_ending(pod)).count();
+    ending > ending_of_this_version
+}
+
+fn is_old_and_ending(pod: &PodFacts) -> bool {
+    let has_ended = pod.disrupted && !pod.ready;
+    !pod.is_new && pod.deleting && !has_ended
 }
 
 /// The latest start time among the pods that were created after `succeeded`.
 pub(super) fn last_replacement(pods: &[PodFacts], succeeded: Timestamp) -> Option<Timestamp> {
-    new(pods).filter(|pod| !was_there(pod, succeeded)).filter_map(|pod| pod.started).max()
+    new(pods).filter(|pod| !existed_before(pod, succeeded)).filter_map(|pod| pod.started).max()
 }
 
 /// Finds a Ready pod that has restarted too often, most recently after `succeeded`. Without a
@@ -305,33 +321,38 @@ pub(super) fn keeps_restarting(
     succeeded: Timestamp,
     terms: &Terms,
 ) -> Option<String> {
-    let fails = |(pod, container): &(&PodFacts, &ContainerFacts)| {
+    let restarting = new_containers(pods).filter(|(pod, container)| {
         let stopped = container.exit.as_ref().and_then(|exit| exit.finished).or(container.started);
         pod.ready
             && pod.created >= terms.applied
-            && container.restarts >= CRASHES
+            && container.restarts >= CRASH_LOOP_RESTARTS
             && stopped > Some(succeeded)
-            && (terms.followed.contains(&container.name) || was_there(pod, succeeded))
-    };
-    let failing = containers(pods).filter(fails);
-    let (pod, container) = failing.min_by_key(|(_, container)| container.exit.is_none())?;
-    Some(restarts(pod, container))
+            && (terms.followed.contains(&container.name) || existed_before(pod, succeeded))
+    });
+
+    // Prefer a container whose message can name an exit code.
+    let (pod, container) = restarting.min_by_key(|(_, container)| container.exit.is_none())?;
+    Some(describe_restarts(pod, container))
 }
 
-/// The latest restart of a container up to `until`, and a description of it.
-pub(super) fn last_restart(pods: &[PodFacts], until: Timestamp) -> Option<(Timestamp, String)> {
-    let restarted = containers(pods).filter(|(_, container)| container.restarts > 0);
-    let (time, pod, container) = restarted
-        .filter_map(|(pod, container)| {
-            Some((container.started.filter(|time| *time <= until)?, pod, container))
-        })
-        .max_by_key(|(time, ..)| *time)?;
-    Some((time, restarts(pod, container)))
+/// A restart of a container.
+pub(super) struct Restart {
+    pub(super) time: Timestamp,
+    pub(super) description: String,
 }
 
-fn restarts(pod: &PodFacts, container: &ContainerFacts) -> String {
+/// The latest restart of a container up to `until`.
+pub(super) fn last_restart(pods: &[PodFacts], until: Timestamp) -> Option<Restart> {
+    let restarted = new_containers(pods).filter(|(_, container)| {
+        container.restarts > 0 && container.started.is_some_and(|started| started <= until)
+    });
+    let (pod, container) = restarted.max_by_key(|(_, container)| container.started)?;
+    Some(Restart { time: container.started?, description: describe_restarts(pod, container) })
+}
+
+fn describe_restarts(pod: &PodFacts, container: &ContainerFacts) -> String {
     let text = format!("pod {} {} keeps restarting", pod.name, container.name);
-    join(&text, &container.restart_details())
+    with_details(&text, &container.restart_details())
 }
 
 /// The pods of the current template that count as evidence. Evicted pods do not, although they
@@ -349,16 +370,20 @@ pub(crate) fn old(pods: &[PodFacts], started: Timestamp) -> impl Iterator<Item =
     })
 }
 
-pub(super) fn containers(pods: &[PodFacts]) -> impl Iterator<Item = (&PodFacts, &ContainerFacts)> {
+/// The containers of the pods that [`new`] returns, each with its pod.
+pub(super) fn new_containers(
+    pods: &[PodFacts],
+) -> impl Iterator<Item = (&PodFacts, &ContainerFacts)> {
     new(pods).flat_map(|pod| pod.containers.iter().map(move |container| (pod, container)))
 }
 
+/// Describes a container's problem, if it has one.
 pub(super) fn describe(pod: &PodFacts, container: &ContainerFacts) -> Option<String> {
-    let (word, details) = container.summary()?;
-    Some(join(&format!("pod {} {} {word}", pod.name, container.name), &details))
+    let (status, details) = container.summary()?;
+    Some(with_details(&format!("pod {} {} {status}", pod.name, container.name), &details))
 }
 
-fn join(text: &str, details: &str) -> String {
+fn with_details(text: &str, details: &str) -> String {
     if details.is_empty() {
         return text.to_owned();
     }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{ContainerFacts, PodFacts, health::RESTARTS, pods::CRASHES};
+use super::{ContainerFacts, PodFacts, health::RESTARTS, pods::CRASH_LOOP_RESTARTS};
 
 /// How the pods of one version did at one moment. It is part of a stored format.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,15 +52,17 @@ impl Sample {
 
     /// Whether there are pods and none fails. Among four or more, one may fail.
     pub(crate) fn serves(&self) -> bool {
-        self.pods > 0 && (self.failed == 0 || (self.failed == 1 && self.is_small_minority(0)))
+        let only_one_of_many_fails = self.failed == 1 && self.is_small_minority(0);
+        self.pods > 0 && (self.failed == 0 || only_one_of_many_fails)
     }
 
     /// Whether most pods fail, or as large a share as of the release's.
     pub(crate) fn is_as_bad_as(&self, release: &Self) -> bool {
+        let most_fail = self.failed.saturating_mul(2) > self.pods;
+        let both_fail = self.failed > 0 && release.failed > 0;
         let has_as_large_a_share =
             self.failed.saturating_mul(release.pods) >= release.failed.saturating_mul(self.pods);
-        self.failed.saturating_mul(2) > self.pods
-            || (self.failed > 0 && release.failed > 0 && has_as_large_a_share)
+        most_fail || (both_fail && has_as_large_a_share)
     }
 }
 
@@ -77,22 +79,26 @@ impl fmt::Display for Sample {
 
 /// A container that is down often makes the others unready, so those count only if none is down.
 fn failing_containers(pod: &PodFacts) -> Vec<&ContainerFacts> {
-    let is_down = |container: &&ContainerFacts| {
-        container.problem().is_some() || (container.running && container.restarts >= CRASHES)
-    };
-    let down: Vec<_> = pod.containers.iter().filter(is_down).collect();
+    let down: Vec<_> = pod.containers.iter().filter(|container| is_down(container)).collect();
     if !down.is_empty() {
         return down;
     }
     pod.containers.iter().filter(|container| container.running && !container.ready).collect()
 }
 
+fn is_down(container: &ContainerFacts) -> bool {
+    let keeps_restarting = container.running && container.restarts >= CRASH_LOOP_RESTARTS;
+    container.problem().is_some() || keeps_restarting
+}
+
 impl PodFacts {
     /// Whether it is unready or has restarted after `since`. Without a readiness probe, a pod is
     /// Ready between its crashes.
     pub(crate) fn is_failing(&self, since: Timestamp) -> bool {
-        let has_restarted =
-            |container: &ContainerFacts| container.restarts > 0 && container.started > Some(since);
-        !self.ready || self.containers.iter().any(has_restarted)
+        let has_restarted = self
+            .containers
+            .iter()
+            .any(|container| container.restarts > 0 && container.started > Some(since));
+        !self.ready || has_restarted
     }
 }

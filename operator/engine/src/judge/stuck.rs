@@ -23,6 +23,8 @@ pub fn stuck_pods<'f>(facts: &'f Facts, terms: &Terms, now: Timestamp) -> Vec<&'
     let mut stuck: Vec<_> = unready_old_pods(facts, terms, now)
         .filter(|pod| terms.is_rollback || (!has_begun && pods::is_broken(pod)))
         .collect();
+
+    // The names differ only in their ordinals, so a longer name has a higher one.
     stuck.sort_by_key(|pod| Reverse((pod.name.len(), &pod.name)));
     stuck
 }
@@ -36,7 +38,7 @@ pub(super) fn is_blocked(facts: &Facts, terms: &Terms, now: Timestamp) -> bool {
 /// The time by which a `Parallel` StatefulSet should have replaced its unready old pods during a
 /// rollback. After that they count as stuck. Returns `None` while a pod is being deleted or a new
 /// pod is not ready.
-pub(super) fn parallel_from(facts: &Facts, terms: &Terms) -> Option<Timestamp> {
+pub(super) fn parallel_stuck_time(facts: &Facts, terms: &Terms) -> Option<Timestamp> {
     let observed = facts.pods.as_deref()?;
     let is_parallel = matches!(&facts.kind, KindFacts::StatefulSet(set) if !set.is_ordered);
     let is_busy = observed.iter().any(|pod| pod.deleting || (pod.is_new && !pod.ready));
@@ -56,12 +58,11 @@ pub(super) fn unready_old_pods<'f>(
     now: Timestamp,
 ) -> impl Iterator<Item = &'f PodFacts> + use<'f> {
     let is_ordered = matches!(&facts.kind, KindFacts::StatefulSet(set) if set.is_ordered);
+    let is_overdue = parallel_stuck_time(facts, terms).is_some_and(|time| now >= time);
     // Until the controller has seen the new template, it would recreate a deleted pod from the old
     // template.
-    let waits = (is_ordered || parallel_from(facts, terms).is_some_and(|from| now >= from))
-        && facts.is_observed()
-        && !facts.paused;
-    let observed = facts.pods.iter().flatten();
-    observed
-        .filter(move |pod| waits && !pod.is_new && !pod.ready && !pod.deleting && !pod.disrupted)
+    let is_waiting = (is_ordered || is_overdue) && facts.is_observed() && !facts.paused;
+
+    let observed = if is_waiting { facts.pods.as_deref().unwrap_or_default() } else { &[] };
+    observed.iter().filter(|pod| !pod.is_new && !pod.ready && !pod.deleting && !pod.disrupted)
 }

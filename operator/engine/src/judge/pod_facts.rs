@@ -35,9 +35,8 @@ impl PodFacts {
             created: metadata.creation_timestamp.as_ref().map_or(Timestamp::MIN, |time| time.0),
             started: status.and_then(|status| status.start_time.as_ref()).map(|time| time.0),
             ready: has_status(conditions, "Ready", "True"),
-            ready_changed: find(conditions, "Ready")
-                .and_then(|ready| Some(ready.last_transition_time.as_ref()?.0)),
-            images: pod.spec.as_ref().and_then(images),
+            ready_changed: ready_changed(conditions),
+            images: pod.spec.as_ref().and_then(images_hash),
             deleting: metadata.deletion_timestamp.is_some(),
             grace_ends: metadata.deletion_timestamp.as_ref().map(|time| time.0),
             disrupted: has_status(conditions, "DisruptionTarget", "True")
@@ -56,11 +55,13 @@ impl PodFacts {
         if self.uid != earlier.uid {
             return;
         }
-        for container in self.containers.iter_mut().filter(|container| container.restarts > 0) {
+
+        for container in &mut self.containers {
+            if container.restarts <= 0 || container.exit.is_some() {
+                continue;
+            }
             let before = earlier.containers.iter().find(|before| before.name == container.name);
-            if container.exit.is_none()
-                && let Some(exit) = before.and_then(|before| before.exit.as_ref())
-            {
+            if let Some(exit) = before.and_then(|before| before.exit.as_ref()) {
                 // The earlier exit's time is not the time of the latest restart.
                 container.exit = Some(Exit { finished: None, ..exit.clone() });
             }
@@ -72,40 +73,51 @@ impl PodFacts {
 fn containers(pod: &Pod) -> Vec<ContainerFacts> {
     let Some(status) = &pod.status else { return Vec::new() };
     let spec = pod.spec.as_ref();
-    let init =
-        status.init_container_statuses.iter().flatten().map(|status| container(true, status, spec));
-    let regular =
-        status.container_statuses.iter().flatten().map(|status| container(false, status, spec));
+
+    let init = status.init_container_statuses.iter().flatten().map(|status| {
+        container_facts(ContainerName { is_init: true, name: status.name.clone() }, status, spec)
+    });
+    let regular = status.container_statuses.iter().flatten().map(|status| {
+        container_facts(ContainerName { is_init: false, name: status.name.clone() }, status, spec)
+    });
     init.chain(regular).collect()
 }
 
-fn find<'c>(conditions: &'c [PodCondition], kind: &str) -> Option<&'c PodCondition> {
+fn find_condition<'c>(conditions: &'c [PodCondition], kind: &str) -> Option<&'c PodCondition> {
     conditions.iter().find(|condition| condition.type_ == kind)
 }
 
 fn has_status(conditions: &[PodCondition], kind: &str, status: &str) -> bool {
-    find(conditions, kind).is_some_and(|condition| condition.status == status)
+    find_condition(conditions, kind).is_some_and(|condition| condition.status == status)
+}
+
+fn ready_changed(conditions: &[PodCondition]) -> Option<Timestamp> {
+    let ready = find_condition(conditions, "Ready")?;
+    ready.last_transition_time.as_ref().map(|time| time.0)
 }
 
 /// Whether the pod's node has stopped reporting. Kubernetes then sets `Ready` to False without a
 /// reason and leaves the rest of the status unchanged. A kubelet would give a reason.
 fn is_node_unreachable(conditions: &[PodCondition]) -> bool {
-    let Some(ready) = find(conditions, "Ready") else { return false };
+    let Some(ready) = find_condition(conditions, "Ready") else { return false };
     let has_reason = ready.reason.as_deref().is_some_and(|reason| !reason.is_empty());
     has_status(conditions, "ContainersReady", "True") && ready.status == "False" && !has_reason
 }
 
+/// Why the scheduler cannot place the pod.
 fn unschedulable(conditions: &[PodCondition]) -> Option<String> {
-    let scheduled =
-        find(conditions, "PodScheduled").filter(|scheduled| scheduled.status == "False")?;
+    let scheduled = find_condition(conditions, "PodScheduled")?;
     let reason = scheduled.reason.as_deref()?;
-    matches!(reason, "Unschedulable" | "SchedulingGated").then(|| {
-        let message = scheduled.message.as_deref().and_then(|text| one_line(text, MAX_MESSAGE));
-        message.unwrap_or_else(|| reason.to_owned())
-    })
+    if scheduled.status != "False" || !matches!(reason, "Unschedulable" | "SchedulingGated") {
+        return None;
+    }
+
+    let message = optional_line(scheduled.message.as_ref(), MAX_MESSAGE);
+    Some(message.unwrap_or_else(|| reason.to_owned()))
 }
 
-fn images(spec: &PodSpec) -> Option<u64> {
+/// Returns `None` if the spec names no image.
+fn images_hash(spec: &PodSpec) -> Option<u64> {
     let containers = spec.init_containers.iter().flatten().chain(&spec.containers);
     let mut images = containers.filter_map(|container| container.image.as_deref()).peekable();
     images.peek()?;
@@ -141,7 +153,11 @@ fn describe_volume(volume: &Volume) -> Option<String> {
     if is_local || is_optional || is_token { None } else { Some(name.clone()) }
 }
 
-fn container(is_init: bool, status: &ContainerStatus, spec: Option<&PodSpec>) -> ContainerFacts {
+fn container_facts(
+    name: ContainerName,
+    status: &ContainerStatus,
+    spec: Option<&PodSpec>,
+) -> ContainerFacts {
     let state = status.state.as_ref();
     let waiting = state.and_then(|state| state.waiting.as_ref());
     let running = state.and_then(|state| state.running.as_ref());
@@ -150,32 +166,38 @@ fn container(is_init: bool, status: &ContainerStatus, spec: Option<&PodSpec>) ->
         .filter_map(|state| state?.terminated.as_ref())
         // The kubelet invents this exit for a container that it cannot find, or never started.
         .find(|exit| exit.reason.as_deref() != Some("ContainerStatusUnknown"));
-    let mut declared = spec
-        .into_iter()
-        .flat_map(|spec| spec.init_containers.iter().flatten().chain(&spec.containers));
 
     ContainerFacts {
-        name: ContainerName { is_init, name: status.name.clone() },
+        name,
         waiting: waiting
             .map(|waiting| optional_line(waiting.reason.as_ref(), MAX_REASON).unwrap_or_default()),
         message: waiting.and_then(|waiting| optional_line(waiting.message.as_ref(), MAX_MESSAGE)),
         restarts: status.restart_count,
         pulled: !status.image_id.is_empty() || running.is_some() || exit.is_some(),
-        // An image ID without a repository is the digest of the image's configuration, which cannot
-        // be pulled as an image.
-        digest: (status.image_id.rsplit_once('@'))
-            .and_then(|(_, digest)| is_digest(digest).then(|| digest.to_owned())),
+        digest: pulled_digest(&status.image_id),
         ready: status.ready,
         running: running.is_some(),
         started: running.and_then(|running| running.started_at.as_ref()).map(|time| time.0),
-        exit: exit.map(exit_of),
-        has_liveness_probe: declared.find(|declared| declared.name == status.name).is_some_and(
-            |declared| declared.liveness_probe.is_some() || declared.startup_probe.is_some(),
-        ),
+        exit: exit.map(exit_facts),
+        has_liveness_probe: spec.is_some_and(|spec| has_liveness_probe(spec, &status.name)),
     }
 }
 
-fn exit_of(exit: &ContainerStateTerminated) -> Exit {
+/// An image ID without a repository is the digest of the image's configuration, which cannot be
+/// pulled as an image.
+fn pulled_digest(image_id: &str) -> Option<String> {
+    let (_, digest) = image_id.rsplit_once('@')?;
+    if is_digest(digest) { Some(digest.to_owned()) } else { None }
+}
+
+/// A startup probe counts too, because it also stops a container that fails it.
+fn has_liveness_probe(spec: &PodSpec, name: &str) -> bool {
+    let mut containers = spec.init_containers.iter().flatten().chain(&spec.containers);
+    let Some(container) = containers.find(|container| container.name == name) else { return false };
+    container.liveness_probe.is_some() || container.startup_probe.is_some()
+}
+
+fn exit_facts(exit: &ContainerStateTerminated) -> Exit {
     Exit {
         code: exit.exit_code,
         reason: optional_line(exit.reason.as_ref(), MAX_REASON),
@@ -218,12 +240,7 @@ mod tests {
     #[test]
     fn an_empty_pod_has_default_facts() {
         let pod = PodFacts::of(&Pod::default(), false);
-        assert_eq!((pod.name.as_str(), pod.is_new, pod.created), ("", false, Timestamp::MIN));
-        assert_eq!(
-            (pod.started, pod.ready, pod.deleting, pod.disrupted),
-            (None, false, false, false)
-        );
-        assert_eq!((pod.unschedulable, pod.containers), (None, Vec::new()));
+        assert_eq!(pod, PodFacts { created: Timestamp::MIN, ..PodFacts::default() });
     }
 
     #[test]

@@ -1,0 +1,279 @@
+//! The criteria for the success and the failure of a rollout, and their deadlines.
+//!
+//! A rollout has two phases. First all pods must be replaced and become available, with no longer
+//! than the deadline between two signs of progress. Then they must stay available for the bake.
+
+mod bake;
+
+use belay_api::{
+    Duration,
+    reasons::{ContainersStartedReason, HealthyReason},
+    release::Progress,
+};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::{
+    Facts, Failure, Judgement, KindFacts, PodFacts, RolloutState, Terms, Trouble, TroubleKind,
+    pods::{self, EarlyFailure, Unready},
+    stuck,
+};
+use crate::time;
+
+/// The timestamps of Kubernetes conditions are whole seconds.
+const RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
+
+/// Judges the rollout of Belay's image at `now`. `progress` comes from the previous judgement of
+/// this activation, and is empty for a new activation.
+pub fn judge(facts: &Facts, terms: &Terms, progress: &Progress, now: Timestamp) -> Judgement {
+    if facts.kind == KindFacts::CronJob {
+        return Judgement {
+            state: RolloutState::Healthy,
+            progress: Progress::default(),
+            wake: None,
+        };
+    }
+    if facts.paused {
+        return paused(progress);
+    }
+
+    let judge = Judge { facts, terms, now };
+    if facts.wanted == 0 {
+        return judge.scaled_to_zero(progress);
+    }
+    match progress.succeeded_time.clone() {
+        Some(Time(succeeded)) => judge.after_success(progress, succeeded),
+        None => judge.before_success(progress),
+    }
+}
+
+struct Judge<'a> {
+    facts: &'a Facts,
+    terms: &'a Terms,
+    now: Timestamp,
+}
+
+impl Judge<'_> {
+    /// The pods, or none if they are unknown.
+    fn known_pods(&self) -> &[PodFacts] {
+        self.facts.pods.as_deref().unwrap_or_default()
+    }
+
+    /// Whether the replica counts in the status describe Belay's image.
+    ///
+    /// This compares with the current generation, which is never below that of Belay's apply. If
+    /// somebody else changes the workload, the evidence is only missing for a moment.
+    fn is_current(&self) -> bool {
+        self.facts.is_observed() && self.facts.images_are_stored
+    }
+
+    /// How many new pods must be available: the replicas at the start, or fewer if the workload was
+    /// scaled in since. A scale-out must not delay the verdict.
+    fn needed_pods(&self, progress: &Progress) -> i32 {
+        let at_start = progress.wanted.unwrap_or(self.facts.wanted);
+        self.facts.wanted.min(at_start).max(1)
+    }
+
+    /// Whether fewer pods are available than the workload's strategy promises.
+    fn is_degraded(&self, progress: &Progress) -> bool {
+        let promised = self.needed_pods(progress).saturating_sub(self.facts.max_unavailable);
+        self.facts.available < promised.max(1)
+    }
+
+    fn is_success(&self, progress: &Progress) -> bool {
+        let facts = self.facts;
+        let needed = self.needed_pods(progress);
+        // `availableReplicas` includes old pods, so it means something only once all pods are new.
+        self.is_current()
+            && facts.wanted > 0
+            && facts.replicas == facts.updated
+            && facts.updated >= needed
+            && facts.available >= needed
+    }
+
+    /// Without replicas there is no evidence and no deadline runs, but the time already baked is
+    /// kept. Any remaining pods are only waiting to terminate.
+    fn scaled_to_zero(&self, progress: &Progress) -> Judgement {
+        let baked = self.baked_time(progress);
+        let bake_total = if baked.as_secs() > 0 { Some(baked) } else { None };
+        let progress = Progress { bake_total, ..Progress::default() };
+        Judgement { state: RolloutState::ScaledToZero, progress, wake: None }
+    }
+
+    fn before_success(&self, progress: &Progress) -> Judgement {
+        let mut progress = progress.clone();
+        progress.wanted.get_or_insert(self.facts.wanted);
+        if self.is_success(&progress) {
+            progress.succeeded_time = Some(Time(self.now));
+            self.start_bake(&mut progress);
+            self.record_progress(&mut progress);
+            return self.judge_bake(progress, self.now);
+        }
+
+        self.record_progress(&mut progress);
+        if stuck::is_blocked(self.facts, self.terms, self.now) {
+            // The deadline starts over once the pods are gone.
+            progress.last_progress_time = None;
+            let state = RolloutState::Rolling { trouble: None, deadline: None };
+            return Judgement { state, progress, wake: None };
+        }
+
+        let deadline = self.update_deadline(&mut progress);
+        self.judge_rolling(progress, deadline)
+    }
+
+    /// Stores the time from which the deadline counts, and returns the deadline.
+    fn update_deadline(&self, progress: &mut Progress) -> Timestamp {
+        let Time(since) = progress.last_progress_time.get_or_insert(Time(self.now));
+        // The deadline counts from the end of the old pods' grace period. Store that time, because
+        // an old pod disappears a moment before the status shows its successor.
+        if let Some(end) = self.old_pods_end() {
+            *since = end.max(*since);
+        }
+        time::plus(time::after(*since, self.terms.deadline), self.facts.min_ready())
+    }
+
+    /// Decides whether a rollout whose new pods are not all available may go on.
+    fn judge_rolling(&self, progress: Progress, deadline: Timestamp) -> Judgement {
+        let is_late = self.now >= deadline || self.kubernetes_gave_up();
+        let mut wake = match stuck::parallel_stuck_time(self.facts, self.terms) {
+            Some(stuck_time) if stuck_time > self.now => stuck_time.min(deadline),
+            _ => deadline,
+        };
+
+        let is_degraded = self.is_degraded(&progress);
+        if let Some(early) = self.early_failure(is_degraded) {
+            // Most problems may clear up before the deadline: registries replicate, Secrets arrive
+            // and migrations end. An invalid image name never does.
+            let is_urgent = is_degraded
+                || self.terms.fail_fast
+                || early.failure.reason == HealthyReason::InvalidImageName;
+            let fails_at = if is_urgent { early.due } else { deadline };
+            if is_late || self.now >= fails_at {
+                return failed(progress, early.failure);
+            }
+            wake = wake.min(fails_at);
+        }
+
+        let trouble = pods::trouble(self.facts);
+        if is_late {
+            let failure = self.deadline_failure(trouble, &progress);
+            return failed(progress, failure);
+        }
+
+        let state = RolloutState::Rolling { trouble, deadline: Some(deadline) };
+        Judgement { state, progress, wake: Some(wake) }
+    }
+
+    fn early_failure(&self, is_degraded: bool) -> Option<EarlyFailure> {
+        if !self.is_current() {
+            return None;
+        }
+        pods::early_failure(self.known_pods(), self.terms, is_degraded)
+    }
+
+    /// When the last grace period of a StatefulSet's old pods ends. A new pod reuses the name of
+    /// the old one, so it cannot be created until that is gone.
+    fn old_pods_end(&self) -> Option<Timestamp> {
+        let KindFacts::StatefulSet(_) = self.facts.kind else { return None };
+        let old = self.facts.pods.iter().flatten().filter(|pod| !pod.is_new);
+        old.filter_map(|pod| pod.grace_ends).max()
+    }
+
+    /// Whether `progressDeadlineSeconds` has passed for *this* rollout. The condition of an earlier
+    /// rollout remains until the controller sees progress, so it counts only if it was set at least
+    /// one deadline after Belay's apply. It is ignored if Belay's own deadline is longer.
+    fn kubernetes_gave_up(&self) -> bool {
+        let Some(condition) = &self.facts.progressing else { return false };
+        let Some(last_update) = condition.last_update else { return false };
+        let Some(Ok(seconds)) = self.facts.progress_deadline.map(u64::try_from) else {
+            return false;
+        };
+
+        let progress_deadline = Duration::from_secs(seconds);
+        let earliest = time::plus(time::after(self.terms.applied, progress_deadline), -RESOLUTION);
+        self.is_current()
+            && condition.reason == "ProgressDeadlineExceeded"
+            && last_update >= earliest
+            && self.terms.deadline <= progress_deadline
+    }
+
+    /// The failure of a rollout that has reached its deadline.
+    fn deadline_failure(&self, trouble: Option<Trouble>, progress: &Progress) -> Failure {
+        // A container that is running again after one or two restarts only counts as not ready.
+        if let Some(trouble) = trouble
+            && (trouble.kind != TroubleKind::Crash
+                || pods::has_crashed_container(self.known_pods()))
+        {
+            return Failure::new(trouble.kind.healthy_reason(), trouble.message);
+        }
+
+        let Unready { cause, never_started } = self.why_unready(progress);
+        Failure {
+            reason: HealthyReason::DeadlineExceeded,
+            message: format!("no progress for {}: {cause}", self.terms.deadline),
+            not_started: never_started.then_some(ContainersStartedReason::EnvironmentNotReady),
+        }
+    }
+
+    fn why_unready(&self, progress: &Progress) -> Unready {
+        if let Some(unready) = pods::unready(self.known_pods(), self.terms) {
+            return unready;
+        }
+
+        let never_started = progress.updated.unwrap_or_default() == 0;
+        let unready_old_pod = stuck::unready_old_pods(self.facts, self.terms, self.now).next();
+        let cause = if let Some(pod) = unready_old_pod {
+            format!("the StatefulSet waits for its old pod {} to be ready", pod.name)
+        } else if never_started {
+            "no new pod was created; old pods may still be ending".to_owned()
+        } else {
+            let Facts { updated, wanted, available, .. } = self.facts;
+            format!("{updated} of {wanted} pods are new, {available} available in all")
+        };
+        Unready { cause, never_started }
+    }
+
+    /// Records progress: more new pods, more available new pods, or fewer old pods. The counts of
+    /// another generation are ignored.
+    fn record_progress(&self, progress: &mut Progress) {
+        if !self.is_current() {
+            return;
+        }
+
+        let facts = self.facts;
+        let old = facts.replicas.saturating_sub(facts.updated).max(0);
+        // At least this many of the available pods are new.
+        let available = facts.available.saturating_sub(old).max(0);
+
+        // The first observation is not progress. It starts the deadline anyway.
+        let has_moved = progress.updated.is_some_and(|before| facts.updated > before)
+            || progress.available.is_some_and(|before| available > before)
+            || progress.old.is_some_and(|before| old < before);
+        if has_moved {
+            progress.last_progress_time = Some(Time(self.now));
+        }
+
+        // Keep the best counts so far, so that a pod which flaps does not count as progress.
+        progress.updated = progress.updated.max(Some(facts.updated));
+        progress.available = progress.available.max(Some(available));
+        progress.old = Some(progress.old.map_or(old, |before| before.min(old)));
+    }
+}
+
+/// A paused rollout runs no deadline and no bake. Both start over when it resumes.
+fn paused(progress: &Progress) -> Judgement {
+    let progress = Progress {
+        last_progress_time: None,
+        succeeded_time: None,
+        bake_since: None,
+        bake_total: None,
+        broken_since: None,
+        ..progress.clone()
+    };
+    Judgement { state: RolloutState::Paused, progress, wake: None }
+}
+
+fn failed(progress: Progress, failure: Failure) -> Judgement {
+    Judgement { state: RolloutState::Failed(failure), progress, wake: None }
+}
