@@ -17,6 +17,7 @@ pub mod history;
 pub mod hold;
 pub mod hold_log;
 mod intent;
+mod json;
 pub mod judge;
 pub mod message;
 pub mod migration;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::text;
+use crate::json::{list, text};
 
 /// Why a run of a template would never produce a result.
 #[derive(Debug, thiserror::Error)]
@@ -22,18 +22,34 @@ pub(super) enum UnusableTemplate {
 /// The text between the braces of a placeholder that matches no argument.
 struct UnknownPlaceholder(String);
 
-/// Builds the spec. `supplied` returns the arguments that Belay fills in.
+/// Builds the spec. `supplied` returns the value of an argument that Belay fills in.
 pub(super) fn run_spec(
     template: &Value,
     supplied: impl Fn(&str) -> Option<String>,
 ) -> Result<Value, UnusableTemplate> {
-    let list = |field: &str| template[field].as_array().map(Vec::as_slice).unwrap_or_default();
-    if !list("templates").is_empty() {
+    if !list(&template["templates"]).is_empty() {
         return Err(UnusableTemplate::Nested);
     }
 
+    let args = arguments(list(&template["args"]), supplied)?;
+    let metrics = list(&template["metrics"]);
+    validate_metrics(metrics, &args)?;
+
+    Ok(json!({
+        "args": args,
+        "metrics": metrics,
+        "dryRun": list(&template["dryRun"]),
+        "measurementRetention": list(&template["measurementRetention"]),
+    }))
+}
+
+/// Gives each declared argument its value. One that Belay supplies replaces the template's default.
+fn arguments(
+    declared: &[Value],
+    supplied: impl Fn(&str) -> Option<String>,
+) -> Result<Vec<Value>, UnusableTemplate> {
     let mut args = Vec::new();
-    for argument in list("args") {
+    for argument in declared {
         let name = text(&argument["name"]);
         // A `fieldRef` does not count, because only a Rollout can resolve one.
         let has_value =
@@ -44,13 +60,17 @@ pub(super) fn run_spec(
             None => return Err(UnusableTemplate::NoValue(name.to_owned())),
         }
     }
+    Ok(args)
+}
 
+fn validate_metrics(metrics: &[Value], args: &[Value]) -> Result<(), UnusableTemplate> {
     // Argo Rollouts also validates a metric's limits without reading Secrets.
     let values = args
         .iter()
         .map(|argument| (text(&argument["name"]), argument["value"].as_str().unwrap_or("secret")))
         .collect();
-    for metric in list("metrics") {
+
+    for metric in metrics {
         let name = &metric["name"];
         let resolved = resolve(metric, &values).map_err(|UnknownPlaceholder(placeholder)| {
             UnusableTemplate::UnknownArgument { metric: name.to_string(), placeholder }
@@ -59,13 +79,7 @@ pub(super) fn run_spec(
             return Err(UnusableTemplate::Endless(name.to_string()));
         }
     }
-
-    Ok(json!({
-        "args": args,
-        "metrics": list("metrics"),
-        "dryRun": list("dryRun"),
-        "measurementRetention": list("measurementRetention"),
-    }))
+    Ok(())
 }
 
 /// Replaces each `{{args.NAME}}` in every string of `value`.
@@ -84,11 +98,13 @@ fn resolve_text(text: &str, args: &BTreeMap<&str, &str>) -> Result<String, Unkno
     let mut resolved = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("{{") {
+        // Without its closing braces, a placeholder counts as empty, and so matches no argument.
         let (placeholder, after) = after.split_once("}}").unwrap_or(("", ""));
-        let Some(value) = placeholder.trim().strip_prefix("args.").and_then(|name| args.get(name))
-        else {
+        let name = placeholder.trim().strip_prefix("args.");
+        let Some(value) = name.and_then(|name| args.get(name)) else {
             return Err(UnknownPlaceholder(format!("{placeholder:.100}")));
         };
+
         resolved.push_str(before);
         resolved.push_str(value);
         rest = after;
@@ -99,10 +115,14 @@ fn resolve_text(text: &str, args: &BTreeMap<&str, &str>) -> Result<String, Unkno
 /// Without a `count`, a repeated metric ends only at `consecutiveSuccessLimit` for a good release,
 /// or at `failureLimit` for a bad one. A `failureLimit` of -1 disables that limit.
 fn is_endless(metric: &Value) -> bool {
-    let number = |field: &str| {
-        metric[field].as_i64().or_else(|| text(&metric[field]).parse().ok()).unwrap_or_default()
-    };
-    !text(&metric["interval"]).is_empty()
-        && number("count") == 0
-        && (number("consecutiveSuccessLimit") <= 0 || number("failureLimit") < 0)
+    let is_repeated = !text(&metric["interval"]).is_empty();
+    let has_count = number(&metric["count"]) != 0;
+    let has_both_limits =
+        number(&metric["consecutiveSuccessLimit"]) > 0 && number(&metric["failureLimit"]) >= 0;
+    is_repeated && !has_count && !has_both_limits
+}
+
+/// Reads a number that may be written as a string. Anything else counts as 0.
+fn number(value: &Value) -> i64 {
+    value.as_i64().or_else(|| text(value).parse().ok()).unwrap_or_default()
 }

@@ -4,11 +4,13 @@ use belay_api::limits::clip;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Answer, InvalidOptions, Journal, Request, ResolvedRollback, State, text};
-use crate::annotations::RepoSlug;
+use super::{Answer, InvalidOptions, Journal, Request, ResolvedRollback, State};
+use crate::{annotations::RepoSlug, json::text};
 
 const NO_STATUS: &str = "no workflow has reported a status; GitHub runs only the workflows that \
                          the deployed commit has";
+/// GitHub's limit on the length of a description.
+const MAX_DESCRIPTION: usize = 140;
 
 /// A deployment to create.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,7 +22,7 @@ pub struct Deployment {
 }
 
 impl Deployment {
-    pub(super) fn of(
+    pub(super) fn for_rollback(
         resolved: &ResolvedRollback<'_>,
         attempt: i32,
     ) -> Result<Self, InvalidOptions> {
@@ -31,7 +33,7 @@ impl Deployment {
         let spec = &resolved.rollback.spec;
         let status = resolved.rollback.status.clone().unwrap_or_default();
         let mut payload = spec.deployment_options.clone();
-        let own = [
+        let fields_of_belay = [
             ("target", json!(spec.to_release_ref.target)),
             ("namespace", json!(resolved.namespace)),
             ("creator", json!(spec.initiated_by.principal)),
@@ -42,14 +44,18 @@ impl Deployment {
             ("rollback_uid", json!(resolved.rollback.metadata.uid)),
             ("attempt", json!(attempt)),
         ];
-        payload.extend(own.map(|(key, value)| (key.to_owned(), value)));
+        payload.extend(fields_of_belay.map(|(key, value)| (key.to_owned(), value)));
 
-        let to = resolved.to.metadata.name.as_deref().unwrap_or_default();
+        let destination = resolved.to.metadata.name.as_deref().unwrap_or_default();
+        let description = format!("Roll back to {destination}: {}", spec.reason);
         // An old commit is behind its branch and may have failed checks. Neither should stop a
         // rollback.
         let mut body = json!({
-            "ref": revision.id, "auto_merge": false, "required_contexts": [], "payload": payload,
-            "description": clip(&format!("Roll back to {to}: {}", spec.reason), 140),
+            "ref": revision.id,
+            "auto_merge": false,
+            "required_contexts": [],
+            "payload": payload,
+            "description": clip(&description, MAX_DESCRIPTION),
         });
         if let Some(environment) = resolved.option("environment")? {
             body["environment"] = environment.into();
@@ -70,12 +76,14 @@ impl Deployment {
         let repo = &self.repo;
         let reference = text(&self.body["ref"]);
         if request.withdraw {
-            return Some(Answer::new(
-                State::Abandoned,
-                format!("{repo} has no open deployment from Belay"),
-            ));
+            let message = format!("{repo} has no open deployment from Belay");
+            return Some(Answer::new(State::Abandoned, message));
+        }
+        if request.journal.is_some() {
+            return None;
         }
 
+        // The plan must store a journal before the deployment is created.
         let journal = Journal {
             rollback: request.rollback.clone(),
             left_behind: format!(
@@ -85,28 +93,35 @@ impl Deployment {
             ..Journal::default()
         };
         let ready = Answer::new(State::Pending, format!("{repo} can be rolled back"));
-        request.journal.is_none().then_some(Answer { journal: Some(journal), ..ready })
+        Some(Answer { journal: Some(journal), ..ready })
     }
 
     /// Interprets a deployment's statuses, given newest first. A later deployment marks it
     /// `inactive`, which must not hide an earlier success.
     pub fn answer(&self, id: u64, statuses: &[Value]) -> Answer {
-        let is_final =
-            |status: &&Value| matches!(text(&status["state"]), "success" | "failure" | "error");
-        let status = statuses.iter().find(is_final).or(statuses.first()).unwrap_or(&Value::Null);
-        let word = status["state"].as_str().unwrap_or(NO_STATUS);
-        let state = match word {
+        let final_status = statuses
+            .iter()
+            .find(|status| matches!(text(&status["state"]), "success" | "failure" | "error"));
+        let status = final_status.or(statuses.first()).unwrap_or(&Value::Null);
+        let reported = status["state"].as_str().unwrap_or(NO_STATUS);
+        let state = match reported {
             "success" => State::Succeeded,
             "failure" | "error" => State::Failed,
             "inactive" => State::Superseded,
             _ => State::Pending,
         };
 
-        let message =
-            format!("deployment {id} of {}: {word} {}", self.repo, text(&status["description"]));
-        let url =
-            status["log_url"].as_str().filter(|url| url.starts_with("https://")).map(str::to_owned);
-        let finished = text(&status["created_at"]).parse().ok();
-        Answer { id: Some(id.to_string()), url, finished, ..Answer::new(state, message.trim_end()) }
+        let message = format!(
+            "deployment {id} of {}: {reported} {}",
+            self.repo,
+            text(&status["description"])
+        );
+        let log_url = status["log_url"].as_str().filter(|url| url.starts_with("https://"));
+        Answer {
+            id: Some(id.to_string()),
+            url: log_url.map(str::to_owned),
+            finished: text(&status["created_at"]).parse().ok(),
+            ..Answer::new(state, message.trim_end())
+        }
     }
 }

@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::annotations::RepoSlug;
+use crate::{annotations::RepoSlug, json::text};
 
 /// The drivers that a target may use.
 #[derive(Debug, Clone, Default)]
@@ -129,8 +129,8 @@ impl Answer {
         Self { state, message: message.into(), id: None, url: None, finished: None, journal: None }
     }
 
-    /// Classifies an HTTP error response. `attempt` describes the request for the message.
-    pub fn of_status(attempt: &str, status: u16, body: &Value) -> Self {
+    /// Classifies an HTTP error response. `operation` describes the request for the message.
+    pub fn of_status(operation: &str, status: u16, body: &Value) -> Self {
         let detail = text(&body["message"]);
         let (state, advice) = match status {
             408 | 429 | 500.. => (State::Pending, "; Belay tries again"),
@@ -138,7 +138,7 @@ impl Answer {
             403 | 404 => (State::Refused, "; check the permissions of the operator's token"),
             _ => (State::Refused, ""),
         };
-        Self::new(state, format!("{attempt}: {status} {detail:.500}{advice}"))
+        Self::new(state, format!("{operation}: {status} {detail:.500}{advice}"))
     }
 
     /// Turns an error into one that is retried.
@@ -185,8 +185,8 @@ impl ResolvedRollback<'_> {
         let rollback = self.rollback.metadata.uid.clone().unwrap_or_default();
         let attempt = status.and_then(|status| status.attempt_count).unwrap_or(1);
         let deployment = match self.rollback.spec.driver {
-            Driver::Argocd => Deployment::Argocd(argocd::Deployment::of(self)?),
-            _ => Deployment::Github(github::Deployment::of(self, attempt)?),
+            Driver::Argocd => Deployment::Argocd(argocd::Deployment::for_rollback(self)?),
+            _ => Deployment::Github(github::Deployment::for_rollback(self, attempt)?),
         };
 
         Ok(Request {
@@ -227,12 +227,4 @@ impl ResolvedRollback<'_> {
             _ => Err(InvalidOptions::UnclearRevision { option, of_type }),
         }
     }
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map(Vec::as_slice).unwrap_or_default()
 }

@@ -1,14 +1,18 @@
 //! Matches a Release's revisions to an Application's sources.
+//!
+//! An Application may have several sources, such as a chart and a repository with its values. A
+//! revision that went to the wrong one would deploy something that never ran, so Belay refuses
+//! every match that is not clear.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::driver::{list, text};
+use crate::json::{list, text};
 
-/// The new `targetRevision` of each source to change, by index.
-pub(super) type Targets = BTreeMap<usize, String>;
+/// A `targetRevision` for some of an Application's sources, by the index of the source.
+pub(super) type SourceRevisions = BTreeMap<usize, String>;
 
 /// A revision of the Release to roll back to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +26,7 @@ pub(super) struct WantedRevision {
 
 /// Why Belay cannot roll an Application back.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Unsuitable {
+pub(super) enum UnsuitableApplication {
     /// One message covers all three cases, so that a tenant learns nothing about others'
     /// Applications.
     #[error(
@@ -48,89 +52,119 @@ pub(super) enum Unsuitable {
 }
 
 /// Returns the sources of a spec, a sync or a history entry.
-pub(super) fn sources(holder: &Value) -> &[Value] {
-    match list(&holder["sources"]) {
-        [] if holder["source"].is_object() => std::slice::from_ref(&holder["source"]),
+pub(super) fn sources(parent: &Value) -> &[Value] {
+    match list(&parent["sources"]) {
+        [] if parent["source"].is_object() => std::slice::from_ref(&parent["source"]),
         several => several,
     }
 }
 
-/// Whether the sources of `holder` have these revisions.
-pub(super) fn has(holder: &Value, targets: &Targets) -> bool {
-    targets.iter().all(|(index, id)| {
-        sources(holder).get(*index).is_some_and(|source| text(&source["targetRevision"]) == id)
+/// Whether the sources of `parent` have these revisions.
+pub(super) fn has_revisions(parent: &Value, revisions: &SourceRevisions) -> bool {
+    revisions.iter().all(|(index, id)| {
+        sources(parent).get(*index).is_some_and(|source| text(&source["targetRevision"]) == id)
     })
+}
+
+/// Returns the revisions that the Application's spec has for the sources in `wanted`.
+pub(super) fn current_revisions(application: &Value, wanted: &SourceRevisions) -> SourceRevisions {
+    sources(&application["spec"])
+        .iter()
+        .enumerate()
+        .filter(|(index, _)| wanted.contains_key(index))
+        .map(|(index, source)| (index, text(&source["targetRevision"]).to_owned()))
+        .collect()
+}
+
+/// Formats revisions for a message. Argo CD treats an empty one as `HEAD`.
+pub(super) fn describe_revisions(revisions: &SourceRevisions) -> String {
+    let mut names: Vec<_> =
+        revisions.values().map(|id| if id.is_empty() { "HEAD" } else { id }).collect();
+    names.dedup();
+    names.join(" and ")
 }
 
 /// Returns the sources to change, or why the Application cannot be rolled back. `chosen` is the
 /// revision to use if it has only one source.
-pub(super) fn assign(
+pub(super) fn match_revisions(
     spec: &Value,
     revisions: &[WantedRevision],
     chosen: Option<&str>,
-) -> Result<Targets, Unsuitable> {
+) -> Result<SourceRevisions, UnsuitableApplication> {
     if !spec["sourceHydrator"].is_null() {
-        return Err(Unsuitable::Hydrator);
+        return Err(UnsuitableApplication::Hydrator);
     }
+
     let candidates = sources(spec);
     if let ([_], Some(id)) = (candidates, chosen) {
         return Ok([(0, id.to_owned())].into());
     }
 
-    let mut targets = Targets::new();
+    let mut wanted = SourceRevisions::new();
     for revision in revisions {
         let name = &revision.name;
-        // Match by name if the source is missing or ambiguous.
-        let by_name = revision.source.is_none()
-            || revisions.iter().any(|other| other.name != *name && other.source == revision.source);
-        let fits = |source: &Value| {
-            revision.source.as_ref().is_none_or(|own| is_from(source, own))
-                && (!by_name || ["name", "ref", "chart"].iter().any(|key| source[key] == *name))
-        };
-        let fitting: Vec<_> =
-            candidates.iter().enumerate().filter(|(_, source)| fits(source)).collect();
-
-        let places: BTreeSet<_> = fitting
+        let fitting: Vec<_> = candidates
             .iter()
-            .map(|(_, source)| (address(text(&source["repoURL"])), text(&source["chart"])))
+            .enumerate()
+            .filter(|(_, source)| fits(source, revision, revisions))
             .collect();
-        if places.len() > 1 {
-            return Err(Unsuitable::SeveralSources(name.clone()));
+
+        let origins: BTreeSet<_> = fitting
+            .iter()
+            .map(|(_, source)| (normalize_url(text(&source["repoURL"])), text(&source["chart"])))
+            .collect();
+        if origins.len() > 1 {
+            return Err(UnsuitableApplication::SeveralSources(name.clone()));
         }
         if fitting.is_empty() && revision.is_required {
-            return Err(Unsuitable::NoSource(name.clone()));
+            return Err(UnsuitableApplication::NoSource(name.clone()));
         }
 
         for (index, _) in fitting {
-            if targets.insert(index, revision.id.clone()).is_some_and(|other| other != revision.id)
-            {
-                return Err(Unsuitable::SharedSource(name.clone()));
+            let other = wanted.insert(index, revision.id.clone());
+            if other.is_some_and(|other| other != revision.id) {
+                return Err(UnsuitableApplication::SharedSource(name.clone()));
             }
         }
     }
 
-    if targets.is_empty() {
-        return Err(Unsuitable::NothingFits);
+    if wanted.is_empty() {
+        return Err(UnsuitableApplication::NothingFits);
     }
-    Ok(targets)
+    Ok(wanted)
 }
 
-/// Whether a source of the Application is the one that a revision names. `own` is a chart name, a
-/// repository URL, or the end of one, such as `acme/web`.
-fn is_from(source: &Value, own: &str) -> bool {
-    let url = address(text(&source["repoURL"]));
-    source["chart"] == *own
-        || url
-            .strip_suffix(&address(own))
-            .is_some_and(|rest| rest.is_empty() || rest.ends_with('/'))
+/// Whether `revision`, which is one of `revisions`, belongs to a source of the Application.
+fn fits(source: &Value, revision: &WantedRevision, revisions: &[WantedRevision]) -> bool {
+    let has_its_name = ["name", "ref", "chart"].iter().any(|key| source[key] == revision.name);
+    let Some(origin) = &revision.source else { return has_its_name };
+
+    // If two revisions come from the same repository, only their names tell them apart.
+    let is_ambiguous = revisions
+        .iter()
+        .any(|other| other.name != revision.name && other.source == revision.source);
+    is_from(source, origin) && (has_its_name || !is_ambiguous)
+}
+
+/// Whether a source of the Application is the one that a revision names. `origin` is a chart name,
+/// a repository URL, or the end of one, such as `acme/web`.
+fn is_from(source: &Value, origin: &str) -> bool {
+    if source["chart"] == *origin {
+        return true;
+    }
+
+    let url = normalize_url(text(&source["repoURL"]));
+    let start = url.strip_suffix(&normalize_url(origin));
+    start.is_some_and(|start| start.is_empty() || start.ends_with('/'))
 }
 
 /// Normalises a repository's URL. Like Argo CD's `NormalizeGitURL`, this ignores case, `.git` and
 /// the choice of SSH syntax. It also ignores a Helm repository's trailing slash.
-fn address(url: &str) -> String {
+fn normalize_url(url: &str) -> String {
     let url = url.trim().to_lowercase();
     let url = url.trim_end_matches('/');
     let url = url.strip_suffix(".git").unwrap_or(url);
+
     let is_scp = url.split_once('@').is_some_and(|(user, _)| !user.contains(['/', ':']));
     match url.strip_prefix("ssh://") {
         Some(rest) => rest.to_owned(),

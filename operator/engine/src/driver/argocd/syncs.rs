@@ -1,18 +1,21 @@
 //! Finds syncs of the Release in an Application's status, whoever started them.
+//!
+//! Automated sync often deploys a new revision before Belay asks for it. So Belay cannot wait for
+//! its own sync alone: any sync counts that deploys the Release's revisions in full.
 
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
     Baseline,
-    sources::{Targets, has, sources},
+    sources::{SourceRevisions, has_revisions, sources},
 };
-use crate::driver::{list, text};
+use crate::json::{list, text};
 
 /// The syncs of an Application since a baseline.
 pub(super) struct Syncs<'a> {
     pub(super) application: &'a Value,
-    pub(super) targets: &'a Targets,
+    pub(super) wanted: &'a SourceRevisions,
     pub(super) baseline: &'a Baseline,
     /// The `info` entry that marks this attempt's own sync.
     pub(super) mark: &'a Value,
@@ -23,41 +26,49 @@ impl<'a> Syncs<'a> {
         &self.application["status"]
     }
 
-    fn state(&self) -> &'a Value {
+    fn operation_state(&self) -> &'a Value {
         &self.status()["operationState"]
     }
 
     /// Returns the requested operation, or else the last one.
     fn operation(&self) -> &'a Value {
         let requested = &self.application["operation"];
-        if requested.is_null() { &self.state()["operation"] } else { requested }
+        if requested.is_null() { &self.operation_state()["operation"] } else { requested }
     }
 
     pub(super) fn message(&self) -> &'a str {
-        text(&self.state()["message"])
+        text(&self.operation_state()["message"])
     }
 
     pub(super) fn is_busy(&self) -> bool {
         !self.application["operation"].is_null()
-            || matches!(text(&self.state()["phase"]), "Running" | "Terminating")
+            || matches!(text(&self.operation_state()["phase"]), "Running" | "Terminating")
     }
 
     /// Whether Argo CD has yet to compare the cluster with the Release's revisions.
     pub(super) fn is_comparison_stale(&self) -> bool {
         let compared = &self.status()["sync"]["comparedTo"];
-        !compared.is_null() && !has(compared, self.targets)
+        !compared.is_null() && !has_revisions(compared, self.wanted)
     }
 
     /// Whether a sync deployed the Release. This also compares the commit, because
     /// `argocd app sync --revision` syncs another one without changing `targetRevision`.
     fn is_of_release(&self, sync: &Value) -> bool {
-        let wanted = &self.status()["sync"];
-        let differs =
-            |key| !sync[key].is_null() && !wanted[key].is_null() && sync[key] != wanted[key];
-        has(sync, self.targets)
-            && (self.is_comparison_stale() || !(differs("revision") || differs("revisions")))
+        if !has_revisions(sync, self.wanted) {
+            return false;
+        }
+        // The commits in a stale comparison are those of another revision.
+        if self.is_comparison_stale() {
+            return true;
+        }
+
+        let compared = &self.status()["sync"];
+        ["revision", "revisions"]
+            .iter()
+            .all(|key| sync[key].is_null() || compared[key].is_null() || sync[key] == compared[key])
     }
 
+    /// Whether Belay requested the last operation for this attempt.
     fn is_marked(&self) -> bool {
         list(&self.operation()["info"]).contains(self.mark)
     }
@@ -66,24 +77,24 @@ impl<'a> Syncs<'a> {
     /// Self-healing does: it lists only the drifted resources, but follows a full sync.
     fn last_deploys_release(&self) -> bool {
         let operation = self.operation();
-        let result = &self.state()["syncResult"];
+        let result = &self.operation_state()["syncResult"];
         let asked = &operation["sync"];
         let sync = if sources(result).is_empty() { asked } else { result };
         if self.is_marked() {
-            return sources(sync).is_empty() || has(sync, self.targets);
+            return sources(sync).is_empty() || has_revisions(sync, self.wanted);
         }
 
-        asked["dryRun"] != true
-            && (list(&asked["resources"]).is_empty()
-                || operation["initiatedBy"]["automated"] == true)
-            && self.is_of_release(sync)
+        let is_dry_run = asked["dryRun"] == true;
+        let is_partial =
+            !list(&asked["resources"]).is_empty() && operation["initiatedBy"]["automated"] != true;
+        !is_dry_run && !is_partial && self.is_of_release(sync)
     }
 
     /// Whether the last operation deploys the Release and belongs to this attempt.
     pub(super) fn is_last_of_attempt(&self) -> bool {
         let is_new = self.is_marked()
             || !self.application["operation"].is_null()
-            || text(&self.state()["startedAt"]) != self.baseline.last_sync;
+            || text(&self.operation_state()["startedAt"]) != self.baseline.last_sync;
         is_new && self.last_deploys_release()
     }
 
@@ -108,15 +119,17 @@ impl<'a> Syncs<'a> {
 
         let is_in_sync = self.status()["sync"]["status"] == "Synced" && !self.is_comparison_stale();
         let last_succeeded = !self.is_busy()
-            && self.state()["phase"] == "Succeeded"
+            && self.operation_state()["phase"] == "Succeeded"
             && (self.is_last_of_attempt() || (is_in_sync && self.last_deploys_release()));
         last_succeeded || self.history().last().is_some_and(|entry| self.is_of_release(entry))
     }
 
     /// When the last full sync ended.
     pub(super) fn finished(&self) -> Option<Timestamp> {
-        let time =
-            self.history().last().map_or(&self.state()["finishedAt"], |entry| &entry["deployedAt"]);
+        let time = match self.history().last() {
+            Some(entry) => &entry["deployedAt"],
+            None => &self.operation_state()["finishedAt"],
+        };
         text(time).parse().ok()
     }
 }

@@ -1,0 +1,43 @@
+//! The annotation `checks` of a Release. This is a stored format.
+//!
+//! Runs can be deleted and templates skipped, so the runs alone do not show whether all checks
+//! passed. The Release therefore records which templates apply to it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// The templates that apply to one activation.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Checks {
+    pub(crate) ordinal: i64,
+    /// Keyed by `KIND/NAME`.
+    pub(crate) templates: BTreeMap<String, TemplateCheck>,
+}
+
+/// A template that applies to the activation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TemplateCheck {
+    pub(crate) health: bool,
+    pub(crate) rollback: bool,
+    #[serde(flatten)]
+    pub(crate) state: CheckState,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum CheckState {
+    /// The name of its AnalysisRun.
+    Run(String),
+    /// The reason why it has no run.
+    Skipped(String),
+}
+
+impl TemplateCheck {
+    pub(crate) fn run(&self) -> Option<&str> {
+        match &self.state {
+            CheckState::Run(name) => Some(name),
+            CheckState::Skipped(_) => None,
+        }
+    }
+}

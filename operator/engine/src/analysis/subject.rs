@@ -1,0 +1,188 @@
+//! Decides which AnalysisRuns an activation still needs, and builds them.
+//!
+//! A run's name follows from the Release, the activation and the template. So Belay finds a run
+//! again after a crash, and does not start it twice.
+
+use std::collections::BTreeMap;
+
+use belay_api::{
+    AnnotationPrefix, GROUP, Release, Signature, VERSION, limits::clip, release::Activation,
+};
+use serde_json::{Value, json};
+
+use super::{
+    CheckState, Checks, Run, RunResult, TemplateCheck, Templates, activation_label,
+    template::{UnusableTemplate, run_spec},
+};
+use crate::json::text;
+
+/// The label of a template whose result affects the `Healthy` condition.
+const HEALTH_LABEL: &str = "health";
+/// The label of a template whose result affects the `RollbackRequired` condition.
+const ROLLBACK_LABEL: &str = "rollback";
+/// An Argo Rollouts controller with an instance ID ignores runs that lack this label.
+const INSTANCE_LABEL: &str = "argo-rollouts.argoproj.io/controller-instance-id";
+/// The longest stored reason for a skipped template.
+const MAX_MESSAGE: usize = 500;
+/// The longest part of a run's name before its hash.
+const MAX_STEM: usize = 55;
+/// How long before the activation the argument `pre-release-timestamp` lies.
+const PRE_RELEASE_SECONDS: i64 = 5;
+
+/// The activation of a Release that is being analysed.
+pub(crate) struct AnalysisSubject<'a> {
+    pub(crate) release: &'a Release,
+    pub(crate) labels: BTreeMap<String, String>,
+    pub(crate) activation: &'a Activation,
+    pub(crate) prefix: &'a AnnotationPrefix,
+    pub(crate) instance_id: Option<&'a str>,
+}
+
+impl AnalysisSubject<'_> {
+    /// Returns the checks for these templates, and the runs that must be created before the checks
+    /// are stored.
+    pub(crate) fn checks(
+        &self,
+        templates: &Templates,
+        old: Option<&Checks>,
+        runs: &[Run],
+    ) -> (Checks, Vec<Value>) {
+        // A run still counts after its template is deleted.
+        let mut checks = old.map(|old| old.templates.clone()).unwrap_or_default();
+        checks.retain(|_, check| check.run().is_some());
+
+        let mut missing_runs = Vec::new();
+        for (id, template) in &templates.found {
+            let name = self.run_name(id, template, &template["spec"].to_string());
+            let stored = checks.get(id).and_then(TemplateCheck::run);
+            // Earlier versions of Belay stored no checks, and did not hash the spec into the name.
+            let earlier = if old.is_none() { Some(self.run_name(id, template, "")) } else { None };
+
+            let state = match existing_run(&name, stored, earlier.as_deref(), runs) {
+                Some(existing) => CheckState::Run(existing.to_owned()),
+                None => self.add_run(id, name, template, &mut missing_runs),
+            };
+            let labels = &template["metadata"]["labels"];
+            let health = labels[HEALTH_LABEL] == "true";
+            let rollback = labels[ROLLBACK_LABEL] == "true";
+            checks.insert(id.clone(), TemplateCheck { health, rollback, state });
+        }
+
+        if let Some(why) = &templates.bad_selector {
+            // An invalid selector might have been meant to select either kind of check.
+            let state = CheckState::Skipped(clip(why, MAX_MESSAGE));
+            let check = TemplateCheck { health: true, rollback: true, state };
+            checks.insert("selector".to_owned(), check);
+        }
+        (Checks { ordinal: self.activation.ordinal, templates: checks }, missing_runs)
+    }
+
+    /// Adds a template's run to `missing_runs`, unless the template must be skipped.
+    fn add_run(
+        &self,
+        id: &str,
+        name: String,
+        template: &Value,
+        missing_runs: &mut Vec<Value>,
+    ) -> CheckState {
+        match self.build_run(&name, template) {
+            Err(why) => CheckState::Skipped(clip(&format!("{id} is skipped: {why}"), MAX_MESSAGE)),
+            Ok(_) if self.activation.end_time.is_some() => {
+                CheckState::Skipped(format!("the Release was replaced before {id} ran"))
+            }
+            Ok(run) => {
+                missing_runs.push(run);
+                CheckState::Run(name)
+            }
+        }
+    }
+
+    fn run_name(&self, id: &str, template: &Value, spec: &str) -> String {
+        let metadata = &self.release.metadata;
+        let version = format!("{}{spec}", self.activation.ordinal);
+        let hash = Signature::of(metadata.uid.as_deref().unwrap_or_default(), [(id, &*version)]);
+
+        let release = metadata.name.as_deref().unwrap_or_default();
+        let stem = format!("{release}-{}", text(&template["metadata"]["name"])).replace('.', "-");
+        format!("{stem:.MAX_STEM$}-{}", hash.short())
+    }
+
+    /// Builds the AnalysisRun for a template, or returns why that is impossible.
+    fn build_run(&self, name: &str, template: &Value) -> Result<Value, UnusableTemplate> {
+        let spec = run_spec(&template["spec"], |argument| self.argument(argument))?;
+        let labels = self.run_labels(template);
+
+        let release = &self.release.metadata;
+        // Setting `blockOwnerDeletion` would require permission to update the Release's finalizers.
+        let owner = json!({
+            "apiVersion": format!("{GROUP}/{VERSION}"),
+            "kind": "Release",
+            "name": release.name,
+            "uid": release.uid,
+            "controller": true,
+        });
+        Ok(json!({
+            "apiVersion": "argoproj.io/v1alpha1",
+            "kind": "AnalysisRun",
+            "metadata": { "name": name, "labels": labels, "ownerReferences": [owner] },
+            "spec": spec,
+        }))
+    }
+
+    /// A run has the labels of its Release, but only the template says which conditions it affects.
+    fn run_labels(&self, template: &Value) -> BTreeMap<String, String> {
+        let mut labels = self.labels.clone();
+        for key in [HEALTH_LABEL, ROLLBACK_LABEL] {
+            labels.remove(key);
+            if let Some(value) = template["metadata"]["labels"][key].as_str() {
+                labels.insert(key.to_owned(), value.to_owned());
+            }
+        }
+
+        labels.insert(activation_label(self.prefix), self.activation.ordinal.to_string());
+        if let Some(id) = self.instance_id {
+            labels.insert(INSTANCE_LABEL.to_owned(), id.to_owned());
+        }
+        labels
+    }
+
+    /// Returns the value of an argument that Belay supplies.
+    fn argument(&self, name: &str) -> Option<String> {
+        if name == "pre-release-timestamp" {
+            let start = self.activation.start_time.0.as_second();
+            return Some((start - PRE_RELEASE_SECONDS).to_string());
+        }
+
+        let label = name.strip_prefix("label_")?;
+        self.labels.get(label).cloned()
+    }
+}
+
+/// The run that a template already has, if any. `name` is what a new run would be called, `stored`
+/// is the run in the stored checks, and `earlier` is the name that an earlier version of Belay
+/// used.
+///
+/// If a run ended in an error and the template's spec has changed since, the new name starts a new
+/// run.
+fn existing_run<'n>(
+    name: &'n str,
+    stored: Option<&'n str>,
+    earlier: Option<&'n str>,
+    runs: &[Run],
+) -> Option<&'n str> {
+    if stored.is_some_and(|stored| stored == name || is_usable(stored, runs)) {
+        stored
+    } else if earlier.is_some_and(|earlier| is_usable(earlier, runs)) {
+        earlier
+    } else if runs.iter().any(|run| run.name == name) {
+        Some(name)
+    } else {
+        None
+    }
+}
+
+/// Whether the run exists and has not ended in an error.
+fn is_usable(name: &str, runs: &[Run]) -> bool {
+    let run = runs.iter().find(|run| run.name == name);
+    run.is_some_and(|run| run.result != RunResult::Error)
+}

@@ -1,0 +1,218 @@
+//! Chooses the next step of an attempt whose baseline is stored.
+//!
+//! An attempt sets `targetRevision`, starts a sync and waits for its result. Belay never overwrites
+//! what somebody else has set meanwhile, because that person or controller would set it again.
+
+use belay_api::limits::clip;
+use serde_json::{Value, json};
+
+use super::{
+    Action, Baseline, Deployment,
+    sources::{current_revisions, describe_revisions, has_revisions},
+    syncs::Syncs,
+};
+use crate::{
+    driver::{Answer, Journal, Request, State},
+    json::{list, text},
+};
+
+/// The longest quotation from the message of a running sync.
+const MAX_SYNC_MESSAGE: usize = 300;
+
+/// An attempt whose journal is stored, with the Application as it was just read.
+pub(super) struct Attempt<'a> {
+    pub(super) deployment: &'a Deployment,
+    pub(super) request: &'a Request,
+    pub(super) journal: &'a Journal,
+    pub(super) syncs: Syncs<'a>,
+}
+
+impl Attempt<'_> {
+    /// Chooses the next step. Once there is a sync, the answer has `id` as the deployment's ID.
+    pub(super) fn next_with_id(&self, id: String) -> Action {
+        match self.next() {
+            Action::Report(answer) if self.has_begun() => {
+                Action::Report(Answer { id: Some(id), ..answer })
+            }
+            Action::Sync(body, answer) => Action::Sync(body, Answer { id: Some(id), ..answer }),
+            action => action,
+        }
+    }
+
+    fn next(&self) -> Action {
+        let is_overwritten = self.is_overwritten();
+
+        // Without automated sync, the synced revision keeps running whatever the spec says.
+        if self.is_set() || (is_overwritten && self.automated().is_none()) {
+            if self.syncs.has_succeeded() {
+                return self.report_success();
+            }
+            if self.syncs.is_busy() && self.has_begun() {
+                return self.wait_for_sync("it is being synced");
+            }
+        }
+
+        if self.request.withdraw {
+            self.withdraw()
+        } else if is_overwritten {
+            self.report_overwritten()
+        } else if !self.has_begun() {
+            self.set_and_sync()
+        } else if self.syncs.is_last_of_attempt() {
+            self.report(State::Failed, self.syncs.message())
+        } else {
+            self.report(State::Superseded, "somebody else has synced something else since")
+        }
+    }
+
+    /// Whether a sync of the Release has started during this attempt.
+    fn has_begun(&self) -> bool {
+        self.request.id.is_some() || self.syncs.has_begun()
+    }
+
+    /// Whether the Application's spec has the Release's revisions.
+    fn is_set(&self) -> bool {
+        has_revisions(&self.syncs.application["spec"], self.syncs.wanted)
+    }
+
+    /// Whether somebody else has set other revisions since the baseline.
+    fn is_overwritten(&self) -> bool {
+        if self.is_set() {
+            return false;
+        }
+
+        let Syncs { application, wanted, baseline, .. } = self.syncs;
+        let mut original = wanted.clone();
+        original.extend(baseline.revisions.clone());
+        let is_original = has_revisions(&application["spec"], &original);
+
+        // A sync of the Release proves that the patch took effect, even if its response was lost.
+        !is_original || baseline.was_set || self.has_begun()
+    }
+
+    /// Returns `spec.syncPolicy.automated` if it is enabled.
+    fn automated(&self) -> Option<&Value> {
+        let automated = &self.syncs.application["spec"]["syncPolicy"]["automated"];
+        let is_enabled = automated.is_object() && automated["enabled"] != false;
+        if is_enabled { Some(automated) } else { None }
+    }
+
+    /// The revisions that the Application's spec has, for a message.
+    fn describe_current(&self) -> String {
+        describe_revisions(&current_revisions(self.syncs.application, self.syncs.wanted))
+    }
+
+    fn report(&self, state: State, message: &str) -> Action {
+        Action::Report(self.deployment.answer(state, message))
+    }
+
+    fn report_success(&self) -> Action {
+        let message = if self.is_set() {
+            "it is synced".to_owned()
+        } else {
+            let current = self.describe_current();
+            format!("it is synced, but somebody set targetRevision to {current} for the next sync")
+        };
+        let answer = self.deployment.answer(State::Succeeded, &message);
+        Action::Report(Answer { finished: self.syncs.finished(), ..answer })
+    }
+
+    fn report_overwritten(&self) -> Action {
+        let owners = list(&self.syncs.application["metadata"]["ownerReferences"]);
+        let author = match owners.iter().find(|owner| owner["kind"] == "ApplicationSet") {
+            Some(set) => format!("its ApplicationSet {}", text(&set["name"])),
+            None => "somebody".to_owned(),
+        };
+
+        let current = self.describe_current();
+        let message = format!("{author} set its revision to {current}; roll back there");
+        self.report(State::Superseded, &message)
+    }
+
+    fn wait_for_sync(&self, summary: &str) -> Action {
+        let detail = match self.syncs.message() {
+            "" => String::new(),
+            message => format!(" ({})", clip(message, MAX_SYNC_MESSAGE)),
+        };
+
+        let Deployment { application, namespace, .. } = self.deployment;
+        let name = format!("{namespace}/{application}");
+        let command = format!("argocd app terminate-op {}", name.trim_start_matches('/'));
+
+        let message = format!("{summary}{detail}; if that sync hangs, end it: {command}");
+        self.report(State::Pending, &message)
+    }
+
+    /// Takes the next of three steps: set the revisions, store that they are set, and sync.
+    fn set_and_sync(&self) -> Action {
+        let is_set = self.is_set();
+        if is_set && !self.syncs.baseline.was_set {
+            return Action::Report(self.record_as_set());
+        }
+        if self.syncs.is_busy() {
+            return self.wait_for_sync("Belay waits for somebody else's sync to end");
+        }
+        if !is_set {
+            let patch = self.deployment.patch(self.syncs.application, self.syncs.wanted);
+            return Action::Patch(patch, self.record_as_set());
+        }
+        self.start_sync()
+    }
+
+    /// Proposes a journal which says that the revisions are set.
+    fn record_as_set(&self) -> Answer {
+        let journal = self.journal.clone();
+        let baseline = Baseline { was_set: true, ..self.syncs.baseline.clone() };
+        let message = "targetRevision is set";
+        self.deployment.propose_journal(journal, baseline, self.syncs.wanted, message)
+    }
+
+    fn start_sync(&self) -> Action {
+        let automated = self.automated();
+        if automated.is_some() && self.syncs.is_comparison_stale() {
+            // Wait for the comparison: it usually starts the sync, and it shows what would be
+            // pruned.
+            return self.report(State::Pending, "Argo CD has not looked at the revision yet");
+        }
+
+        let prune = automated.is_some_and(|automated| automated["prune"] == true);
+        let allows_empty = automated.is_some_and(|automated| automated["allowEmpty"] == true);
+        let status = &self.syncs.application["status"];
+        // Argo CD applies `allowEmpty` only to automated syncs, so enforce it here.
+        if prune && !allows_empty && requires_pruning_all(list(&status["resources"])) {
+            let is_out_of_sync = status["sync"]["status"] == "OutOfSync";
+            let state = if is_out_of_sync { State::Refused } else { State::Pending };
+            let message = "Argo CD finds no resources in that revision, and would prune all";
+            return self.report(state, message);
+        }
+
+        let namespace = &self.deployment.namespace;
+        Action::Sync(
+            json!({ "appNamespace": namespace, "prune": prune, "infos": [self.syncs.mark] }),
+            self.deployment.answer(State::Pending, "it is being synced"),
+        )
+    }
+
+    /// Reverts Belay's own change, but nobody else's.
+    fn withdraw(&self) -> Action {
+        let Syncs { application, wanted, baseline, .. } = self.syncs;
+        let mut original = baseline.revisions.clone();
+        original.retain(|index, _| wanted.contains_key(index));
+        if !self.is_set() || original.is_empty() {
+            let message = format!("Belay leaves targetRevision at {}", self.describe_current());
+            return self.report(State::Abandoned, &message);
+        }
+
+        let mut message =
+            format!("Belay set targetRevision back to {}", describe_revisions(&original));
+        if self.has_begun() && self.automated().is_none() {
+            message.push_str("; what the failed sync applied stays until you sync it");
+        }
+        let patch = self.deployment.patch(application, &original);
+        Action::Patch(patch, self.deployment.answer(State::Abandoned, &message))
+    }
+}
+
+fn requires_pruning_all(resources: &[Value]) -> bool {
+    !resources.is_empty() && resources.iter().all(|resource| resource["requiresPruning"] == true)
+}
