@@ -12,6 +12,7 @@ pub mod approval;
 pub mod block;
 pub mod digests;
 pub mod driver;
+mod fact;
 pub mod group;
 pub mod history;
 pub mod hold;

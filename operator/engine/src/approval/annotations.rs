@@ -51,24 +51,28 @@ impl Approved {
     pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Approved)?;
         let approved: Self = serde_json::from_str(text).ok()?;
-        Some(Self { by: text::one_line(&approved.by, limits::PRINCIPAL)?, ..approved })
+        let by = text::one_line(&approved.by, limits::PRINCIPAL)?;
+        Some(Self { by, ..approved })
     }
 
     /// Reads the Release's approval, if it is unused and the Release still has the images that the
     /// approver was shown.
     pub fn valid(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
-        Self::of(release, prefix).filter(|approved| {
-            !approved.is_used(release, prefix)
-                && !approved.images.is_empty()
-                && approved.images == pinned_images(release, prefix)
-        })
+        let approved = Self::of(release, prefix)?;
+        if approved.is_used(release, prefix) || approved.images.is_empty() {
+            return None;
+        }
+        if approved.images != pinned_images(release, prefix) {
+            return None;
+        }
+        Some(approved)
     }
 
     /// Whether the approval is used up, because the Release has been activated or its migration has
     /// failed since.
     pub fn is_used(&self, release: &Release, prefix: &AnnotationPrefix) -> bool {
-        let next = Self::new(release, prefix, &self.by, self.now);
-        next.ordinal != self.ordinal || next.migration > self.migration
+        self.ordinal != next_ordinal(activations(release))
+            || failed_migration(release, prefix) > self.migration
     }
 
     /// Whether the approval also covers `member`, because it joined the group afterwards. `release`
@@ -98,9 +102,13 @@ impl Approved {
     }
 }
 
+/// The number of the last attempt at the Release's migration, if that attempt has failed.
 fn failed_migration(release: &Release, prefix: &AnnotationPrefix) -> Option<u32> {
     let record = Record::of(release, prefix)?.ok()?;
-    matches!(record.outcome, Outcome::Failed(_)).then_some(record.attempt)
+    match record.outcome {
+        Outcome::Failed(_) => Some(record.attempt),
+        Outcome::Postponed | Outcome::Running | Outcome::Succeeded => None,
+    }
 }
 
 /// A Release's distinct images and those of its migration, each with its digest if that is known.
@@ -139,10 +147,13 @@ impl<'a> Rejected<'a> {
     ) -> impl Iterator<Item = Self> + use<'a> {
         let text =
             annotation(&release.metadata, prefix, AnnotationKey::Rejected).unwrap_or_default();
-        text.lines().map(str::trim).filter(|line| !line.is_empty()).map(|line| {
-            let (tag, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
-            Self { tag, by: rest.trim().strip_prefix("by ").unwrap_or("a person") }
-        })
+        text.lines().map(str::trim).filter(|line| !line.is_empty()).map(Self::parse)
+    }
+
+    fn parse(line: &'a str) -> Self {
+        let (tag, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
+        let by = rest.trim().strip_prefix("by ").unwrap_or("a person");
+        Self { tag, by }
     }
 
     /// The annotation's value, or `None` if there are no rejections.
@@ -151,6 +162,6 @@ impl<'a> Rejected<'a> {
             .into_iter()
             .map(|rejected| format!("{} by {}", rejected.tag, rejected.by))
             .collect();
-        (!lines.is_empty()).then(|| lines.join("\n"))
+        if lines.is_empty() { None } else { Some(lines.join("\n")) }
     }
 }

@@ -1,13 +1,13 @@
 //! Approvals and rejections of versions.
 //!
-//! `plan::approval` reads a [`ApprovalState`] for each version from the Releases, and
+//! `plan::approval` reads an [`ApprovalState`] for each version from the Releases, and
 //! `selection::approval` has the gates that use it.
 
 mod annotations;
 mod size;
 
 pub use self::annotations::{Approved, Rejected, pinned_images};
-pub(crate) use self::size::{major_line, size};
+pub(crate) use self::size::{major_version, update_size};
 
 /// What the Releases of a target and its group say about one version.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -6,15 +6,15 @@ use crate::version::{Rank, Version};
 
 /// The numbers that identify a major version, up to the first that is not 0: `[2, 0, 0]` for 2.3.1,
 /// but `[0, 3, 0]` for 0.3.1, because before 1.0 each minor version may break compatibility.
-pub(crate) fn major_line(version: &Version) -> [u64; 3] {
-    let first = (0..3).position(|index| version.number(index) != 0).unwrap_or(2);
-    std::array::from_fn(|index| if index <= first { version.number(index) } else { 0 })
+pub(crate) fn major_version(version: &Version) -> [u64; 3] {
+    let first_nonzero = (0..3).position(|index| version.number(index) != 0).unwrap_or(2);
+    std::array::from_fn(|index| if index <= first_nonzero { version.number(index) } else { 0 })
 }
 
 /// The least strict value of `approval` that holds this update back. For a patch, that is `all`.
-pub(crate) fn size(next: &Rank, running: &Rank) -> Approval {
+pub(crate) fn update_size(next: &Rank, running: &Rank) -> Approval {
     match next.versions(running) {
-        Some((next, running)) if major_line(next) != major_line(running) => Approval::Major,
+        Some((next, running)) if major_version(next) != major_version(running) => Approval::Major,
         Some((next, running)) if next.is_same_minor_as(running) => Approval::All,
         Some(_) => Approval::Minor,
         None => Approval::Major,

@@ -24,7 +24,7 @@ use crate::{
     },
 };
 
-/// Two hashes. They are never stored.
+/// Changes whenever a change to one member matters to the others. It is never stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Fingerprint {
     /// The hash of everything that the decisions of another member depend on.
@@ -40,21 +40,21 @@ struct Hashers {
 }
 
 impl Fingerprint {
-    pub(super) fn of<'a>(members: impl Iterator<Item = &'a Summary>) -> Self {
-        let mut states = BTreeMap::<_, Vec<_>>::new();
+    pub(super) fn of_group<'a>(members: impl Iterator<Item = &'a Summary>) -> Self {
+        let mut wordings_by_state = BTreeMap::<_, Vec<_>>::new();
         for Summary { fingerprint, .. } in members {
             // A member looks for the first other member in a state, and may be the first one
             // itself. So the first two in each state matter.
-            let first = states.entry(fingerprint.facts).or_default();
-            if first.len() < 2 {
-                first.push(fingerprint.wording);
+            let wordings = wordings_by_state.entry(fingerprint.facts).or_default();
+            if wordings.len() < 2 {
+                wordings.push(fingerprint.wording);
             }
         }
 
         let mut hashers = Hashers::default();
-        for (facts, first) in states {
-            (facts, first.len()).hash(&mut hashers.facts);
-            first.hash(&mut hashers.wording);
+        for (state, wordings) in wordings_by_state {
+            (state, wordings.len()).hash(&mut hashers.facts);
+            wordings.hash(&mut hashers.wording);
         }
         hashers.finish()
     }
@@ -62,8 +62,8 @@ impl Fingerprint {
     pub(super) fn of_member(peer: &Peer, summary: &Summary, prefix: &AnnotationPrefix) -> Self {
         let mut hashers = Hashers::default();
         summary.name.hash(&mut hashers.wording);
-        hashers.workload(peer, summary, prefix);
-        hashers.status(peer);
+        hashers.add_workload(peer, summary, prefix);
+        hashers.add_status(peer);
 
         // Sort by tag. The Releases arrive sorted by name, and that order differs from member to
         // member.
@@ -72,7 +72,7 @@ impl Fingerprint {
         for release in releases {
             let is_active = summary.active.as_ref().is_some_and(|active| is_same(active, release));
             is_active.hash(&mut hashers.facts);
-            hashers.release(release, prefix);
+            hashers.add_release(release, prefix);
         }
 
         if let Some(rollback) = &peer.rollback {
@@ -83,18 +83,23 @@ impl Fingerprint {
 }
 
 impl Hashers {
-    fn workload(&mut self, peer: &Peer, summary: &Summary, prefix: &AnnotationPrefix) {
+    fn add_workload(&mut self, peer: &Peer, summary: &Summary, prefix: &AnnotationPrefix) {
         let workload = &peer.workload;
         let rollout = &workload.rollout;
         (&workload.kind, summary.config.is_some(), rollout.wanted == 0).hash(&mut self.facts);
         workload.lacks_copies.hash(&mut self.facts);
 
-        let own = OWN_ANNOTATIONS.into_iter().chain([AnnotationKey::Target]);
-        let own: Vec<_> = own.map(|key| prefix.key(key)).collect();
-        for annotation in workload.annotations.iter().filter(|(key, _)| !own.contains(key)) {
+        // These annotations differ from member to member, and no other member reads them.
+        let ignored: Vec<_> = OWN_ANNOTATIONS
+            .into_iter()
+            .chain([AnnotationKey::Target])
+            .map(|key| prefix.key(key))
+            .collect();
+        for annotation in workload.annotations.iter().filter(|(key, _)| !ignored.contains(key)) {
             annotation.hash(&mut self.facts);
         }
 
+        // Without an active Release, only the workload shows what the member runs.
         if summary.active.is_none() {
             for container in &workload.containers {
                 container.live.image.hash(&mut self.facts);
@@ -103,7 +108,7 @@ impl Hashers {
         }
     }
 
-    fn status(&mut self, peer: &Peer) {
+    fn add_status(&mut self, peer: &Peer) {
         let Some(status) = &peer.status else { return };
         let wanted = status.wanted.as_ref().map(|wanted| (&wanted.tag, wanted.release.is_some()));
         let waiting = status.waiting.as_ref().and_then(|waiting| waiting.reason.known());
@@ -112,9 +117,9 @@ impl Hashers {
 
         for candidate in &status.candidates {
             let gate = candidate.known_gate();
-            let state =
-                (gate.is_some_and(Gate::holds_group), gate == Some(Gate::WaitingForMigration));
-            (&candidate.tag, state).hash(&mut self.facts);
+            let holds_group = gate.is_some_and(Gate::holds_group);
+            let awaits_migration = gate == Some(Gate::WaitingForMigration);
+            (&candidate.tag, holds_group, awaits_migration).hash(&mut self.facts);
             if gate != Some(Gate::WaitingForGroup) {
                 candidate.message.hash(&mut self.wording);
             }
@@ -123,12 +128,13 @@ impl Hashers {
         let stall = find(&status.conditions, "Stalled");
         stall.map(|stall| &stall.reason).hash(&mut self.facts);
         stall.map(|stall| &stall.message).hash(&mut self.wording);
+
         let progress = find(&status.conditions, "Progressing");
         let quoted = progress.filter(|progress| has_failed_write || progress.reason == "Migrating");
         quoted.map(|progress| &progress.message).hash(&mut self.wording);
     }
 
-    fn release(&mut self, release: &Release, prefix: &AnnotationPrefix) {
+    fn add_release(&mut self, release: &Release, prefix: &AnnotationPrefix) {
         let last = last_activation(release).map(|last| (last.ordinal, last.end_time.is_some()));
         let has_no_pods = reason(release, "Ready") == Some(ReleaseReadyReason::ScaledToZero);
         let health = (is_healthy(release), must_roll_back(release), has_no_pods);
@@ -137,9 +143,9 @@ impl Hashers {
         (tag(release), last, health, blocked).hash(&mut self.facts);
         pinned_images(release, prefix).hash(&mut self.facts);
 
-        let saved = prefix.key(AnnotationKey::SavedStatus);
+        let saved_status = prefix.key(AnnotationKey::SavedStatus);
         let annotations = release.metadata.annotations.iter().flatten();
-        for annotation in annotations.filter(|(key, _)| **key != saved) {
+        for annotation in annotations.filter(|(key, _)| **key != saved_status) {
             annotation.hash(&mut self.facts);
         }
     }

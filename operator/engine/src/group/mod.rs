@@ -42,7 +42,7 @@ impl Group {
     }
 
     pub(crate) fn view(&self, settings: &Settings) -> &View {
-        self.view.0.get_or_init(|| View::of(&self.members, settings))
+        self.view.0.get_or_init(|| View::combine(&self.members, settings))
     }
 
     /// While this stays the same, no member needs a reconcile because of another.

@@ -14,10 +14,11 @@ use crate::{
     block::Block,
     history::{announced, created, has_ended, last_activation, open_activation, reason},
     migration::Record,
-    observed::WorkloadFacts,
     settings::Settings,
+    workload::facts::WorkloadFacts,
 };
 
+/// The stored objects of one member of a group.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Peer {
@@ -65,55 +66,62 @@ impl Peer {
     /// - holds an approval or a migration, and no later Release has superseded it;
     /// - is a digest that has not run yet, so that all members recognise its rebuilds.
     pub fn needs(release: &Release, prefix: &AnnotationPrefix) -> bool {
-        let state = reason(release, "Active");
-        let is_current = state != Some(ActiveReason::Superseded);
-        let has = |key| annotation(&release.metadata, prefix, key).is_some();
+        let active_reason = reason(release, "Active");
+        let is_current = active_reason != Some(ActiveReason::Superseded);
+        let has_annotation = |key| annotation(&release.metadata, prefix, key).is_some();
+
         open_activation(release).is_some()
-            || state == Some(ActiveReason::ImageChanged)
+            || active_reason == Some(ActiveReason::ImageChanged)
             || announced(release).is_some()
-            || has(AnnotationKey::Blocked)
-            || has(AnnotationKey::Rejected)
-            || (last_activation(release).is_none() && has(AnnotationKey::Digests))
-            || (is_current && (has(AnnotationKey::Migration) || has(AnnotationKey::Approved)))
+            || has_annotation(AnnotationKey::Blocked)
+            || has_annotation(AnnotationKey::Rejected)
+            || (last_activation(release).is_none() && has_annotation(AnnotationKey::Digests))
+            || (is_current
+                && (has_annotation(AnnotationKey::Migration)
+                    || has_annotation(AnnotationKey::Approved)))
     }
 
     pub(crate) fn summary(&self, settings: &Settings) -> &Summary {
-        self.summary.0.get_or_init(|| self.read(settings))
+        self.summary.0.get_or_init(|| self.summarize(settings))
     }
 
-    fn read(&self, settings: &Settings) -> Summary {
+    fn summarize(&self, settings: &Settings) -> Summary {
         let config = match self.workload.parse_annotations(settings) {
             ParsedAnnotations::Followed { settings, .. } => Some(settings),
             ParsedAnnotations::NotFollowed | ParsedAnnotations::Problems(_) => None,
         };
-        let is_active = |release: &&Arc<Release>| {
-            open_activation(release).is_some_and(|open| {
-                open.workload.as_ref().is_none_or(|workload| workload.uid == self.workload.uid)
-            })
-        };
-        let prefix = &settings.prefix;
-        let blocks = self
-            .releases
-            .iter()
-            .filter_map(|release| Some((Arc::clone(release), Block::of(release, prefix)?)));
-        let migrations = self
-            .releases
-            .iter()
-            .filter_map(|release| Some((Arc::clone(release), Record::of(release, prefix)?.ok()?)));
         let name = match &config {
             Some(config) => config.target.as_str().to_owned(),
             None => self.workload.name.clone(),
         };
 
+        let prefix = &settings.prefix;
+        let mut blocks = Vec::new();
+        let mut migrations = Vec::new();
+        for release in &self.releases {
+            if let Some(block) = Block::of(release, prefix) {
+                blocks.push((Arc::clone(release), block));
+            }
+            if let Some(Ok(record)) = Record::of(release, prefix) {
+                migrations.push((Arc::clone(release), record));
+            }
+        }
+
         let mut summary = Summary {
             name,
             config,
-            active: self.releases.iter().find(is_active).cloned(),
-            blocks: blocks.collect(),
-            migrations: migrations.collect(),
+            active: self.releases.iter().find(|release| self.is_active(release)).cloned(),
+            blocks,
+            migrations,
             fingerprint: Fingerprint::default(),
         };
         summary.fingerprint = Fingerprint::of_member(self, &summary, prefix);
         summary
+    }
+
+    /// Whether the Release runs on this workload, and not on a deleted one of the same name.
+    fn is_active(&self, release: &Release) -> bool {
+        let Some(activation) = open_activation(release) else { return false };
+        activation.workload.as_ref().is_none_or(|workload| workload.uid == self.workload.uid)
     }
 }

@@ -38,7 +38,7 @@ struct ValidMember<'a> {
 }
 
 impl View {
-    pub(super) fn of(members: &[Arc<Peer>], settings: &Settings) -> Self {
+    pub(super) fn combine(members: &[Arc<Peer>], settings: &Settings) -> Self {
         let mut view = Self::default();
         let mut valid = Vec::new();
         for peer in members {
@@ -51,9 +51,11 @@ impl View {
             }
         }
 
-        view.fingerprint = Fingerprint::of(members.iter().map(|peer| peer.summary(settings)));
-        view.before = migrating(&valid).first().and_then(|member| member.config.before.clone());
-        view.mismatch = mismatch(&valid, members.len(), settings);
+        let summaries = members.iter().map(|peer| peer.summary(settings));
+        view.fingerprint = Fingerprint::of_group(summaries);
+        view.before =
+            migrating_members(&valid).first().and_then(|member| member.config.before.clone());
+        view.mismatch = mismatch(&valid, members.len(), &settings.prefix);
         view
     }
 
@@ -72,28 +74,29 @@ impl View {
     /// Adds the updates that a member has begun. One from before it joined does not count, because
     /// that has not passed the group's gates.
     fn add_updates(&mut self, summary: &Summary, config: &TargetSettings) {
-        if let (Some(active), Some(group)) = (&summary.active, &config.group)
+        if let Some(active) = &summary.active
+            && let Some(group) = &config.group
             && let Some(update) = group_update(active, group)
         {
-            self.begin(tag(active), update.start_time.0);
+            self.record_start(tag(active), update.start_time.0);
         }
 
         for (release, record) in &summary.migrations {
             let is_of_group = record.job == job_name(config, tag(release), record.attempt);
             if is_of_group && record.outcome.is_under_way() {
-                self.begin(tag(release), record.since);
+                self.record_start(tag(release), record.since);
             }
         }
     }
 
-    fn begin(&mut self, version: &str, time: Timestamp) {
+    fn record_start(&mut self, version: &str, time: Timestamp) {
         let latest = self.begun.entry(version.to_owned()).or_insert(time);
         *latest = time.max(*latest);
     }
 }
 
 /// The members that have `before`, CronJobs last.
-fn migrating<'a>(members: &[ValidMember<'a>]) -> Vec<ValidMember<'a>> {
+fn migrating_members<'a>(members: &[ValidMember<'a>]) -> Vec<ValidMember<'a>> {
     let mut migrating = members.to_vec();
     migrating.retain(|member| member.config.before.is_some());
     migrating.sort_by_key(|member| (member.is_cron_job, member.config.target.as_str()));
@@ -101,20 +104,47 @@ fn migrating<'a>(members: &[ValidMember<'a>]) -> Vec<ValidMember<'a>> {
 }
 
 /// Why the members cannot move together. `count` includes those with invalid annotations.
-fn mismatch(members: &[ValidMember<'_>], count: usize, settings: &Settings) -> Option<String> {
+fn mismatch(
+    members: &[ValidMember<'_>],
+    count: usize,
+    prefix: &AnnotationPrefix,
+) -> Option<String> {
     let first = members.first()?.config;
     let group = first.group.as_ref()?;
     if count > Group::MAX_MEMBERS {
         return Some(format!("the group {group} has more than {} members", Group::MAX_MEMBERS));
     }
 
-    let differ = |left: &TargetSettings, right: &TargetSettings, key| {
-        let key = settings.prefix.key(key);
-        format!(
-            "{} and {} are in the group {group}, but differ in {key}",
-            left.target, right.target
-        )
-    };
+    if let Some(Disagreement { left, right, key }) = disagreement(members) {
+        return Some(format!(
+            "{} and {} are in the group {group}, but differ in {}",
+            left.target,
+            right.target,
+            prefix.key(key)
+        ));
+    }
+
+    // A CronJob moves last, so it cannot run what must come first.
+    let runner = *migrating_members(members).first()?;
+    if !runner.is_cron_job {
+        return None;
+    }
+    Some(format!(
+        "in the group {group} only the CronJob {} has {}; put it on a Deployment or StatefulSet",
+        runner.config.target,
+        prefix.key(AnnotationKey::Before)
+    ))
+}
+
+/// Two members that give different values to an annotation on which a group must agree.
+struct Disagreement<'a> {
+    left: &'a TargetSettings,
+    right: &'a TargetSettings,
+    key: AnnotationKey,
+}
+
+fn disagreement<'a>(members: &[ValidMember<'a>]) -> Option<Disagreement<'a>> {
+    let first = members.first()?.config;
     for ValidMember { config: other, .. } in members {
         // These annotations decide which version a member chooses.
         let agreement = [
@@ -127,22 +157,13 @@ fn mismatch(members: &[ValidMember<'_>], count: usize, settings: &Settings) -> O
             (AnnotationKey::Window, other.window == first.window),
         ];
         if let Some((key, _)) = agreement.into_iter().find(|(_, is_same)| !is_same) {
-            return Some(differ(first, other, key));
+            return Some(Disagreement { left: first, right: other, key });
         }
     }
 
-    let migrating = migrating(members);
-    let ValidMember { config: runner, is_cron_job } = migrating.first()?;
-    if let Some(other) = migrating.iter().find(|other| other.config.before != runner.before) {
-        return Some(differ(runner, other.config, AnnotationKey::Before));
-    }
-    // A CronJob moves last, so it cannot run what must come first.
-    is_cron_job.then(|| {
-        format!(
-            "in the group {group} only the CronJob {} has {}; put it on a Deployment or \
-             StatefulSet",
-            runner.target,
-            settings.prefix.key(AnnotationKey::Before)
-        )
-    })
+    // A member need not have `before`, but those that have it must name the same template.
+    let migrating = migrating_members(members);
+    let runner = migrating.first()?.config;
+    let other = migrating.iter().find(|other| other.config.before != runner.before)?;
+    Some(Disagreement { left: runner, right: other.config, key: AnnotationKey::Before })
 }

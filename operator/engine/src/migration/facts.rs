@@ -3,13 +3,16 @@
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use jiff::Timestamp;
-use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::ObjectMeta};
+use k8s_openapi::{
+    api::{batch::v1::JobCondition, events::v1::Event},
+    apimachinery::pkg::apis::meta::v1::ObjectMeta,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{JOB_INFIX, trouble};
 use crate::{
     annotations::{LiveContainer, annotation},
-    observed::Fact,
+    fact::Fact,
     slim::{self, Pod},
     text,
     workload::PodSpec,
@@ -21,6 +24,8 @@ pub const JOB_LABEL: &str = "batch.kubernetes.io/job-name";
 /// Kueue decides when a Job with this label starts, and suspends the Job again if anyone else
 /// starts it.
 const QUEUE_LABEL: &str = "kueue.x-k8s.io/queue-name";
+/// The longest reason of a failed Job that is kept.
+const MAX_REASON: usize = 100;
 
 /// Which Job to read, and which CronJob if there is no such Job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,12 +43,13 @@ pub struct MigrationFacts {
     pub refused: Option<RefusedJob>,
 }
 
+/// The objects that a [`Query`] has found.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Found {
     pub job: Option<Job>,
     pub template: Option<Template>,
-    /// It is looked for only while this migration's Job has not started.
+    /// Belay looks for such a pod only until this migration's Job has started.
     pub earlier: Option<EarlierPod>,
 }
 
@@ -55,6 +61,7 @@ pub struct EarlierPod {
     pub since: Timestamp,
 }
 
+/// A write to a Job that the API server has refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusedJob {
     pub job: String,
@@ -117,12 +124,10 @@ impl EarlierPod {
     /// Among the unfinished pods of all Jobs, finds one from a migration of the same group or
     /// target as `job`.
     pub fn among<'p>(job: &str, mut pods: impl Iterator<Item = &'p ObjectMeta>) -> Option<Self> {
-        let (own, _) = job.rsplit_once(JOB_INFIX)?;
+        let owner = group_or_target(job)?;
         let pod = pods.find(|pod| {
-            let its_job = pod.labels.as_ref().and_then(|labels| labels.get(JOB_LABEL));
-            its_job
-                .and_then(|its_job| its_job.rsplit_once(JOB_INFIX))
-                .is_some_and(|(stem, _)| stem == own)
+            let job_of_pod = pod.labels.as_ref().and_then(|labels| labels.get(JOB_LABEL));
+            job_of_pod.and_then(|job| group_or_target(job)) == Some(owner)
         })?;
 
         let since = pod.deletion_timestamp.as_ref().or(pod.creation_timestamp.as_ref());
@@ -131,6 +136,11 @@ impl EarlierPod {
             since: since.map_or(Timestamp::MIN, |time| time.0),
         })
     }
+}
+
+/// The part of a migration's Job name that is the same for every release.
+fn group_or_target(job: &str) -> Option<&str> {
+    job.rsplit_once(JOB_INFIX).map(|(stem, _)| stem)
 }
 
 impl Template {
@@ -155,29 +165,6 @@ fn named_containers<'m>(metadata: &'m ObjectMeta, prefix: &AnnotationPrefix) -> 
 impl Job {
     /// Reads the Job alone. `with_pods` and `with_events` add what its pods and events show.
     pub fn of(job: &slim::Job) -> Self {
-        let conditions = job.status.conditions.as_deref();
-        let true_condition = |kind: &str| {
-            conditions?
-                .iter()
-                .find(|condition| condition.type_ == kind && condition.status == "True")
-        };
-
-        let queue = job.metadata.labels.as_ref().and_then(|labels| labels.get(QUEUE_LABEL));
-        let state = if true_condition("Complete").is_some() {
-            JobState::Succeeded
-        } else if let Some(failed) = true_condition("Failed") {
-            let reason = text::one_line(failed.reason.as_deref().unwrap_or_default(), 100);
-            JobState::Failed(reason.unwrap_or_else(|| "Failed".to_owned()))
-        } else if !job.spec.suspend {
-            JobState::Running
-        } else if let Some(queue) = queue.filter(|queue| !queue.is_empty()) {
-            JobState::Queued(queue.clone())
-        } else if job.metadata.generation == Some(1) {
-            JobState::New
-        } else {
-            JobState::Suspended
-        };
-
         let mut owners = job.metadata.owner_references.iter().flatten();
         Self {
             uid: job.metadata.uid.clone().unwrap_or_default(),
@@ -185,7 +172,7 @@ impl Job {
                 owner.kind == "Release"
                     && owner.api_version.split('/').next() == Some(belay_api::GROUP)
             }),
-            state,
+            state: job_state(job),
             ..Self::default()
         }
     }
@@ -195,7 +182,7 @@ impl Job {
         let exists = pods.iter().any(|pod| pod.metadata.deletion_timestamp.is_none());
         Self {
             pod: if exists { PodState::Exists } else { PodState::Missing },
-            trouble: trouble::of_pods(pods, named_containers(&job.metadata, prefix)),
+            trouble: trouble::describe_pods(pods, named_containers(&job.metadata, prefix)),
             ..Self::of(job)
         }
     }
@@ -208,4 +195,30 @@ impl Job {
             None => self,
         }
     }
+}
+
+fn job_state(job: &slim::Job) -> JobState {
+    if true_condition(job, "Complete").is_some() {
+        return JobState::Succeeded;
+    }
+    if let Some(failed) = true_condition(job, "Failed") {
+        let reason = text::one_line(failed.reason.as_deref().unwrap_or_default(), MAX_REASON);
+        return JobState::Failed(reason.unwrap_or_else(|| "Failed".to_owned()));
+    }
+    if !job.spec.suspend {
+        return JobState::Running;
+    }
+
+    let queue = job.metadata.labels.as_ref().and_then(|labels| labels.get(QUEUE_LABEL));
+    match queue {
+        Some(queue) if !queue.is_empty() => JobState::Queued(queue.clone()),
+        // Starting a Job changes its spec, so one that was ever started has a later generation.
+        _ if job.metadata.generation == Some(1) => JobState::New,
+        _ => JobState::Suspended,
+    }
+}
+
+fn true_condition<'j>(job: &'j slim::Job, kind: &str) -> Option<&'j JobCondition> {
+    let mut conditions = job.status.conditions.iter().flatten();
+    conditions.find(|condition| condition.type_ == kind && condition.status == "True")
 }

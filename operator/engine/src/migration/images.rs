@@ -8,7 +8,10 @@
 
 use super::Template;
 use crate::{
-    annotations::LiveContainer, image::ImageRef, version::Version, workload::listed_containers,
+    annotations::{ContainerName, LiveContainer},
+    image::ImageRef,
+    version::Version,
+    workload::listed_containers,
 };
 
 /// What a migration knows about the release that it belongs to.
@@ -46,58 +49,39 @@ pub(super) enum TemplateError {
     NoContainer { repositories: String, key: String },
 }
 
+/// A container of the template, with its parsed image.
+struct TemplateContainer<'t> {
+    container: &'t LiveContainer,
+    image: ImageRef,
+}
+
 /// Returns the containers that change, with their new images. `key` is the full key of the
 /// annotation `container`.
-pub(super) fn of_release(
+pub(super) fn updated_containers(
     template: &Template,
     tags: Tags<'_>,
     key: &str,
 ) -> Result<Vec<LiveContainer>, TemplateError> {
-    let images: Vec<ImageRef> = tags.images.iter().filter_map(|image| image.parse().ok()).collect();
-    let containers: Vec<_> = template
-        .containers
-        .iter()
-        .filter_map(|container| Some((container, container.image.parse::<ImageRef>().ok()?)))
-        .collect();
-    let named = template
-        .named
-        .as_deref()
-        .map(|named| listed_containers(named, &template.containers))
-        .transpose()
-        .map_err(|error| TemplateError::InvalidList {
-            key: key.to_owned(),
-            problem: error.to_string(),
-        })?;
-
-    // A chart gives all images of a template the same version. So the tag that a followed image has
-    // in the template counts as an earlier version too, however old it is.
+    let listed = listed_names(template, key)?;
+    let containers = parse_containers(template);
+    let new_images: Vec<ImageRef> =
+        tags.images.iter().filter_map(|image| image.parse().ok()).collect();
     let mut earlier = tags.earlier.to_vec();
-    for (_, own) in &containers {
-        if let Some(new) = counterpart(own, &images)
-            && !new.is_other_variant(own)
-            && let (Some(old_tag), Some(new_tag)) = (own.tag(), new.tag())
-            && Version::find(old_tag).is_some()
-        {
-            earlier.push((old_tag, new_tag));
-        }
-    }
+    earlier.extend(containers.iter().filter_map(|old| earlier_tag(&old.image, &new_images)));
 
     let mut updated = Vec::new();
     let mut outdated = Vec::new();
-    for (container, own) in &containers {
-        if named.as_ref().is_some_and(|named| !named.contains(&container.name)) {
+    for TemplateContainer { container, image: old } in &containers {
+        if listed.as_ref().is_some_and(|listed| !listed.contains(&container.name)) {
             continue;
         }
 
-        let renumbered =
-            || Some(own.repository().with_tag(&replace_version(own.tag()?, &earlier)?));
-        let image = match counterpart(own, &images) {
-            Some(new) if !new.is_other_variant(own) => with_tag_of(own, new, new.digest()),
-            _ if named.is_some() => renumbered().or_else(|| {
-                with_tag_of(own, images.first().filter(|new| !new.is_other_variant(own))?, None)
-            }),
+        let image = match counterpart(old, &new_images) {
+            Some(new) if !new.is_other_variant(old) => with_tag_of(old, new, new.digest()),
+            _ if listed.is_some() => image_for_listed(old, &new_images, &earlier),
             other_variant => {
-                if other_variant.is_some() || renumbered().is_some() {
+                // Nobody has listed this container, so Belay does not guess a tag for it.
+                if other_variant.is_some() || with_new_version(old, &earlier).is_some() {
                     outdated.push(*container);
                 }
                 continue;
@@ -119,46 +103,121 @@ pub(super) fn of_release(
         });
     }
     if updated.is_empty() {
-        let mut repositories: Vec<_> =
-            images.iter().map(|image| image.repository().spelled()).collect();
-        repositories.dedup();
-        return Err(TemplateError::NoContainer {
-            repositories: repositories.join(" or "),
-            key: key.to_owned(),
-        });
+        let repositories = describe_repositories(&new_images);
+        return Err(TemplateError::NoContainer { repositories, key: key.to_owned() });
     }
     Ok(updated)
 }
 
-/// The release's image from the repository of `own` or a mirror of it, preferably of the same
+/// The containers that the template's annotation `container` lists, if it has that annotation.
+fn listed_names(
+    template: &Template,
+    key: &str,
+) -> Result<Option<Vec<ContainerName>>, TemplateError> {
+    let Some(list) = &template.named else { return Ok(None) };
+    match listed_containers(list, &template.containers) {
+        Ok(names) => Ok(Some(names)),
+        Err(error) => {
+            Err(TemplateError::InvalidList { key: key.to_owned(), problem: error.to_string() })
+        }
+    }
+}
+
+/// Leaves out the containers whose image is not a valid reference.
+fn parse_containers(template: &Template) -> Vec<TemplateContainer<'_>> {
+    let mut containers = Vec::new();
+    for container in &template.containers {
+        if let Ok(image) = container.image.parse() {
+            containers.push(TemplateContainer { container, image });
+        }
+    }
+    containers
+}
+
+fn describe_repositories(images: &[ImageRef]) -> String {
+    let mut repositories: Vec<_> =
+        images.iter().map(|image| image.repository().spelled()).collect();
+    repositories.dedup();
+    repositories.join(" or ")
+}
+
+/// Returns a further entry for [`Tags::earlier`], if `old` is a followed image with a version.
+///
+/// A chart gives all images of a template the same version. So the tag that a followed image has in
+/// the template counts as an earlier version too, however old it is.
+fn earlier_tag<'i>(old: &'i ImageRef, new_images: &'i [ImageRef]) -> Option<(&'i str, &'i str)> {
+    let new = counterpart(old, new_images)?;
+    let old_tag = old.tag()?;
+    if new.is_other_variant(old) || Version::find(old_tag).is_none() {
+        return None;
+    }
+    Some((old_tag, new.tag()?))
+}
+
+/// The release's image from the repository of `old` or a mirror of it, preferably of the same
 /// variant.
-fn counterpart<'i>(own: &ImageRef, images: &'i [ImageRef]) -> Option<&'i ImageRef> {
-    let mirrors = images.iter().filter(|new| new.repository().is_mirror_of(own.repository()));
-    mirrors.min_by_key(|new| (new.is_other_variant(own), new.repository() != own.repository()))
+fn counterpart<'i>(old: &ImageRef, new_images: &'i [ImageRef]) -> Option<&'i ImageRef> {
+    new_images
+        .iter()
+        .filter(|new| new.repository().is_mirror_of(old.repository()))
+        .min_by_key(|new| (new.is_other_variant(old), new.repository() != old.repository()))
 }
 
-/// The repository of `own` with the tag of `new`.
-fn with_tag_of(own: &ImageRef, new: &ImageRef, digest: Option<&str>) -> Option<String> {
-    let image = own.repository().with_tag(new.tag()?);
-    Some(match digest {
-        Some(digest) => format!("{image}@{digest}"),
-        None => image,
-    })
+/// The new image of a listed container that the release has no image for. Its tag keeps its form if
+/// it has an earlier version. Otherwise it gets the tag of the migrating member's image.
+fn image_for_listed(
+    old: &ImageRef,
+    new_images: &[ImageRef],
+    earlier: &[(&str, &str)],
+) -> Option<String> {
+    if let Some(image) = with_new_version(old, earlier) {
+        return Some(image);
+    }
+
+    let new = new_images.first()?;
+    if new.is_other_variant(old) {
+        return None;
+    }
+    // The digest of `new` belongs to another repository.
+    with_tag_of(old, new, None)
 }
 
-/// Replaces an earlier version in `tag` with the new one. The version must be the whole tag, or set
-/// off by `-` or `_`. If several match, the longest wins.
-fn replace_version(tag: &str, earlier: &[(&str, &str)]) -> Option<String> {
-    let replaced = |&(old, new): &(&str, &str)| {
-        tag.match_indices(old).find_map(|(start, _)| {
-            let before = tag.get(..start)?;
-            let after = tag.get(start + old.len()..)?;
-            let word = before.strip_suffix('v').unwrap_or(before);
-            let is_word = (word.is_empty() || word.ends_with(['-', '_']))
-                && (after.is_empty() || after.starts_with(['-', '_']));
-            is_word.then(|| (old.len(), format!("{before}{new}{after}")))
-        })
-    };
-    let known = earlier.iter().filter(|(old, _)| !old.is_empty());
-    known.filter_map(replaced).max_by_key(|(length, _)| *length).map(|(_, tag)| tag)
+/// The repository of `old` with the tag of `new`.
+fn with_tag_of(old: &ImageRef, new: &ImageRef, digest: Option<&str>) -> Option<String> {
+    let image = old.repository().with_tag(new.tag()?);
+    match digest {
+        Some(digest) => Some(format!("{image}@{digest}")),
+        None => Some(image),
+    }
+}
+
+/// Replaces an earlier version in the image's tag with the new one. If several match, the longest
+/// wins.
+fn with_new_version(image: &ImageRef, earlier: &[(&str, &str)]) -> Option<String> {
+    let tag = image.tag()?;
+    let (_, new_tag) = earlier
+        .iter()
+        .filter_map(|(old, new)| Some((old, replace_version(tag, old, new)?)))
+        .max_by_key(|(old, _)| old.len())?;
+    Some(image.repository().with_tag(&new_tag))
+}
+
+/// Replaces `old` in `tag` if it is the whole tag, or is set off by `-` or `_`. It may follow a
+/// `v`.
+fn replace_version(tag: &str, old: &str, new: &str) -> Option<String> {
+    if old.is_empty() {
+        return None;
+    }
+
+    for (start, _) in tag.match_indices(old) {
+        let before = &tag[..start];
+        let after = &tag[start + old.len()..];
+        let before_v = before.strip_suffix('v').unwrap_or(before);
+        let starts_word = before_v.is_empty() || before_v.ends_with(['-', '_']);
+        let ends_word = after.is_empty() || after.starts_with(['-', '_']);
+        if starts_word && ends_word {
+            return Some(format!("{before}{new}{after}"));
+        }
+    }
+    None
 }

@@ -33,9 +33,12 @@ use crate::{
 
 /// Separates the group or target from the release in a Job's name.
 const JOB_INFIX: &str = "-migrate-";
-/// Poll interval of a running Job. Jobs are not watched, so they cost nothing at rest.
-const POLL: SignedDuration = SignedDuration::from_secs(2);
+/// The longest part of a Job's name before [`JOB_INFIX`].
+const MAX_STEM: usize = 32;
+/// How often a running Job is read. Jobs are not watched, so they cost nothing at rest.
+const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
 
+/// A write to the Job of a migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum JobWrite {
@@ -106,7 +109,7 @@ pub(crate) fn job_name(target: &TargetSettings, tag: &str, attempt: u32) -> Stri
     };
     let hash = Signature::of(name, [(kind, tag)]);
 
-    let stem = format!("{name:.32}").replace('.', "-");
+    let stem = format!("{name:.MAX_STEM$}").replace('.', "-");
     let retry = if attempt > 1 { format!("-{attempt}") } else { String::new() };
     format!("{stem}{JOB_INFIX}{hash}{retry}")
 }
@@ -120,60 +123,73 @@ impl Migration<'_> {
     /// Decides the next step of an attempt that the Release has no record of yet.
     pub fn begin(&self, template: &str, attempt: u32, tags: Tags<'_>) -> Decision {
         let query = Query { job: self.job_name(attempt), template: Some(template.to_owned()) };
-        self.decide(query, |name, found| match (&found.job, &found.template) {
-            (Some(job), _) if !job.is_owned_by_release => Next::CannotStart(Message::advising(
-                format!("a Job {name} exists that Belay did not create"),
-                format!("to delete it: kubectl delete job {name} -n {}", self.namespace),
-            )),
-            (Some(job), _) => self.await_earlier(found).unwrap_or_else(|| {
-                Next::Store(Record {
-                    job: name.to_owned(),
-                    uid: job.uid.clone(),
-                    attempt,
-                    since: self.now,
-                    outcome: Outcome::Running,
-                    trouble: None,
-                })
-            }),
-            (None, None) => self.unsuitable(template, "does not exist"),
-            (None, Some(template)) => {
-                self.await_earlier(found).unwrap_or_else(|| self.create(name, template, tags))
-            }
+        self.decide(query, |name, found| match &found.job {
+            Some(job) => self.next_for_unrecorded_job(name, job, attempt, found),
+            None => self.next_without_job(name, template, tags, found),
         })
     }
 
     /// Decides the next step while the Release's record says that the Job is running.
     pub fn follow(&self, record: &Record) -> Decision {
         let query = Query { job: record.job.clone(), template: None };
-        self.decide(query, |name, found| self.next_for_job(record, name, found))
+        self.decide(query, |name, found| self.next_for_recorded_job(record, name, found))
     }
 
-    fn next_for_job(&self, record: &Record, name: &str, found: &Found) -> Next {
-        let ended = |outcome| {
-            Next::Store(Record { outcome, since: self.now, trouble: None, ..record.clone() })
+    fn next_without_job(&self, name: &str, cron_job: &str, tags: Tags<'_>, found: &Found) -> Next {
+        let Some(template) = &found.template else {
+            return self.unsuitable_template(cron_job, "does not exist");
         };
-        let job = found.job.as_ref().filter(|job| job.uid == record.uid);
-        let trouble = match job {
-            Some(job) if job.trouble.is_some() || job.pod == PodState::Exists => &job.trouble,
-            _ => &record.trouble,
-        };
-        let describe = |doing: &str| {
-            let trouble = trouble.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
-            format!("the migration's Job {name} {doing}{trouble}")
+        if let Some(wait) = self.wait_for_earlier_pod(found) {
+            return wait;
+        }
+        self.create(name, template, tags)
+    }
+
+    fn next_for_unrecorded_job(&self, name: &str, job: &Job, attempt: u32, found: &Found) -> Next {
+        if !job.is_owned_by_release {
+            return Next::CannotStart(Message::advising(
+                format!("a Job {name} exists that Belay did not create"),
+                format!("to delete it: kubectl delete job {name} -n {}", self.namespace),
+            ));
+        }
+        if let Some(wait) = self.wait_for_earlier_pod(found) {
+            return wait;
+        }
+
+        Next::Store(Record {
+            job: name.to_owned(),
+            uid: job.uid.clone(),
+            attempt,
+            since: self.now,
+            outcome: Outcome::Running,
+            trouble: None,
+        })
+    }
+
+    fn next_for_recorded_job(&self, record: &Record, name: &str, found: &Found) -> Next {
+        let Some(job) = found.job.as_ref().filter(|job| job.uid == record.uid) else {
+            let state = "was deleted before Belay saw its result";
+            let message = describe_job(name, state, record.trouble.as_deref());
+            return self.end(record, Outcome::Failed(message));
         };
 
-        let Some(job) = job else {
-            return ended(Outcome::Failed(describe("was deleted before Belay saw its result")));
+        // Once the pod is gone, only the record says what was wrong with it.
+        let trouble = if job.trouble.is_some() || job.pod == PodState::Exists {
+            job.trouble.as_deref()
+        } else {
+            record.trouble.as_deref()
         };
+        let describe = |state: &str| describe_job(name, state, trouble);
 
         let message = match (&job.state, job.pod) {
-            (JobState::Succeeded, _) => return ended(Outcome::Succeeded),
+            (JobState::Succeeded, _) => return self.end(record, Outcome::Succeeded),
             (JobState::Failed(reason), PodState::Missing) if trouble.is_none() => {
-                let doing = format!("failed ({reason}), and its pod is gone");
-                return ended(Outcome::Failed(describe(&doing)));
+                let message = describe(&format!("failed ({reason}), and its pod is gone"));
+                return self.end(record, Outcome::Failed(message));
             }
             (JobState::Failed(reason), _) => {
-                return ended(Outcome::Failed(describe(&format!("failed ({reason})"))));
+                let message = describe(&format!("failed ({reason})"));
+                return self.end(record, Outcome::Failed(message));
             }
             // Tenants can edit the record, so check that it names the Job that Belay would have
             // created.
@@ -181,11 +197,12 @@ impl Migration<'_> {
                 if job.is_owned_by_release && name == self.job_name(record.attempt) =>
             {
                 let start = JobWrite::Start { job: name.to_owned(), uid: job.uid.clone() };
-                return self.await_earlier(found).unwrap_or_else(|| self.write(start));
+                return self.wait_for_earlier_pod(found).unwrap_or_else(|| self.write(start));
             }
             // Store the pod's problem now, because the pod may be gone by the time the Job fails.
-            _ if *trouble != record.trouble => {
-                return Next::Store(Record { trouble: trouble.clone(), ..record.clone() });
+            _ if trouble != record.trouble.as_deref() => {
+                let trouble = trouble.map(str::to_owned);
+                return Next::Store(Record { trouble, ..record.clone() });
             }
             (JobState::New | JobState::Suspended, _) => describe("is suspended"),
             (JobState::Queued(queue), _) => {
@@ -200,9 +217,14 @@ impl Migration<'_> {
         self.wait(record.since, message)
     }
 
+    /// Stores how the attempt has ended.
+    fn end(&self, record: &Record, outcome: Outcome) -> Next {
+        Next::Store(Record { outcome, since: self.now, trouble: None, ..record.clone() })
+    }
+
     /// Waits for any pod of an earlier migration. The pod of a deleted Job keeps running through
     /// its grace period, and an orphaned pod runs until it finishes.
-    fn await_earlier(&self, found: &Found) -> Option<Next> {
+    fn wait_for_earlier_pod(&self, found: &Found) -> Option<Next> {
         let EarlierPod { name, since } = found.earlier.as_ref()?;
         let message =
             format!("the migration waits until {name}, a pod of an earlier migration, is gone");
@@ -218,7 +240,8 @@ impl Migration<'_> {
         }
     }
 
-    fn decide(&self, query: Query, next: impl FnOnce(&str, &Found) -> Next) -> Decision {
+    /// Calls `choose` with the Job's name and the answer to `query`, once there is such an answer.
+    fn decide(&self, query: Query, choose: impl FnOnce(&str, &Found) -> Next) -> Decision {
         if !self.settings.migrations {
             let key = self.settings.prefix.key(AnnotationKey::Before);
             let message = format!(
@@ -228,13 +251,13 @@ impl Migration<'_> {
             return Decision { next: Next::CannotStart(message.into()), query, read_at: None };
         }
 
-        let Some((_, answer)) = self.facts.answer.as_ref().filter(|(asked, _)| *asked == query)
-        else {
-            return Decision { next: Next::Read, query, read_at: None };
+        let answer = match &self.facts.answer {
+            Some((asked, answer)) if *asked == query => answer,
+            _ => return Decision { next: Next::Read, query, read_at: None },
         };
 
         let next = match answer.get() {
-            Ok(found) => next(&query.job, found),
+            Ok(found) => choose(&query.job, found),
             Err(why) => Next::Wait(format!("the state of the migration is unknown: {why}")),
         };
 
@@ -242,29 +265,31 @@ impl Migration<'_> {
             Next::CannotStart(_) | Next::Overdue(_) => {
                 time::after(answer.read(), self.settings.windows.attempt)
             }
-            _ => time::plus(answer.read(), POLL),
+            _ => time::plus(answer.read(), POLL_INTERVAL),
         };
-        Decision { next, query, read_at: Some(due).filter(|due| self.now < *due) }
+        let read_at = if self.now < due { Some(due) } else { None };
+        Decision { next, query, read_at }
     }
 
-    fn unsuitable(&self, template: &str, problem: &str) -> Next {
+    fn unsuitable_template(&self, template: &str, problem: &str) -> Next {
         let namespace = self.namespace;
-        Next::CannotStart(
-            format!("the migration's template, CronJob {namespace}/{template}, {problem}").into(),
-        )
+        let message =
+            format!("the migration's template, CronJob {namespace}/{template}, {problem}");
+        Next::CannotStart(message.into())
     }
 
     fn create(&self, job: &str, template: &Template, tags: Tags<'_>) -> Next {
         if !template.is_suspended {
-            return self
-                .unsuitable(&template.name, "is not suspended; set its spec.suspend to true");
+            let problem = "is not suspended; set its spec.suspend to true";
+            return self.unsuitable_template(&template.name, problem);
         }
 
         let key = self.settings.prefix.key(AnnotationKey::Container);
-        let images = match images::of_release(template, tags, &key) {
+        let images = match images::updated_containers(template, tags, &key) {
             Ok(images) => images,
-            Err(problem) => return self.unsuitable(&template.name, &problem.to_string()),
+            Err(problem) => return self.unsuitable_template(&template.name, &problem.to_string()),
         };
+
         self.write(JobWrite::Create {
             job: job.to_owned(),
             template: template.clone(),
@@ -276,14 +301,20 @@ impl Migration<'_> {
 
     /// Asks for a write, unless the API server has refused it a moment ago.
     fn write(&self, write: JobWrite) -> Next {
-        match &self.facts.refused {
-            Some(RefusedJob { job, message, at })
-                if job == write.job()
-                    && self.now < time::after(*at, self.settings.windows.attempt) =>
-            {
-                Next::CannotStart(format!("the migration's Job {job} is refused: {message}").into())
-            }
-            _ => Next::Write(write),
+        if let Some(RefusedJob { job, message, at }) = &self.facts.refused
+            && job == write.job()
+            && self.now < time::after(*at, self.settings.windows.attempt)
+        {
+            let message = format!("the migration's Job {job} is refused: {message}");
+            return Next::CannotStart(message.into());
         }
+        Next::Write(write)
+    }
+}
+
+fn describe_job(name: &str, state: &str, trouble: Option<&str>) -> String {
+    match trouble {
+        Some(trouble) => format!("the migration's Job {name} {state}: {trouble}"),
+        None => format!("the migration's Job {name} {state}"),
     }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::annotations::annotation;
 
+/// A longer annotation counts as damaged.
 const MAX_LENGTH: usize = 16 * 1024;
 
 /// The latest attempt of a Release's migration.

@@ -4,7 +4,7 @@ use serde_json::{Value, from_value, json};
 use super::*;
 use crate::{
     annotations::{ParsedAnnotations, Subject, Support, read},
-    observed::Fact,
+    fact::Fact,
 };
 
 fn containers(images: &[&str]) -> Vec<LiveContainer> {
@@ -15,12 +15,13 @@ fn containers(images: &[&str]) -> Vec<LiveContainer> {
     images.iter().enumerate().map(container).collect()
 }
 
-/// Calls `ask` for the workload `name`, in `group` unless that is empty.
+/// Calls `test` with the migration of the workload `name`, which is in `group` unless that is
+/// empty.
 fn with_migration<T>(
     name: &str,
     group: &str,
     facts: &MigrationFacts,
-    ask: impl Fn(Migration<'_>) -> T,
+    test: impl Fn(Migration<'_>) -> T,
 ) -> T {
     let settings = Settings { migrations: true, ..Settings::default() };
     let annotations = [("belay.dev/repo", "acme/web"), ("belay.dev/group", group)];
@@ -39,7 +40,7 @@ fn with_migration<T>(
         panic!("not followed")
     };
     let release = json!({ "metadata": {}, "config": { "targetName": name, "revisions": [] } });
-    ask(Migration {
+    test(Migration {
         namespace: "shop",
         target: &target,
         release: &from_value(release).unwrap(),
@@ -54,7 +55,7 @@ fn job_name(name: &str, group: &str, attempt: u32) -> String {
     with_migration(name, group, &MigrationFacts::default(), |migration| migration.job_name(attempt))
 }
 
-fn answer(job: &str, template: Option<&str>, found: Found) -> MigrationFacts {
+fn facts_with_answer(job: &str, template: Option<&str>, found: Found) -> MigrationFacts {
     let query = Query { job: job.to_owned(), template: template.map(str::to_owned) };
     MigrationFacts {
         answer: Some((query, Fact::known(found, Timestamp::UNIX_EPOCH))),
@@ -84,7 +85,7 @@ fn job_images(
         ..Template::default()
     };
     let found = Found { template: Some(template), ..Found::default() };
-    let facts = answer(&job_name("web", "", 1), Some("migrate"), found);
+    let facts = facts_with_answer(&job_name("web", "", 1), Some("migrate"), found);
     let tags = Tags { images, earlier: &[("1.4", "2.0")] };
     match with_migration("web", "", &facts, |migration| migration.begin("migrate", 1, tags).next) {
         Next::Write(JobWrite::Create { images, .. }) => {
@@ -222,9 +223,11 @@ fn trouble_names_the_migrations_container_before_a_sidecar(
             "containerStatuses": [status("mesh", &mesh), status("sql", &sql)],
         },
     });
-    let trouble = trouble::of_pods(&[from_value(pod).unwrap()], Some("sql"));
-    assert_eq!(trouble.is_some(), words.is_some(), "{trouble:?}");
-    assert!(trouble.iter().zip(words).all(|(text, words)| text.contains(words)), "{trouble:?}");
+    let trouble = trouble::describe_pods(&[from_value(pod).unwrap()], Some("sql"));
+    match (&trouble, words) {
+        (Some(trouble), Some(words)) => assert!(trouble.contains(words), "{trouble}"),
+        _ => assert_eq!(trouble.as_deref(), words),
+    }
 }
 
 #[rstest]
@@ -274,7 +277,7 @@ fn only_belays_own_new_job_is_started(
 ) {
     let name = name.map_or_else(|| job_name("web", "", 1), str::to_owned);
     let job = Job { uid: "7".to_owned(), is_owned_by_release, state, ..Job::default() };
-    let facts = answer(&name, None, Found { job: Some(job), ..Found::default() });
+    let facts = facts_with_answer(&name, None, Found { job: Some(job), ..Found::default() });
     let since = Timestamp::UNIX_EPOCH;
     let record = Record {
         job: name,

@@ -16,27 +16,28 @@ const MAX_MESSAGE: usize = 500;
 /// The exit codes after SIGKILL and SIGTERM.
 const KILLED: [i32; 2] = [137, 143];
 
-/// The trouble of the newest pod that has any. `own` lists the containers that run the release.
-pub(super) fn of_pods(pods: &[Pod], own: Option<&str>) -> Option<String> {
+/// Describes the problem of the newest pod that has one. `listed` is the Job's annotation
+/// `container`, which lists the containers that run the release.
+pub(super) fn describe_pods(pods: &[Pod], listed: Option<&str>) -> Option<String> {
     let mut pods: Vec<_> = pods.iter().map(|pod| (PodFacts::of(pod, true), pod)).collect();
     pods.sort_by_key(|(facts, _)| Reverse(facts.created));
     pods.iter().find_map(|(facts, pod)| {
-        let cause = cause(facts, pod, own)?;
-        text::one_line(&format!("pod {}: {cause}", facts.name), MAX_MESSAGE)
+        let problem = describe_pod(facts, pod, listed)?;
+        text::one_line(&format!("pod {}: {problem}", facts.name), MAX_MESSAGE)
     })
 }
 
-/// The most telling problem of one pod.
-fn cause(pod: &PodFacts, object: &Pod, own: Option<&str>) -> Option<String> {
+/// Describes the most informative problem of one pod.
+fn describe_pod(pod: &PodFacts, object: &Pod, listed: Option<&str>) -> Option<String> {
     // The migration's own containers come before its sidecars.
     let mut containers: Vec<_> = pod.containers.iter().collect();
-    containers.sort_by_key(|container| !may_be_followed(own, &container.name));
+    containers.sort_by_key(|container| !may_be_followed(listed, &container.name));
     let error = containers
         .iter()
         .filter(|container| !is_native_sidecar(object, container))
         .find_map(|container| describe_error(pod, container));
 
-    if let Some(sidecar) = lingering_sidecar(pod, own) {
+    if let Some(sidecar) = lingering_sidecar(pod, listed) {
         // Name the sidecar before the error, because a long message is truncated.
         let error = error.map(|error| format!("; {error}")).unwrap_or_default();
         return Some(format!(
@@ -80,19 +81,24 @@ fn describe_error(pod: &PodFacts, container: &ContainerFacts) -> Option<String> 
 }
 
 /// An ordinary container that still runs although the migration's own containers have ended.
-fn lingering_sidecar<'p>(pod: &'p PodFacts, own: Option<&str>) -> Option<&'p ContainerFacts> {
-    let has_ended = |container: &ContainerFacts| !container.running && container.waiting.is_none();
-    let ordinary = || pod.containers.iter().filter(|container| !container.name.is_init);
-    let is_done = ordinary().any(|container| has_ended(container) && container.exit.is_some())
-        && pod
-            .containers
-            .iter()
-            .filter(|container| may_be_followed(own, &container.name))
-            .all(has_ended);
-    if !is_done || pod.deleting {
+fn lingering_sidecar<'p>(pod: &'p PodFacts, listed: Option<&str>) -> Option<&'p ContainerFacts> {
+    let mut ordinary = pod.containers.iter().filter(|container| !container.name.is_init);
+    let has_any_exited =
+        ordinary.clone().any(|container| has_ended(container) && container.exit.is_some());
+    let has_migration_ended = pod
+        .containers
+        .iter()
+        .filter(|container| may_be_followed(listed, &container.name))
+        .all(has_ended);
+
+    if !has_any_exited || !has_migration_ended || pod.deleting {
         return None;
     }
-    ordinary().find(|container| container.running)
+    ordinary.find(|container| container.running)
+}
+
+fn has_ended(container: &ContainerFacts) -> bool {
+    !container.running && container.waiting.is_none()
 }
 
 fn describe_waiting(container: &ContainerFacts) -> Option<String> {

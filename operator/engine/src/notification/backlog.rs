@@ -3,7 +3,7 @@
 //! A release of a whole fleet causes more events than fit into one message. A failure must not wait
 //! behind hundreds of successes, or be dropped for them.
 
-use super::{Event, urgency};
+use super::{Event, urgent_flags};
 
 const CAPACITY: usize = 1_000;
 /// Keeps an ordinary message near 25 kB. Mattermost refuses requests above 300 kB.
@@ -33,13 +33,13 @@ impl Backlog {
     /// Removes and returns the events for the next message, oldest first. Problems are taken first,
     /// and good news fills any room that is left.
     pub fn take(&mut self) -> Vec<Event> {
-        let urgency = urgency(&self.0);
-        let urgent_count = urgency.iter().filter(|is_urgent| **is_urgent).count();
+        let flags = urgent_flags(&self.0);
+        let urgent_count = flags.iter().filter(|is_urgent| **is_urgent).count();
         let mut room_for_urgent = urgent_count.min(EVENTS_PER_MESSAGE);
         let mut room_for_others = EVENTS_PER_MESSAGE - room_for_urgent;
 
         let mut taken = Vec::new();
-        for (event, is_urgent) in std::mem::take(&mut self.0).into_iter().zip(urgency) {
+        for (event, is_urgent) in std::mem::take(&mut self.0).into_iter().zip(flags) {
             let room = if is_urgent { &mut room_for_urgent } else { &mut room_for_others };
             if *room == 0 {
                 self.0.push(event);
@@ -72,11 +72,11 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_does_not_overtake_its_own_target_s_success() {
+    fn a_failure_does_not_overtake_a_success_of_the_same_target() {
         let mut backlog = filled(Succeeded, 300);
         backlog.push(Event::example(Failed, "t250"));
-        let own = backlog.take().into_iter().filter(|event| event.target == "t250");
-        assert_eq!(own.map(|event| event.kind).collect::<Vec<_>>(), [Succeeded, Failed]);
+        let of_target = backlog.take().into_iter().filter(|event| event.target == "t250");
+        assert_eq!(of_target.map(|event| event.kind).collect::<Vec<_>>(), [Succeeded, Failed]);
     }
 
     #[test]

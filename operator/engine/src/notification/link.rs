@@ -30,15 +30,17 @@ impl GithubSite {
     /// Returns `None` if `repository` is not on GitHub, or if the tag has unusual characters.
     pub(super) fn release_notes(&self, repository: &str, tag: &str) -> Option<String> {
         let repository: RepoSlug = repository.parse().ok()?;
-        let is_usual =
-            |character: char| character.is_ascii_alphanumeric() || "-._+/@".contains(character);
-        if !tag.chars().all(is_usual) {
+        if !tag.chars().all(is_usual_in_tag) {
             return None;
         }
 
         let tag = tag.replace('+', "%2B").replace('/', "%2F").replace('@', "%40");
         Some(format!("{}/{}/releases/tag/{tag}", self.0, repository.as_str()))
     }
+}
+
+fn is_usual_in_tag(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "-._+/@".contains(character)
 }
 
 #[cfg(test)]

@@ -6,11 +6,12 @@ use belay_api::limits;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{Event, teams, urgency, wording::Line};
+use super::{Event, teams, urgent_flags, wording::Line};
 
 /// The room that is kept for the cluster's name and for the line that counts the omitted events.
-const RESERVE: usize = 500;
+const RESERVED_LENGTH: usize = 500;
 
+/// The format of the requests to a webhook.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Format {
     /// `text`, `cluster` and `events`.
@@ -50,6 +51,7 @@ impl Format {
     }
 }
 
+/// The body of one request to a webhook.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 pub enum Message<'a> {
@@ -82,7 +84,7 @@ impl<'a> Message<'a> {
 
 /// A line for each event that fits, problems first, and then a line that counts the others.
 fn lines_within(limit: usize, events: &[Event]) -> Vec<Line> {
-    let mut ordered: Vec<_> = events.iter().zip(urgency(events)).collect();
+    let mut ordered: Vec<_> = events.iter().zip(urgent_flags(events)).collect();
     ordered.sort_by_key(|(_, is_urgent)| !is_urgent);
 
     let mut lines = Vec::new();
@@ -91,7 +93,8 @@ fn lines_within(limit: usize, events: &[Event]) -> Vec<Line> {
     for (event, _) in ordered {
         let line = Line::of_event(event);
         length += line.to_string().len() + 1;
-        if lines.is_empty() || length + RESERVE <= limit {
+        // The first event is shown however long it is.
+        if lines.is_empty() || length + RESERVED_LENGTH <= limit {
             lines.push(line);
         } else {
             *omitted.entry(event.kind).or_default() += 1;

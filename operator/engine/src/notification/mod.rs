@@ -52,6 +52,7 @@ pub struct Event {
     pub release_notes: Option<String>,
 }
 
+/// The type of an event. A message counts the events that it omits in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Kind {
     #[serde(rename = "release.failed")]
@@ -126,19 +127,19 @@ impl Subscription {
 /// For each event, whether it is sent before good news. That is so if it is a problem, or if its
 /// target has a later event that is a problem. The second rule keeps each target's events in
 /// chronological order.
-fn urgency(events: &[Event]) -> Vec<bool> {
+fn urgent_flags(events: &[Event]) -> Vec<bool> {
     let mut troubled_targets = BTreeSet::new();
-    let mut urgency = Vec::new();
+    let mut flags = Vec::new();
     for event in events.iter().rev() {
         let target = (&event.namespace, &event.target);
         if !event.kind.is_good_news() {
             troubled_targets.insert(target);
         }
-        urgency.push(troubled_targets.contains(&target));
+        flags.push(troubled_targets.contains(&target));
     }
 
-    urgency.reverse();
-    urgency
+    flags.reverse();
+    flags
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use super::{Event, Kind};
 use crate::text;
 
 /// Longer than any command that an event suggests.
-const FIELD_CHARS: usize = 1_000;
+const MAX_FIELD: usize = 1_000;
 
 /// One line of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +34,7 @@ impl Line {
             None => command(&event.next),
         };
         Self {
-            text: format!("{target} {}{cause}. Next: {next}", what_happened(event)),
+            text: format!("{target} {}{cause}. Next: {next}", describe_event(event)),
             release_notes: event.release_notes.clone(),
         }
     }
@@ -78,7 +78,7 @@ fn summary(kind: Kind) -> &'static str {
     }
 }
 
-fn what_happened(event: &Event) -> String {
+fn describe_event(event: &Event) -> String {
     let from = labelled(event.from.as_deref(), event.from_label.as_deref());
     let from = from.as_deref();
     let to = labelled(event.to.as_deref(), event.to_label.as_deref());
@@ -141,7 +141,7 @@ fn command(value: &str) -> String {
 /// expands `<!channel>`, and Slack links addresses and bare domains. So special characters become
 /// similar ones, and a dot that could begin a top-level domain becomes `dot`.
 fn code_span(value: &str, dot: &str, at_sign: &str) -> String {
-    let value = text::one_line(value, FIELD_CHARS).unwrap_or_else(|| "?".to_owned());
+    let value = text::one_line(value, MAX_FIELD).unwrap_or_else(|| "?".to_owned());
 
     let mut span = "`".to_owned();
     for (offset, character) in value.char_indices() {
@@ -185,7 +185,10 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #![proptest_config(ProptestConfig {
+            rng_seed: RngSeed::Fixed(1),
+            ..ProptestConfig::default()
+        })]
 
         #[test]
         fn no_field_leaves_its_code_span(value in r"([`<>&@\n\\ ]|://|\.com|\PC){0,12}") {
@@ -196,7 +199,9 @@ mod tests {
                 cause: Some(value.to_owned()),
                 ..Event::example(Kind::Failed, value)
             };
-            let text = |value: &str| format!("{} {}", Line::of_cluster(value), Line::of_event(&event(value)));
+            let text = |value: &str| {
+                format!("{} {}", Line::of_cluster(value), Line::of_event(&event(value)))
+            };
             let outside = |text: &str| text.split('`').step_by(2).collect::<String>();
             let shown = text(&value);
             prop_assert_eq!(outside(&shown), outside(&text("plain")));

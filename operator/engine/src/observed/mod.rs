@@ -3,10 +3,10 @@
 //! Each fact has the time at which it was read. A failed read is `Unknown`, never "absent". Nothing
 //! here may hold a secret, because users attach a saved [`Observed`] to bug reports.
 
-mod fact;
+mod neighbours;
 mod refused;
 mod scaler;
-mod workload;
+mod source;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -15,20 +15,21 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    fact::Fact,
-    refused::Refused,
+    neighbours::{Accuracy, Neighbours, Registries, ReleaseLimit},
+    refused::{PauseRefused, Refusal, Refused},
     scaler::{ClaimFacts, HpaFacts, PauseKey, PauseKind, Scaler, ScalerFacts},
-    workload::{ContainerState, HeldBy, Undo, WorkloadFacts},
+    source::{ImageAnswer, ImageDetails, SourceAnswer},
 };
 use crate::{
     analysis::AnalysisFacts,
     driver::{Answer, Drivers, Request},
-    group::Group,
-    hold::HoldRecord,
     intent::Intent,
     judge::PodFacts,
     migration::MigrationFacts,
-    selection::Versions,
+};
+pub use crate::{
+    fact::Fact,
+    workload::facts::{ContainerState, HeldBy, Undo, WorkloadFacts},
 };
 
 /// All facts about one target.
@@ -76,8 +77,7 @@ pub struct Observed {
     #[serde(default)]
     pub pause_refused: Option<PauseRefused>,
     /// The fallbacks in use because a permission is missing.
-    #[serde(default)]
-    #[serde(rename = "handicaps")]
+    #[serde(default, rename = "handicaps")]
     pub limitations: Limitations,
     #[serde(default)]
     pub automation: Automation,
@@ -142,206 +142,6 @@ pub struct TargetRecord {
     pub sightings: Option<String>,
 }
 
-/// The answer of GitHub or a registry about the followed repository.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum SourceAnswer {
-    Found {
-        /// GitHub's numeric ID, which survives a rename.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        repository_id: Option<i64>,
-        releases: Versions,
-        /// Whether the request had no credential.
-        #[serde(default)]
-        is_anonymous: bool,
-        /// Whether the credential's rate limit is nearly used up.
-        #[serde(default)]
-        is_low: bool,
-    },
-    /// The repository does not exist, or the operator's credential cannot see it.
-    NotFound,
-    /// The operator's allow-list forbids the repository.
-    NotAllowed,
-    /// The source refuses the credential, or demands one.
-    Denied {
-        is_anonymous: bool,
-        /// The HTTP status.
-        #[serde(default)]
-        status: u16,
-    },
-    /// A rate limit forbids requests until this time.
-    Throttled { until: Timestamp },
-}
-
-impl SourceAnswer {
-    /// The answer of a registry that has listed its tags.
-    pub fn tags(releases: Versions) -> Self {
-        Self::Found { repository_id: None, releases, is_anonymous: false, is_low: false }
-    }
-}
-
-/// A registry's response for an image. An unreachable registry is [`Fact::Unknown`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum ImageAnswer {
-    Present {
-        /// The digest, if the registry returned one.
-        #[serde(default)]
-        digest: Option<String>,
-        /// The platforms that the image lacks, among the nodes that the pods can run on.
-        #[serde(default)]
-        missing_platforms: Vec<String>,
-        /// The build date in the image's configuration. It is read only for a target that follows a
-        /// registry.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        built: Option<Timestamp>,
-        /// Like `built`, read only for a target that follows a registry.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        details: Option<Box<ImageDetails>>,
-    },
-    /// The tag names something that cannot run.
-    NoImage {
-        is_chart: bool,
-    },
-    Missing,
-    /// The image index exists, but the registry has none of the manifests that the nodes would pull
-    /// from it.
-    ManifestMissing {
-        manifest: String,
-    },
-    /// The registry denied access.
-    Denied {
-        /// The pull secret that was used.
-        #[serde(default)]
-        secret: Option<String>,
-    },
-    /// The operator's allow-list forbids the registry.
-    NotAllowed,
-    /// The registry's rate limit forbids requests until this time.
-    Throttled {
-        until: Timestamp,
-        /// Whether the request had no credential.
-        #[serde(default)]
-        anonymous: bool,
-    },
-}
-
-impl ImageAnswer {
-    /// Whether the registry has said that no node could pull the image.
-    pub fn is_gone(&self) -> bool {
-        matches!(self, Self::Missing | Self::ManifestMissing { .. })
-    }
-
-    pub(crate) fn details(&self) -> Option<&ImageDetails> {
-        if let Self::Present { details, .. } = self { details.as_deref() } else { None }
-    }
-}
-
-/// An image's labels and manifests, by which Belay and users tell digests apart.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct ImageDetails {
-    /// The OCI annotation or label `version`.
-    pub version: Option<String>,
-    /// The OCI annotation or label `revision`.
-    pub revision: Option<String>,
-    /// The digests of an index's images. Some runtimes report one of these for a pod.
-    pub members: Vec<String>,
-    /// The manifests that the nodes would pull: some of the members, or the image's own digest.
-    pub for_nodes: Vec<String>,
-}
-
-impl ImageDetails {
-    /// The version and revision labels, separated by a space. Leaves out a label that only repeats
-    /// the tag, or that is too long or has special characters.
-    pub(crate) fn labels(&self, tag: &str) -> Option<String> {
-        let is_word = |label: &&str| {
-            label.len() <= 64
-                && label.starts_with(|first: char| first.is_ascii_alphanumeric())
-                && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._+-".contains(&byte))
-        };
-
-        let labels = [&self.version, &self.revision].into_iter().flatten().map(String::as_str);
-        let mut words: Vec<_> = labels.filter(is_word).filter(|word| *word != tag).collect();
-        words.dedup();
-        (!words.is_empty()).then(|| words.join(" "))
-    }
-}
-
-/// Facts about other objects that affect a target.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct Neighbours {
-    /// An older workload with the same target name, as `Kind/name`.
-    pub duplicate_of: Option<String>,
-    /// An older workload that uses the same ScaledObject, as `Kind/name`.
-    pub scaled_object_of: Option<String>,
-    /// The Leases that other operators currently hold, as `NAMESPACE/NAME`.
-    pub held_leases: Vec<String>,
-    /// The number of other targets' rollouts in progress.
-    pub rollouts_elsewhere: u32,
-    /// Release tags of this repository that failed through their own fault on other targets in the
-    /// namespace, and have not succeeded anywhere since.
-    pub failed_elsewhere: Vec<String>,
-    /// How accurate `rollouts_elsewhere` and `failed_elsewhere` are.
-    pub accuracy: Accuracy,
-    /// For each release tag of the same repository, one other target in the namespace that was
-    /// rolled back from that tag.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub rolled_back: BTreeMap<String, String>,
-    #[serde(rename = "peers", skip_serializing_if = "Group::is_empty")]
-    pub group: Arc<Group>,
-    /// Whether the namespace has the annotation `hold`.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_frozen: bool,
-    /// Who froze it, if that is recorded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub frozen_by: Option<HoldRecord>,
-    /// The namespace's `release-limit` annotation.
-    #[serde(default)]
-    pub release_limit: ReleaseLimit,
-    /// The registries that images may come from.
-    pub registries: Registries,
-}
-
-/// How well other targets are known. It is exact once the operator has listed all Releases.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Accuracy {
-    #[default]
-    Exact,
-    /// There are no more rollouts and failures than reported, but there may be fewer.
-    AtWorst,
-    Unknown,
-}
-
-/// A namespace's limit on the Releases that are kept.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged)]
-pub enum ReleaseLimit {
-    /// There is no annotation, so the default applies.
-    #[default]
-    Unset,
-    /// The annotation's unparsed value.
-    Set(String),
-    /// The namespace could not be read, so no Release is deleted.
-    Unknown { why: String },
-}
-
-/// The registries that the operator's configuration allows.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Registries {
-    /// There is no allow-list, so only the registries of the running images are allowed.
-    #[default]
-    OfLiveImages,
-    /// There is an allow-list.
-    Listed {
-        /// The images of the target's Releases that the list forbids, as Belay applied them.
-        refused: Vec<String>,
-    },
-}
-
 /// The fallbacks that the operator uses for missing permissions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -352,37 +152,4 @@ pub struct Limitations {
     pub pods_pending: bool,
     /// Whether nodes cannot be read, so that images' platforms are not checked.
     pub no_platforms: bool,
-}
-
-/// A refused write to a ScaledObject's pause.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct PauseRefused {
-    pub scaled_object: String,
-    /// Whether the write was to remove a pause rather than claim one.
-    #[serde(default)]
-    pub is_drop: bool,
-    /// The number of consecutive refusals.
-    #[serde(default)]
-    pub times: u32,
-    pub at: Timestamp,
-    pub cause: Refusal,
-}
-
-/// Why a write was refused.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Refusal {
-    /// These field managers own the fields, and the apply was not forced.
-    Conflict { managers: Vec<String> },
-    /// The API server or admission control rejected it.
-    Denied {
-        /// The truncated error message.
-        message: String,
-    },
-    /// The request failed, and may succeed later.
-    Failed {
-        /// The truncated error message.
-        message: String,
-    },
 }

@@ -1,17 +1,18 @@
-//! The operator's memory of refused applies. A restart loses it, which costs one more try.
+//! The operator's memory of refused writes. A restart loses it, which costs one more try.
 
 use std::mem;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::Refusal;
 use crate::{intent::Intent, selection::FALLBACKS, time};
 
 /// The delay after a refusal doubles from this one. It is short because admission often denies an
 /// image only until its signature is pushed.
 const FIRST_DELAY: SignedDuration = SignedDuration::from_secs(15);
 const LONGEST_DELAY: SignedDuration = SignedDuration::from_mins(5);
+/// After this many doublings, the delay is above [`LONGEST_DELAY`].
+const MAX_DOUBLINGS: u32 = 5;
 
 /// A refused apply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,17 +41,19 @@ impl Refused {
         cause: Refusal,
         at: Timestamp,
     ) -> Self {
-        let same = last.into_iter().chain(denied.iter()).find(|old| {
+        let earlier = last.into_iter().chain(denied.iter()).find(|old| {
             old.release == intent.release
                 && old.attempt == intent.attempt
                 && mem::discriminant(&old.cause) == mem::discriminant(&cause)
         });
-        let times = same.map_or(0, |old| old.times).saturating_add(1);
+        let times = earlier.map_or(0, |old| old.times).saturating_add(1);
         let Intent { release, attempt, generation, .. } = intent.clone();
         let refused = Self { release, attempt, times, generation, at, cause };
 
+        // The plan passes over the updates that admission has denied, and tries lower versions.
         denied.retain(|old| old.release != refused.release);
-        if attempt.is_none() && matches!(refused.cause, Refusal::Denied { .. }) {
+        let is_update = attempt.is_none();
+        if is_update && matches!(refused.cause, Refusal::Denied { .. }) {
             denied.truncate(FALLBACKS);
             denied.insert(0, refused.clone());
         }
@@ -59,7 +62,41 @@ impl Refused {
 
     /// When an update is tried again.
     pub(crate) fn retry_time(&self) -> Timestamp {
-        let delay = FIRST_DELAY * (1_i32 << self.times.saturating_sub(1).min(5));
+        let doublings = self.times.saturating_sub(1).min(MAX_DOUBLINGS);
+        let delay = FIRST_DELAY * 2_i32.pow(doublings);
         time::plus(self.at, delay.min(LONGEST_DELAY))
     }
+}
+
+/// A refused write to a ScaledObject's pause.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PauseRefused {
+    pub scaled_object: String,
+    /// Whether the write was to remove a pause rather than claim one.
+    #[serde(default)]
+    pub is_drop: bool,
+    /// The number of consecutive refusals.
+    #[serde(default)]
+    pub times: u32,
+    pub at: Timestamp,
+    pub cause: Refusal,
+}
+
+/// Why a write was refused.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Refusal {
+    /// These field managers own the fields, and the apply was not forced.
+    Conflict { managers: Vec<String> },
+    /// The API server or admission control rejected it.
+    Denied {
+        /// The truncated error message.
+        message: String,
+    },
+    /// The request failed, and may succeed later.
+    Failed {
+        /// The truncated error message.
+        message: String,
+    },
 }

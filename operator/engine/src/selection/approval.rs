@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     annotations::Hold,
-    approval::{ApprovalState, major_line, size},
+    approval::{ApprovalState, major_version, update_size},
     time,
 };
 
@@ -24,38 +24,40 @@ impl Gates<'_> {
         self.context.approvals.get(candidate.release.tag.as_str())
     }
 
-    fn size(&self, candidate: &Ranked<'_>) -> Approval {
-        size(&candidate.rank, &self.running.rank)
+    fn update_size(&self, candidate: &Ranked<'_>) -> Approval {
+        update_size(&candidate.rank, &self.running.rank)
     }
 
     pub(super) fn rejected(&self, candidate: &Ranked<'_>) -> Option<String> {
-        Some(format!("rejected by {}", self.approval(candidate)?.rejected_by.as_ref()?))
+        let person = self.approval(candidate)?.rejected_by.as_ref()?;
+        Some(format!("rejected by {person}"))
     }
 
     pub(super) fn held(&self, candidate: &Ranked<'_>) -> Option<String> {
         let approval = self.approval(candidate);
+        // An update that has begun goes on during a freeze, or a group would stay on two versions.
+        let has_begun = approval.is_some_and(|approval| approval.has_begun);
         let held = match &self.settings.hold {
             Some(Hold::Here) => "the target".to_owned(),
             Some(Hold::Tag(tag)) => format!("the target at {tag}"),
-            None if !self.settings.is_frozen
-                || approval.is_some_and(|approval| approval.has_begun) =>
-            {
-                return None;
-            }
-            None => "the namespace".to_owned(),
+            None if self.settings.is_frozen && !has_begun => "the namespace".to_owned(),
+            None => return None,
         };
 
-        let void = approval
-            .and_then(|approval| approval.void.as_ref())
-            .map(|void| format!(", and {void}"));
-        Some(format!("a person holds {held}{}", void.unwrap_or_default()))
+        match approval.and_then(|approval| approval.void.as_ref()) {
+            Some(void) => Some(format!("a person holds {held}, and {void}")),
+            None => Some(format!("a person holds {held}")),
+        }
     }
 
     pub(super) fn unapproved(&self, candidate: &Ranked<'_>) -> Option<String> {
+        let smallest_to_approve = self.settings.approval?;
+        if self.update_size(candidate) < smallest_to_approve {
+            return None;
+        }
+
         let approval = self.approval(candidate);
-        if self.size(candidate) < self.settings.approval?
-            || approval.is_some_and(|approval| approval.approved_by.is_some() || approval.has_begun)
-        {
+        if approval.is_some_and(|approval| approval.approved_by.is_some() || approval.has_begun) {
             return None;
         }
 
@@ -75,6 +77,7 @@ impl Gates<'_> {
         if approval.is_some_and(|approval| approval.starts_now || approval.has_begun) {
             return None;
         }
+
         let opens = self.opening.get_or_init(|| window.closed_until(self.context.now)).as_ref()?;
         time::earlier(&mut selection.window_opens, opens.timestamp());
 
@@ -96,29 +99,31 @@ impl Gates<'_> {
     /// that waits only for a window, it keeps only the highest patch, which a person may want to
     /// start at once.
     pub(super) fn thin_out(&self, candidates: &[Ranked<'_>], refusals: &mut [Option<GateRefusal>]) {
-        let gate = |refusal: &Option<GateRefusal>| refusal.as_ref().map(|refusal| refusal.gate);
-        let major = |candidate: &Ranked<'_>| candidate.rank.version.as_ref().map(major_line);
         let next_major = candidates
             .iter()
             .zip(&*refusals)
             .filter(|(candidate, refusal)| {
-                gate(refusal) == Some(Gate::Approval) && self.size(candidate) == Approval::Major
+                refusal.as_ref().is_some_and(|refusal| refusal.gate == Gate::Approval)
+                    && self.update_size(candidate) == Approval::Major
             })
-            .map(|(candidate, _)| major(candidate))
+            .map(|(candidate, _)| major_version_of(candidate))
             .min();
 
-        let mut kinds = BTreeSet::new();
+        let mut seen_kinds = BTreeSet::new();
         let mut earlier_requests = 0;
         let mut is_below_choice = false;
         let mut is_below_window = false;
         for (candidate, refusal) in candidates.iter().zip(refusals) {
-            let Some(gate @ (Gate::Approval | Gate::Window)) = gate(refusal) else {
+            let gate = refusal.as_ref().map(|refusal| refusal.gate);
+            let Some(gate @ (Gate::Approval | Gate::Window)) = gate else {
                 is_below_choice |= refusal.is_none();
                 continue;
             };
 
-            let size = self.size(candidate);
-            let is_best_of_kind = kinds.insert((size, next_major == Some(major(candidate))));
+            // The candidates are sorted, so the first of each kind is the highest.
+            let size = self.update_size(candidate);
+            let is_next_major = next_major == Some(major_version_of(candidate));
+            let is_best_of_kind = seen_kinds.insert((size, is_next_major));
             let stays = if is_below_choice {
                 false
             } else if is_below_window {
@@ -138,4 +143,8 @@ impl Gates<'_> {
             }
         }
     }
+}
+
+fn major_version_of(candidate: &Ranked<'_>) -> Option<[u64; 3]> {
+    candidate.rank.version.as_ref().map(major_version)
 }

@@ -15,14 +15,24 @@ use super::{
 };
 use crate::version::{TagParts, Version};
 
+/// The longest tag that a registry accepts.
+const MAX_IMAGE_TAG: usize = 128;
+
+/// A version above the running one, whose tag has another suffix.
+struct NewerVariant<'a> {
+    tag: &'a str,
+    version: &'a Version,
+    difference: Difference,
+}
+
 impl Gates<'_> {
     /// Why a target without any update will never get one, if that is so. `tags` are sorted, best
     /// first.
     pub(super) fn dead_end(&self, tags: &[Ranked<'_>]) -> Option<Obstacle> {
         let shape = self.running.shape.as_ref()?;
-        let tag = limits::clip(self.context.running.image_tag.unwrap_or("latest"), 128);
+        let tag = limits::clip(self.context.running.image_tag.unwrap_or("latest"), MAX_IMAGE_TAG);
         let Some(version) = &self.running.rank.version else {
-            return Some(Obstacle::Form(self.without_version(&tag)));
+            return Some(Obstacle::Form(self.describe_missing_version(&tag)));
         };
 
         if self.is_range_within_tag(version, shape, tags) {
@@ -33,18 +43,20 @@ impl Gates<'_> {
             )));
         }
 
-        self.retired_suffix(&tag, version, tags).or_else(|| {
-            let key = self.key(AnnotationKey::TagPattern);
-            let message = format!(
-                "the repository has no tag that can follow {tag}; check its name and {key}"
-            );
-            tags.iter()
-                .all(|listed| listed.mismatch.is_some())
-                .then_some(Obstacle::Suspected(message))
-        })
+        if let Some(obstacle) = self.retired_suffix(&tag, version, tags) {
+            return Some(obstacle);
+        }
+        if tags.iter().any(|listed| listed.mismatch.is_none()) {
+            return None;
+        }
+
+        let key = self.key(AnnotationKey::TagPattern);
+        Some(Obstacle::Suspected(format!(
+            "the repository has no tag that can follow {tag}; check its name and {key}"
+        )))
     }
 
-    fn without_version(&self, tag: &str) -> String {
+    fn describe_missing_version(&self, tag: &str) -> String {
         if self.runs_commit() {
             return format!(
                 "the repository has no tag that can follow {tag}, because commits have no order; \
@@ -63,6 +75,7 @@ impl Gates<'_> {
         )
     }
 
+    /// Tells the user how to follow `tag` as a fixed tag.
     fn how_to_follow(&self, tag: &str) -> String {
         let settings = self.settings;
         let rules = [
@@ -70,8 +83,8 @@ impl Gates<'_> {
             (AnnotationKey::TagPattern, settings.lists_releases),
             (AnnotationKey::TagTemplate, settings.tag_template.is_some()),
         ];
-        let set = rules.into_iter().filter(|(_, is_set)| *is_set);
-        let keys: Vec<_> = set.map(|(key, _)| self.key(key)).collect();
+        let keys: Vec<_> =
+            rules.into_iter().filter(|(_, is_set)| *is_set).map(|(key, _)| self.key(key)).collect();
         let repo = self.key(AnnotationKey::Repo);
         format!("set {repo} to {}:{tag} and remove {}", settings.repo, keys.join(" and "))
     }
@@ -92,6 +105,8 @@ impl Gates<'_> {
             _ => return false,
         };
 
+        // The range must end before the next such tag, and contain an early or a late release
+        // within this one.
         let contains =
             |text: &str| Version::parse(text).is_some_and(|version| range.contains(&version));
         !contains(&next) && (contains(&format!("{within}.1")) || contains(&format!("{within}.999")))
@@ -104,30 +119,20 @@ impl Gates<'_> {
         running: &Version,
         tags: &[Ranked<'_>],
     ) -> Option<Obstacle> {
-        let newer = tags.iter().filter_map(|listed| {
-            let Some(Mismatch::Shape(
-                difference @ (Difference::Variant | Difference::VariantNumber),
-            )) = listed.mismatch
-            else {
-                return None;
-            };
-            let version = listed.rank.version.as_ref()?;
-            let is_wanted = self.prerelease(listed).or_else(|| self.out_of_range(listed)).is_none();
-            let is_newer = version > running && !version.is_sibling_of(running);
-            (is_wanted && is_newer).then_some((difference, version, listed.release.tag.as_str()))
-        });
-        let newer: Vec<_> = newer.collect();
-        let (difference, _, closest) = newer.iter().min_by_key(|(difference, ..)| *difference)?;
+        let newer: Vec<_> =
+            tags.iter().filter_map(|listed| self.newer_variant(listed, running)).collect();
+        let closest = newer.iter().min_by_key(|variant| variant.difference)?;
 
-        let parts = TagParts::of(closest)?;
+        let parts = TagParts::of(closest.tag)?;
         let key = if self.settings.lists_releases {
             AnnotationKey::TagPattern
         } else {
             AnnotationKey::TagTemplate
         };
         let message = format!(
-            "newer versions such as {closest} have no tag like {tag}; to follow them, set {} to \
+            "newer versions such as {} have no tag like {tag}; to follow them, set {} to \
              {}{{version}}{}, or set the image yourself once",
+            closest.tag,
             self.key(key),
             parts.prefix,
             parts.suffix
@@ -136,8 +141,26 @@ impl Gates<'_> {
         // Publishers push the variants of one version one after the other. But they retire a base
         // image by raising its number, as from `alpine3.20` to `alpine3.21`.
         let versions: BTreeSet<_> =
-            newer.iter().map(|(_, version, _)| version.semantic()).collect();
-        let is_certain = versions.len() > 1 || *difference == Difference::VariantNumber;
-        Some(if is_certain { Obstacle::Form(message) } else { Obstacle::Suspected(message) })
+            newer.iter().map(|variant| variant.version.semantic()).collect();
+        let is_certain = versions.len() > 1 || closest.difference == Difference::VariantNumber;
+        if is_certain { Some(Obstacle::Form(message)) } else { Some(Obstacle::Suspected(message)) }
+    }
+
+    fn newer_variant<'a>(
+        &self,
+        listed: &'a Ranked<'_>,
+        running: &Version,
+    ) -> Option<NewerVariant<'a>> {
+        let Some(Mismatch::Shape(difference)) = listed.mismatch else { return None };
+        if !matches!(difference, Difference::Variant | Difference::VariantNumber) {
+            return None;
+        }
+
+        let version = listed.rank.version.as_ref()?;
+        let is_newer = version > running && !version.is_sibling_of(running);
+        if !is_newer || self.is_excluded(listed) {
+            return None;
+        }
+        Some(NewerVariant { tag: listed.release.tag.as_str(), version, difference })
     }
 }

@@ -1,18 +1,20 @@
 //! Derives the form of the running image tag, such as its `v` and its variant. Later image tags
 //! keep that form.
+//!
+//! For example, if `1.6.0-alpine` runs and comes from the release `v1.6.0`, then the release
+//! `v1.7.0` gives the image tag `1.7.0-alpine`. Without this, an update would change the variant.
 
-use super::Versions;
 use crate::{
     annotations::TargetSettings,
     version::{
         Placeholder, TagParts, TagPattern, TagTemplate, Version,
-        suffix::{SEPARATORS, is_alike, is_commit},
+        suffix::{SEPARATORS, is_commit},
     },
 };
 
 /// Words in a tag that name some build of the plain image, and not a variant such as `alpine` or
 /// `gpu`.
-const PLAIN: &[&str] = &[
+const PLAIN_WORDS: &[&str] = &[
     "latest", "stable", "lts", "release", "main", "master", "edge", "nightly", "dev", "develop",
     "sha", "git", "commit", "pr", "build", "hotfix",
 ];
@@ -37,20 +39,25 @@ pub(super) enum Ambiguity {
 }
 
 impl TagForm {
-    /// `version` is that of the running release, with its prefix.
-    pub(super) fn of(image_tag: &str, version: Option<&str>, settings: &TargetSettings) -> Self {
-        let parts = version.and_then(TagParts::of);
+    /// The form for GitHub releases. `version` is that of the running release, with its prefix.
+    pub(super) fn for_github(
+        image_tag: &str,
+        version: Option<&str>,
+        settings: &TargetSettings,
+    ) -> Self {
         if let Some(template) = &settings.tag_template {
-            let prefix =
-                parts.filter(|parts| !parts.product().is_empty()).map(|parts| parts.prefix);
             let written = template.version_in(image_tag, &settings.tag_pattern);
             let written = written.as_deref().unwrap_or(image_tag);
-            let strips_prefix = prefix.is_some_and(|prefix| !written.contains(prefix));
+            let strips_prefix = version.and_then(TagParts::of).is_some_and(|parts| {
+                !parts.product().is_empty() && !written.contains(parts.prefix)
+            });
             return Self { template: Ok(template.clone()), strips_prefix };
         }
-        if let Some(located) = version.and_then(|text| Located::of(image_tag, without_prefix(text)))
+
+        if let Some(version) = version
+            && let Some(position) = VersionPosition::find(image_tag, without_prefix(version))
         {
-            return Self { template: located.template(), strips_prefix: true };
+            return Self { template: position.template(), strips_prefix: true };
         }
         if is_plain(image_tag) {
             return Self { template: Ok(TagTemplate::default()), strips_prefix: false };
@@ -58,15 +65,25 @@ impl TagForm {
         Self::ambiguous(Ambiguity::Unknown)
     }
 
-    /// The form for a registry, whose versions are already image tags.
-    pub(super) fn of_listed(image_tag: &str, has_version: bool, settings: &TargetSettings) -> Self {
-        let is_settled = has_version || settings.tag_pattern != TagPattern::default();
+    /// The form for a registry. `version` is the one in the running image's tag.
+    pub(super) fn for_registry(
+        image_tag: &str,
+        version: Option<&Version>,
+        settings: &TargetSettings,
+    ) -> Self {
+        let is_configured =
+            settings.tag_template.is_some() || settings.tag_pattern != TagPattern::default();
+        if version.is_some() || is_configured || is_plain(image_tag) {
+            return Self::for_image_tags(settings);
+        }
+        Self::ambiguous(Ambiguity::Unknown)
+    }
+
+    /// The form for a source whose versions are already image tags.
+    pub(super) fn for_image_tags(settings: &TargetSettings) -> Self {
         let template = match &settings.tag_template {
             Some(template) => Ok(template.clone()),
-            None if is_settled || is_plain(image_tag) => {
-                Placeholder::Tag.name().parse().map_err(|_| Ambiguity::Unknown)
-            }
-            None => Err(Ambiguity::Unknown),
+            None => Placeholder::Tag.name().parse().map_err(|_| Ambiguity::Unknown),
         };
         Self { template, strips_prefix: false }
     }
@@ -97,40 +114,48 @@ impl TagForm {
     }
 }
 
+/// Whether no word of the tag can name a variant.
 fn is_plain(image_tag: &str) -> bool {
     image_tag.split(SEPARATORS).all(|word| {
-        PLAIN.contains(&word) || is_commit(word) || word.bytes().all(|byte| byte.is_ascii_digit())
+        PLAIN_WORDS.contains(&word)
+            || is_commit(word)
+            || word.bytes().all(|byte| byte.is_ascii_digit())
     })
 }
 
 fn without_prefix(text: &str) -> &str {
-    TagParts::of(text).map_or(text, |parts| &text[parts.prefix.len()..])
+    match TagParts::of(text) {
+        Some(parts) => &text[parts.prefix.len()..],
+        None => text,
+    }
 }
 
-/// Where a release's version stands in an image tag.
-pub(super) struct Located<'t> {
+/// Where a release's version is in an image tag.
+pub(super) struct VersionPosition<'t> {
     before: &'t str,
+    /// How the image tag spells the version.
     placeholder: Placeholder,
     pub(super) length: usize,
     pub(super) after: &'t str,
 }
 
-impl<'t> Located<'t> {
-    pub(super) fn of(image_tag: &'t str, version: &str) -> Option<Self> {
-        let spellings = [Placeholder::Version, Placeholder::Dashed, Placeholder::Base];
-        spellings.into_iter().find_map(|placeholder| {
-            let text = placeholder.value(version, version, None).filter(|text| !text.is_empty())?;
-            image_tag.match_indices(&text).find_map(|(start, _)| {
+impl<'t> VersionPosition<'t> {
+    pub(super) fn find(image_tag: &'t str, version: &str) -> Option<Self> {
+        for placeholder in [Placeholder::Version, Placeholder::Dashed, Placeholder::Base] {
+            let spelling = placeholder.value(version, version, None).unwrap_or_default();
+            if spelling.is_empty() {
+                continue;
+            }
+
+            for (start, _) in image_tag.match_indices(&spelling) {
                 let before = &image_tag[..start];
-                let after = &image_tag[start + text.len()..];
-                is_whole(before, &text, after).then_some(Self {
-                    before,
-                    placeholder,
-                    length: text.len(),
-                    after,
-                })
-            })
-        })
+                let after = &image_tag[start + spelling.len()..];
+                if is_whole(before, &spelling, after) && is_main_version(before, &spelling, after) {
+                    return Some(Self { before, placeholder, length: spelling.len(), after });
+                }
+            }
+        }
+        None
     }
 
     fn template(&self) -> Result<TagTemplate, Ambiguity> {
@@ -142,121 +167,42 @@ impl<'t> Located<'t> {
     }
 }
 
-/// Whether `version`, found between `before` and `after`, is the tag's own version. `1.6.0` is not
-/// in `11.6.0`, where it is only a part, and `12` is not in `1.6.0-debian-12`, where it belongs to
-/// the base image.
+/// Whether `version`, found between `before` and `after`, is not just a part of a longer one, as
+/// `1.6.0` is of `11.6.0`.
 fn is_whole(before: &str, version: &str, after: &str) -> bool {
-    let is_digit = |character: char| character.is_ascii_digit();
-    let dots = |text: &str| {
-        let is_dot = |three: &&[u8]| matches!(three, [b'0'..=b'9', b'.', b'0'..=b'9']);
-        text.as_bytes().windows(3).filter(is_dot).count()
-    };
-
-    let starts = if version.starts_with(is_digit) {
+    let starts_here = if version.starts_with(is_digit) {
         !before.trim_end_matches('.').ends_with(is_digit)
     } else {
         before.is_empty() || before.ends_with(SEPARATORS)
     };
-
-    let ends = after.is_empty()
+    let ends_here = after.is_empty()
         || after.starts_with(['-', '_'])
         || after.strip_prefix('.').is_some_and(|rest| !rest.starts_with(is_digit));
+    starts_here && ends_here
+}
 
-    let follows_version = dots(before) > 0 || before.trim_start_matches('v').starts_with(is_digit);
-    let is_main = if follows_version {
-        dots(version) >= 2 && dots(before) < 2
+/// Whether `version`, found between `before` and `after`, is the application's. In
+/// `1.6.0-debian-12`, the `12` is not, because it belongs to the base image.
+fn is_main_version(before: &str, version: &str, after: &str) -> bool {
+    let follows_a_version =
+        count_dots(before) > 0 || before.trim_start_matches('v').starts_with(is_digit);
+
+    // Two dots mean a full version, such as `1.6.0`, which is rarely that of a base image.
+    if follows_a_version {
+        count_dots(version) >= 2 && count_dots(before) < 2
     } else {
-        dots(version) > 0 || dots(after) < 2
-    };
-    starts && ends && is_main
-}
-
-/// The part of an image tag that its release's tag would have.
-pub(super) struct OwnVersion {
-    /// The version as the release's tag would spell it.
-    pub(super) text: String,
-    pub(super) has_suffix: bool,
-    /// The length of the rest of the image tag.
-    pub(super) rest: usize,
-    /// Whether the release with a suffix like this is marked as a prerelease.
-    pub(super) is_marked: bool,
-}
-
-/// Reads the version of an image tag without knowing its release. A suffix belongs to the version
-/// if it looks like a prerelease, or if some release has a similar suffix. Unless `any_suffix` is
-/// set, that release must be a prerelease or a build.
-pub(super) fn own_version(
-    image_tag: &str,
-    releases: &Versions,
-    pattern: &TagPattern,
-    any_suffix: bool,
-) -> Option<OwnVersion> {
-    let parts = TagParts::of(image_tag)?;
-    let known: Vec<_> = releases
-        .items
-        .iter()
-        .filter_map(|release| {
-            Some((TagParts::of(pattern.version_of(&release.tag)?)?, release.prerelease))
-        })
-        .collect();
-
-    let is_product = known.iter().any(|(release, _)| release.product() == parts.product());
-    // `pr-123` and `cuda12.1` are not versions of the application.
-    if !(is_product || parts.product().is_empty() || (parts.is_apart() && parts.is_dotted())) {
-        return None;
+        count_dots(version) > 0 || count_dots(after) < 2
     }
-
-    // The suffix may be the version's only up to some separator, so consider each such start of it.
-    let ends =
-        parts.suffix.match_indices(SEPARATORS).map(|(start, _)| start).chain([parts.suffix.len()]);
-    let heads: Vec<&str> = ends.filter(|end| *end > 0).map(|end| &parts.suffix[..end]).collect();
-    let like_a_release = known.iter().filter_map(|(release, is_marked)| {
-        let counts =
-            any_suffix || *is_marked || release.version().as_ref().is_some_and(Version::is_final);
-        if !counts {
-            return None;
-        }
-        Some((suffix_like(release.suffix, &heads)?, *is_marked))
-    });
-
-    let suffixes =
-        like_a_release.chain(prerelease(parts.numbers, &heads).map(|suffix| (suffix, false)));
-    let (suffix, is_marked) = suffixes.max_by_key(|(text, _)| text.len()).unwrap_or_default();
-
-    let prefix = if is_product && !parts.product().is_empty() { parts.prefix } else { "" };
-    Some(OwnVersion {
-        text: format!("{prefix}{}{suffix}", parts.numbers),
-        has_suffix: !suffix.is_empty(),
-        rest: parts.suffix.len() - suffix.len(),
-        is_marked,
-    })
 }
 
-/// The first of `heads` that resembles a release's suffix, spelled as that release would spell it.
-fn suffix_like(release_suffix: &str, heads: &[&str]) -> Option<String> {
-    let bare = |suffix| str::trim_start_matches(suffix, SEPARATORS);
-    let head = heads.iter().find(|head| is_alike(bare(head), bare(release_suffix)))?;
-
-    // An image tag cannot contain the release's `+`, so put it back.
-    let mut text = (*head).to_owned();
-    if let Some(plus) = release_suffix.find('+') {
-        let separators_before = release_suffix[..plus].matches(SEPARATORS).count();
-        let (index, _) = head.match_indices(SEPARATORS).nth(separators_before)?;
-        text.replace_range(index..=index, "+");
-    }
-    Some(text)
+/// Counts the dots that are between two digits.
+fn count_dots(text: &str) -> usize {
+    text.as_bytes()
+        .windows(3)
+        .filter(|bytes| matches!(bytes, [b'0'..=b'9', b'.', b'0'..=b'9']))
+        .count()
 }
 
-/// The shortest of `heads` that looks like a prerelease, extended by the numbers that follow it.
-fn prerelease(numbers: &str, heads: &[&str]) -> Option<String> {
-    let is_prerelease = |head: &str| {
-        Version::parse(&format!("{numbers}{head}")).is_some_and(|version| version.is_prerelease())
-    };
-    let mut heads = heads.iter().skip_while(|head| !is_prerelease(head));
-    let first = heads.next()?;
-    let is_counter = |head: &&&str| {
-        let last = head.rsplit(SEPARATORS).next().unwrap_or_default();
-        is_commit(last) || last.bytes().all(|byte| byte.is_ascii_digit())
-    };
-    Some((*heads.take_while(is_counter).last().unwrap_or(first)).to_owned())
+fn is_digit(character: char) -> bool {
+    character.is_ascii_digit()
 }

@@ -11,40 +11,52 @@ use crate::version::Rank;
 
 impl Gates<'_> {
     pub(super) fn mismatch(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
-        let running = self.running_tag();
-        let key = self.key(AnnotationKey::TagPattern);
-        let (message, concern) = match candidate.mismatch? {
+        let refusal = match candidate.mismatch? {
             Mismatch::Pattern => {
-                (format!("the tag does not match {}", self.settings.tag_pattern), None)
+                let message = format!("the tag does not match {}", self.settings.tag_pattern);
+                GateRefusal::new(Gate::Pattern, message)
             }
             Mismatch::NoVersion => {
-                (format!("the tag has no version, unlike {running}, which runs"), None)
+                let running = self.running_tag();
+                let message = format!("the tag has no version, unlike {running}, which runs");
+                GateRefusal::new(Gate::Pattern, message)
             }
-            Mismatch::Product => {
-                // The project may have started or stopped prefixing its tags.
-                let has_prefix = |rank: &Rank| {
-                    rank.version.as_ref().is_some_and(|version| !version.product().is_empty())
-                };
-                let may_be_newer = self.context.releases.latest.as_deref()
-                    == Some(&candidate.release.tag)
-                    && !(has_prefix(&candidate.rank) && has_prefix(&self.running.rank));
-                let message = format!(
-                    "the tag has a different prefix from {running}, which runs; set {key} to say \
-                     which tags count"
-                );
-                (message, may_be_newer.then_some(Concern::MayBeNewer))
-            }
+            Mismatch::Product => self.refuse_other_product(candidate),
             Mismatch::Shape(difference) => {
-                (self.describe(candidate, difference), self.concern(candidate, difference))
+                let message = self.describe_difference(candidate, difference);
+                GateRefusal::new(Gate::Pattern, message).with(self.concern(candidate, difference))
             }
         };
-        Some(GateRefusal::new(Gate::Pattern, message).with(concern))
+        Some(refusal)
     }
 
-    fn describe(&self, candidate: &Ranked<'_>, difference: Difference) -> String {
+    /// Whether the annotations rule the candidate out, whatever its shape.
+    pub(super) fn is_excluded(&self, candidate: &Ranked<'_>) -> bool {
+        self.prerelease(candidate).is_some() || self.out_of_range(candidate).is_some()
+    }
+
+    fn refuse_other_product(&self, candidate: &Ranked<'_>) -> GateRefusal {
+        let message = format!(
+            "the tag has a different prefix from {}, which runs; set {} to say which tags count",
+            self.running_tag(),
+            self.key(AnnotationKey::TagPattern)
+        );
+        let refusal = GateRefusal::new(Gate::Pattern, message);
+
+        // The project may have started or stopped prefixing its tags.
+        let is_latest = self.context.releases.latest.as_deref() == Some(&candidate.release.tag);
+        let both_have_prefixes = has_prefix(&candidate.rank) && has_prefix(&self.running.rank);
+        if is_latest && !both_have_prefixes {
+            return refusal.with(Some(Concern::MayBeNewer));
+        }
+        refusal
+    }
+
+    fn describe_difference(&self, candidate: &Ranked<'_>, difference: Difference) -> String {
         let running = self.running_tag();
         let key = self.key(AnnotationKey::TagPattern);
         let versions = candidate.rank.versions(&self.running.rank);
+
         if difference == Difference::Scheme {
             format!(
                 "it is numbered differently from {running}, which runs: a date follows only a \
@@ -52,7 +64,7 @@ impl Gates<'_> {
                 self.key(AnnotationKey::Range),
                 self.allow_command(candidate)
             )
-        } else if versions.is_some_and(|(own, running)| own.may_be_build_of(running)) {
+        } else if versions.is_some_and(|(version, running)| version.may_be_build_of(running)) {
             format!(
                 "the number in its suffix may name another variant than {running}, which runs; in \
                  {key}, end with {{build}} if it counts builds, or else spell the suffix out"
@@ -73,33 +85,40 @@ impl Gates<'_> {
     /// Whether a tag of another shape may still be a newer version, so that the status should
     /// mention it.
     fn concern(&self, candidate: &Ranked<'_>, difference: Difference) -> Option<Concern> {
-        let running = &self.running.rank;
-        if self.prerelease(candidate).or_else(|| self.out_of_range(candidate)).is_some() {
+        if self.is_excluded(candidate) {
             return None;
         }
 
-        let Some((own, version)) = candidate.rank.versions(running) else {
-            let is_release = !matches!(difference, Difference::Commit | Difference::Unrelated);
-            return is_release.then_some(Concern::MayBeNewer);
+        let Some((version, running)) = candidate.rank.versions(&self.running.rank) else {
+            return match difference {
+                Difference::Commit | Difference::Unrelated => None,
+                _ => Some(Concern::MayBeNewer),
+            };
         };
+        if version <= running {
+            return None;
+        }
 
         let may_be_newer = match difference {
-            _ if own <= version => return None,
             Difference::Commit | Difference::Unrelated => false,
-            Difference::Scheme => candidate
-                .rank
-                .published
-                .zip(running.published)
-                .is_none_or(|(own, other)| own >= other),
-            // A floating tag such as `1.6` is only another name for `1.6.3`. So compare only as
-            // many numbers as the running tag has.
+            Difference::Scheme => match (candidate.rank.published, self.running.rank.published) {
+                (Some(published), Some(running_published)) => published >= running_published,
+                _ => true,
+            },
+            // A short tag such as `1.6` is only another name for `1.6.3`. So compare only as many
+            // numbers as the running tag has.
             Difference::Length => {
-                own.leads(version, self.running.shape.as_ref().map_or(0, Shape::count))
+                let count = self.running.shape.as_ref().map_or(0, Shape::count);
+                version.leads(running, count)
             }
             Difference::Variant | Difference::VariantNumber => {
-                !own.is_sibling_of(version) || own.may_be_build_of(version)
+                !version.is_sibling_of(running) || version.may_be_build_of(running)
             }
         };
-        Some(if may_be_newer { Concern::MayBeNewer } else { Concern::Similar })
+        if may_be_newer { Some(Concern::MayBeNewer) } else { Some(Concern::Similar) }
     }
+}
+
+fn has_prefix(rank: &Rank) -> bool {
+    rank.version.as_ref().is_some_and(|version| !version.product().is_empty())
 }

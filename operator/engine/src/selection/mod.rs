@@ -4,6 +4,7 @@ mod approval;
 mod dead_end;
 mod form;
 mod gates;
+mod image_version;
 mod mismatch;
 mod query;
 mod running;
@@ -56,6 +57,7 @@ pub struct ListedVersion {
     pub pin: Option<Box<Pin>>,
 }
 
+/// The digest that a fixed tag names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pin {
     pub digest: String,
@@ -67,7 +69,9 @@ pub struct Pin {
 impl ListedVersion {
     /// For a fixed tag, `TAG@DIGEST` with the full digest, as it is written in the image reference.
     pub(crate) fn pinned_tag(&self) -> Option<String> {
-        Some(format!("{}@{}", self.tag.split_once('@')?.0, self.pin.as_ref()?.digest))
+        let (tag, _) = self.tag.split_once('@')?;
+        let pin = self.pin.as_ref()?;
+        Some(format!("{tag}@{}", pin.digest))
     }
 }
 
@@ -88,16 +92,20 @@ pub struct Versions {
 impl Versions {
     /// The only version of a fixed tag: the digest that it names.
     pub fn of_fixed_tag(tag: &str, pin: Pin) -> Self {
-        let id = VersionId::pinned(tag, &pin.digest);
-        let version =
-            |tag| ListedVersion { tag, pin: Some(pin.into()), ..ListedVersion::default() };
-        Self { items: id.map(version).into_iter().collect(), ..Self::default() }
+        let Some(tag) = VersionId::pinned(tag, &pin.digest) else { return Self::default() };
+        let version = ListedVersion { tag, pin: Some(pin.into()), ..ListedVersion::default() };
+        Self { items: vec![version], ..Self::default() }
     }
 
     /// The version that a fixed tag names, with its digest.
     pub fn pinned(&self) -> Option<(&ListedVersion, &Pin)> {
         let version = self.items.first()?;
         Some((version, version.pin.as_ref()?))
+    }
+
+    /// The version that the source marks as the latest, if it was read.
+    fn latest_version(&self) -> Option<&ListedVersion> {
+        self.get(self.latest.as_deref()?)
     }
 
     pub fn get(&self, tag: &str) -> Option<&ListedVersion> {
@@ -118,6 +126,7 @@ pub struct Candidate {
     pub message: String,
 }
 
+/// The result of [`select()`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Selection {
     /// The candidates, best first, limited to as many as a status lists.

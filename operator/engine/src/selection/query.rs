@@ -14,14 +14,15 @@ use crate::{
     group::Group,
     history::{end_time, images, last_activation, open_activation},
     image::{ImageRef, Repository},
-    observed::WorkloadFacts,
     settings::Settings,
     version::{
         TagParts, TagTemplate, Version, possible_tags,
         suffix::{SEPARATORS, is_commit},
     },
+    workload::facts::WorkloadFacts,
 };
 
+/// What to read of a target's source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "a query lives for one reconcile")]
 pub enum Query {
@@ -29,6 +30,7 @@ pub enum Query {
     Tags(TagQuery),
 }
 
+/// What to read of a GitHub repository.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReleaseQuery {
     pub repo: RepoSlug,
@@ -40,18 +42,24 @@ impl ReleaseQuery {
     /// catch up.
     #[must_use]
     pub fn with_group(mut self, group: &Group) -> Self {
-        if !self.wants.list {
-            let source = Source::Github(self.repo.clone());
-            let releases = group.members().iter().flat_map(|peer| &peer.releases);
-            let active = releases.filter(|release| open_activation(release).is_some());
-            let tags: BTreeSet<_> =
-                active.filter_map(|release| tag_from(release, &source)).collect();
-            self.wants.tags.extend(tags.into_iter().map(Into::into));
+        if self.wants.list {
+            return self;
         }
+
+        let source = Source::Github(self.repo.clone());
+        let tags: BTreeSet<_> = group
+            .members()
+            .iter()
+            .flat_map(|peer| &peer.releases)
+            .filter(|release| open_activation(release).is_some())
+            .filter_map(|release| tag_from(release, &source))
+            .collect();
+        self.wants.tags.extend(tags.into_iter().map(str::to_owned));
         self
     }
 }
 
+/// What to read of a registry's repository.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagQuery {
     pub repository: Repository,
@@ -110,22 +118,21 @@ impl Wants {
         let parts = TagParts::of(&latest.tag);
         let is_plain =
             parts.is_none_or(|parts| parts.product().is_empty() && parts.suffix.is_empty());
-        if let Some((latest, own)) = parts.zip(unexplained.and_then(TagParts::of))
-            && !latest.product().is_empty()
+        if let Some(latest_parts) = parts
+            && !latest_parts.product().is_empty()
+            && let Some(running_parts) = unexplained.and_then(TagParts::of)
         {
-            self.tags.insert(format!("{}{}", latest.prefix, own.numbers));
+            self.tags.insert(format!("{}{}", latest_parts.prefix, running_parts.numbers));
         }
 
-        // A build suffix has many spellings, so a guess may miss it.
-        let has_build = |version: Version| version.has_suffix() && version.is_final();
-        let is_hard_to_guess = unexplained.is_some_and(|tag| {
-            self.commits || !is_plain || Version::find(tag).is_some_and(has_build)
-        });
+        let is_hard_to_guess =
+            unexplained.is_some_and(|tag| self.commits || !is_plain || has_build_suffix(tag));
 
         let tag = Some(latest.tag.to_string());
         let known = Versions { items: vec![latest], latest: tag, truncated: false };
         let running = RunningVersion::of(running, &known, target);
-        self.recent = is_hard_to_guess || Scope::of(target, &running, &known, now) != Scope::Latest;
+        self.recent =
+            is_hard_to_guess || Scope::choose(target, &running, &known, now) != Scope::Latest;
     }
 }
 
@@ -148,42 +155,65 @@ impl Query {
 
         let live = target.containers.first().and_then(|name| workload.image(name));
         let live = live.unwrap_or_default();
-        let repo = match &target.repo {
-            Source::Github(repo) => repo.clone(),
+        let query = match &target.repo {
+            Source::Github(repo) => {
+                let annotated = workload.annotation(&settings.prefix, AnnotationKey::Release);
+                let wants = release_wants(releases, live, annotated, &target, || latest(repo), now);
+                Self::Releases(ReleaseQuery { repo: repo.clone(), wants })
+            }
             Source::Registry(repository) => {
                 let image = asked_image(releases, live).parse::<ImageRef>().ok();
                 let tag = image.as_ref().and_then(ImageRef::tag).unwrap_or_default();
-                let filter = TagFilter::of(&target, tag);
-                let repository = repository.clone();
-                return Some(Self::Tags(TagQuery { repository, filter, fixed_tag: None }));
+                Self::Tags(TagQuery {
+                    repository: repository.clone(),
+                    filter: TagFilter::of(&target, tag),
+                    fixed_tag: None,
+                })
             }
-            Source::FixedTag(repository, tag) => {
-                let repository = repository.clone();
-                let filter = TagFilter::default();
-                let fixed_tag = Some(tag.clone());
-                return Some(Self::Tags(TagQuery { repository, filter, fixed_tag }));
-            }
+            Source::FixedTag(repository, tag) => Self::Tags(TagQuery {
+                repository: repository.clone(),
+                filter: TagFilter::default(),
+                fixed_tag: Some(tag.clone()),
+            }),
         };
-
-        let commits = target.tag_template.as_ref().is_some_and(TagTemplate::needs_commit);
-        if target.lists_all() {
-            let wants = Wants { list: true, commits, ..Wants::default() };
-            return Some(Self::Releases(ReleaseQuery { repo, wants }));
-        }
-
-        let annotated = workload.annotations.get(&settings.prefix.key(AnnotationKey::Release));
-        let (tags, release_tag) = recorded_tags(releases, live, annotated, &target);
-        let mut wants = Wants { latest: true, backport: true, commits, tags, ..Wants::default() };
-        let image = live.parse::<ImageRef>().ok();
-        let running = Running { release_tag, image_tag: image.as_ref().and_then(ImageRef::tag) };
-        if let Some(image_tag) = unexplained_tag(running) {
-            wants.tags.extend(guesses(image_tag, &target));
-        }
-        if let Some(latest) = latest(&repo) {
-            wants.widen(latest, running, &target, now);
-        }
-        Some(Self::Releases(ReleaseQuery { repo, wants }))
+        Some(query)
     }
+}
+
+/// What a target that runs the `live` image needs of its GitHub repository. `annotated` is the
+/// Release that the workload's annotation `release` names.
+fn release_wants<'r>(
+    releases: impl IntoIterator<Item = &'r Release>,
+    live: &str,
+    annotated: Option<&str>,
+    target: &TargetSettings,
+    latest: impl FnOnce() -> Option<ListedVersion>,
+    now: Timestamp,
+) -> Wants {
+    let commits = target.tag_template.as_ref().is_some_and(TagTemplate::needs_commit);
+    if target.lists_all() {
+        return Wants { list: true, commits, ..Wants::default() };
+    }
+
+    let RecordedTags { tags, live_tag } = recorded_tags(releases, live, annotated, target);
+    let image = live.parse::<ImageRef>().ok();
+    let running =
+        Running { release_tag: live_tag, image_tag: image.as_ref().and_then(ImageRef::tag) };
+
+    let mut wants = Wants { latest: true, backport: true, commits, tags, ..Wants::default() };
+    if let Some(image_tag) = unexplained_tag(running) {
+        wants.tags.extend(guess_release_tags(image_tag, target));
+    }
+    if let Some(latest) = latest() {
+        wants.widen(latest, running, target, now);
+    }
+    wants
+}
+
+/// Whether the tag has a suffix that is not a prerelease. A build has many spellings, so a guess
+/// may miss its release.
+fn has_build_suffix(tag: &str) -> bool {
+    Version::find(tag).is_some_and(|version| version.has_suffix() && version.is_final())
 }
 
 /// The running image's tag, if no Release says which release it belongs to.
@@ -199,19 +229,31 @@ fn asked_image<'i, 'r: 'i>(
     let statuses = releases.into_iter().filter_map(|release| release.status.as_ref());
     let applied = statuses.filter_map(|status| {
         let image = status.images.iter().find(|image| image.stored.as_deref() == Some(live))?;
-        Some((status.activations.last().map(|last| last.start_time.0), image.asked.as_str()))
+        let last_start = status.activations.last().map(|last| last.start_time.0);
+        Some((last_start, image.asked.as_str()))
     });
-    applied.max().map_or(live, |(_, asked)| asked)
+
+    // If several Releases have this image, the one that ran last wins.
+    match applied.max() {
+        Some((_, asked)) => asked,
+        None => live,
+    }
 }
 
-/// Returns the release tags of the running or last Release, and the tag of the Release that has the
-/// `live` image.
+/// The release tags that a target's Releases record.
+struct RecordedTags<'r> {
+    /// The tags of the running Release, or else the tag of the one that ran last.
+    tags: BTreeSet<String>,
+    /// The tag of the Release that has the live image.
+    live_tag: Option<&'r str>,
+}
+
 fn recorded_tags<'r>(
     releases: impl IntoIterator<Item = &'r Release>,
     live: &str,
-    annotated: Option<&String>,
+    annotated: Option<&str>,
     target: &TargetSettings,
-) -> (BTreeSet<String>, Option<&'r str>) {
+) -> RecordedTags<'r> {
     let mut tags = BTreeSet::new();
     let mut live_tag = None;
     let mut last: Option<(Timestamp, &str)> = None;
@@ -224,7 +266,7 @@ fn recorded_tags<'r>(
         let is_live = images(release)
             .iter()
             .any(|image| image.stored.as_deref() == Some(live) || image.asked == live);
-        let is_named = release.metadata.name.as_ref() == annotated && annotated.is_some();
+        let is_named = annotated.is_some() && release.metadata.name.as_deref() == annotated;
         if (is_named && is_live) || open_activation(release).is_some() {
             tags.insert(tag.to_owned());
         }
@@ -243,21 +285,24 @@ fn recorded_tags<'r>(
     {
         tags.insert(tag.to_owned());
     }
-    (tags, live_tag)
+    RecordedTags { tags, live_tag }
 }
 
 /// Guesses up to four release tags that could have produced an image tag.
-fn guesses(image_tag: &str, target: &TargetSettings) -> BTreeSet<String> {
+fn guess_release_tags(image_tag: &str, target: &TargetSettings) -> BTreeSet<String> {
     let pattern = &target.tag_pattern;
-    let written = target.tag_template.as_ref().filter(|template| !template.needs_commit());
-    if let Some(template) = written {
+    if let Some(template) = &target.tag_template
+        && !template.needs_commit()
+    {
         return possible_tags(image_tag, pattern, template);
     }
+
     let Some(parts) = TagParts::of(image_tag) else {
         let mut tags = possible_tags(image_tag, pattern, &TagTemplate::default());
         tags.extend(image_tag.split(SEPARATORS).find(|word| is_commit(word)).map(Into::into));
         return tags;
     };
+
     // A suffix either belongs to the release or names a variant.
     let versions = [parts.numbers, &image_tag[parts.prefix.len()..].replacen('_', "+", 1)];
     versions.into_iter().flat_map(|version| [version.to_owned(), format!("v{version}")]).collect()
@@ -265,8 +310,9 @@ fn guesses(image_tag: &str, target: &TargetSettings) -> BTreeSet<String> {
 
 /// The tag of a Release, if it is from this source.
 fn tag_from<'r>(release: &'r Release, source: &Source) -> Option<&'r str> {
-    let mut revisions = release.config().revisions.iter();
     let revision =
-        revisions.find(|revision| revision.source.as_ref().is_some_and(|text| source.is(text)))?;
+        release.config().revisions.iter().find(|revision| {
+            revision.source.as_ref().is_some_and(|recorded| source.is(recorded))
+        })?;
     Some(&revision.id)
 }

@@ -6,12 +6,13 @@
 
 use super::{
     ListedVersion, Versions,
-    form::{Ambiguity, Located, OwnVersion, TagForm, own_version},
+    form::{Ambiguity, TagForm, VersionPosition},
+    image_version::{ImageVersion, KnownSuffixes},
     shape::{Difference, Shape},
 };
 use crate::{
     annotations::TargetSettings,
-    version::{Rank, TagParts, Version, suffix},
+    version::{Rank, TagParts, TagPattern, Version, suffix},
 };
 
 /// What is known about the running image.
@@ -23,6 +24,7 @@ pub struct Running<'a> {
     pub image_tag: Option<&'a str>,
 }
 
+/// The running version, which candidates are compared with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunningVersion {
     /// The tag of its release, if that is known.
@@ -54,47 +56,48 @@ impl RunningVersion {
     pub fn of(running: Running<'_>, releases: &Versions, settings: &TargetSettings) -> Self {
         let pattern = &settings.tag_pattern;
         let image_tag = running.image_tag.unwrap_or_default();
+
         if settings.repo.fixed_tag().is_some() {
             let tag = running.release_tag.or(running.image_tag);
             let rank = Rank::of(tag.unwrap_or_default(), pattern, None);
-            let form = TagForm::of_listed(image_tag, true, settings);
+            let form = TagForm::for_image_tags(settings);
             return Self { tag: tag.map(Into::into), rank, is_marked: false, form, shape: None };
         }
+
         if settings.repo.is_registry() {
-            let (shape, version) = Shape::after(image_tag, pattern, settings.tag_template.as_ref());
-            let form = TagForm::of_listed(image_tag, version.is_some(), settings);
+            let (shape, version) =
+                Shape::required_after(image_tag, pattern, settings.tag_template.as_ref());
+            let form = TagForm::for_registry(image_tag, version.as_ref(), settings);
             let tag = running.image_tag.map(Into::into);
             let rank = Rank { version, ..Rank::default() };
             return Self { tag, rank, is_marked: false, form, shape: Some(shape) };
         }
+
         Self::on_github(running, releases, settings)
     }
 
     fn on_github(running: Running<'_>, releases: &Versions, settings: &TargetSettings) -> Self {
         let pattern = &settings.tag_pattern;
         let image_tag = running.image_tag.unwrap_or_default();
-        let (tag, ambiguity) = match running.release_tag {
-            Some(tag) => (Some(tag), None),
-            None => match identify(image_tag, releases, settings) {
-                Ok(release) => (release.map(|release| release.tag.as_str()), None),
-                Err(ambiguity) => (None, Some(ambiguity)),
-            },
+        let identified = match running.release_tag {
+            Some(tag) => Ok(Some(tag)),
+            None => identify_release(image_tag, releases, settings),
         };
+        let tag = identified.as_ref().copied().unwrap_or_default();
 
         let release = tag.and_then(|tag| releases.get(tag));
         let mut is_marked = release.is_some_and(|release| release.prerelease);
-        let text = tag.and_then(|tag| pattern.version_of(tag)).map(ToOwned::to_owned);
-        let text = text.or_else(|| {
-            let template = settings.tag_template.as_ref();
-            let inner = template.and_then(|template| template.version_in(image_tag, pattern));
-            let own = own_version(inner.as_deref().unwrap_or(image_tag), releases, pattern, true)?;
-            is_marked |= own.is_marked;
-            Some(own.text)
-        });
+        let mut text = tag.and_then(|tag| pattern.version_of(tag)).map(ToOwned::to_owned);
+        if text.is_none()
+            && let Some(guess) = guess_version(image_tag, releases, settings)
+        {
+            is_marked |= guess.is_marked;
+            text = Some(guess.text);
+        }
 
-        let form = match ambiguity {
-            Some(ambiguity) => TagForm::ambiguous(ambiguity),
-            None => TagForm::of(image_tag, text.as_deref(), settings),
+        let form = match identified {
+            Ok(_) => TagForm::for_github(image_tag, text.as_deref(), settings),
+            Err(ambiguity) => TagForm::ambiguous(ambiguity),
         };
         let version = text.as_deref().and_then(Version::find);
         let rank = Rank {
@@ -111,49 +114,82 @@ impl RunningVersion {
         release: &ListedVersion,
         settings: &TargetSettings,
     ) -> Option<Mismatch> {
-        let Some(text) = settings.tag_pattern.version_of(&release.tag) else {
-            return Some(Mismatch::Pattern);
-        };
-        if let Some(shape) = &self.shape {
-            let own = Shape::of(&release.tag, &settings.tag_pattern);
-            let difference =
-                own.map_or(Some(Difference::Unrelated), |(own, _)| shape.difference(&own));
-            return difference.map(Mismatch::Shape);
+        let pattern = &settings.tag_pattern;
+        let Some(text) = pattern.version_of(&release.tag) else { return Some(Mismatch::Pattern) };
+
+        if let Some(required) = &self.shape {
+            return match Shape::of(&release.tag, pattern) {
+                Some((shape, _)) => required.difference(&shape).map(Mismatch::Shape),
+                None => Some(Mismatch::Shape(Difference::Unrelated)),
+            };
         }
 
         let running = self.rank.version.as_ref();
         let has_range = settings.range.is_some();
-        let Some(own) = Version::find(text) else {
+        let Some(version) = Version::find(text) else {
             let are_commits = running.is_some_and(Version::may_be_commit)
                 && text.split(suffix::SEPARATORS).any(suffix::is_commit);
-            return (running.is_some() && !has_range && !are_commits)
-                .then_some(Mismatch::NoVersion);
+            // With a range, the gate `Range` refuses such a tag.
+            if running.is_none() || has_range || are_commits {
+                return None;
+            }
+            return Some(Mismatch::NoVersion);
         };
-        let product = running.map(Version::product).or(has_range.then_some(""));
-        if product.is_some_and(|product| product != own.product()) {
-            return Some(Mismatch::Product);
+
+        let is_other_product = match running {
+            Some(running) => running.product() != version.product(),
+            None => has_range && !version.product().is_empty(),
+        };
+        if is_other_product {
+            Some(Mismatch::Product)
+        } else if !self.has_variant_of(release, &version, pattern) {
+            Some(Mismatch::Shape(Difference::Variant))
+        } else if running.is_some_and(|running| running.differs_by_date(&version)) {
+            Some(Mismatch::Shape(Difference::Scheme))
+        } else {
+            None
+        }
+    }
+
+    /// Whether a release, which has this version, is of the running variant.
+    fn has_variant_of(
+        &self,
+        release: &ListedVersion,
+        version: &Version,
+        pattern: &TagPattern,
+    ) -> bool {
+        let running = self.rank.version.as_ref();
+        let running_variant =
+            running.map(|running| running.without_build(pattern).variant()).unwrap_or_default();
+        let variant = version.without_build(pattern).variant();
+        if variant == running_variant {
+            return true;
         }
 
         // An unknown suffix names a prerelease, not a variant, if the source marks the release as a
         // prerelease.
-        let variant = |version: &Version, is_marked: bool| {
-            let is_unnamed_prerelease = is_marked && !version.is_prerelease();
-            let variant = version.without_build(&settings.tag_pattern).variant();
-            if is_unnamed_prerelease { String::new() } else { variant }
-        };
-        let is_same = |running_is_marked, own_is_marked| {
-            running.map(|version| variant(version, running_is_marked)).unwrap_or_default()
-                == variant(&own, own_is_marked)
-        };
-        if !is_same(false, false) && !is_same(self.is_marked, release.prerelease) {
-            return Some(Mismatch::Shape(Difference::Variant));
-        }
-        running?.differs_by_date(&own).then_some(Mismatch::Shape(Difference::Scheme))
+        let is_plain = variant.is_empty() || (release.prerelease && !version.is_prerelease());
+        let running_is_plain = running_variant.is_empty()
+            || (self.is_marked && !running.is_some_and(Version::is_prerelease));
+        is_plain && running_is_plain
     }
 }
 
+/// Reads the version from an image tag whose release is unknown.
+fn guess_version(
+    image_tag: &str,
+    releases: &Versions,
+    settings: &TargetSettings,
+) -> Option<ImageVersion> {
+    let pattern = &settings.tag_pattern;
+    let template = settings.tag_template.as_ref();
+    let within_template = template.and_then(|template| template.version_in(image_tag, pattern));
+    let text = within_template.as_deref().unwrap_or(image_tag);
+    ImageVersion::read(text, releases, pattern, KnownSuffixes::OfAllReleases)
+}
+
 /// A release whose version appears in an image tag.
-struct Fit<'r> {
+struct MatchingRelease<'r> {
     score: Score,
     /// The prefix of the release's tag, such as `app` in `app@1.6.0`.
     product: &'r str,
@@ -172,12 +208,12 @@ struct Score {
     has_no_product: bool,
 }
 
-impl<'r> Fit<'r> {
-    /// `own` is the version that the image tag seems to have.
-    fn of(
+impl<'r> MatchingRelease<'r> {
+    /// `apparent` is the version that the image tag seems to have.
+    fn new(
         release: &'r ListedVersion,
         image_tag: &str,
-        own: Option<&OwnVersion>,
+        apparent: Option<&ImageVersion>,
         settings: &TargetSettings,
     ) -> Option<Self> {
         let pattern = &settings.tag_pattern;
@@ -188,18 +224,23 @@ impl<'r> Fit<'r> {
         };
 
         let is_exact = settings.tag_template.as_ref().is_some_and(|template| {
-            let render = |text| template.render(&release.tag, text, release.commit.as_deref());
-            [text, bare].into_iter().any(|text| render(text).as_deref() == Some(image_tag))
+            [text, bare].into_iter().any(|version| {
+                let rendered = template.render(&release.tag, version, release.commit.as_deref());
+                rendered.as_deref() == Some(image_tag)
+            })
         });
         let length = if is_exact {
             usize::MAX
         } else {
-            let located = Located::of(image_tag, bare)?;
+            let position = VersionPosition::find(image_tag, bare)?;
             // `1.6.0-rc.1` and `1.6.0-r9` are not variants of the release `1.6.0`.
-            if own.is_some_and(|own| own.has_suffix && located.after.len() > own.rest) {
+            if let Some(apparent) = apparent
+                && apparent.has_suffix
+                && position.after.len() > apparent.rest_length
+            {
                 return None;
             }
-            located.length
+            position.length
         };
 
         let score = Score {
@@ -216,43 +257,45 @@ impl<'r> Fit<'r> {
     }
 }
 
-/// Finds the release that an image tag was made from.
-fn identify<'r>(
+/// Finds the tag of the release that an image tag was made from.
+fn identify_release<'r>(
     image_tag: &str,
     releases: &'r Versions,
     settings: &TargetSettings,
-) -> Result<Option<&'r ListedVersion>, Ambiguity> {
+) -> Result<Option<&'r str>, Ambiguity> {
     let pattern = &settings.tag_pattern;
-    let own = own_version(image_tag, releases, pattern, false);
-    let fits: Vec<_> = releases
+    let apparent =
+        ImageVersion::read(image_tag, releases, pattern, KnownSuffixes::OfPrereleasesAndBuilds);
+    let matching: Vec<_> = releases
         .items
         .iter()
         .filter(|release| !release.draft)
-        .filter_map(|release| Fit::of(release, image_tag, own.as_ref(), settings))
+        .filter_map(|release| MatchingRelease::new(release, image_tag, apparent.as_ref(), settings))
         .collect();
-    let best = fits
+
+    let best = matching
         .iter()
         .max_by(|left, right| left.score.cmp(&right.score).then(left.rank.order(&right.rank)));
     let Some(best) = best else { return Ok(None) };
+    let best_tag = best.release.tag.as_str();
     if best.score.names_product || best.score.has_no_product {
-        return Ok(Some(best.release));
+        return Ok(Some(best_tag));
     }
 
     // The image tag does not confirm the prefix, so the match may be a coincidence.
-    let has_higher_plain_release = releases.items.iter().any(|release| {
-        let version = Rank::of(&release.tag, pattern, None).version;
-        version.is_some_and(|version| {
-            version.product().is_empty() && Some(&version) > best.rank.version.as_ref()
-        })
-    });
+    let has_higher_plain_release = releases
+        .items
+        .iter()
+        .filter_map(|release| Rank::of(&release.tag, pattern, None).version)
+        .any(|version| version.product().is_empty() && Some(&version) > best.rank.version.as_ref());
     if has_higher_plain_release {
         return Ok(None);
     }
 
-    match fits.iter().find(|other| other.score == best.score && other.product != best.product) {
+    match matching.iter().find(|other| other.score == best.score && other.product != best.product) {
         Some(other) => {
             Err(Ambiguity::Product(best.release.tag.to_string(), other.release.tag.to_string()))
         }
-        None => Ok(Some(best.release)),
+        None => Ok(Some(best_tag)),
     }
 }

@@ -29,7 +29,7 @@ pub(super) enum Scope {
 }
 
 impl Scope {
-    pub(super) fn of(
+    pub(super) fn choose(
         settings: &TargetSettings,
         running: &RunningVersion,
         releases: &Versions,
@@ -38,9 +38,7 @@ impl Scope {
         if settings.lists_all() || settings.repo.is_registry() {
             return Self::All;
         }
-        let Some(latest) = releases.latest.as_deref().and_then(|tag| releases.get(tag)) else {
-            return Self::Latest;
-        };
+        let Some(latest) = releases.latest_version() else { return Self::Latest };
 
         let is_new = running.tag.as_deref() != Some(&latest.tag);
         let rank = Rank::of(&latest.tag, &settings.tag_pattern, None);
@@ -62,25 +60,45 @@ impl Scope {
 
 /// Whether a higher release of the same product and variant existed when `latest` was published.
 pub fn is_backport(latest: &ListedVersion, releases: &[ListedVersion]) -> bool {
-    let Some(own) = Version::find(&latest.tag) else { return false };
+    let Some(latest_version) = Version::find(&latest.tag) else { return false };
     let others: Vec<_> = releases
         .iter()
-        .filter(|release| !release.draft && !release.prerelease && release.tag != latest.tag)
-        .filter_map(|release| {
-            let version = Version::find(&release.tag).filter(|version| !version.is_prerelease())?;
-            let is_alike = version.product() == own.product() && version.variant() == own.variant();
-            is_alike.then_some((version, release.published?))
-        })
+        .filter(|release| release.tag != latest.tag)
+        .filter_map(|release| comparable_release(release, &latest_version))
         .collect();
 
     // Higher versions from before this major version began belong to an abandoned numbering.
-    let same_major = others.iter().filter(|(version, _)| version.major() == own.major());
-    let began = same_major.map(|(_, published)| *published).min();
-    others.iter().any(|(version, published)| {
-        *version > own
-            && !version.is_order_a_guess(&own)
-            && !version.differs_by_date(&own)
-            && Some(*published) <= latest.published
-            && Some(*published) >= began
+    let major_began = others
+        .iter()
+        .filter(|other| other.version.major() == latest_version.major())
+        .map(|other| other.published)
+        .min();
+
+    others.iter().any(|PublishedVersion { version, published }| {
+        let is_higher = *version > latest_version
+            && !version.is_order_a_guess(&latest_version)
+            && !version.differs_by_date(&latest_version);
+        is_higher && Some(*published) <= latest.published && Some(*published) >= major_began
     })
+}
+
+struct PublishedVersion {
+    version: Version,
+    published: Timestamp,
+}
+
+/// Returns `None` unless the release is final, and of the same product and variant as `latest`.
+fn comparable_release(release: &ListedVersion, latest: &Version) -> Option<PublishedVersion> {
+    if release.draft || release.prerelease {
+        return None;
+    }
+
+    let version = Version::find(&release.tag)?;
+    if version.is_prerelease()
+        || version.product() != latest.product()
+        || version.variant() != latest.variant()
+    {
+        return None;
+    }
+    Some(PublishedVersion { version, published: release.published? })
 }

@@ -10,7 +10,7 @@ use belay_api::{AnnotationPrefix, limits, target::Gate};
 use jiff::Timestamp;
 
 use super::{
-    Candidate, FALLBACKS, ListedVersion, Obstacle, Running, RunningVersion, Selection, Versions,
+    Candidate, FALLBACKS, Obstacle, Running, RunningVersion, Selection, Versions,
     gates::{Concern, GateRefusal, Gates, Ranked},
     running::Mismatch,
     scope::Scope,
@@ -67,16 +67,10 @@ pub struct Missing {
 pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
     let releases = context.releases;
     let running = RunningVersion::of(context.running, releases, settings);
-    let latest = releases.latest.as_deref().and_then(|tag| releases.get(tag));
-    let scope = Scope::of(settings, &running, releases, context.now);
-    let rank = |release| Ranked::of(release, &running, settings, context.allowed);
-
-    let mut releases_in_scope =
-        considered(releases.items.iter().map(rank), latest.map(rank).as_ref(), scope, &running);
-    releases_in_scope.sort_by(best_first);
-    let ranked = releases_in_scope.as_slice();
-
+    let scope = Scope::choose(settings, &running, releases, context.now);
     let gates = Gates { settings, context, running: &running, scope, opening: OnceCell::new() };
+    let ranked = &ranked_in_scope(&gates);
+
     let mut selection = Selection::default();
     let mut refusals: Vec<_> =
         ranked.iter().map(|release| gates.judge(release, &mut selection)).collect();
@@ -89,7 +83,7 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
     let fits_no_release = running.tag.is_none()
         && releases.items.iter().all(|release| running.mismatch(release, settings).is_some());
     let has_concern: Vec<_> =
-        refusals.iter().map(|refusal| concern(refusal.as_ref()).is_some()).collect();
+        refusals.iter().map(|refusal| concern_of(refusal.as_ref()).is_some()).collect();
     add_candidates(&mut selection, ranked, refusals, fits_no_release);
 
     if selection.updates.is_empty() && selection.obstacle.is_none() {
@@ -109,37 +103,43 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
     selection
 }
 
-fn considered<'a>(
-    releases: impl Iterator<Item = Ranked<'a>>,
-    latest: Option<&Ranked<'a>>,
-    scope: Scope,
-    running: &RunningVersion,
-) -> Vec<Ranked<'a>> {
-    let is_latest =
-        |release: &ListedVersion| latest.is_some_and(|latest| latest.release.tag == release.tag);
-    let is_newer =
-        |ranked: &Ranked<'_>| ranked.mismatch.is_none() && ranked.rank.is_above(&running.rank);
+/// The releases that become candidates, best first.
+fn ranked_in_scope<'a>(gates: &Gates<'a>) -> Vec<Ranked<'a>> {
+    let releases = gates.context.releases;
+    let rank = |release| Ranked::of(release, gates.running, gates.settings, gates.context.allowed);
+    let latest = releases.latest_version().map(rank);
 
-    releases
-        .filter(|ranked| match scope {
-            Scope::All => true,
-            _ if is_latest(ranked.release) => true,
-            Scope::Latest => false,
-            Scope::UpToLatest => {
-                is_newer(ranked) && latest.is_some_and(|latest| ranked.rank.is_below(&latest.rank))
-            }
-            Scope::BeforeLatest => {
-                is_newer(ranked)
-                    && latest.is_some_and(|latest| ranked.rank.published <= latest.rank.published)
-            }
-            Scope::Recent => is_newer(ranked),
-        })
-        .collect()
+    let mut ranked: Vec<_> = releases
+        .items
+        .iter()
+        .map(rank)
+        .filter(|release| is_in_scope(release, latest.as_ref(), gates))
+        .collect();
+    ranked.sort_by(best_first);
+    ranked
+}
+
+fn is_in_scope(ranked: &Ranked<'_>, latest: Option<&Ranked<'_>>, gates: &Gates<'_>) -> bool {
+    if latest.is_some_and(|latest| latest.release.tag == ranked.release.tag) {
+        return true;
+    }
+
+    let is_newer = || ranked.mismatch.is_none() && ranked.rank.is_above(&gates.running.rank);
+    match (gates.scope, latest) {
+        (Scope::All, _) => true,
+        (Scope::Recent, _) => is_newer(),
+        (Scope::UpToLatest, Some(latest)) => is_newer() && ranked.rank.is_below(&latest.rank),
+        (Scope::BeforeLatest, Some(latest)) => {
+            is_newer() && ranked.rank.published <= latest.rank.published
+        }
+        (Scope::Latest, _) | (Scope::UpToLatest | Scope::BeforeLatest, None) => false,
+    }
 }
 
 /// Puts the releases whose tags look like the running one first, and then the highest.
 fn best_first(left: &Ranked<'_>, right: &Ranked<'_>) -> Ordering {
-    (right.mismatch.is_none().cmp(&left.mismatch.is_none()))
+    let by_form = right.mismatch.is_none().cmp(&left.mismatch.is_none());
+    by_form
         .then_with(|| right.rank.order(&left.rank))
         .then_with(|| right.release.tag.cmp(&left.release.tag))
 }
@@ -177,20 +177,13 @@ fn refuse_ties(ranked: &[Ranked<'_>], refusals: &mut [Option<GateRefusal>], gate
     }
 }
 
-/// Takes the first candidate that passes all gates, unless another that passes has the same version
-/// and was published later.
+/// Returns the index of the first candidate that passes all gates and is not overtaken. The others
+/// that pass are refused as outranked.
 fn choose(ranked: &[Ranked<'_>], refusals: &mut [Option<GateRefusal>]) -> Option<usize> {
     let passing = unrefused(ranked, refusals);
-    let is_overtaken = |release: &Ranked<'_>| {
-        // `rc.2` is above `rc.1` in whatever order they were published.
-        if release.rank.version.as_ref().is_some_and(Version::is_prerelease) {
-            return false;
-        }
-        passing.iter().any(|(_, other)| {
-            other.rank.published > release.rank.published && release.rank.contradicts(&other.rank)
-        })
-    };
-    let (choice, _) = *passing.iter().find(|(_, release)| !is_overtaken(release))?;
+    let (choice, _) = *passing
+        .iter()
+        .find(|(_, release)| !passing.iter().any(|(_, other)| overtakes(other, release)))?;
 
     for (index, _) in passing.iter().filter(|(index, _)| *index != choice) {
         let message = if *index < choice {
@@ -201,6 +194,16 @@ fn choose(ranked: &[Ranked<'_>], refusals: &mut [Option<GateRefusal>]) -> Option
         refusals[*index] = Some(GateRefusal::new(Gate::Outranked, message));
     }
     Some(choice)
+}
+
+/// Whether `other` has the same version as `release` and was published later, although its tag is
+/// lower.
+fn overtakes(other: &Ranked<'_>, release: &Ranked<'_>) -> bool {
+    // `rc.2` is above `rc.1` in whatever order they were published.
+    let is_prerelease = release.rank.version.as_ref().is_some_and(Version::is_prerelease);
+    !is_prerelease
+        && other.rank.published > release.rank.published
+        && release.rank.contradicts(&other.rank)
 }
 
 /// The next best releases that pass every gate, in case admission denies the chosen one.
@@ -217,16 +220,17 @@ fn fallbacks(
         .filter(|(_, refusal)| {
             refusal.as_ref().is_some_and(|refusal| refusal.gate == Gate::Outranked)
         })
-        .map(|(release, _)| candidate(release, None))
+        .map(|(release, _)| to_candidate(release, None))
         .take(FALLBACKS)
         .collect()
 }
 
-fn concern(refusal: Option<&GateRefusal>) -> Option<Concern> {
+fn concern_of(refusal: Option<&GateRefusal>) -> Option<Concern> {
     refusal?.concern
 }
 
 /// Adds a candidate for each release, and the notes or the obstacle for those that are skipped.
+/// `fits_no_release` says that no release of the source can follow the running image.
 fn add_candidates(
     selection: &mut Selection,
     ranked: &[Ranked<'_>],
@@ -236,8 +240,8 @@ fn add_candidates(
     let mut unclear = Vec::new();
     let mut no_images = Vec::new();
     for (release, refusal) in ranked.iter().zip(refusals) {
-        let concern = concern(refusal.as_ref());
-        let candidate = candidate(release, refusal);
+        let concern = concern_of(refusal.as_ref());
+        let candidate = to_candidate(release, refusal);
         if candidate.gate == Some(Gate::WaitingForImage) {
             selection.overdue.push(candidate.image_tag.clone());
         }
@@ -246,6 +250,7 @@ fn add_candidates(
             Some(Concern::NoImage) => {
                 no_images.push(format!("{}: {}", candidate.tag, candidate.message));
             }
+            // While there is an update to deploy, the skipped releases need no attention.
             _ if selection.choice.is_some() => {}
             _ if fits_no_release && release.mismatch == Some(Mismatch::Product) => {
                 selection.obstacle.get_or_insert_with(|| Obstacle::Form(why_skipped(&candidate)));
@@ -262,8 +267,8 @@ fn add_candidates(
         selection.candidates.push(candidate);
     }
 
-    selection.unclear = note_of(&unclear);
-    selection.no_images = note_of(&no_images);
+    selection.unclear = join_as_note(&unclear);
+    selection.no_images = join_as_note(&no_images);
 }
 
 fn why_skipped(candidate: &Candidate) -> String {
@@ -271,7 +276,7 @@ fn why_skipped(candidate: &Candidate) -> String {
 }
 
 /// Joins the first few sentences, and counts the others.
-fn note_of(sentences: &[String]) -> Option<String> {
+fn join_as_note(sentences: &[String]) -> Option<String> {
     if sentences.is_empty() {
         return None;
     }
@@ -284,7 +289,7 @@ fn note_of(sentences: &[String]) -> Option<String> {
     Some(format!("{note} | {} more", others.len()))
 }
 
-fn candidate(ranked: &Ranked<'_>, refusal: Option<GateRefusal>) -> Candidate {
+fn to_candidate(ranked: &Ranked<'_>, refusal: Option<GateRefusal>) -> Candidate {
     let gate = refusal.as_ref().map(|refusal| refusal.gate);
     let message = refusal.map(|refusal| refusal.message).unwrap_or_default();
     Candidate {
@@ -296,6 +301,20 @@ fn candidate(ranked: &Ranked<'_>, refusal: Option<GateRefusal>) -> Candidate {
     }
 }
 
+/// How much a candidate deserves its place in the status. The first variant deserves it most.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Relevance {
+    Chosen,
+    /// It is among the best few, or it may be deployed later.
+    PossibleUpdate,
+    /// Its tag has another form. The notes name such tags too, and there may be more of them than a
+    /// status can list.
+    OtherForm,
+    /// It is outranked, or the annotations rule it out.
+    Excluded,
+    NoUpdate,
+}
+
 /// Truncates the list to the length that a status allows. The chosen candidate stays, and those
 /// that may be updates take the place of those that are below the running version.
 fn shorten(selection: &mut Selection, has_concern: &[bool]) {
@@ -303,14 +322,12 @@ fn shorten(selection: &mut Selection, has_concern: &[bool]) {
     let mut kept: Vec<_> = candidates.into_iter().enumerate().collect();
 
     kept.sort_by_key(|(index, candidate)| match candidate.gate {
-        _ if selection.choice == Some(*index) => 0,
-        _ if *index < TAGS_PER_NOTE => 1,
-        // These come after possible updates, because the notes name them too, and there may be more
-        // of them than a status can list.
-        Some(Gate::Pattern) if has_concern[*index] => 2,
-        Some(Gate::Lower | Gate::Pattern) if !has_concern[*index] => 4,
-        Some(Gate::Outranked | Gate::Draft | Gate::Prerelease | Gate::Range) => 3,
-        _ => 1,
+        _ if selection.choice == Some(*index) => Relevance::Chosen,
+        _ if *index < TAGS_PER_NOTE => Relevance::PossibleUpdate,
+        Some(Gate::Pattern) if has_concern[*index] => Relevance::OtherForm,
+        Some(Gate::Lower | Gate::Pattern) if !has_concern[*index] => Relevance::NoUpdate,
+        Some(Gate::Outranked | Gate::Draft | Gate::Prerelease | Gate::Range) => Relevance::Excluded,
+        _ => Relevance::PossibleUpdate,
     });
     kept.truncate(limits::CANDIDATES);
     kept.sort_by_key(|(index, _)| *index);

@@ -1,7 +1,10 @@
-//! The shape of an image tag. A repository holds far more than releases: variants, floating tags
-//! such as `1.6`, and builds of branches. Only a tag of the running tag's shape can follow it.
+//! The shape of an image tag. A repository holds far more than releases: variants, short tags such
+//! as `1.6`, and builds of branches. Only a tag of the running tag's shape can follow it.
 
-use super::{Versions, form::own_version};
+use super::{
+    Versions,
+    image_version::{ImageVersion, KnownSuffixes},
+};
 use crate::version::{Kind, TagParts, TagPattern, TagTemplate, Version};
 
 /// The parts of a tag that stay the same from one version to the next. In `v1.6.0-debian-12-r4`,
@@ -58,14 +61,14 @@ impl Shape {
 
     /// Returns the shape that a tag needs to follow the running `image_tag`, and the running
     /// version if the tag has one. If it has none, like `latest`, any plain version can follow.
-    pub(super) fn after(
+    pub(super) fn required_after(
         image_tag: &str,
         pattern: &TagPattern,
         template: Option<&TagTemplate>,
     ) -> (Self, Option<Version>) {
-        let direct = pattern.version_of(image_tag);
+        let matched = pattern.version_of(image_tag);
         let text = match template {
-            None => direct.map(ToOwned::to_owned),
+            None => matched.map(ToOwned::to_owned),
             Some(template) => template.version_in(image_tag, pattern).filter(|text| {
                 Version::find(text).is_some_and(|version| version.variant().is_empty())
             }),
@@ -73,12 +76,12 @@ impl Shape {
 
         // If the running tag does not match, the annotations ask for a different variant, so use
         // the running version without its variant.
-        let without_variant = || own_version(image_tag, &Versions::default(), pattern, false);
-        let text = text.or_else(|| Some(without_variant()?.text));
+        let text = text.or_else(|| version_without_variant(image_tag, pattern));
         let Some((shape, version)) = text.and_then(|text| Self::of_version(&text, pattern)) else {
             return (Self::default(), None);
         };
-        let has_v = direct.is_some().then(|| image_tag.starts_with('v'));
+
+        let has_v = if matched.is_some() { Some(image_tag.starts_with('v')) } else { None };
         (Self { has_v, ..shape }, Some(version))
     }
 
@@ -89,35 +92,69 @@ impl Shape {
 
     /// `None` if `tag` can follow a tag of this shape.
     pub(super) fn difference(&self, tag: &Self) -> Option<Difference> {
-        let is_dotted = |shape: &Self| shape.count.is_none_or(|count| count > 1);
-        if self.product != tag.product || is_dotted(self) != is_dotted(tag) {
+        if self.product != tag.product || self.is_dotted() != tag.is_dotted() {
             return Some(Difference::Unrelated);
         }
 
-        let same_length = self.count.is_none() || self.count == tag.count;
+        let same_length = self.has_length_of(tag);
+        let same_scheme = self.has_scheme_of(tag);
         let same_suffix = self.suffix == tag.suffix;
-        let shared =
-            if same_length && same_suffix { usize::MAX } else { self.count().min(tag.count()) };
-        let mut pairs = self.kinds.iter().zip(&tag.kinds).take(shared).enumerate();
-        let same_scheme =
-            pairs.all(|(place, (own, other))| own.goes_with(*other, place == 0 && is_dotted(self)));
-        let same_variant = same_suffix && self.has_v.is_none_or(|has_v| tag.has_v == Some(has_v));
-        let words = |shape: &Self| {
-            shape.suffix.replace(|character: char| !character.is_ascii_alphabetic(), "")
+        let same_v = self.has_v.is_none() || self.has_v == tag.has_v;
+
+        if same_suffix && same_v {
+            if !same_scheme {
+                return Some(Difference::Scheme);
+            }
+            return if same_length { None } else { Some(Difference::Length) };
+        }
+
+        if !same_scheme || !same_length {
+            Some(Difference::Unrelated)
+        } else if tag.has_commit() && !self.has_commit() {
+            Some(Difference::Commit)
+        } else if !same_suffix && self.suffix_letters().eq(tag.suffix_letters()) {
+            Some(Difference::VariantNumber)
+        } else {
+            Some(Difference::Variant)
+        }
+    }
+
+    fn has_length_of(&self, tag: &Self) -> bool {
+        self.count.is_none() || self.count == tag.count
+    }
+
+    /// Whether the numbers of both tags are of the same kinds, such as dates.
+    fn has_scheme_of(&self, tag: &Self) -> bool {
+        // The build numbers can be compared only if everything before them is alike.
+        let comparable = if self.has_length_of(tag) && self.suffix == tag.suffix {
+            usize::MAX
+        } else {
+            self.count().min(tag.count())
         };
 
-        Some(match (same_variant, same_scheme, same_length) {
-            (true, true, true) => return None,
-            (true, false, _) => Difference::Scheme,
-            (true, true, false) => Difference::Length,
-            (false, true, true) if tag.suffix.contains('@') && !self.suffix.contains('@') => {
-                Difference::Commit
-            }
-            (false, true, true) if !same_suffix && words(self) == words(tag) => {
-                Difference::VariantNumber
-            }
-            (false, true, true) => Difference::Variant,
-            (false, ..) => Difference::Unrelated,
+        let mut pairs = self.kinds.iter().zip(&tag.kinds).take(comparable).enumerate();
+        pairs.all(|(index, (kind, other))| {
+            let is_major = index == 0 && self.is_dotted();
+            kind.goes_with(*other, is_major)
         })
     }
+
+    /// Whether the version has more than one number.
+    fn is_dotted(&self) -> bool {
+        self.count.is_none_or(|count| count > 1)
+    }
+
+    fn has_commit(&self) -> bool {
+        self.suffix.contains('@')
+    }
+
+    fn suffix_letters(&self) -> impl Iterator<Item = char> {
+        self.suffix.chars().filter(char::is_ascii_alphabetic)
+    }
+}
+
+fn version_without_variant(image_tag: &str, pattern: &TagPattern) -> Option<String> {
+    let no_releases = Versions::default();
+    let suffixes = KnownSuffixes::OfPrereleasesAndBuilds;
+    ImageVersion::read(image_tag, &no_releases, pattern, suffixes).map(|version| version.text)
 }

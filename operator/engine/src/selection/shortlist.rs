@@ -19,10 +19,10 @@ use crate::{
 pub(crate) const ELIGIBLE: usize = 32;
 /// How many prereleases and tags outside the range are kept, so that the status can say why they
 /// are not deployed.
-const EXCLUDED: usize = 3;
+const MAX_EXCLUDED: usize = 3;
 /// How many tags are kept for each way in which a tag can differ from the running one, so that the
 /// status can name them.
-const SIMILAR: usize = 2;
+const MAX_SIMILAR: usize = 2;
 /// The most extra tags that are kept to make up for those whose images turn out to be unusable.
 const MAX_SPARE: usize = 512;
 
@@ -45,11 +45,16 @@ impl TagFilter {
     /// The filter of a target that runs `image_tag`.
     pub fn of(settings: &TargetSettings, image_tag: &str) -> Self {
         let pattern = settings.tag_pattern.clone();
-        let (shape, running) = Shape::after(image_tag, &pattern, settings.tag_template.as_ref());
+        let (shape, running) =
+            Shape::required_after(image_tag, &pattern, settings.tag_template.as_ref());
         let range = settings.range.clone();
         let prereleases = settings.prereleases && range.is_some();
-        let running_numbers =
-            settings.approval.and(running).map(|version| [version.number(0), version.number(1)]);
+        let running_numbers = match running {
+            Some(version) if settings.approval.is_some() => {
+                Some([version.number(0), version.number(1)])
+            }
+            _ => None,
+        };
         Self { pattern, shape, range, prereleases, running_numbers, spare: 0 }
     }
 
@@ -58,20 +63,28 @@ impl TagFilter {
     /// number grows in steps, because each change of the filter lists the repository again.
     #[must_use]
     pub fn after_checks(self, checked: usize) -> Self {
-        Self { spare: (checked / (ELIGIBLE / 2) * ELIGIBLE).min(MAX_SPARE), ..self }
+        let steps = checked / (ELIGIBLE / 2);
+        Self { spare: (steps * ELIGIBLE).min(MAX_SPARE), ..self }
     }
+}
+
+/// A tag that sorts by its version.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct VersionedTag {
+    version: Version,
+    tag: String,
 }
 
 /// The highest tags that pass a filter.
 #[derive(Debug)]
 pub struct Shortlist<'f> {
     filter: &'f TagFilter,
-    eligible: BTreeSet<(Version, String)>,
-    excluded: BTreeSet<(Version, String)>,
+    eligible: BTreeSet<VersionedTag>,
+    excluded: BTreeSet<VersionedTag>,
     /// The highest eligible tags of the running major version, and of the running minor version.
-    highest_within: [Option<(Version, String)>; 2],
+    highest_within: [Option<VersionedTag>; 2],
     /// The highest tags that would be eligible but for their shape.
-    similar: BTreeMap<Difference, BTreeSet<(Version, String)>>,
+    similar: BTreeMap<Difference, BTreeSet<VersionedTag>>,
 }
 
 impl<'f> Shortlist<'f> {
@@ -102,12 +115,12 @@ impl<'f> Shortlist<'f> {
                 self.add_within_running(&version, tag);
                 (&mut self.eligible, ELIGIBLE + filter.spare)
             }
-            (None, false) => (&mut self.excluded, EXCLUDED),
+            (None, false) => (&mut self.excluded, MAX_EXCLUDED),
             (Some(Difference::Unrelated), _) | (Some(_), false) => return,
-            (Some(difference), true) => (self.similar.entry(difference).or_default(), SIMILAR),
+            (Some(difference), true) => (self.similar.entry(difference).or_default(), MAX_SIMILAR),
         };
 
-        kept.insert((version, tag.to_owned()));
+        kept.insert(VersionedTag { version, tag: tag.to_owned() });
         if kept.len() > limit {
             kept.pop_first();
         }
@@ -116,28 +129,29 @@ impl<'f> Shortlist<'f> {
     /// Keeps an eligible tag if it is the highest of the running major or minor version.
     fn add_within_running(&mut self, version: &Version, tag: &str) {
         let Some(running) = self.filter.running_numbers else { return };
-        for (index, (number, highest)) in
-            running.into_iter().zip(&mut self.highest_within).enumerate()
-        {
-            if version.number(index) != number {
+        for (index, highest) in self.highest_within.iter_mut().enumerate() {
+            if version.number(index) != running[index] {
                 return;
             }
-            *highest = highest.take().max(Some((version.clone(), tag.to_owned())));
+            let added = VersionedTag { version: version.clone(), tag: tag.to_owned() };
+            *highest = highest.take().max(Some(added));
         }
     }
 
     /// The result, once every tag of the repository was added.
     pub fn finish(mut self) -> Versions {
         self.eligible.extend(self.highest_within.into_iter().flatten());
+
         // A tag of another shape is worth reporting only if its version is above every eligible
         // one.
-        let highest = self.eligible.last().map(|(version, _)| version);
-        let is_higher = |(version, _): &(Version, String)| highest.is_none_or(|own| version > own);
-        let similar: Vec<_> = self.similar.into_values().flatten().filter(is_higher).collect();
+        let mut similar: Vec<_> = self.similar.into_values().flatten().collect();
+        if let Some(highest) = self.eligible.last() {
+            similar.retain(|other| other.version > highest.version);
+        }
 
-        let tags = self.eligible.into_iter().chain(self.excluded).chain(similar);
+        let kept = self.eligible.into_iter().chain(self.excluded).chain(similar);
         let items =
-            tags.map(|(_, tag)| ListedVersion { tag: tag.into(), ..ListedVersion::default() });
+            kept.map(|kept| ListedVersion { tag: kept.tag.into(), ..ListedVersion::default() });
         Versions { items: items.collect(), ..Versions::default() }
     }
 }

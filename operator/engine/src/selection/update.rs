@@ -13,7 +13,8 @@ use jiff::Timestamp;
 
 use super::{Context, Running, Versions, select};
 use crate::{
-    annotations::ParsedAnnotations, image::ImageRef, observed::WorkloadFacts, settings::Settings,
+    annotations::ParsedAnnotations, image::ImageRef, settings::Settings,
+    workload::facts::WorkloadFacts,
 };
 
 /// Whether a workload outside a group would probably move to one of these versions, judged by its
@@ -29,6 +30,9 @@ pub fn has_update(
     else {
         return false;
     };
+    if target.mode != Mode::Apply || target.group.is_some() {
+        return false;
+    }
 
     let live = target.containers.first().and_then(|name| workload.image(name));
     let live = live.and_then(|image| image.parse::<ImageRef>().ok());
@@ -50,15 +54,12 @@ pub fn has_update(
         now,
     };
 
-    let is_stuck = |tag: &str| {
-        let gate = stored
-            .candidates
-            .iter()
-            .find(|candidate| candidate.tag == tag)
-            .and_then(CandidateStatus::known_gate);
-        gate.is_some_and(|gate| gate.attention() != Attention::Quiet || gate.step().is_none())
-    };
-    target.mode == Mode::Apply
-        && target.group.is_none()
-        && select(&target, &context).chosen().is_some_and(|chosen| !is_stuck(&chosen.tag))
+    select(&target, &context).chosen().is_some_and(|chosen| !is_stuck(&chosen.tag, stored))
+}
+
+/// Whether the stored status shows the tag at a gate that is not an ordinary step of an update.
+fn is_stuck(tag: &str, stored: &TargetStatus) -> bool {
+    let candidate = stored.candidates.iter().find(|candidate| candidate.tag == tag);
+    let Some(gate) = candidate.and_then(CandidateStatus::known_gate) else { return false };
+    gate.attention() != Attention::Quiet || gate.step().is_none()
 }

@@ -1,5 +1,6 @@
 //! The workload model that the operator and the plugin share.
 
+pub(crate) mod facts;
 mod object;
 mod rollout;
 

@@ -25,8 +25,8 @@ impl WorkloadObject {
             ..Facts::default()
         };
         match self.kind {
-            WorkloadKind::Deployment => self.deployment(counts),
-            WorkloadKind::StatefulSet => self.stateful_set(counts),
+            WorkloadKind::Deployment => self.deployment_facts(counts),
+            WorkloadKind::StatefulSet => self.stateful_set_facts(counts),
             WorkloadKind::CronJob => Facts {
                 generation,
                 observed_generation: generation,
@@ -38,62 +38,66 @@ impl WorkloadObject {
         }
     }
 
-    fn deployment(&self, counts: Facts) -> Facts {
-        let text = |text: &Option<String>| text.clone().unwrap_or_default();
+    fn deployment_facts(&self, counts: Facts) -> Facts {
         let max_unavailable = self.max_unavailable().unwrap_or_default();
-        let availability = self.condition("Available").map(|condition| {
-            let changed = condition.last_transition_time.as_ref().map(|time| time.0);
-            if counts.wanted == 0 {
-                Availability { available: true, since: None }
-            } else if max_unavailable < counts.wanted {
-                Availability { available: condition.status == "True", since: changed }
-            } else {
-                // The strategy allows every pod to be unavailable, so the condition is always True.
-                let since = self.status_written().or(changed);
-                Availability { available: counts.available > 0, since }
-            }
+        let progressing = self.condition("Progressing").map(|condition| ProgressingFacts {
+            reason: condition.reason.clone().unwrap_or_default(),
+            last_update: condition.last_update_time.as_ref().map(|time| time.0),
         });
 
         Facts {
             paused: self.spec.paused,
             recreates: self.spec.strategy.type_.as_deref() == Some("Recreate"),
             max_unavailable,
-            progressing: self.condition("Progressing").map(|condition| ProgressingFacts {
-                reason: text(&condition.reason),
-                last_update: condition.last_update_time.as_ref().map(|time| time.0),
-            }),
+            progressing,
             progress_deadline: self.spec.progress_deadline_seconds,
-            replica_failure: self
-                .condition("ReplicaFailure")
-                .filter(|condition| condition.status == "True")
-                .map(|condition| ReplicaFailure {
-                    reason: text(&condition.reason),
-                    message: text(&condition.message),
-                }),
-            availability,
+            replica_failure: self.replica_failure(),
+            availability: self.deployment_availability(&counts, max_unavailable),
             ..counts
         }
     }
 
-    fn stateful_set(&self, counts: Facts) -> Facts {
+    fn deployment_availability(
+        &self,
+        counts: &Facts,
+        max_unavailable: i32,
+    ) -> Option<Availability> {
+        let condition = self.condition("Available")?;
+        if counts.wanted == 0 {
+            return Some(Availability { available: true, since: None });
+        }
+
+        let changed = condition.last_transition_time.as_ref().map(|time| time.0);
+        if max_unavailable < counts.wanted {
+            return Some(Availability { available: condition.status == "True", since: changed });
+        }
+
+        // The strategy allows every pod to be unavailable, so the condition is always True.
+        let since = self.status_written().or(changed);
+        Some(Availability { available: counts.available > 0, since })
+    }
+
+    fn replica_failure(&self) -> Option<ReplicaFailure> {
+        let condition = self.condition("ReplicaFailure")?;
+        if condition.status != "True" {
+            return None;
+        }
+        Some(ReplicaFailure {
+            reason: condition.reason.clone().unwrap_or_default(),
+            message: condition.message.clone().unwrap_or_default(),
+        })
+    }
+
+    fn stateful_set_facts(&self, counts: Facts) -> Facts {
         let strategy = &self.spec.update_strategy;
-        let partition = strategy.rolling_update.as_ref().and_then(|update| update.partition);
         let is_recreated = strategy.type_.as_deref() == Some("Recreate");
-        let unsupported = match (strategy.type_.as_deref(), partition) {
-            (Some(other), _) if other != "RollingUpdate" && !is_recreated => {
-                Some(format!("spec.updateStrategy.type is {other}"))
-            }
-            (_, Some(partition @ 1..)) => {
-                Some(format!("spec.updateStrategy.rollingUpdate.partition is {partition}"))
-            }
-            _ => None,
-        };
+        let unsupported = self.unsupported_strategy();
 
         // The API server drops `maxUnavailable` if its feature gate is off, so a value that is
         // present is in effect.
-        let at_once =
+        let configured =
             strategy.rolling_update.as_ref().and_then(|update| update.max_unavailable.as_ref());
-        let at_once = self.hundredths(at_once).map_or(1, |hundredths| (hundredths / 100).max(1));
+        let at_once = self.hundredths(configured).map_or(1, |hundredths| (hundredths / 100).max(1));
         // Pods that a scale-out has not created yet do not count as unavailable.
         let needed = counts.wanted.min(counts.replicas).saturating_sub(at_once).max(1);
         let available = counts.wanted == 0 || counts.available >= needed;
@@ -118,6 +122,22 @@ impl WorkloadObject {
         }
     }
 
+    /// Describes the setting that keeps a StatefulSet's new template from reaching all its pods.
+    fn unsupported_strategy(&self) -> Option<String> {
+        let strategy = &self.spec.update_strategy;
+        if let Some(other) = strategy.type_.as_deref()
+            && !matches!(other, "RollingUpdate" | "Recreate")
+        {
+            return Some(format!("spec.updateStrategy.type is {other}"));
+        }
+
+        let partition = strategy.rolling_update.as_ref()?.partition?;
+        if partition <= 0 {
+            return None;
+        }
+        Some(format!("spec.updateStrategy.rollingUpdate.partition is {partition}"))
+    }
+
     fn condition(&self, kind: &str) -> Option<&DeploymentCondition> {
         self.status.conditions.as_ref()?.iter().find(|condition| condition.type_ == kind)
     }
@@ -126,8 +146,10 @@ impl WorkloadObject {
     /// no surge is allowed either.
     fn max_unavailable(&self) -> Option<i32> {
         let update = self.spec.strategy.rolling_update.as_ref()?;
-        let least = i32::from(self.hundredths(update.max_surge.as_ref()) == Some(0));
-        Some((self.hundredths(update.max_unavailable.as_ref())? / 100).max(least))
+        let pods = self.hundredths(update.max_unavailable.as_ref())? / 100;
+        let allows_no_surge = self.hundredths(update.max_surge.as_ref()) == Some(0);
+        let least = i32::from(allows_no_surge);
+        Some(pods.max(least))
     }
 
     /// A number of pods or a percentage of the replicas, in hundredths of a pod.
@@ -135,7 +157,8 @@ impl WorkloadObject {
         match value? {
             IntOrString::Int(pods) => pods.checked_mul(100),
             IntOrString::String(text) => {
-                text.strip_suffix('%')?.parse::<i32>().ok()?.checked_mul(self.spec.replicas?)
+                let percent: i32 = text.strip_suffix('%')?.parse().ok()?;
+                percent.checked_mul(self.spec.replicas?)
             }
         }
     }

@@ -20,12 +20,12 @@ use crate::{
     annotations::annotation,
     history::{activations, label, last_activation, name, open_activation, revision, tag},
     migration::{has_succeeded, newer_schema},
-    observed::WorkloadFacts,
     text,
     version::{Rank, TagPattern},
+    workload::facts::WorkloadFacts,
 };
 
-const CAUSE_CHARS: usize = 500;
+const MAX_CAUSE: usize = 500;
 
 /// The target that a write belongs to.
 #[derive(Debug, Clone, Copy)]
@@ -47,7 +47,13 @@ pub struct Subject<'a> {
 
 impl Subject<'_> {
     /// An event whose reason and cause are those of a condition.
-    fn event(&self, kind: Kind, from: Option<&str>, to: Option<&str>, why: &Condition) -> Event {
+    fn event(
+        &self,
+        kind: Kind,
+        from: Option<&str>,
+        to: Option<&str>,
+        condition: &Condition,
+    ) -> Event {
         Event {
             kind,
             timestamp: self.now,
@@ -57,8 +63,8 @@ impl Subject<'_> {
             to: to.map(|version| limits::clip(version, limits::TAG)),
             from_label: from.and_then(|version| self.label_of(version)),
             to_label: to.and_then(|version| self.label_of(version)),
-            reason: why.reason.clone(),
-            cause: if kind.is_good_news() { None } else { cause(&why.message) },
+            reason: condition.reason.clone(),
+            cause: if kind.is_good_news() { None } else { clip_cause(&condition.message) },
             advice: None,
             next: self.command_for_details(kind),
             release_notes: None,
@@ -66,13 +72,14 @@ impl Subject<'_> {
     }
 
     /// An event about the update from the previous version to `release`.
-    fn update_event(&self, kind: Kind, release: &Release, why: &Condition) -> Event {
-        let event = self.event(kind, self.previous_version(release), Some(tag(release)), why);
+    fn update_event(&self, kind: Kind, release: &Release, condition: &Condition) -> Event {
+        let event = self.event(kind, self.previous_version(release), Some(tag(release)), condition);
         Event { release_notes: self.release_notes(release), ..event }
     }
 
     fn label_of(&self, version: &str) -> Option<String> {
-        label(self.releases.iter().find(|release| tag(release) == version)?)
+        let release = self.releases.iter().find(|release| tag(release) == version)?;
+        label(release)
     }
 
     fn release_notes(&self, release: &Release) -> Option<String> {
@@ -87,7 +94,7 @@ impl Subject<'_> {
     }
 
     fn setting(&self, key: AnnotationKey) -> Option<&str> {
-        self.workload?.annotations.get(&self.prefix.key(key)).map(String::as_str)
+        self.workload?.annotation(self.prefix, key)
     }
 
     fn active_version(&self) -> Option<&str> {
@@ -131,6 +138,7 @@ fn has_reason(condition: &Condition, reason: impl NamedValue) -> bool {
     condition.reason == reason.as_str()
 }
 
-fn cause(message: &str) -> Option<String> {
-    text::one_line(message, CAUSE_CHARS)
+/// Shortens a message to one line, for an event's `cause`.
+fn clip_cause(message: &str) -> Option<String> {
+    text::one_line(message, MAX_CAUSE)
 }

@@ -62,7 +62,8 @@ impl<'a> Subject<'a> {
     /// own, and a sentence becomes its advice.
     pub(super) fn advise(&self, event: Event, status: &TargetStatus, steps: Vec<String>) -> Event {
         let safe = self.adviser(status).make_safe(steps);
-        if safe.approval() == Some(0) && self.may_skip_a_hook() {
+        let begins_with_approval = safe.approval() == Some(0);
+        if begins_with_approval && self.may_skip_a_hook() {
             return Event { next: self.command("why"), ..event };
         }
 

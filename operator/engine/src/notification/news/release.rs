@@ -11,7 +11,7 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{Subject, cause, has_reason, rollback::stated_reason};
+use super::{Subject, clip_cause, has_reason, rollback::stated_reason};
 use crate::{
     advice::{Explanation, Names, failure},
     annotations::{annotation, is_helm},
@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// How the open activation of a Release has turned out.
-struct RunResult<'r> {
+struct ActivationResult<'r> {
     /// `Failed` or `Succeeded`.
     kind: Kind,
     ordinal: i64,
@@ -38,16 +38,16 @@ impl Subject<'_> {
         }
 
         let events = [
-            self.failed_or_succeeded(before, after),
-            self.blocked(before, after),
-            self.approval_requested(before, after),
-            self.restored(before, after),
-            self.availability_changed(before, after),
+            self.result_event(before, after),
+            self.block_event(before, after),
+            self.approval_event(before, after),
+            self.restore_event(before, after),
+            self.availability_event(before, after),
         ];
         events.into_iter().flatten().collect()
     }
 
-    fn failed_or_succeeded(&self, before: &Release, after: &Release) -> Option<Event> {
+    fn result_event(&self, before: &Release, after: &Release) -> Option<Event> {
         let result = self.result_of(after)?;
         let was_known = self
             .result_of(before)
@@ -58,18 +58,18 @@ impl Subject<'_> {
         Some(self.update_event(result.kind, after, result.condition))
     }
 
-    fn result_of<'r>(&self, release: &'r Release) -> Option<RunResult<'r>> {
+    fn result_of<'r>(&self, release: &'r Release) -> Option<ActivationResult<'r>> {
         let ordinal = open_activation(release)?.ordinal;
         let healthy = condition(release, "Healthy")?;
         let required = condition(release, "RollbackRequired");
 
         if healthy.status == "False" {
-            return Some(RunResult { kind: Kind::Failed, ordinal, condition: healthy });
+            return Some(ActivationResult { kind: Kind::Failed, ordinal, condition: healthy });
         }
         if let Some(required) = required
             && required.status == "True"
         {
-            return Some(RunResult { kind: Kind::Failed, ordinal, condition: required });
+            return Some(ActivationResult { kind: Kind::Failed, ordinal, condition: required });
         }
 
         // Without an analysis, a pipeline's deployment has succeeded once it has ended.
@@ -81,7 +81,7 @@ impl Subject<'_> {
         if !is_good || is_being_analysed || self.is_deploying(release) {
             return None;
         }
-        Some(RunResult { kind: Kind::Succeeded, ordinal, condition: healthy })
+        Some(ActivationResult { kind: Kind::Succeeded, ordinal, condition: healthy })
     }
 
     /// Whether a pipeline is still deploying the Release. The end time is read from the status. Its
@@ -131,7 +131,7 @@ impl Subject<'_> {
         !history::is_update(release, last) || !another_ran_since
     }
 
-    fn blocked(&self, before: &Release, after: &Release) -> Option<Event> {
+    fn block_event(&self, before: &Release, after: &Release) -> Option<Event> {
         let block = new_block(before, after)?;
         let event = Event {
             cause: self.cause_of_block(after, block),
@@ -141,26 +141,29 @@ impl Subject<'_> {
         // While the version still runs, its rollback or the stall gives the next step. So does the
         // stall after a failed migration.
         let has_left = last_activation(after).is_some_and(|run| run.end_time.is_some());
-        Some(if has_left { self.advise_after_leaving(event, after) } else { event })
+        if has_left { Some(self.advise_after_leaving(event, after)) } else { Some(event) }
     }
 
     fn cause_of_block(&self, release: &Release, block: &Condition) -> Option<String> {
         // A Release that never ran has failed its migration, and the condition has the error.
-        let Some(last) = last_activation(release) else { return cause(&block.message) };
+        let Some(last) = last_activation(release) else { return clip_cause(&block.message) };
 
         match (block.reason.parse().ok()?, excuse(release)) {
             (BlockedReason::RolledBackByHelm, _) => self.put_back_by("Helm", release),
             (BlockedReason::RolledBackByPerson, _) => {
                 self.put_back_by(last.changed_by().unwrap_or("a person"), release)
             }
-            (BlockedReason::BlockedTemporarily, Some(excuse)) => cause(&excuse.message),
-            _ => failure(release).and_then(cause).or_else(|| self.reason_for_leaving(release)),
+            (BlockedReason::BlockedTemporarily, Some(excuse)) => clip_cause(&excuse.message),
+            _ => failure(release).and_then(clip_cause).or_else(|| self.reason_for_leaving(release)),
         }
     }
 
-    fn put_back_by(&self, who: &str, abandoned: &Release) -> Option<String> {
+    fn put_back_by(&self, actor: &str, abandoned: &Release) -> Option<String> {
         let running = self.active_version().unwrap_or("an earlier image");
-        cause(&format!("{who} put {running} back{}", self.schema_warning(abandoned, running)))
+        clip_cause(&format!(
+            "{actor} put {running} back{}",
+            self.schema_warning(abandoned, running)
+        ))
     }
 
     /// The reason of the Rollback that is leaving this Release.
@@ -168,10 +171,10 @@ impl Subject<'_> {
         let rollback = self.rollbacks.iter().find(|rollback| {
             from_release(rollback) == Some(name(release)) && !has_ended(rollback)
         })?;
-        cause(&stated_reason(rollback))
+        clip_cause(&stated_reason(rollback))
     }
 
-    fn approval_requested(&self, before: &Release, after: &Release) -> Option<Event> {
+    fn approval_event(&self, before: &Release, after: &Release) -> Option<Event> {
         let request = condition(after, APPROVAL_REQUESTED)?;
         // An approval covers only the images that were shown, so other images need a new request.
         let was_requested = condition(before, APPROVAL_REQUESTED).is_some()
@@ -181,7 +184,7 @@ impl Subject<'_> {
         }
 
         let event = Event {
-            cause: cause(&request.message),
+            cause: clip_cause(&request.message),
             release_notes: self.release_notes(after),
             ..self.event(Kind::Offered, self.active_version(), Some(tag(after)), request)
         };
@@ -193,7 +196,7 @@ impl Subject<'_> {
     /// Announces that Belay has put a version back after Helm replaced it. Whoever ran Helm may
     /// have meant to go back, and must learn how to do that. It is not the next step, because the
     /// target is healthy.
-    fn restored(&self, before: &Release, after: &Release) -> Option<Event> {
+    fn restore_event(&self, before: &Release, after: &Release) -> Option<Event> {
         let [.., replaced, run] = activations(after) else { return None };
         let manager = changed_by(after, replaced).filter(|manager| is_helm(manager))?;
         let is_new = last_activation(before).is_none_or(|last| last.ordinal != run.ordinal);
@@ -202,15 +205,16 @@ impl Subject<'_> {
             return None;
         }
 
+        let active = condition(after, "Active")?;
         let advice = "if you meant to go back, use `kubectl release rollback` instead of Helm";
         Some(Event {
-            cause: cause(&format!("{manager} replaced the image")),
+            cause: clip_cause(&format!("{manager} replaced the image")),
             advice: Some(advice.to_owned()),
-            ..self.event(Kind::Restored, None, Some(tag(after)), condition(after, "Active")?)
+            ..self.event(Kind::Restored, None, Some(tag(after)), active)
         })
     }
 
-    fn availability_changed(&self, before: &Release, after: &Release) -> Option<Event> {
+    fn availability_event(&self, before: &Release, after: &Release) -> Option<Event> {
         let available = condition(after, AVAILABLE)?;
         let kind = match (is_unavailable(before), available.status.as_str()) {
             (false, "False") => Kind::Unavailable,

@@ -2,7 +2,7 @@
 
 use belay_api::{Release, Rollback, conditions::find, reasons::SucceededReason, rollback::Driver};
 
-use super::{Subject, cause};
+use super::{Subject, clip_cause};
 use crate::{
     advice::failure_sentence,
     history::{from_release, has_ended, is_system, name, tag, to_release},
@@ -26,11 +26,12 @@ impl Subject<'_> {
         }
 
         let Some(abandoned) = from_release(after).and_then(|name| self.release_named(name)) else {
-            return Some(Event { cause: cause(&stated_reason(after)), ..event });
+            return Some(Event { cause: clip_cause(&stated_reason(after)), ..event });
         };
+
         // The warning is added after the reason is cut, so that a long error cannot push it out.
         let warning = self.schema_warning(abandoned, to.unwrap_or_default());
-        let cause = cause(&why_abandoned(abandoned, after)).map(|reason| reason + &warning);
+        let cause = clip_cause(&why_abandoned(abandoned, after)).map(|reason| reason + &warning);
         Some(self.advise_after_leaving(Event { cause, ..event }, abandoned))
     }
 

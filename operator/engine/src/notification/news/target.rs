@@ -9,7 +9,7 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{Subject, cause, has_reason};
+use super::{Subject, clip_cause, has_reason};
 use crate::{
     advice::explain,
     history::open_activation,
@@ -26,11 +26,11 @@ impl Subject<'_> {
     ) -> Vec<Event> {
         let old_conditions = before.map(|status| status.conditions.as_slice()).unwrap_or_default();
         let events = [
-            self.stalled_or_resumed(old_conditions, after, messages),
-            self.withdrawn(old_conditions, after, messages),
-            self.crashing(old_conditions, after),
-            before.and_then(|before| self.hold_changed(before, after)),
-            self.observed_update(before, after),
+            self.stall_event(old_conditions, after, messages),
+            self.withdrawal_event(old_conditions, after, messages),
+            self.crash_event(old_conditions, after),
+            before.and_then(|before| self.hold_event(before, after)),
+            self.observed_update_event(before, after),
         ];
         events.into_iter().flatten().collect()
     }
@@ -56,7 +56,7 @@ impl Subject<'_> {
         Some(self.advise(event, &TargetStatus::default(), steps.unwrap_or_default()))
     }
 
-    fn stalled_or_resumed(
+    fn stall_event(
         &self,
         before: &[Condition],
         after: &TargetStatus,
@@ -71,7 +71,7 @@ impl Subject<'_> {
 
         // The condition's message may end with a command that is not the next step.
         if let Some(message) = &messages.stall {
-            event.cause = cause(&message.cause);
+            event.cause = clip_cause(&message.cause);
         }
 
         let mut steps = Vec::from_iter(self.adviser(after).planned_command());
@@ -81,7 +81,7 @@ impl Subject<'_> {
         Some(self.advise(event, after, steps))
     }
 
-    fn withdrawn(
+    fn withdrawal_event(
         &self,
         before: &[Condition],
         after: &TargetStatus,
@@ -92,12 +92,12 @@ impl Subject<'_> {
         let event = self.event(Kind::Withdrawn, running, None, note);
 
         let Some(message) = &messages.withdrawn else { return Some(event) };
-        let event = Event { cause: cause(&message.cause), ..event };
+        let event = Event { cause: clip_cause(&message.cause), ..event };
         Some(self.advise(event, after, Vec::from_iter(message.command.clone())))
     }
 
     /// Announces a crash loop during a rollout, whose verdict may be a whole deadline away.
-    fn crashing(&self, before: &[Condition], after: &TargetStatus) -> Option<Event> {
+    fn crash_event(&self, before: &[Condition], after: &TargetStatus) -> Option<Event> {
         let note = new_note(Note::CrashLoop, before, after)?;
         let unjudged = self
             .releases
@@ -107,7 +107,7 @@ impl Subject<'_> {
     }
 
     /// Announces that a hold or a freeze has begun or ended.
-    fn hold_changed(&self, before: &TargetStatus, after: &TargetStatus) -> Option<Event> {
+    fn hold_event(&self, before: &TargetStatus, after: &TargetStatus) -> Option<Event> {
         // Invalid annotations drop the condition, although the hold goes on.
         if has_invalid_settings(before) || has_invalid_settings(after) {
             return None;
@@ -117,7 +117,7 @@ impl Subject<'_> {
         match (find(&before.conditions, "Held"), find(&after.conditions, "Held")) {
             (None, Some(held)) => {
                 let event = self.event(Kind::Held, running, None, held);
-                Some(Event { cause: cause(&held.message), ..event })
+                Some(Event { cause: clip_cause(&held.message), ..event })
             }
             (Some(held), None) => Some(self.event(Kind::Unheld, running, None, held)),
             _ => None,
@@ -126,17 +126,22 @@ impl Subject<'_> {
 
     /// Announces a new version that a target in `observe` mode would deploy. Only in that mode does
     /// the wanted version have no Release.
-    fn observed_update(
+    fn observed_update_event(
         &self,
         before: Option<&TargetStatus>,
         after: &TargetStatus,
     ) -> Option<Event> {
-        let wanted = after.wanted.as_ref().filter(|wanted| wanted.release.is_none())?;
+        let wanted = after.wanted.as_ref()?;
+        if wanted.release.is_some() {
+            return None;
+        }
+
         let wanted_before = before.and_then(|status| status.wanted.as_ref());
         if wanted_before.is_some_and(|old| old.image == wanted.image) {
             return None;
         }
 
+        // An event needs a condition, but this one takes neither its reason nor a cause from it.
         let ready = after.conditions.first()?;
         Some(Event {
             reason: PassiveReason::Observed.as_str().to_owned(),

@@ -1,4 +1,4 @@
-//! The observed state of a workload.
+//! The observed state of a workload: its annotations, its images and who owns them.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +11,7 @@ use belay_workload::{Applied, is_setting, last_write_by_helm};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::{WorkloadKind, WorkloadObject};
 use crate::{
     annotations::{
         COPIES_LOST, ContainerName, LiveContainer, ParsedAnnotations, Problem, Subject, Support,
@@ -19,9 +20,12 @@ use crate::{
     intent::Precondition,
     judge::Facts,
     settings::Settings,
-    workload::{WorkloadKind, WorkloadObject},
 };
 
+/// The annotation in which `kubectl apply` keeps a copy of the manifest.
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+/// What the plan needs to know about a workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkloadFacts {
@@ -103,12 +107,13 @@ impl Undo {
         matches!(manager.trim_end_matches(".exe"), "kubectl" | "oc" | "k9s")
     }
 
-    /// `prefix` ends with its slash.
-    fn of(object: &WorkloadObject, ownership: &Ownership, prefix: &str) -> Option<Self> {
+    /// `prefix` is the prefix of Belay's annotations, with its slash.
+    fn find(object: &WorkloadObject, ownership: &Ownership, prefix: &str) -> Option<Self> {
         // The undo of a StatefulSet changes only its pod template.
         if object.kind != WorkloadKind::Deployment {
             return None;
         }
+
         let undos = ownership.entries().filter(|entry| {
             entry.operation() == Operation::Update
                 && entry.subresource().is_empty()
@@ -126,26 +131,29 @@ impl Undo {
     }
 }
 
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-
 impl WorkloadFacts {
     /// `release_key` is the whole key of the `release` annotation.
     pub fn of(object: &WorkloadObject, release_key: &str) -> Self {
         let metadata = &object.metadata;
         let ownership = Ownership::decode(metadata.managed_fields.as_deref().unwrap_or_default());
-        let state = |live: LiveContainer| ContainerState {
-            held_by: held_by(&ownership, &object.kind.image_path(&live.name)),
-            live,
-        };
 
-        let annotations = metadata.annotations.iter().flatten();
-        let annotations = annotations.filter(|(key, _)| *key != LAST_APPLIED);
-        let mut annotations =
-            annotations.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let mut annotations = metadata
+            .annotations
+            .iter()
+            .flatten()
+            .filter(|(key, _)| *key != LAST_APPLIED)
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect();
         let prefix = release_key.trim_end_matches(AnnotationKey::Release.as_str());
         let lacks_copies = read_pod_settings(object, prefix, &mut annotations);
-        let path = FieldPath::of_fields(["metadata", "annotations", release_key]);
-        let containers = object.containers();
+        let release_path = FieldPath::of_fields(["metadata", "annotations", release_key]);
+
+        let live_containers = object.containers();
+        let applied = Applied::of(object.kind, &live_containers, &ownership, release_key);
+        let containers = live_containers.into_iter().map(|live| ContainerState {
+            held_by: held_by(&ownership, &object.kind.image_path(&live.name)),
+            live,
+        });
 
         Self {
             api_version: object.kind.api_version().to_owned(),
@@ -157,10 +165,10 @@ impl WorkloadFacts {
             deleting: metadata.deletion_timestamp.is_some(),
             annotations,
             lacks_copies,
-            annotation_held_by: held_by(&ownership, &path),
-            undo: Undo::of(object, &ownership, prefix).map(Box::new),
-            applied: Applied::of(object.kind, &containers, &ownership, release_key),
-            containers: containers.into_iter().map(state).collect(),
+            annotation_held_by: held_by(&ownership, &release_path),
+            undo: Undo::find(object, &ownership, prefix).map(Box::new),
+            applied,
+            containers: containers.collect(),
             helm_wrote: last_write_by_helm(&ownership),
             rollout: object.rollout(),
         }
@@ -224,26 +232,29 @@ impl WorkloadFacts {
 }
 
 /// Returns whether only the pod template says what to follow. If the annotation `copies` is `lost`,
-/// this also adds the pod template's settings to `own`. `prefix` ends with its slash.
+/// this also adds the pod template's settings to the workload's `annotations`. `prefix` ends with
+/// its slash.
 fn read_pod_settings(
     object: &WorkloadObject,
     prefix: &str,
-    own: &mut BTreeMap<String, String>,
+    annotations: &mut BTreeMap<String, String>,
 ) -> bool {
-    let Some(of_pods) = object.spec.pod_annotations() else { return false };
-    let key = |name: AnnotationKey| format!("{prefix}{name}");
-    let repo = key(AnnotationKey::Repo);
+    let Some(pod_annotations) = object.spec.pod_annotations() else { return false };
+    let full_key = |name: AnnotationKey| format!("{prefix}{name}");
+    let repo = full_key(AnnotationKey::Repo);
     // Belay never writes to a workload that it only observes.
-    let is_observed =
-        of_pods.get(&key(AnnotationKey::Mode)).is_some_and(|mode| mode == Mode::Observe.as_str());
-    if own.contains_key(&repo) || !of_pods.contains_key(&repo) || is_observed {
+    let is_observed = pod_annotations
+        .get(&full_key(AnnotationKey::Mode))
+        .is_some_and(|mode| mode == Mode::Observe.as_str());
+    if annotations.contains_key(&repo) || !pod_annotations.contains_key(&repo) || is_observed {
         return false;
     }
 
-    if own.get(&key(AnnotationKey::Copies)).is_some_and(|copies| copies == COPIES_LOST) {
-        for (key, value) in of_pods {
+    if annotations.get(&full_key(AnnotationKey::Copies)).is_some_and(|copies| copies == COPIES_LOST)
+    {
+        for (key, value) in pod_annotations {
             if key.strip_prefix(prefix).is_some_and(is_setting) {
-                own.entry(key.clone()).or_insert_with(|| value.clone());
+                annotations.entry(key.clone()).or_insert_with(|| value.clone());
             }
         }
     }
