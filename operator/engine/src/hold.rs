@@ -39,20 +39,28 @@ impl HoldRecord {
     /// was ended by hand, so it does not count if another tool has written `hold` later.
     pub fn of_namespace(metadata: &ObjectMeta, prefix: &AnnotationPrefix) -> Option<Self> {
         let hold = annotation(metadata, prefix, AnnotationKey::Hold)?;
-        let record = Self::parse(annotation(metadata, prefix, AnnotationKey::HeldBy)?, hold)?;
+        let held_by = annotation(metadata, prefix, AnnotationKey::HeldBy)?;
+        let record = Self::parse(held_by, hold)?;
 
         let ownership = Ownership::decode(metadata.managed_fields.as_deref().unwrap_or_default());
-        let written = |key: AnnotationKey| {
-            let path = FieldPath::of_fields(["metadata", "annotations", prefix.key(key).as_str()]);
-            ownership.at(&path).owners.iter().filter_map(|owner| owner.entry.time()).min()
-        };
-        (written(AnnotationKey::Hold) <= written(AnnotationKey::HeldBy)).then_some(record)
+        let hold_written = write_time(&ownership, &prefix.key(AnnotationKey::Hold));
+        let record_written = write_time(&ownership, &prefix.key(AnnotationKey::HeldBy));
+        if hold_written > record_written {
+            return None;
+        }
+        Some(record)
     }
 
     pub fn to_annotation(&self) -> String {
         // Serializing strings and a time cannot fail.
         serde_json::to_string(self).unwrap_or_default()
     }
+}
+
+/// The earliest time in the `managedFields` entries that own an annotation.
+fn write_time(ownership: &Ownership, key: &str) -> Option<Timestamp> {
+    let path = FieldPath::of_fields(["metadata", "annotations", key]);
+    ownership.at(&path).owners.iter().filter_map(|owner| owner.entry.time()).min()
 }
 
 /// For example `by alice: checkout is slow`.

@@ -29,7 +29,7 @@ pub enum Reason {
     /// The version has passed every gate.
     #[default]
     Update,
-    /// A Rollback goes to a Release that ran.
+    /// A Rollback returns to a Release that has run before.
     Rollback,
     /// A new workload gets the Release that its predecessor or its group ran.
     Restore,
@@ -56,7 +56,7 @@ pub struct Intent {
     pub force: bool,
     #[serde(default)]
     pub reason: Reason,
-    /// The number of a Rollback's attempt; `None` for other moves.
+    /// The number of the Rollback's attempt. It is `None` if the apply is not for a Rollback.
     #[serde(default)]
     pub attempt: Option<i32>,
 }

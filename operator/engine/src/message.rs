@@ -19,7 +19,7 @@ impl Message {
         Self { cause: cause.into(), advice: Some(advice.into()), command: None }
     }
 
-    /// `purpose` stands before the command, as in "to go on".
+    /// `purpose` comes before the command, as in "to go on".
     pub(crate) fn with_command(cause: impl Into<String>, purpose: &str, command: String) -> Self {
         let message = Self::advising(cause, format!("{purpose}: {command}"));
         Self { command: Some(command), ..message }

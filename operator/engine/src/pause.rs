@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Size limit of the annotation.
 const MAX_LENGTH: usize = 2048;
 
+/// The annotation's value, which is a stored format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Claim {
@@ -21,6 +22,7 @@ pub struct Claim {
     pub since: Timestamp,
 }
 
+/// The annotation is not a claim. If there is no source, it was too long to parse.
 #[derive(Debug, thiserror::Error)]
 #[error("read the annotation of a paused ScaledObject")]
 pub struct InvalidClaim(#[source] Option<serde_json::Error>);

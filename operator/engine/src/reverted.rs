@@ -10,16 +10,21 @@ use crate::version::VersionId;
 
 /// Returns the block that resulted from such a revert, while the older image is still running.
 pub fn reverted<'s>(target: &str, status: &'s TargetStatus) -> Option<&'s BlockStatus> {
-    let name = target.parse().ok()?;
+    let target = target.parse().ok()?;
     let image = status.current.as_ref()?.image.as_deref()?;
-    let is_running = |tag: &str| match &status.active {
-        Some(active) => *active == VersionId::from(tag).release_name(&name),
-        // Without a Release, the block holds either the image's tag or its GitHub release's tag.
-        None => image.contains(tag.trim_start_matches('v')),
-    };
 
     // Blocks are sorted highest first, so the first match is the latest revert to this image.
-    let block = status.blocked.iter().find(|block| block.to.as_deref().is_some_and(is_running))?;
-    let by_others = [BlockedReason::RolledBackByHelm, BlockedReason::RolledBackByPerson];
-    by_others.contains(&block.reason.known()?).then_some(block)
+    let block = status.blocked.iter().find(|block| {
+        let Some(tag) = block.to.as_deref() else { return false };
+        match &status.active {
+            Some(active) => *active == VersionId::from(tag).release_name(&target),
+            // Without a Release, the block holds the tag of the image or of its GitHub release.
+            None => image.contains(tag.trim_start_matches('v')),
+        }
+    })?;
+
+    match block.reason.known()? {
+        BlockedReason::RolledBackByHelm | BlockedReason::RolledBackByPerson => Some(block),
+        _ => None,
+    }
 }

@@ -19,7 +19,7 @@ pub struct Settings {
     /// The field manager of a previous operator, whose images may be overwritten (`migrateFrom`).
     pub migrate_from: Option<String>,
     /// The field manager that writes pauses.
-    #[serde(default = "pause_field_manager")]
+    #[serde(default = "default_pause_field_manager")]
     pub pause_field_manager: String,
     /// The annotation keys with which a previous operator marked its pauses on ScaledObjects
     /// (`migrateFrom.pauseMarks`).
@@ -50,7 +50,7 @@ fn only_deployments() -> BTreeSet<WorkloadKind> {
     [WorkloadKind::Deployment].into()
 }
 
-fn pause_field_manager() -> String {
+fn default_pause_field_manager() -> String {
     belay_api::names::PAUSE_FIELD_MANAGER.to_owned()
 }
 
@@ -75,18 +75,18 @@ pub struct Windows {
     #[serde(default)]
     pub running_tag: Option<Duration>,
     /// How long to wait for proof that a pause took effect, or that autoscaling resumed.
-    #[serde(default = "pause_proof")]
+    #[serde(default = "default_pause_proof")]
     pub pause_proof: Duration,
     /// How long a source may fail before its targets stall.
-    #[serde(default = "source")]
+    #[serde(default = "default_source_timeout")]
     pub source: Duration,
 }
 
-fn source() -> Duration {
+fn default_source_timeout() -> Duration {
     Duration::from_secs(300)
 }
 
-fn pause_proof() -> Duration {
+fn default_pause_proof() -> Duration {
     Duration::from_secs(30)
 }
 
@@ -100,8 +100,8 @@ impl Default for Windows {
             temporary_block: Duration::from_secs(3600),
             image_answer: Duration::from_secs(300),
             running_tag: Some(Duration::from_secs(3600)),
-            pause_proof: pause_proof(),
-            source: source(),
+            pause_proof: default_pause_proof(),
+            source: default_source_timeout(),
         }
     }
 }
@@ -113,7 +113,7 @@ impl Default for Settings {
             instance: "belay/belay-operator".to_owned(),
             field_manager: belay_api::names::IMAGE_FIELD_MANAGER.to_owned(),
             migrate_from: None,
-            pause_field_manager: pause_field_manager(),
+            pause_field_manager: default_pause_field_manager(),
             pause_marks: Vec::new(),
             scaled_objects: false,
             image_check_skip: false,

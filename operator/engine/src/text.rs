@@ -11,12 +11,12 @@ pub(crate) fn clipped(text: String, limit: usize) -> String {
 /// Turns external text into one line of at most `limit` code points, or `None` if nothing remains.
 /// Removes control characters and bidirectional overrides, which could corrupt a terminal or a log.
 pub(crate) fn one_line(text: &str, limit: usize) -> Option<String> {
-    let is_gap = |character: char| {
-        character.is_whitespace()
-            || character.is_control()
-            || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-    };
     let text = limits::clip(text, limit);
-    let words: Vec<_> = text.split(is_gap).filter(|word| !word.is_empty()).collect();
-    (!words.is_empty()).then(|| words.join(" "))
+    let words: Vec<_> = text.split(separates_words).filter(|word| !word.is_empty()).collect();
+    if words.is_empty() { None } else { Some(words.join(" ")) }
+}
+
+fn separates_words(character: char) -> bool {
+    let is_bidirectional = matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    character.is_whitespace() || character.is_control() || is_bidirectional
 }

@@ -10,11 +10,11 @@ pub(crate) fn after(time: Timestamp, duration: Duration) -> Timestamp {
 
 /// Adds a signed `duration`, saturating at the latest representable time.
 pub(crate) fn plus(time: Timestamp, duration: SignedDuration) -> Timestamp {
-    time.saturating_add(duration).unwrap_or(Timestamp::MAX).min(end())
+    time.saturating_add(duration).unwrap_or(Timestamp::MAX).min(latest())
 }
 
 /// The latest representable time, in whole seconds because Kubernetes stores no fractions.
-fn end() -> Timestamp {
+fn latest() -> Timestamp {
     Timestamp::from_second(Timestamp::MAX.as_second()).unwrap_or(Timestamp::MAX)
 }
 

@@ -46,7 +46,10 @@ impl Explanation {
 
     /// Returns the next steps, without the commands that could not be pasted.
     pub fn commands_for(self, names: &Names<'_>) -> Vec<String> {
-        let steps = self.next_steps.iter().flat_map(|step| names.steps_in_place_of(step));
-        steps.filter_map(|step| names.fill(step)).collect()
+        self.next_steps
+            .iter()
+            .flat_map(|step| names.steps_in_place_of(step))
+            .filter_map(|step| names.fill(step))
+            .collect()
     }
 }

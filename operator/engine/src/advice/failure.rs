@@ -1,7 +1,9 @@
 //! Says why a Release failed, and what helps against that.
 
+use std::str::FromStr;
+
 use belay_api::{
-    NamedValue as _, Release,
+    NamedValue, Release,
     conditions::{AT_FAULT, CONTAINERS_STARTED},
     reasons::{AtFaultReason, ContainersStartedReason, HealthyReason},
 };
@@ -43,20 +45,22 @@ pub fn failure_sentence(version: &str, release: &Release) -> Option<String> {
 /// What to do about a failed Release after its rollback. That is never a command, because the
 /// failed pods are gone.
 pub fn remedy(failed: &Release) -> Option<&'static str> {
-    let reason = |kind| false_condition(failed, kind).map(|condition| condition.reason.as_str());
-
-    let steps = if let Some(Ok(excuse)) = reason(AT_FAULT).map(str::parse::<AtFaultReason>) {
-        excuse.next_steps()
-    } else if let Some(Ok(problem)) =
-        reason(CONTAINERS_STARTED).map(str::parse::<ContainersStartedReason>)
-    {
-        problem.next_steps()
-    } else {
-        reason("Healthy")?.parse::<HealthyReason>().ok()?.next_steps()
-    };
+    let steps = steps_for::<AtFaultReason>(failed, AT_FAULT)
+        .or_else(|| steps_for::<ContainersStartedReason>(failed, CONTAINERS_STARTED))
+        .or_else(|| steps_for::<HealthyReason>(failed, "Healthy"))?;
     steps.iter().copied().find(|step| !is_command(step))
 }
 
-fn false_condition<'r>(release: &'r Release, kind: &str) -> Option<&'r Condition> {
-    condition(release, kind).filter(|condition| condition.status == "False")
+/// The next steps for a condition's reason, if the condition is False and its reason is known.
+fn steps_for<Reason: NamedValue + FromStr>(
+    release: &Release,
+    condition_type: &str,
+) -> Option<&'static [&'static str]> {
+    let condition = false_condition(release, condition_type)?;
+    let reason: Reason = condition.reason.parse().ok()?;
+    Some(reason.next_steps())
+}
+
+fn false_condition<'r>(release: &'r Release, condition_type: &str) -> Option<&'r Condition> {
+    condition(release, condition_type).filter(|condition| condition.status == "False")
 }

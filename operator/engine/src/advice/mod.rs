@@ -17,7 +17,9 @@ pub use self::{
     steps::{Adviser, Retry, Steps, is_block, stuck_candidate},
 };
 
+/// The step to give when only a new version can help.
 pub const PUBLISH: &str = "publish a release that corrects the cause";
+/// The step to give in place of a rollback, if there is no Release to roll back to.
 pub const NO_WAY_BACK: &str =
     "no Release is left to go back to: publish a release that corrects the cause";
 

@@ -13,14 +13,15 @@ const RESUME_ALL: &str = "kubectl release resume --all";
 const ROLLBACK: &str = "kubectl release rollback {t}";
 const WATCH: &str = "kubectl release status {t} -w";
 
-/// What the placeholders in next steps stand for. `None` if it is unknown or does not exist.
+/// The names that replace the placeholders in next steps. A name is `None` if it is unknown or does
+/// not exist.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Names<'a> {
     pub target: &'a str,
     /// Set if commands need `-n`.
     pub namespace: Option<&'a str>,
     pub workload: Option<&'a str>,
-    /// The tag that waits.
+    /// The tag that waits to be deployed.
     pub candidate: Option<&'a str>,
     /// The tag that `hold` names, if a rollback can go there.
     pub held: Option<&'a str>,
@@ -106,7 +107,10 @@ impl Names<'_> {
                 in_namespace(job.name, Some(job.namespace))
             }
             "job/JOB" => {
-                let job = self.job.filter(|job| job.has_pod)?;
+                let job = self.job?;
+                if !job.has_pod {
+                    return None;
+                }
                 in_namespace(&format!("job/{}", job.name), Some(job.namespace))
             }
             "TAG" if previous == "--to" => quote(self.held?).into_owned(),
@@ -117,6 +121,7 @@ impl Names<'_> {
     }
 }
 
+/// Quotes a name, and adds `-n` if there is a namespace.
 fn in_namespace(name: &str, namespace: Option<&str>) -> String {
     match namespace {
         Some(namespace) => format!("{} -n {}", quote(name), quote(namespace)),
