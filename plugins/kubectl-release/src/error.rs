@@ -6,9 +6,8 @@ use std::{
     ops::{Deref, DerefMut},
 };
 
-use kube::core::Status;
-
 use belay_connect::{ProxyError, error_chain};
+use kube::core::Status;
 
 use crate::exit::Exit;
 
@@ -43,12 +42,19 @@ impl Class {
     }
 }
 
-/// The error of a verb. Its [`Details`] are boxed to keep every `Result` small.
+/// Whether an error is printed with its underlying cause, as `-v` requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verbosity {
+    Normal,
+    Verbose,
+}
+
+/// The error of a verb. Its [`ErrorDetails`] are boxed to keep every `Result` small.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Error(Box<Details>);
+pub struct Error(Box<ErrorDetails>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Details {
+pub struct ErrorDetails {
     pub class: Class,
     /// The API server's reason, such as `NotFound`. It is `None` for errors from elsewhere.
     pub reason: Option<String>,
@@ -69,7 +75,7 @@ impl Error {
     /// missing permission.
     pub fn new(class: Class, message: impl Into<String>) -> Self {
         let message = message.into();
-        Self(Box::new(Details {
+        Self(Box::new(ErrorDetails {
             class,
             reason: None,
             names_object: false,
@@ -159,12 +165,17 @@ impl Error {
         self
     }
 
+    /// Whether the API server answered with this reason, such as `AlreadyExists`.
+    pub fn has_reason(&self, reason: &str) -> bool {
+        self.reason.as_deref() == Some(reason)
+    }
+
     pub fn exit(&self) -> Exit {
         self.class.exit()
     }
 
     /// Returns the lines to print on standard error.
-    pub fn lines(&self, verbose: bool) -> Vec<String> {
+    pub fn lines(&self, verbosity: Verbosity) -> Vec<String> {
         if self.class == Class::ClosedPipe {
             return Vec::new();
         }
@@ -177,7 +188,9 @@ impl Error {
         let mut lines = vec![first];
         lines.extend(self.causes.iter().map(|cause| format!("cause: {cause}")));
         lines.extend(self.hints.iter().map(|hint| format!("hint: {hint}")));
-        if verbose && let Some(detail) = &self.detail {
+        if verbosity == Verbosity::Verbose
+            && let Some(detail) = &self.detail
+        {
             lines.push(format!("detail: {detail}"));
         }
         lines
@@ -186,10 +199,13 @@ impl Error {
 
 /// Says how to get the permission that is missing, if `message` is a denial by RBAC.
 fn permission_hint(message: &str) -> Option<&'static str> {
-    let (verb, rest) = message.split_once(" cannot ")?.1.split_once(" resource \"")?;
+    // A denial reads: `User "ann" cannot list resource "pods" in API group "" in the namespace …`.
+    let (_, denied) = message.split_once(" cannot ")?;
+    let (verb, rest) = denied.split_once(" resource \"")?;
+    let resource = rest.split('"').next()?;
     let is_belay_resource = rest.contains(&format!("API group \"{}\"", belay_api::GROUP));
 
-    Some(match (verb, rest.split('"').next()?) {
+    Some(match (verb, resource) {
         ("create", "rollbacks") => {
             "the role edit may roll back once an administrator sets the chart's \
              rbac.editCanRollback"
@@ -217,22 +233,22 @@ fn permission_hint(message: &str) -> Option<&'static str> {
 }
 
 impl Deref for Error {
-    type Target = Details;
+    type Target = ErrorDetails;
 
-    fn deref(&self) -> &Details {
+    fn deref(&self) -> &ErrorDetails {
         &self.0
     }
 }
 
 impl DerefMut for Error {
-    fn deref_mut(&mut self) -> &mut Details {
+    fn deref_mut(&mut self) -> &mut ErrorDetails {
         &mut self.0
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.lines(false).join("\n"))
+        f.write_str(&self.lines(Verbosity::Normal).join("\n"))
     }
 }
 
@@ -276,13 +292,13 @@ mod tests {
     fn detail_is_printed_only_when_verbose() {
         let mut error = Error::usage("no").cause("a").hint("b");
         error.detail = Some("c".to_owned());
-        assert_eq!(error.lines(false), ["error: no", "cause: a", "hint: b"]);
-        assert_eq!(error.lines(true).len(), 4);
+        assert_eq!(error.lines(Verbosity::Normal), ["error: no", "cause: a", "hint: b"]);
+        assert_eq!(error.lines(Verbosity::Verbose).len(), 4);
     }
 
     #[test]
     fn closed_pipe_prints_no_message() {
         let error = Error::from(io::Error::from(io::ErrorKind::BrokenPipe));
-        assert_eq!((error.lines(true).len(), error.exit()), (0, Exit::ClosedPipe));
+        assert_eq!((error.lines(Verbosity::Verbose).len(), error.exit()), (0, Exit::ClosedPipe));
     }
 }

@@ -3,10 +3,11 @@
 
 use std::{
     fmt,
-    io::{self, BufRead, BufReader, IsTerminal as _, Write},
+    io::{self, BufRead, BufReader, IsTerminal as _, Read as _, Write},
     sync::{Arc, Mutex, PoisonError},
 };
 
+pub use belay_connect::Environment;
 use jiff::Timestamp;
 
 use crate::print::{Line, Style};
@@ -23,7 +24,14 @@ pub struct Terminal {
     pub height: Option<u16>,
 }
 
-pub use belay_connect::Environment;
+#[derive(Debug, Clone, Copy)]
+pub struct ScreenSize {
+    pub columns: usize,
+    pub rows: usize,
+}
+
+/// The size that is assumed if the terminal does not report one.
+const DEFAULT_SIZE: ScreenSize = ScreenSize { columns: 80, rows: 24 };
 
 /// All of the plugin's input and output goes through this.
 pub struct Out {
@@ -129,15 +137,23 @@ impl Out {
         self.fixed_time.unwrap_or_else(Timestamp::now)
     }
 
-    /// Returns the terminal's current columns and rows, or 80 by 24 if unknown.
-    pub fn size(&self) -> (usize, usize) {
-        let known = (self.terminal.width, self.terminal.height);
-        let (width, height) = match self.fixed_time {
-            None => terminal_size::terminal_size()
-                .map_or(known, |(width, height)| (Some(width.0), Some(height.0))),
-            Some(_) => known,
-        };
-        (width.map_or(80, usize::from), height.map_or(24, usize::from))
+    /// Returns the terminal's size now, which may have changed since the start.
+    pub fn size(&self) -> ScreenSize {
+        // Captured output has a fixed clock, and must not depend on the real terminal either.
+        let is_captured = self.fixed_time.is_some();
+        if !is_captured && let Some((width, height)) = terminal_size::terminal_size() {
+            return ScreenSize { columns: width.0.into(), rows: height.0.into() };
+        }
+
+        ScreenSize {
+            columns: self.terminal.width.map_or(DEFAULT_SIZE.columns, usize::from),
+            rows: self.terminal.height.map_or(DEFAULT_SIZE.rows, usize::from),
+        }
+    }
+
+    /// Returns the terminal's width, if standard output goes to a terminal.
+    pub fn columns(&self) -> Option<usize> {
+        if self.terminal.stdout { self.terminal.width.map(usize::from) } else { None }
     }
 
     /// Returns an environment variable, unless it is unset or empty.
@@ -147,24 +163,34 @@ impl Out {
 
     /// Prints a line of the result on standard output.
     pub fn line(&mut self, line: impl Into<Line>) -> io::Result<()> {
-        let text = self.fitted(&line.into(), self.style, self.terminal.stdout);
+        let text = self.render(&line.into(), self.style, self.terminal.stdout);
         writeln!(self.stdout, "{text}")
+    }
+
+    pub fn lines(&mut self, lines: impl IntoIterator<Item = impl Into<Line>>) -> io::Result<()> {
+        lines.into_iter().try_for_each(|line| self.line(line))
     }
 
     /// Prints a warning, hint or note on standard error.
     pub fn note(&mut self, line: impl Into<Line>) -> io::Result<()> {
         self.stdout.flush()?;
-        let text = self.fitted(&line.into().hanging(2), self.error_style, self.terminal.stderr);
+        let text = self.render(&line.into().hanging(2), self.error_style, self.terminal.stderr);
         writeln!(self.stderr, "{text}")
     }
 
+    pub fn notes(&mut self, lines: impl IntoIterator<Item = impl Into<Line>>) -> io::Result<()> {
+        lines.into_iter().try_for_each(|line| self.note(line))
+    }
+
     /// Wraps only on a terminal, so that logs and pipes get whole lines.
-    fn fitted(&self, line: &Line, style: Style, is_terminal: bool) -> String {
-        let Some(columns) = self.terminal.width.filter(|_| is_terminal) else {
-            return line.render(style);
-        };
-        let lines = line.wrapped(style, columns.into());
-        lines.iter().map(|line| line.render(style)).collect::<Vec<_>>().join("\n")
+    fn render(&self, line: &Line, style: Style, is_terminal: bool) -> String {
+        match self.terminal.width {
+            Some(columns) if is_terminal => {
+                let lines = line.wrapped(style, columns.into());
+                lines.iter().map(|line| line.render(style)).collect::<Vec<_>>().join("\n")
+            }
+            _ => line.render(style),
+        }
     }
 
     /// Prompts on standard error and reads a line from standard input. Returns `None` at end of
@@ -176,13 +202,14 @@ impl Out {
         self.stderr.flush()?;
 
         let mut answer = String::new();
-        let count = self.stdin.read_line(&mut answer)?;
-        Ok((count > 0).then(|| answer.trim_end_matches(['\r', '\n']).to_owned()))
+        if self.stdin.read_line(&mut answer)? == 0 {
+            return Ok(None);
+        }
+        Ok(Some(answer.trim_end_matches(['\r', '\n']).to_owned()))
     }
 
     /// Reads all of standard input, and fails if it exceeds `limit` bytes.
     pub fn read_stdin(&mut self, limit: u64) -> io::Result<Vec<u8>> {
-        use io::Read as _;
         let mut bytes = Vec::new();
         self.stdin.by_ref().take(limit + 1).read_to_end(&mut bytes)?;
         if u64::try_from(bytes.len()).is_ok_and(|length| length > limit) {

@@ -9,7 +9,7 @@ use clap::{
 
 use crate::{
     cli::{Cli, Verb, command_with_help},
-    error::Error,
+    error::{Error, Verbosity},
     exit::Exit,
     out::Out,
     session::Session,
@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The executable that kubectl runs to complete this plugin's arguments.
-const SHIM: &str = "kubectl_complete-release";
+const COMPLETION_SHIM: &str = "kubectl_complete-release";
 
 pub fn main() -> ExitCode {
     // With `COMPLETE=zsh` set, this prints a completion script and exits.
@@ -33,7 +33,10 @@ pub fn main() -> ExitCode {
             runtime.shutdown_background();
             exit
         }
-        Err(error) => report(&Error::other(format!("start: {error}")), false, &mut out),
+        Err(error) => {
+            let error = Error::other(format!("start: {error}"));
+            report(&error, Verbosity::Normal, &mut out)
+        }
     };
     exit.into()
 }
@@ -41,7 +44,7 @@ pub fn main() -> ExitCode {
 /// Inserts the verb `__complete` if the program was started under the shim's name.
 fn expand_shim(mut arguments: Vec<OsString>) -> Vec<OsString> {
     let stem = arguments.first().and_then(|name| Path::new(name).file_stem());
-    if stem.is_some_and(|stem| stem == SHIM) {
+    if stem.is_some_and(|stem| stem == COMPLETION_SHIM) {
         arguments.insert(1, "__complete".into());
     }
     arguments
@@ -62,10 +65,10 @@ pub async fn run(arguments: Vec<OsString>, out: &mut Out) -> Exit {
         .and_then(|matches| Cli::from_arg_matches(&matches));
     let mut cli = match parsed {
         Ok(cli) => cli,
-        Err(error) => return usage(&error, out),
+        Err(error) => return print_usage(&error, out),
     };
 
-    let verbose = cli.global.verbosity > 0;
+    let verbosity = cli.global.verbosity();
     let result = {
         let mut session = Session::new(cli.global, out);
         tokio::select! {
@@ -75,13 +78,17 @@ pub async fn run(arguments: Vec<OsString>, out: &mut Out) -> Exit {
         }
     };
 
-    let result = result.and_then(|exit| Ok(out.flush().map(|()| exit)?));
-    match result {
-        Ok(exit) => exit,
-        Err(error) => report(&error, verbose, out),
-    }
+    let error = match result {
+        Ok(exit) => match out.flush() {
+            Ok(()) => return exit,
+            Err(error) => error.into(),
+        },
+        Err(error) => error,
+    };
+    report(&error, verbosity, out)
 }
 
+/// Waits for Ctrl-C. If no handler can be installed, it waits forever.
 async fn interrupted() {
     if tokio::signal::ctrl_c().await.is_err() {
         std::future::pending::<()>().await;
@@ -120,32 +127,24 @@ async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Er
 }
 
 /// Prints clap's message. Requested help goes to standard output and counts as success.
-fn usage(error: &clap::Error, out: &mut Out) -> Exit {
-    let is_answer = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
+fn print_usage(error: &clap::Error, out: &mut Out) -> Exit {
+    let is_requested = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
     let mut text = error.render().to_string();
     // `kubectl rollout` has a verb `pause`, but in Belay that word means pausing KEDA.
     if error.get(ContextKind::InvalidSubcommand).is_some_and(|verb| verb.to_string() == "pause") {
         text.push_str("hint: the verb that stops updates is `hold`\n");
     }
 
-    let written = if is_answer {
-        out.raw(&text)
-    } else {
-        text.trim_end().lines().try_for_each(|line| out.note(line))
-    };
+    let written = if is_requested { out.raw(&text) } else { out.notes(text.trim_end().lines()) };
     match written.and_then(|()| out.flush()) {
-        Ok(()) if is_answer => Exit::Done,
+        Ok(()) if is_requested => Exit::Done,
         Ok(()) => Exit::Usage,
         Err(error) => Error::from(error).exit(),
     }
 }
 
-fn report(error: &Error, verbose: bool, out: &mut Out) -> Exit {
-    for line in error.lines(verbose) {
-        // Standard error is closed, so there is nowhere to report to.
-        if out.note(line).is_err() {
-            break;
-        }
-    }
+fn report(error: &Error, verbosity: Verbosity, out: &mut Out) -> Exit {
+    // If standard error is closed, there is nowhere to report to.
+    let _ = out.notes(error.lines(verbosity));
     error.exit()
 }

@@ -1,7 +1,7 @@
 //! The state of one run: global flags, output, and a client that is built on first use.
 
 use crate::{
-    cli::GlobalArgs,
+    cli::global::GlobalArgs,
     connect::{self, Cluster},
     error::Error,
     out::Out,
@@ -43,9 +43,8 @@ impl<'a> Session<'a> {
         let style = &global.style;
         let choice = if style.no_color { ColorChoice::Never } else { style.color };
         let ascii = style.ascii || !is_utf8(|name| out.variable(name));
-        let colour = |terminal| choice.decide(terminal, |name| out.variable(name));
-        let stdout_colour = colour(out.terminal.stdout);
-        let stderr_colour = colour(out.terminal.stderr);
+        let stdout_colour = choice.uses_colour(out.terminal.stdout, |name| out.variable(name));
+        let stderr_colour = choice.uses_colour(out.terminal.stderr, |name| out.variable(name));
 
         out.style = Style { colour: stdout_colour, ascii };
         out.error_style = Style { colour: stderr_colour, ascii };
@@ -53,7 +52,7 @@ impl<'a> Session<'a> {
     }
 
     /// Starts a session for one action on the dashboard, which has a client already.
-    pub fn reviewed(
+    pub fn for_dashboard(
         global: GlobalArgs,
         out: &'a mut Out,
         cluster: Cluster,
@@ -80,6 +79,7 @@ impl<'a> Session<'a> {
         if !(self.out.terminal.stdin && self.out.terminal.stderr) {
             return Err(Error::usage(refusal));
         }
+
         let answer = self.out.ask(format!("{question} [y/N] "))?;
         let answer = answer.unwrap_or_default().trim().to_ascii_lowercase();
         Ok(answer == "y" || answer == "yes")

@@ -39,7 +39,7 @@ pub struct ChangeArgs {
 pub(crate) struct InvalidPair;
 
 /// Parses a value of the form `KEY=VALUE`.
-pub(crate) fn pair(text: &str) -> Result<(String, String), InvalidPair> {
+pub(crate) fn parse_pair(text: &str) -> Result<(String, String), InvalidPair> {
     let (key, value) = text.split_once('=').ok_or(InvalidPair)?;
     if key.is_empty() || value.is_empty() {
         return Err(InvalidPair);
@@ -47,11 +47,15 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), InvalidPair> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("--reason must have 1 to {} characters", limits::ROLLBACK_REASON)]
+pub(crate) struct InvalidReason;
+
 /// Parses the value of `--reason`.
-pub(crate) fn reason(text: &str) -> Result<String, String> {
+pub(crate) fn parse_reason(text: &str) -> Result<String, InvalidReason> {
     let text = text.trim();
     if text.is_empty() || text.chars().count() > limits::ROLLBACK_REASON {
-        return Err(format!("--reason must have 1 to {} characters", limits::ROLLBACK_REASON));
+        return Err(InvalidReason);
     }
     Ok(text.to_owned())
 }

@@ -5,6 +5,8 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
 
+use super::duration;
+
 /// The help heading of these flags.
 pub const HEADING: &str = "Cluster";
 
@@ -88,7 +90,7 @@ pub struct ClusterArgs {
         global = true,
         value_name = "DURATION",
         default_value = "10s",
-        value_parser = crate::cli::duration
+        value_parser = duration::parse
     )]
     pub request_timeout: Duration,
     /// Ignored; accepted for compatibility with kubectl

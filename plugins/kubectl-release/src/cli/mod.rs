@@ -3,21 +3,20 @@
 
 pub mod change;
 pub mod cluster;
+pub(crate) mod duration;
+pub mod global;
 pub mod output;
 
-use std::time::Duration;
-
-use belay_api::AnnotationPrefix;
 use clap::{ArgAction, CommandFactory as _, Parser, Subcommand};
 
-use self::{cluster::ClusterArgs, output::StyleArgs};
+use self::global::GlobalArgs;
 use crate::{
     exit::Exit,
     verbs::{
         adopt::AdoptArgs,
         approve::ApproveArgs,
         completion::args::{CompleteArgs, CompletionArgs},
-        dashboard::DashboardArgs,
+        dashboard::args::DashboardArgs,
         doctor::args::DoctorArgs,
         history::args::HistoryArgs,
         hold::HoldArgs,
@@ -34,7 +33,7 @@ use crate::{
     },
 };
 
-const EXAMPLES: &str = "\
+const VERBS_AND_EXAMPLES: &str = "\
 Read:
   status       show which version runs, which one should run, and any problem
   history      list the versions that a target has run, or what happened to all targets
@@ -66,9 +65,9 @@ Examples:
 ";
 
 /// The verb groups, examples and exit codes of the top-level help.
-fn after_help() -> String {
+fn overview() -> String {
     let codes = Exit::ALL.map(|exit| format!("  {:<4} {}", exit.code(), exit.describe()));
-    format!("{EXAMPLES}\nExit codes:\n{}", codes.join("\n"))
+    format!("{VERBS_AND_EXAMPLES}\nExit codes:\n{}", codes.join("\n"))
 }
 
 /// Shows what Belay is doing with your workloads, and lets you approve, stop or roll back an
@@ -78,7 +77,7 @@ fn after_help() -> String {
     name = "kubectl-release",
     version,
     long_version = belay_connect::build::long_version(),
-    after_help = after_help(),
+    after_help = overview(),
     subcommand_required = true,
     arg_required_else_help = true,
     max_term_width = 100
@@ -88,32 +87,6 @@ pub struct Cli {
     pub global: GlobalArgs,
     #[command(subcommand)]
     pub verb: Verb,
-}
-
-/// Flags shared by all verbs.
-#[derive(Debug, Clone, clap::Args)]
-pub struct GlobalArgs {
-    #[command(flatten)]
-    pub cluster: ClusterArgs,
-    #[command(flatten)]
-    pub style: StyleArgs,
-    /// Prefix of Belay's annotations; default: from the ReleaseTarget, otherwise belay.dev
-    #[arg(long, global = true, value_name = "PREFIX", help_heading = "Global")]
-    pub annotation_prefix: Option<AnnotationPrefix>,
-    /// Show details of errors; accepts kubectl's levels
-    #[arg(
-        short = 'v',
-        long = "v",
-        global = true,
-        num_args = 0..=1,
-        require_equals = true,
-        default_value = "0",
-        default_missing_value = "1",
-        hide_default_value = true,
-        value_name = "LEVEL",
-        help_heading = "Global"
-    )]
-    pub verbosity: u8,
 }
 
 #[derive(Debug, Subcommand)]
@@ -190,7 +163,7 @@ Examples:
 }
 
 /// Puts usage, verbs and examples before kubectl's many options.
-const HELP: &str = "\
+const HELP_TEMPLATE: &str = "\
 {about-with-newline}
 {usage-heading} {usage}{after-help}
 
@@ -202,64 +175,30 @@ pub fn command_with_help(name: &'static str) -> clap::Command {
     let mut command = Cli::command()
         .bin_name(name)
         .override_usage(format!("{name} VERB [OPTIONS]"))
-        .help_template(HELP)
-        .mut_subcommands(|verb| verb.help_template(HELP).hide(true));
+        .help_template(HELP_TEMPLATE)
+        .mut_subcommands(|verb| verb.help_template(HELP_TEMPLATE).hide(true));
 
     // Verbs inherit the global options only when the command is built.
     command.build();
 
-    let footer = format!("{HELP}\n\nFor kubectl's options, such as --context: {name} --help");
-    command.mut_subcommands(|verb| {
-        let is_short = verb.get_after_long_help().is_none() && verb.get_long_about().is_none();
-        verb.help_template(&footer).mut_args(|arg| match arg.get_id().as_str() {
-            "namespace" => arg,
-            "help" if is_short => arg.action(ArgAction::HelpShort).help("Print help"),
-            _ if arg.get_help_heading() == Some(cluster::HEADING) => arg.hide(true),
-            _ => arg,
-        })
-    })
+    let template =
+        format!("{HELP_TEMPLATE}\n\nFor kubectl's options, such as --context: {name} --help");
+    command.mut_subcommands(|verb| hide_cluster_options(verb.help_template(&template)))
 }
 
-/// Parses a Go duration such as `10s`, `1m30s` or `500ms`. A bare number means seconds.
-pub fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is not a duration such as 30s, 5m or 1h30m");
-    let (mut total, mut rest) = match text.parse() {
-        Ok(seconds) => (Duration::from_secs(seconds), ""),
-        Err(_) => (Duration::ZERO, text),
-    };
-
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').ok_or_else(wrong)?;
-        let (number, tail) = rest.split_at(digits);
-        let number: f64 = number.parse().map_err(|_| wrong())?;
-
-        let letters = tail.find(|c: char| !c.is_alphabetic()).unwrap_or(tail.len());
-        let (unit, tail) = tail.split_at(letters);
-        let factor = match unit {
-            "ms" => 0.001,
-            "s" => 1.0,
-            "m" => 60.0,
-            "h" => 3600.0,
-            _ => return Err(wrong()),
-        };
-
-        let part = Duration::try_from_secs_f64(number * factor).map_err(|_| wrong())?;
-        total = total.checked_add(part).ok_or_else(wrong)?;
-        rest = tail;
-    }
-
-    // Go has the same limit, about 292 years. Much more would overflow a deadline.
-    if text.is_empty() || i64::try_from(total.as_nanos()).is_err() {
-        Err(wrong())
-    } else {
-        Ok(total)
-    }
+/// Hides kubectl's options in the help of a verb, except for `--namespace`.
+fn hide_cluster_options(verb: clap::Command) -> clap::Command {
+    let has_long_help = verb.get_after_long_help().is_some() || verb.get_long_about().is_some();
+    verb.mut_args(|arg| match arg.get_id().as_str() {
+        "namespace" => arg,
+        "help" if !has_long_help => arg.action(ArgAction::HelpShort).help("Print help"),
+        _ if arg.get_help_heading() == Some(cluster::HEADING) => arg.hide(true),
+        _ => arg,
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use rstest::rstest;
-
     use super::*;
 
     #[test]
@@ -277,25 +216,25 @@ mod tests {
             let line = format!("\n  {} ", verb.get_name());
             assert_eq!(help.matches(&line).count(), 1, "{line}{help}");
         }
-        let at = |text: &str| help.find(text).unwrap();
-        assert!(at("Usage: kubectl release VERB") < at("\nRead:"));
-        assert!(at("\nExamples:") < at("\nOptions:"));
+        let position = |text: &str| help.find(text).unwrap();
+        assert!(position("Usage: kubectl release VERB") < position("\nRead:"));
+        assert!(position("\nExamples:") < position("\nOptions:"));
     }
 
     #[test]
     fn every_verb_that_writes_takes_yes_and_has_examples_that_parse() {
         let command = Cli::command();
-        let has = |verb: &clap::Command, flag| {
+        let has_flag = |verb: &clap::Command, flag| {
             verb.get_arguments().any(|argument| argument.get_long() == Some(flag))
         };
         let writers: Vec<_> =
-            command.get_subcommands().filter(|verb| has(verb, "dry-run")).collect();
+            command.get_subcommands().filter(|verb| has_flag(verb, "dry-run")).collect();
         assert_eq!(writers.len(), 8);
         for verb in writers {
             let help = verb.get_after_help().map(ToString::to_string).unwrap_or_default();
             let examples: Vec<_> =
                 help.lines().filter_map(|line| line.strip_prefix("  kubectl ")).collect();
-            assert!(has(verb, "yes") && !examples.is_empty(), "{}", verb.get_name());
+            assert!(has_flag(verb, "yes") && !examples.is_empty(), "{}", verb.get_name());
             for example in examples {
                 Cli::try_parse_from(example.split("  ").next().unwrap().split(' ')).unwrap();
             }
@@ -315,24 +254,5 @@ mod tests {
         assert!(parse("release --help").unwrap_err().to_string().contains("--client-key"));
         let matches = parse("release status --client-key k -n shop").unwrap();
         assert!(matches.contains_id("client_key") && matches.contains_id("namespace"));
-    }
-
-    #[rstest]
-    #[case("10s", 10_000)]
-    #[case("1m30s", 90_000)]
-    #[case("1.5h", 5_400_000)]
-    #[case("500ms", 500)]
-    #[case("0", 0)]
-    #[case("7", 7_000)]
-    fn a_duration_is_read_as_go_does(#[case] text: &str, #[case] milliseconds: u128) {
-        assert_eq!(duration(text).unwrap().as_millis(), milliseconds);
-    }
-
-    #[rstest]
-    fn text_that_is_not_a_duration_is_refused(
-        #[values("", "x", "1y", "-1s", "s", "1e400s", "1..s", "18446744073709551615", "2562048h")]
-        text: &str,
-    ) {
-        duration(text).unwrap_err();
     }
 }

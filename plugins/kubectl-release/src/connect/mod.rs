@@ -43,8 +43,14 @@ impl Cluster {
         if all_namespaces { None } else { Some(&self.namespace) }
     }
 
+    /// Returns `namespace` if a suggested command needs `-n` to reach it.
+    pub fn flag_for_namespace<'n>(&self, namespace: &'n str) -> Option<&'n str> {
+        let is_implied = namespace == self.namespace && !self.has_namespace_flag;
+        if is_implied { None } else { Some(namespace) }
+    }
+
     /// Names the cluster in headings: by its context, or else by its server.
-    pub fn place(&self) -> String {
+    pub fn describe(&self) -> String {
         match &self.context {
             Some(name) => format!("context {name}"),
             None => self.server.clone(),
@@ -110,23 +116,16 @@ fn overrides(args: &ClusterArgs) -> Result<Overrides, Error> {
     let args = args.clone();
     let extra = user_extra(&args.as_user_extra)?;
 
-    // As in kubectl, an empty flag counts as unset.
-    let text = |flag: Option<String>| flag.filter(|text| !text.is_empty());
-    let secret = |flag: Option<Redacted>| {
-        text(flag.map(|secret| secret.expose().to_owned())).map(Into::into)
-    };
-    let path = |flag: Option<PathBuf>| flag.map(|path| path.to_string_lossy().into_owned());
-
     let login = AuthInfo {
-        token: secret(args.token),
-        username: text(args.username),
-        password: secret(args.password),
-        client_certificate: path(args.client_certificate),
-        client_key: path(args.client_key),
-        impersonate: text(args.as_user),
-        impersonate_uid: text(args.as_uid),
-        impersonate_groups: Some(args.as_group).filter(|groups| !groups.is_empty()),
-        impersonate_user_extra: Some(extra).filter(|extra| !extra.is_empty()),
+        token: secret_flag(args.token).map(Into::into),
+        username: non_empty(args.username),
+        password: secret_flag(args.password).map(Into::into),
+        client_certificate: path_flag(args.client_certificate),
+        client_key: path_flag(args.client_key),
+        impersonate: non_empty(args.as_user),
+        impersonate_uid: non_empty(args.as_uid),
+        impersonate_groups: if args.as_group.is_empty() { None } else { Some(args.as_group) },
+        impersonate_user_extra: if extra.is_empty() { None } else { Some(extra) },
         ..AuthInfo::default()
     };
 
@@ -154,6 +153,19 @@ fn overrides(args: &ClusterArgs) -> Result<Overrides, Error> {
     })
 }
 
+/// As in kubectl, an empty flag counts as unset.
+fn non_empty(flag: Option<String>) -> Option<String> {
+    flag.filter(|text| !text.is_empty())
+}
+
+fn secret_flag(flag: Option<Redacted>) -> Option<String> {
+    non_empty(flag.map(|secret| secret.expose().to_owned()))
+}
+
+fn path_flag(flag: Option<PathBuf>) -> Option<String> {
+    flag.map(|path| path.to_string_lossy().into_owned())
+}
+
 impl From<ConfigError> for Error {
     fn from(error: ConfigError) -> Self {
         let failed = Self::other(error.to_string());
@@ -177,7 +189,7 @@ pub enum KubeconfigEntry {
 }
 
 /// Lists the names of the kubeconfig's entries of one kind, for completion.
-pub fn names(
+pub fn kubeconfig_names(
     args: &ClusterArgs,
     environment: &Environment,
     entry: KubeconfigEntry,

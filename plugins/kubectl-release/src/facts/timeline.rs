@@ -147,9 +147,9 @@ impl HoldRows {
 
 /// Lists the changes that these objects record together with the `current_holds`, newest first.
 /// `prefix_of` takes the namespace and name of a target.
-pub fn timeline(
-    releases: &[Release],
-    rollbacks: &[Rollback],
+pub fn timeline<'a>(
+    releases: impl IntoIterator<Item = &'a Release>,
+    rollbacks: impl IntoIterator<Item = &'a Rollback>,
     current_holds: Vec<Change>,
     prefix_of: impl Fn(&str, &str) -> AnnotationPrefix,
 ) -> Vec<Change> {

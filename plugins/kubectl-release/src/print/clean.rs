@@ -43,6 +43,7 @@ fn push_escaped(char: char, clean: &mut String) {
     match char {
         '\n' | '\t' => clean.push(' '),
         '\r' => clean.push_str("\\r"),
+        // Caret notation, in which the escape character is `^[`.
         '\0'..='\u{1f}' => {
             clean.push('^');
             clean.push(char::from(u8::try_from(u32::from(char)).unwrap_or_default() + b'@'));

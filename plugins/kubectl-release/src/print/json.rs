@@ -7,6 +7,7 @@ pub(super) fn compact(value: &Value) -> String {
     escaped(&sorted(value).to_string())
 }
 
+/// Returns a copy in which the keys of every object are sorted.
 pub(super) fn sorted(value: &Value) -> Value {
     let mut sorted = value.clone();
     sorted.sort_all_objects();

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use serde::Serialize as _;
 use serde_json::{Value, json};
 
 use super::{
@@ -10,6 +11,9 @@ use super::{
     width,
 };
 use crate::{cli::output::Format, error::Error, out::Out};
+
+/// The `apiVersion` of the reports that the plugin computes.
+pub const REPORT_VERSION: &str = "cli.belay.dev/v1";
 
 /// Prints a value in a machine-readable format. `names` are the lines for `-o name`.
 pub fn print(value: &Value, names: &[String], format: &Format, out: &mut Out) -> Result<(), Error> {
@@ -21,7 +25,7 @@ pub fn print(value: &Value, names: &[String], format: &Format, out: &mut Out) ->
             let parsed = Template::parse(template)
                 .map_err(|why| Error::usage(format!("-o jsonpath: {why}")))?;
             parsed
-                .fill(value)
+                .evaluate(value)
                 .map_err(|why| Error::other(format!("-o jsonpath={template}: {why}")))?
         }
         Format::Columns { columns, has_headers } => custom_columns(value, columns, *has_headers)?,
@@ -40,19 +44,9 @@ fn custom_columns(value: &Value, columns: &str, has_headers: bool) -> Result<Str
     };
     let mut rows = vec![String::new(); items.len() + usize::from(has_headers)];
     for (header, path) in columns.split(',').filter_map(|column| column.split_once(':')) {
-        let failed = |why: &dyn Display| Error::usage(format!("-o custom-columns: {path}: {why}"));
-        let bare = path.trim_start_matches(['{', '.']).trim_end_matches('}');
-        let template = format!(r#"{{range .{bare}}}{{@}}{{"\n"}}{{end}}"#);
-        let template = Template::parse(&template).map_err(|error| failed(&error))?;
-
-        let mut cells = Vec::new();
+        let mut cells = column_cells(path, items)?;
         if has_headers {
-            cells.push(header.to_owned());
-        }
-        for item in items {
-            let values = template.fill(item).map_err(|error| failed(&error))?;
-            let cell = values.trim_end().replace('\n', ",").replace(char::is_control, " ");
-            cells.push(if cell.is_empty() { "<none>".to_owned() } else { cell });
+            cells.insert(0, header.to_owned());
         }
 
         let longest = cells.iter().map(|cell| width(cell)).max().unwrap_or_default();
@@ -65,9 +59,24 @@ fn custom_columns(value: &Value, columns: &str, has_headers: bool) -> Result<Str
     Ok(rows.iter().flat_map(|row| [row.trim_end(), "\n"]).collect())
 }
 
+/// Evaluates a column's path for each item. Several values in one cell are joined by commas.
+fn column_cells(path: &str, items: &[Value]) -> Result<Vec<String>, Error> {
+    let invalid = |why: &dyn Display| Error::usage(format!("-o custom-columns: {path}: {why}"));
+    let bare_path = path.trim_start_matches(['{', '.']).trim_end_matches('}');
+    let template = format!(r#"{{range .{bare_path}}}{{@}}{{"\n"}}{{end}}"#);
+    let template = Template::parse(&template).map_err(|error| invalid(&error))?;
+
+    let mut cells = Vec::new();
+    for item in items {
+        let values = template.evaluate(item).map_err(|error| invalid(&error))?;
+        let cell = values.trim_end().replace('\n', ",").replace(char::is_control, " ");
+        cells.push(if cell.is_empty() { "<none>".to_owned() } else { cell });
+    }
+    Ok(cells)
+}
+
 /// Formats JSON with an indent of four spaces, as kubectl does.
 pub fn json(value: &Value) -> String {
-    use serde::Serialize as _;
     let mut text = Vec::new();
     let formatter = serde_json::ser::PrettyFormatter::with_indent(b"    ");
     let mut serializer = serde_json::Serializer::with_formatter(&mut text, formatter);

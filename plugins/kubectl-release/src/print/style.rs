@@ -73,7 +73,7 @@ pub enum Icon {
 }
 
 impl Icon {
-    /// Returns the Unicode symbol. [`Style::characters`] converts it to ASCII.
+    /// Returns the Unicode symbol. [`Style::fit_charset`] converts it to ASCII.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Good => "✔",
@@ -113,7 +113,7 @@ impl Style {
     }
 
     /// Converts the text to ASCII, if the stream is limited to that.
-    pub fn characters(self, text: &str) -> Cow<'_, str> {
+    pub fn fit_charset(self, text: &str) -> Cow<'_, str> {
         if !self.ascii || text.is_ascii() {
             return Cow::Borrowed(text);
         }
@@ -155,7 +155,11 @@ pub enum ColorChoice {
 impl ColorChoice {
     /// Whether to colour a stream. `variable` must return only non-empty variables, because an
     /// empty `NO_COLOR` has no effect (no-color.org).
-    pub fn decide<'v>(self, is_terminal: bool, variable: impl Fn(&str) -> Option<&'v str>) -> bool {
+    pub fn uses_colour<'v>(
+        self,
+        is_terminal: bool,
+        variable: impl Fn(&str) -> Option<&'v str>,
+    ) -> bool {
         match self {
             Self::Always => true,
             Self::Never => false,
@@ -205,7 +209,7 @@ mod tests {
         let variable = |name: &str| {
             environment.iter().find(|(known, _)| *known == name).map(|(_, value)| *value)
         };
-        assert_eq!(choice.decide(terminal, variable), expected);
+        assert_eq!(choice.uses_colour(terminal, variable), expected);
     }
 
     #[rstest]
@@ -227,7 +231,7 @@ mod tests {
     #[test]
     fn every_symbol_has_an_ascii_form() {
         let style = Style { colour: false, ascii: true };
-        assert_eq!(style.characters("✔⚠✖◌•–→…├─└│≤é"), "+!xo*-->...|-`|<=\\u{e9}");
+        assert_eq!(style.fit_charset("✔⚠✖◌•–→…├─└│≤é"), "+!xo*-->...|-`|<=\\u{e9}");
     }
 
     #[test]

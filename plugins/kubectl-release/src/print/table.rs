@@ -9,36 +9,55 @@ use super::{
 };
 use crate::out::Out;
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct Table {
     columns: Vec<&'static str>,
     rows: Vec<Vec<Line>>,
-    /// The width that the table must fit into, and the steps that make it narrower.
-    fit: Option<(usize, &'static [Shrink])>,
+    has_headers: bool,
+    max_width: usize,
+    /// The steps that make the table narrower while it exceeds `max_width`, in order.
+    shrink_steps: &'static [Shrink],
 }
 
-/// A column's name, and the smallest width that it may be cut to. A width of 0 removes the column.
-pub type Shrink = (&'static str, usize);
+/// One way to make a table narrower. Each names its column.
+#[derive(Debug, Clone, Copy)]
+pub enum Shrink {
+    Remove(&'static str),
+    /// Shortens the column's cells, but not below this width.
+    Cut(&'static str, usize),
+}
 
 const GAP: usize = 2;
 
 impl Table {
-    pub fn of(names: &[&'static str]) -> Self {
-        Self { columns: names.to_vec(), ..Self::default() }
+    pub fn new(columns: &[&'static str]) -> Self {
+        Self {
+            columns: columns.to_vec(),
+            rows: Vec::new(),
+            has_headers: true,
+            max_width: 0,
+            shrink_steps: &[],
+        }
     }
 
-    /// Makes the table shrink by these steps, in order, until it is no wider than `columns`.
-    pub fn fit(&mut self, columns: usize, steps: &'static [Shrink]) {
-        self.fit = Some((columns, steps));
+    #[must_use]
+    pub fn with_headers(self, has_headers: bool) -> Self {
+        Self { has_headers, ..self }
+    }
+
+    /// Makes the table shrink by these steps, in order, until it is no wider than `max_width`.
+    pub fn fit(&mut self, max_width: usize, steps: &'static [Shrink]) {
+        self.max_width = max_width;
+        self.shrink_steps = steps;
     }
 
     /// Appends a row. Extra cells are dropped, and an empty cell shows as `-`.
-    pub fn row(&mut self, cells: impl IntoIterator<Item = Line>) {
+    pub fn push_row(&mut self, cells: impl IntoIterator<Item = Line>) {
         let mut cells: Vec<Line> =
-            cells.into_iter().take(self.columns.len()).map(Line::cell).collect();
+            cells.into_iter().take(self.columns.len()).map(Line::into_cell).collect();
         for cell in &mut cells {
             if cell.is_empty() {
-                *cell = Line::from((Paint::Dim, "-"));
+                *cell = Line::styled(Paint::Dim, "-");
             }
         }
         self.rows.push(cells);
@@ -48,7 +67,7 @@ impl Table {
         self.rows.is_empty()
     }
 
-    /// Returns the width that each column needs.
+    /// Returns the width of each column. A column that has been removed has the width 0.
     pub fn widths(&self, style: Style) -> Vec<usize> {
         let mut widths: Vec<usize> = self.columns.iter().map(|column| width(column)).collect();
         for row in &self.rows {
@@ -57,34 +76,37 @@ impl Table {
             }
         }
 
-        let (limit, steps) = self.fit.unwrap_or_default();
-        for &(name, min_width) in steps {
+        for step in self.shrink_steps {
             let total: usize =
                 widths.iter().filter(|width| **width > 0).map(|width| width + GAP).sum();
-            let excess = total.saturating_sub(limit + GAP);
+            // No gap follows the last column.
+            let excess = total.saturating_sub(self.max_width + GAP);
             if excess == 0 {
                 break;
             }
 
-            let Some(index) = self.columns.iter().position(|column| *column == name) else {
+            let (Shrink::Remove(name) | Shrink::Cut(name, _)) = step;
+            let Some(index) = self.columns.iter().position(|column| column == name) else {
                 continue;
             };
-            let width = &mut widths[index];
-            *width = if min_width == 0 {
-                0
-            } else {
-                width.saturating_sub(excess).max(min_width).min(*width)
+            let width = widths[index];
+            widths[index] = match *step {
+                Shrink::Remove(_) => 0,
+                Shrink::Cut(_, min_width) => width.saturating_sub(excess).max(min_width).min(width),
             };
         }
         widths
     }
 
-    /// Formats the table with these column widths.
-    pub fn lines(&self, style: Style, widths: &[usize], headers: bool) -> Vec<Line> {
-        let header = self.columns.iter().map(|column| Line::from(*column)).collect::<Vec<_>>();
+    pub fn lines(&self, style: Style) -> Vec<Line> {
+        self.lines_with_widths(style, &self.widths(style))
+    }
 
+    /// Formats the table with the column widths of an earlier one.
+    pub fn lines_with_widths(&self, style: Style, widths: &[usize]) -> Vec<Line> {
         let mut lines = Vec::new();
-        if headers {
+        if self.has_headers {
+            let header: Vec<_> = self.columns.iter().map(|column| Line::from(*column)).collect();
             lines.push(self.aligned(&header, style, widths));
         }
         lines.extend(self.rows.iter().map(|row| self.aligned(row, style, widths)));
@@ -92,32 +114,36 @@ impl Table {
     }
 
     fn aligned(&self, cells: &[Line], style: Style, widths: &[usize]) -> Line {
-        let (_, steps) = self.fit.unwrap_or_default();
-        let shown = cells.iter().zip(&self.columns).zip(widths).filter(|(_, width)| **width > 0);
-
         let mut line = Line::new();
         let mut padding = 0;
-        for ((cell, column), &wanted) in shown {
+        for ((cell, column), &column_width) in cells.iter().zip(&self.columns).zip(widths) {
+            if column_width == 0 {
+                continue;
+            }
+
             // A watch keeps the widths of its first table. A later cell may be wider than that, so
             // it is never cut below the column's minimum.
-            let cell = match steps.iter().find(|(name, min_width)| name == column && *min_width > 0)
-            {
-                Some((_, min_width)) => cell.elided(style, wanted.max(*min_width)),
+            let cell = match self.min_width(column) {
+                Some(min_width) => cell.elided(style, column_width.max(min_width)),
                 None => cell.clone(),
             };
             line = line.plain(" ".repeat(padding));
-            padding = wanted.saturating_sub(width(&cell.plain_text(style))) + GAP;
-            line = line.and(cell);
+            padding = column_width.saturating_sub(width(&cell.plain_text(style))) + GAP;
+            line = line.append(cell);
         }
         line
     }
 
-    pub fn print(&self, out: &mut Out, headers: bool) -> io::Result<()> {
-        let style = out.style;
-        for line in self.lines(style, &self.widths(style), headers) {
-            out.line(line)?;
-        }
-        Ok(())
+    /// Returns the width that the column may be cut to, or `None` if it is never cut.
+    fn min_width(&self, column: &str) -> Option<usize> {
+        self.shrink_steps.iter().find_map(|step| match *step {
+            Shrink::Cut(name, min_width) if name == column => Some(min_width),
+            _ => None,
+        })
+    }
+
+    pub fn print(&self, out: &mut Out) -> io::Result<()> {
+        out.lines(self.lines(out.style))
     }
 }
 
@@ -127,15 +153,15 @@ mod tests {
     use crate::print::Icon;
 
     fn text(table: &Table, style: Style) -> String {
-        let lines = table.lines(style, &table.widths(style), true);
+        let lines = table.lines(style);
         lines.iter().flat_map(|line| [line.render(style), "\n".to_owned()]).collect()
     }
 
     #[test]
     fn columns_are_as_wide_as_a_terminal_shows_them() {
-        let mut table = Table::of(&["NAME", "STATUS", "INFO"]);
-        table.row(["日本".into(), Line::new().icon(Icon::Good, "Ready"), Line::new()]);
-        table.row(["a".into(), "b".into(), "more\nlines".into()]);
+        let mut table = Table::new(&["NAME", "STATUS", "INFO"]);
+        table.push_row(["日本".into(), Line::new().icon(Icon::Good, "Ready"), Line::new()]);
+        table.push_row(["a".into(), "b".into(), "more\nlines".into()]);
         assert_eq!(
             text(&table, Style::default()),
             "NAME  STATUS   INFO\n日本  ✔ Ready  -\na     b        more…\n"
@@ -148,8 +174,8 @@ mod tests {
 
     #[test]
     fn colour_takes_no_room() {
-        let mut table = Table::of(&["A", "B"]);
-        table.row([(Paint::Bad, "xx").into(), "y".into()]);
+        let mut table = Table::new(&["A", "B"]);
+        table.push_row([Line::styled(Paint::Bad, "xx"), "y".into()]);
         assert_eq!(
             text(&table, Style { colour: true, ascii: false }),
             "A   B\n\u{1b}[31mxx\u{1b}[0m  y\n"
@@ -159,8 +185,8 @@ mod tests {
     #[test]
     fn cells_beyond_the_columns_are_dropped() {
         for (count, expected) in [(1, "A\n1\n"), (2, "A  B\n1  2\n")] {
-            let mut table = Table::of(&["A", "B"][..count]);
-            table.row(["1".into(), "2".into()]);
+            let mut table = Table::new(&["A", "B"][..count]);
+            table.push_row(["1".into(), "2".into()]);
             assert_eq!(text(&table, Style::default()), expected);
         }
     }

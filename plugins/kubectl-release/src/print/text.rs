@@ -58,6 +58,10 @@ impl Line {
         Self { spans: Vec::new(), indent: None }
     }
 
+    pub fn styled(paint: Paint, text: impl Into<String>) -> Self {
+        Self::new().with(paint, text)
+    }
+
     /// Lets the line wrap and continue at column `indent`. An indent that is already set is kept.
     #[must_use]
     pub fn hanging(self, indent: usize) -> Self {
@@ -67,10 +71,9 @@ impl Line {
     /// Breaks the line at spaces to fit `columns`. A command stays whole, so that it can be pasted.
     pub fn wrapped(&self, style: Style, columns: usize) -> Vec<Self> {
         let Some(indent) = self.indent else { return vec![self.clone()] };
-        let painted = |span: &Span| {
-            span.shown(style).chars().map(|char| (span.paint, char)).collect::<Vec<_>>()
-        };
-        let mut chars = self.spans.iter().flat_map(painted);
+        let mut chars = self.spans.iter().flat_map(|span| {
+            span.printable(style).chars().map(|char| (span.paint, char)).collect::<Vec<_>>()
+        });
         let text = self.plain_text(style);
 
         let mut lines = Vec::new();
@@ -111,7 +114,7 @@ impl Line {
             return self.clone();
         }
 
-        let kept = columns.saturating_sub(width(&style.characters("…")));
+        let kept = columns.saturating_sub(width(&style.fit_charset("…")));
         let start = &text[..kept / 2];
         let end = &text[text.len() - kept.div_ceil(2)..];
         Self::new().with(first.paint, start.iter().chain(&['…']).chain(end).collect::<String>())
@@ -144,7 +147,7 @@ impl Line {
 
     /// Appends another line's spans.
     #[must_use]
-    pub fn and(mut self, other: Self) -> Self {
+    pub fn append(mut self, other: Self) -> Self {
         self.spans.extend(other.spans);
         self
     }
@@ -155,23 +158,23 @@ impl Line {
 
     /// Returns the text to print, with colour codes.
     pub fn render(&self, style: Style) -> String {
-        self.spans.iter().map(|span| style.paint(span.paint, &span.shown(style))).collect()
+        self.spans.iter().map(|span| style.paint(span.paint, &span.printable(style))).collect()
     }
 
     /// Returns the text to print without colour codes, for measuring.
     pub fn plain_text(&self, style: Style) -> String {
-        self.spans.iter().map(|span| span.shown(style)).collect()
+        self.spans.iter().map(|span| span.printable(style)).collect()
     }
 
     /// Like `render`, but truncated to `columns`.
     pub fn clipped(&self, style: Style, columns: usize) -> String {
         let mut remaining = columns;
-        let mut shown = String::new();
+        let mut clipped = String::new();
         for span in &self.spans {
-            let text = span.shown(style);
+            let text = span.printable(style);
             if width(&text) <= remaining {
                 remaining -= width(&text);
-                shown.push_str(&style.paint(span.paint, &text));
+                clipped.push_str(&style.paint(span.paint, &text));
                 continue;
             }
 
@@ -184,15 +187,15 @@ impl Line {
                 remaining -= size;
                 part.push(char);
             }
-            shown.push_str(&style.paint(span.paint, &part));
+            clipped.push_str(&style.paint(span.paint, &part));
             break;
         }
-        shown
+        clipped
     }
 
     /// Truncates each span at its first newline.
     #[must_use]
-    pub fn cell(mut self) -> Self {
+    pub fn into_cell(mut self) -> Self {
         for span in &mut self.spans {
             if span.text.contains('\n') {
                 span.text = clean::cell(&span.text).into_owned();
@@ -203,8 +206,9 @@ impl Line {
 }
 
 impl Span {
-    fn shown(&self, style: Style) -> String {
-        style.characters(&clean::line(&self.text)).into_owned()
+    /// Returns the text without control characters, and in ASCII if the style requires that.
+    fn printable(&self, style: Style) -> String {
+        style.fit_charset(&clean::line(&self.text)).into_owned()
     }
 }
 
@@ -220,22 +224,28 @@ impl From<String> for Line {
     }
 }
 
-impl From<(Paint, &str)> for Line {
-    fn from((paint, text): (Paint, &str)) -> Self {
-        Self::new().with(paint, text)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[rstest::rstest]
     #[case::fits("Cause: one two", &["Cause: one two"])]
-    #[case::text("Cause: one two three four five six", &["Cause: one two three four five", "       six"])]
-    #[case::command("Cause: it waits; run: kubectl release why a; or not", &["Cause: it waits; run:", "       kubectl release why a;", "       or not"])]
-    #[case::long_command("Fix:   kubectl release resume web --allow 1.0", &["Fix:   kubectl release resume web --allow 1.0"])]
-    #[case::quoted_command("Cause: the next `helm upgrade x` keeps it", &["Cause: the next", "       `helm upgrade x` keeps", "       it"])]
+    #[case::text(
+        "Cause: one two three four five six",
+        &["Cause: one two three four five", "       six"]
+    )]
+    #[case::command(
+        "Cause: it waits; run: kubectl release why a; or not",
+        &["Cause: it waits; run:", "       kubectl release why a;", "       or not"]
+    )]
+    #[case::long_command(
+        "Fix:   kubectl release resume web --allow 1.0",
+        &["Fix:   kubectl release resume web --allow 1.0"]
+    )]
+    #[case::quoted_command(
+        "Cause: the next `helm upgrade x` keeps it",
+        &["Cause: the next", "       `helm upgrade x` keeps", "       it"]
+    )]
     fn text_wraps_and_a_command_stays_whole(#[case] text: &str, #[case] expected: &[&str]) {
         let lines = Line::from(text).hanging(7).wrapped(Style::default(), 30);
         let lines: Vec<_> = lines.iter().map(|line| line.render(Style::default())).collect();

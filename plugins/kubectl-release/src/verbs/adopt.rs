@@ -6,7 +6,11 @@ use belay_ownership::Identity;
 use clap::Args;
 use kube::{api::DynamicObject, runtime::wait::await_condition};
 
-use super::change::{OPERATOR_TIMEOUT, Target, confirm_plan, print_result};
+use super::{
+    change::{OPERATOR_TIMEOUT, print_result},
+    plan::{Prompt, confirm_plan, row},
+    target::Target,
+};
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
@@ -20,6 +24,8 @@ use crate::{
     print::Line,
     read::{Object, Parts, api::kind_of},
 };
+
+const REFUSAL: &str = "refusing to adopt without confirmation; pass --yes";
 
 /// The manager name in the annotation if the image has no owner.
 const NO_OWNER: &str = "unknown";
@@ -40,30 +46,28 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
     let target = Target::read(&args.name, None, parts, session).await?;
     target.warn_of_outage(session)?;
 
-    let Some(adoption) = adoption(&target)? else {
+    let Some(adoption) = find_adoption(&target)? else {
         let operator = &target.live.operator;
         session.out.note(format!("unchanged: {operator} owns the image of {} alone", args.name))?;
-        return print_result(&target.workload, "unchanged", &args.change, session);
+        print_result(&target.workload, "unchanged", &args.change, session)?;
+        return Ok(Exit::Done);
     };
 
-    let refusal = "refusing to adopt without confirmation; pass --yes";
-    if !confirm_plan(plan(&target, &adoption), !args.yes, refusal, &args.change, session)? {
+    let prompt = Prompt::unless(args.yes, REFUSAL);
+    if !confirm_plan(plan_lines(&target, &adoption), prompt, &args.change, session)? {
         return Ok(Exit::Done);
     }
 
-    let value = adoption.value();
-    let object = target
-        .annotate(&[(AnnotationKey::Adopt, Some(value.as_str()))], args.change.dry_run)
-        .await?;
+    let value = adoption.to_annotation();
+    let changes = [(AnnotationKey::Adopt, Some(value.as_str()))];
+    let object = target.annotate(&changes, args.change.dry_run).await?;
     if args.change.dry_run == DryRun::None {
-        await_operator(&target).await?;
+        await_end_of_stall(&target).await?;
     }
 
-    let exit = print_result(&object, "adopted", &args.change, session)?;
-    session
-        .out
-        .note(format!("hint: kubectl release status {} -w", target.subject().command_args()))?;
-    Ok(exit)
+    print_result(&object, "adopted", &args.change, session)?;
+    session.out.note(format!("hint: {}", target.watch_command()))?;
+    Ok(Exit::Done)
 }
 
 /// The field manager to take an image from.
@@ -78,17 +82,17 @@ pub(super) struct Adoption {
 
 impl Adoption {
     /// Returns the value of the `adopt` annotation.
-    pub(super) fn value(&self) -> String {
+    pub(super) fn to_annotation(&self) -> String {
         format!("{}={}", self.manager, self.image)
     }
 }
 
 /// Finds the image to adopt. Returns `None` if the operator already owns all followed images alone.
-pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
+pub(super) fn find_adoption(target: &Target) -> Result<Option<Adoption>, Error> {
     let containers = followed(&target.snapshot, &target.live, &target.prefix);
     if containers.is_empty() {
         return Err(Error::other(format!("{} has no followed container", target.snapshot.name))
-            .hint(format!("kubectl release why {}", target.subject().command_args())));
+            .hint(target.why_command()));
     }
 
     let other_owners = other_owners(&containers, &target.live.operator);
@@ -140,17 +144,11 @@ fn other_owners<'a>(containers: &[&'a LiveContainer], operator: &str) -> Vec<Ima
     owners
 }
 
-/// Waits until the operator no longer reports a stall.
-async fn await_operator(target: &Target) -> Result<(), Error> {
-    let stall = |record: Option<&ReleaseTarget>| Summary::of(record?.status.as_ref()).stalled;
-    let Some(before) = stall(target.snapshot.target()) else { return Ok(()) };
+async fn await_end_of_stall(target: &Target) -> Result<(), Error> {
+    let Some(before) = Summary::of(target.snapshot.status()).stalled else { return Ok(()) };
 
     let api = target.cluster.api(&kind_of::<ReleaseTarget>(), Some(&target.snapshot.namespace));
-    let stall_ends =
-        await_condition(api, &target.snapshot.name, |record: Option<&DynamicObject>| {
-            let Some(record) = record else { return true };
-            Object::read(record.clone()).is_ok_and(|record| stall(Some(&record.value)).is_none())
-        });
+    let stall_ends = await_condition(api, &target.snapshot.name, has_stall_ended);
 
     let error = match tokio::time::timeout(OPERATOR_TIMEOUT, stall_ends).await {
         Ok(Ok(_)) => return Ok(()),
@@ -165,12 +163,19 @@ async fn await_operator(target: &Target) -> Result<(), Error> {
             ),
         ),
     };
-    Err(error.hint(format!("kubectl release why {}", target.subject().command_args())))
+    Err(error.hint(target.why_command()))
 }
 
-fn plan(target: &Target, adoption: &Adoption) -> Vec<Line> {
+/// A ReleaseTarget that has been deleted is not stalled any more.
+fn has_stall_ended(object: Option<&DynamicObject>) -> bool {
+    let Some(object) = object else { return true };
+    let Ok(target) = Object::<ReleaseTarget>::read(object.clone()) else { return false };
+    Summary::of(target.value.status.as_ref()).stalled.is_none()
+}
+
+fn plan_lines(target: &Target, adoption: &Adoption) -> Vec<Line> {
     let mut lines = vec![
-        target.subject().heading("Adopt"),
+        target.heading("Adopt"),
         Line::new(),
         row("container", format!("{}  {}", adoption.container, adoption.image)),
         row("held by", adoption.owners.clone()),
@@ -189,9 +194,4 @@ fn plan(target: &Target, adoption: &Adoption) -> Vec<Line> {
     }
     lines.push(Line::new());
     lines
-}
-
-/// Formats a labelled line of a plan.
-pub(super) fn row(name: &str, text: impl Into<String>) -> Line {
-    Line::new().dim(format!("  {name:<14}")).plain(text).hanging(16)
 }

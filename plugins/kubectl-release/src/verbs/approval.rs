@@ -2,22 +2,22 @@
 
 use belay_api::{Release, annotations::AnnotationKey, target::CandidateStatus};
 use belay_engine::{approval::Rejected, history::name};
-use kube::{
-    ResourceExt as _,
-    api::{Patch, PatchParams},
-};
+use kube::{ResourceExt as _, api::Patch};
 use serde_json::json;
 
-use super::change::Target;
+use super::{
+    change::patch_params,
+    target::{Target, candidates},
+};
 use crate::{
-    Error, FIELD_MANAGER,
+    Error,
     cli::change::DryRun,
     facts::chain::is_same_tag,
     read::{Parts, Snapshot},
 };
 
 /// How often a patch is tried. Somebody else may write a Release between its read and its patch.
-const ATTEMPTS: usize = 5;
+const MAX_ATTEMPTS: usize = 5;
 
 pub(super) fn parts() -> Parts {
     Parts { releases: true, members: true, ..Parts::default() }
@@ -25,21 +25,20 @@ pub(super) fn parts() -> Parts {
 
 impl Target {
     /// Returns the candidate that the user means by `text`. An exact match of the tag is preferred.
-    pub(super) fn candidate_called(&self, text: &str) -> Result<&CandidateStatus, Error> {
-        let version = self.version_called(text)?;
-        let exact = candidates(&self.snapshot).find(|candidate| candidate.tag == version);
-        let similar =
-            || candidates(&self.snapshot).find(|candidate| is_same_tag(&candidate.tag, &version));
-        if let Some(candidate) = exact.or_else(similar) {
+    pub(super) fn resolve_candidate(&self, text: &str) -> Result<&CandidateStatus, Error> {
+        let version = self.resolve_version(text)?;
+        let all: Vec<_> = candidates(&self.snapshot).collect();
+        let exact = all.iter().find(|candidate| candidate.tag == version);
+        let similar = all.iter().find(|candidate| is_same_tag(&candidate.tag, &version));
+        if let Some(candidate) = exact.or(similar) {
             return Ok(candidate);
         }
 
-        let tags: Vec<_> =
-            candidates(&self.snapshot).map(|candidate| candidate.tag.as_str()).collect();
+        let tags: Vec<_> = all.iter().map(|candidate| candidate.tag.as_str()).collect();
         let tags = if tags.is_empty() { "none".to_owned() } else { tags.join(", ") };
         Err(Error::usage(format!("{text} is no candidate of {}", self.snapshot.name))
             .cause(format!("Belay sees: {tags}"))
-            .hint(format!("kubectl release why {}", self.subject().command_args())))
+            .hint(self.why_command()))
     }
 
     /// Returns who has rejected `version` on this member of the group.
@@ -53,21 +52,21 @@ impl Target {
 
     /// Removes the rejection of `version` from every member of the group.
     pub(super) async fn undo_rejection(&self, version: &str, dry_run: DryRun) -> Result<(), Error> {
-        let is_of_version = |rejection: &Rejected<'_>| is_same_tag(rejection.tag, version);
-        let remaining = |stored: &Release| {
-            let rejections = Rejected::all(stored, &self.prefix);
-            Rejected::to_annotation(rejections.filter(|rejection| !is_of_version(rejection)))
-        };
-
         // The target itself comes last. If a write fails, the target still has its rejection, so
         // running the command again finishes the group.
-        for member in self.snapshot.members()?.iter().rev() {
-            for release in member.releases.values() {
-                if Rejected::all(release, &self.prefix).any(|rejection| is_of_version(&rejection)) {
-                    self.annotate_release(release, AnnotationKey::Rejected, dry_run, remaining)
-                        .await?;
-                }
+        let members = self.snapshot.members()?.iter().rev();
+        for release in members.flat_map(|member| member.releases.values()) {
+            let mut rejections = Rejected::all(release, &self.prefix);
+            if !rejections.any(|rejection| is_same_tag(rejection.tag, version)) {
+                continue;
             }
+
+            self.annotate_release(release, AnnotationKey::Rejected, dry_run, |stored| {
+                let rejections = Rejected::all(stored, &self.prefix);
+                let others = rejections.filter(|rejection| !is_same_tag(rejection.tag, version));
+                Rejected::to_annotation(others)
+            })
+            .await?;
         }
         Ok(())
     }
@@ -87,31 +86,30 @@ impl Target {
 
         let api = self.cluster.namespaced::<Release>(&self.snapshot.namespace);
         let name = name(release);
-        let params = PatchParams {
-            field_manager: Some(FIELD_MANAGER.to_owned()),
-            dry_run: dry_run == DryRun::Server,
-            ..PatchParams::default()
-        };
+        let params = patch_params(dry_run);
         let attempt = format!("annotate releases.belay.dev \"{name}\"");
-        let write = async || {
+
+        let mut attempts_left = MAX_ATTEMPTS;
+        loop {
             let stored = self.cluster.within(&attempt, api.get(name)).await?;
             let annotations = json!({ self.prefix.key(key): value(&stored) });
             let metadata =
                 json!({ "resourceVersion": stored.resource_version(), "annotations": annotations });
             let patch = Patch::Merge(json!({ "metadata": metadata }));
-            self.cluster.within(&attempt, api.patch(name, &params, &patch)).await
-        };
 
-        for _ in 1..ATTEMPTS {
-            match write().await {
-                Err(error) if error.reason.as_deref() == Some("Conflict") => {}
+            attempts_left -= 1;
+            match self.cluster.within(&attempt, api.patch(name, &params, &patch)).await {
+                Err(error) if error.has_reason("Conflict") && attempts_left > 0 => {}
                 written => return written,
             }
         }
-        write().await
     }
 }
 
-pub(super) fn candidates(member: &Snapshot) -> impl Iterator<Item = &CandidateStatus> {
-    member.status().into_iter().flat_map(|status| &status.candidates)
+/// The member's candidate for the version, if it waits at a gate.
+pub(super) fn gated_candidate<'s>(
+    member: &'s Snapshot,
+    version: &str,
+) -> Option<&'s CandidateStatus> {
+    candidates(member).find(|candidate| candidate.tag == version && candidate.gate.is_some())
 }

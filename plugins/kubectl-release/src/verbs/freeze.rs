@@ -6,17 +6,18 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     ResourceExt as _,
-    api::{DynamicObject, ListParams, Patch, PatchParams},
+    api::{DynamicObject, ListParams, Patch},
 };
 use serde_json::{Map, json};
 
 use super::{
-    change::{print_result, warn_of_outages},
-    who,
+    change::{patch_params, print_result, warn_of_outages},
+    identity,
 };
 use crate::{
-    Cluster, Error, Exit, FIELD_MANAGER, Session,
+    Cluster, Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
+    error::Verbosity,
     read::{
         api::kind_of,
         fleet::{Depth, Fleet, Member, prefix_of},
@@ -30,10 +31,16 @@ const FROZEN: &str = "true";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FreezeAction<'a> {
     Freeze { reason: Option<&'a str> },
-    Thaw,
+    Resume,
 }
 
-/// Freezes or thaws the session's namespace, or all namespaces that have a target. A failure in one
+/// The result of writing a namespace's annotations.
+enum NamespaceWrite {
+    Changed(DynamicObject),
+    Unchanged(DynamicObject),
+}
+
+/// Freezes or resumes the session's namespace, or all that have a target. A failure in one
 /// namespace does not stop the rest.
 pub(super) async fn run(
     action: FreezeAction<'_>,
@@ -42,27 +49,27 @@ pub(super) async fn run(
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
-    let asked = session.global.annotation_prefix.clone();
-    let freezes = action != FreezeAction::Thaw;
-    let depth = if freezes { Depth::Target } else { Depth::Workload };
+    let prefix_flag = session.global.annotation_prefix.clone();
+    let is_freeze = action != FreezeAction::Resume;
+    let depth = if is_freeze { Depth::Target } else { Depth::Workload };
     let scope = cluster.scope(all_namespaces);
-    let fleet = cluster.fleet(scope, None, depth, asked.as_ref()).await.map_err(installed)?;
-    let prefixes = prefixes(&fleet, asked.as_ref());
+    let fleet = cluster.fleet(scope, None, depth, prefix_flag.as_ref()).await.map_err(installed)?;
+    let prefixes = prefixes(&fleet, prefix_flag.as_ref());
 
     let targets = fleet.members.iter().map(|member| &member.target.value);
     let mut namespaces: BTreeSet<_> =
         targets.map(|target| target.namespace().unwrap_or_default()).collect();
     namespaces.extend(scope.map(str::to_owned));
-    if all_namespaces && !freezes {
+    if all_namespaces && !is_freeze {
         // A namespace may have lost its last target during the freeze.
         namespaces.extend(frozen_namespaces(&cluster, &prefixes).await);
     }
 
     let record = match action {
         FreezeAction::Freeze { reason } => {
-            Some(who::hold_record(FROZEN, reason, &cluster, session).await)
+            Some(identity::hold_record(FROZEN, reason, &cluster, session).await)
         }
-        FreezeAction::Thaw => {
+        FreezeAction::Resume => {
             let operators =
                 cluster.operators_of(fleet.members.iter().filter_map(Member::status)).await;
             warn_of_outages(operators.outages(), session)?;
@@ -70,7 +77,7 @@ pub(super) async fn run(
         }
     };
 
-    let verb = if freezes { "held" } else { "resumed" };
+    let verb = if is_freeze { "held" } else { "resumed" };
     let mut exit = Exit::Done;
     let mut any_succeeded = false;
     for namespace in &namespaces {
@@ -78,15 +85,16 @@ pub(super) async fn run(
             annotate(&cluster, namespace, &prefixes, action, record.as_deref(), change.dry_run)
                 .await;
         match result {
-            Ok((object, is_changed)) => {
-                let outcome = if is_changed { verb } else { "unchanged" };
-                print_result(&object, outcome, change, session)?;
+            Ok(write) => {
+                let (object, verb) = match write {
+                    NamespaceWrite::Changed(object) => (object, verb),
+                    NamespaceWrite::Unchanged(object) => (object, "unchanged"),
+                };
+                print_result(&object, verb, change, session)?;
                 any_succeeded = true;
             }
             Err(error) => {
-                for line in error.lines(false) {
-                    session.out.note(line)?;
-                }
+                session.out.notes(error.lines(Verbosity::Normal))?;
                 exit = error.exit();
             }
         }
@@ -95,42 +103,42 @@ pub(super) async fn run(
     if fleet.members.is_empty() {
         session.out.note("No targets found.")?;
     }
-    let still_held = held_targets(&fleet, asked.as_ref());
+    let still_held = held_targets(&fleet, prefix_flag.as_ref());
     if !still_held.is_empty() {
         session.out.note(format!("note: these keep their own hold: {}", still_held.join(", ")))?;
     }
-    if freezes && any_succeeded {
-        let place = match scope {
+    if is_freeze && any_succeeded {
+        let scope_flag = match scope {
             Some(namespace) => format!("-n {namespace}"),
             None => "-A".to_owned(),
         };
-        session.out.note(format!("hint: kubectl release resume --all {place}"))?;
+        session.out.note(format!("hint: kubectl release resume --all {scope_flag}"))?;
     }
     Ok(exit)
 }
 
 /// Returns each annotation prefix that the targets use, because two operators may read different
 /// ones. There is always at least one.
-fn prefixes(fleet: &Fleet, asked: Option<&AnnotationPrefix>) -> Vec<AnnotationPrefix> {
+fn prefixes(fleet: &Fleet, prefix_flag: Option<&AnnotationPrefix>) -> Vec<AnnotationPrefix> {
     let mut prefixes = Vec::new();
     for member in &fleet.members {
-        let prefix = prefix_of(&member.target.value, asked);
+        let prefix = prefix_of(&member.target.value, prefix_flag);
         if !prefixes.contains(&prefix) {
             prefixes.push(prefix);
         }
     }
     if prefixes.is_empty() {
-        prefixes.push(asked.cloned().unwrap_or_default());
+        prefixes.push(prefix_flag.cloned().unwrap_or_default());
     }
     prefixes
 }
 
 /// Returns the targets that have a hold of their own, as `NAMESPACE/NAME`.
-fn held_targets(fleet: &Fleet, asked: Option<&AnnotationPrefix>) -> Vec<String> {
+fn held_targets(fleet: &Fleet, prefix_flag: Option<&AnnotationPrefix>) -> Vec<String> {
     let mut held = Vec::new();
     for member in &fleet.members {
         let target = &member.target.value;
-        if member.live().is_some_and(|live| live.is_held(&prefix_of(target, asked))) {
+        if member.live().is_some_and(|live| live.is_held(&prefix_of(target, prefix_flag))) {
             held.push(format!("{}/{}", target.namespace().unwrap_or_default(), target.name_any()));
         }
     }
@@ -140,15 +148,19 @@ fn held_targets(fleet: &Fleet, asked: Option<&AnnotationPrefix>) -> Vec<String> 
 /// Returns the namespaces that have the annotation `hold`, or none if they cannot be listed.
 async fn frozen_namespaces(cluster: &Cluster, prefixes: &[AnnotationPrefix]) -> Vec<String> {
     let listed = cluster.list(&kind_of::<Namespace>(), None, &ListParams::default()).await;
-    let is_frozen = |namespace: &DynamicObject| {
+
+    let mut names = Vec::new();
+    for namespace in listed.unwrap_or_default() {
         let mut keys = prefixes.iter().map(|prefix| prefix.key(AnnotationKey::Hold));
-        keys.any(|key| namespace.annotations().contains_key(&key))
-    };
-    listed.into_iter().flatten().filter(is_frozen).map(|namespace| namespace.name_any()).collect()
+        if keys.any(|key| namespace.annotations().contains_key(&key)) {
+            names.push(namespace.name_any());
+        }
+    }
+    names
 }
 
-/// Sets or removes a namespace's hold. Returns the namespace, and whether it has changed. An
-/// existing freeze keeps its record of who set it, unless there is a new reason.
+/// Sets or removes a namespace's hold. An existing freeze keeps its record of who set it, unless
+/// there is a new reason.
 async fn annotate(
     cluster: &Cluster,
     name: &str,
@@ -156,29 +168,29 @@ async fn annotate(
     action: FreezeAction<'_>,
     record: Option<&str>,
     dry_run: DryRun,
-) -> Result<(DynamicObject, bool), Error> {
+) -> Result<NamespaceWrite, Error> {
     let api = cluster.api(&kind_of::<Namespace>(), None);
     let attempt = format!("annotate namespace {name}");
     let before = cluster.within(&attempt, api.get(name)).await?;
 
-    let value = if action == FreezeAction::Thaw { None } else { Some(FROZEN) };
+    let value = if action == FreezeAction::Resume { None } else { Some(FROZEN) };
     let mut keys = prefixes.iter().map(|prefix| prefix.key(AnnotationKey::Hold));
     let differs = matches!(action, FreezeAction::Freeze { reason: Some(_) })
         || keys.any(|key| before.annotations().get(&key).map(String::as_str) != value);
-    if !differs || dry_run == DryRun::Client {
-        return Ok((before, differs));
+    if !differs {
+        return Ok(NamespaceWrite::Unchanged(before));
+    }
+    if dry_run == DryRun::Client {
+        return Ok(NamespaceWrite::Changed(before));
     }
 
-    let params = PatchParams {
-        field_manager: Some(FIELD_MANAGER.to_owned()),
-        dry_run: dry_run == DryRun::Server,
-        ..PatchParams::default()
-    };
     let mut annotations = Map::new();
     for prefix in prefixes {
         annotations.insert(prefix.key(AnnotationKey::Hold), json!(value));
         annotations.insert(prefix.key(AnnotationKey::HeldBy), json!(record));
     }
+
     let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
-    Ok((cluster.within(&attempt, api.patch(name, &params, &patch)).await?, true))
+    let after = cluster.within(&attempt, api.patch(name, &patch_params(dry_run), &patch)).await?;
+    Ok(NamespaceWrite::Changed(after))
 }

@@ -4,13 +4,14 @@ use belay_api::{annotations::AnnotationKey, shell::quote};
 use clap::Args;
 
 use super::{
-    adopt::row,
-    change::{Target, go_on, preview_plan, print_result, selected},
+    change::{print_result, record_result, selected_targets},
     freeze::{self, FreezeAction},
+    plan::{preview_plan, row},
+    target::Target,
 };
 use crate::{
     Error, Exit, Session,
-    cli::change::{ChangeArgs, reason},
+    cli::change::{ChangeArgs, parse_reason},
     facts::{chain::is_same_tag, explanation::can_roll_back, plan::Destination},
     print::Line,
     read::Parts,
@@ -37,7 +38,7 @@ pub struct HoldArgs {
     #[arg(short = 'l', long, value_name = "LABELS", conflicts_with_all = ["name", "all"])]
     pub selector: Option<String>,
     /// Why you stop updates. The timeline of `history` shows this text
-    #[arg(long, value_name = "TEXT", value_parser = reason)]
+    #[arg(long, value_name = "TEXT", value_parser = parse_reason)]
     pub reason: Option<String>,
     /// This has no effect, because this command never asks for confirmation
     #[arg(short, long)]
@@ -52,51 +53,66 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
         return freeze::run(action, args.all_namespaces, &args.change, session).await;
     }
 
+    if let Some(name) = &args.name {
+        return hold(name, args, session).await;
+    }
+
     let mut exit = Exit::Done;
-    for name in selected(args.name.as_deref(), args.selector.as_deref(), session).await? {
+    for name in selected_targets(args.selector.as_deref(), session).await? {
         let result = hold(&name, args, session).await;
-        exit = go_on(result, args.selector.is_some(), session)?.unwrap_or(exit);
+        record_result(result, &mut exit, session)?;
     }
     Ok(exit)
 }
 
 async fn hold(name: &str, args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let value = args.tag.as_deref().unwrap_or(NO_TAG);
-    if value.trim().is_empty() || value.chars().any(char::is_control) {
+    let given = args.tag.as_deref().unwrap_or(NO_TAG);
+    if given.trim().is_empty() || given.chars().any(char::is_control) {
         return Err(Error::usage("the tag to hold is empty, or has control characters"));
     }
 
     let has_tag = args.tag.is_some();
     let parts = Parts { group: true, releases: has_tag, members: has_tag, ..Parts::default() };
     let target = Target::read(name, None, parts, session).await?;
-    let version = args.tag.as_deref().filter(|tag| *tag != NO_TAG);
-    let version = version.map(|text| target.version_called(text)).transpose()?;
-    let value = version.as_deref().unwrap_or(NO_TAG);
+    let value = if given == NO_TAG { NO_TAG.to_owned() } else { target.resolve_version(given)? };
 
-    let target_args = target.subject().command_args();
-    if target.annotation(AnnotationKey::Hold) == Some(value) && args.reason.is_none() {
-        let words = if value == NO_TAG { "held".to_owned() } else { format!("held at {value}") };
-        session.out.note(format!("unchanged: {name} is {words}"))?;
-        return print_result(&target.workload, "unchanged", &args.change, session);
-    }
-
-    let running = target.snapshot.status().and_then(|status| status.current.clone());
-    let running = running.and_then(|current| current.tag.or(current.image)).unwrap_or_default();
-    if !preview_plan(plan(&target, &running), &args.change, session)? {
+    if target.annotation(AnnotationKey::Hold) == Some(&value) && args.reason.is_none() {
+        let state = if value == NO_TAG { "held".to_owned() } else { format!("held at {value}") };
+        session.out.note(format!("unchanged: {name} is {state}"))?;
+        print_result(&target.workload, "unchanged", &args.change, session)?;
         return Ok(Exit::Done);
     }
 
-    let object = target.hold(value, args.reason.as_deref(), args.change.dry_run, session).await?;
-    let exit = print_result(&object, "held", &args.change, session)?;
-    if let Some(others) = target.others() {
+    let current = target.snapshot.status().and_then(|status| status.current.clone());
+    let running = current.and_then(|current| current.tag.or(current.image)).unwrap_or_default();
+    if !preview_plan(plan_lines(&target, &running), &args.change, session)? {
+        return Ok(Exit::Done);
+    }
+
+    let object = target.hold(&value, args.reason.as_deref(), args.change.dry_run, session).await?;
+    print_result(&object, "held", &args.change, session)?;
+    print_notes(name, &target, &value, &running, session)?;
+    Ok(Exit::Done)
+}
+
+/// Says what else the hold affects, and what to do next. `value` is that of the annotation.
+fn print_notes(
+    name: &str,
+    target: &Target,
+    value: &str,
+    running: &str,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
+    if let Some(others) = target.other_members() {
         session.out.note(format!("note: this also stops updates of {others}"))?;
     }
 
+    let target_args = target.command_args();
     let mut hint = format!("kubectl release resume {target_args}");
-    if value != NO_TAG && !is_same_tag(&running, value) {
+    if value != NO_TAG && !is_same_tag(running, value) {
         session.out.note(format!("note: {name} runs {running}; a hold moves nothing by itself"))?;
-        let to = Destination::Named(value.to_owned());
-        if can_roll_back(&target.snapshot, &target.prefix, &to, session.out.now()) {
+        let destination = Destination::Named(value.to_owned());
+        if can_roll_back(&target.snapshot, &target.prefix, &destination, session.out.now()) {
             hint = format!("kubectl release rollback {target_args} --to {}", quote(value));
         } else {
             session.out.note(format!(
@@ -104,18 +120,17 @@ async fn hold(name: &str, args: &HoldArgs, session: &mut Session<'_>) -> Result<
             ))?;
         }
     }
-    session.out.note(format!("hint: {hint}"))?;
-    Ok(exit)
+    Ok(session.out.note(format!("hint: {hint}"))?)
 }
 
-fn plan(target: &Target, running: &str) -> Vec<Line> {
+fn plan_lines(target: &Target, running: &str) -> Vec<Line> {
     let mut lines = vec![
-        target.subject().heading("Hold"),
+        target.heading("Hold"),
         Line::new(),
         row("runs", running),
         row("stops", "every update, until somebody resumes the target"),
     ];
-    if let Some(others) = target.others() {
+    if let Some(others) = target.other_members() {
         lines.push(row("also", format!("stops updates of {others}")));
     }
     lines.push(row("goes on", "a rollout in progress finishes, and rollbacks still work"));

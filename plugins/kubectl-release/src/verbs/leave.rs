@@ -24,13 +24,14 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    adopt::row,
-    change::{Target, confirm_plan, print_result},
+    change::print_result,
+    plan::{Prompt, confirm_plan, row},
+    target::Target,
 };
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
-    error::Class,
+    error::{Class, Verbosity},
     facts::{
         helm::{Forecast, Source},
         live::{self, Live},
@@ -39,6 +40,8 @@ use crate::{
     print::Line,
     read::Parts,
 };
+
+const REFUSAL: &str = "refusing to leave without confirmation; pass --yes";
 
 /// The maximum number of attempts when the workload keeps changing.
 const MAX_ATTEMPTS: usize = 5;
@@ -62,35 +65,25 @@ pub struct LeaveArgs {
 }
 
 pub async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let names = names(args, session).await?;
-    if names.is_empty() {
+    let targets = read_targets(args, session).await?;
+    if targets.is_empty() {
         session.out.note("No targets found.")?;
         return Ok(Exit::Done);
     }
 
-    let mut targets = Vec::new();
-    for (namespace, name) in &names {
-        targets.push(read(name, namespace, session).await?);
-    }
-
-    let refusal = "refusing to leave without confirmation; pass --yes";
-    let plans = targets.iter().flat_map(plan);
-    if !confirm_plan(plans, !args.yes, refusal, &args.change, session)? {
+    let plans = targets.iter().flat_map(plan_lines);
+    if !confirm_plan(plans, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
         return Ok(Exit::Done);
     }
 
+    let is_only_target = targets.len() == 1;
     let mut exit = Exit::Done;
     for target in targets {
         match Box::pin(leave(target, args.change.dry_run, session)).await {
-            Ok(object) => {
-                print_result(&object, "left", &args.change, session)?;
-            }
-            // With only one target, there is nothing to continue with.
-            Err(error) if names.len() == 1 => return Err(error),
+            Ok(object) => print_result(&object, "left", &args.change, session)?,
+            Err(error) if is_only_target => return Err(error),
             Err(error) => {
-                for line in error.lines(false) {
-                    session.out.note(line)?;
-                }
+                session.out.notes(error.lines(Verbosity::Normal))?;
                 exit = error.exit();
             }
         }
@@ -98,38 +91,40 @@ pub async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Er
     Ok(exit)
 }
 
-async fn names(
-    args: &LeaveArgs,
-    session: &mut Session<'_>,
-) -> Result<Vec<(String, String)>, Error> {
+async fn read_targets(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Vec<Target>, Error> {
     let cluster = session.cluster()?;
     if let Some(name) = &args.name {
-        return Ok(vec![(cluster.namespace.clone(), name.clone())]);
+        return Ok(vec![read_target(name, &cluster.namespace, session).await?]);
     }
-    let namespace = cluster.scope(args.all_namespaces);
-    let targets = cluster.targets(namespace, None).await?;
-    Ok(targets
-        .iter()
-        .map(|target| (target.namespace().unwrap_or_default(), target.name_any()))
-        .collect())
+
+    let mut targets = Vec::new();
+    for listed in cluster.targets(cluster.scope(args.all_namespaces), None).await? {
+        let namespace = listed.namespace().unwrap_or_default();
+        targets.push(read_target(&listed.name_any(), &namespace, session).await?);
+    }
+    Ok(targets)
 }
 
-async fn read(name: &str, namespace: &str, session: &mut Session<'_>) -> Result<Target, Error> {
+async fn read_target(
+    name: &str,
+    namespace: &str,
+    session: &mut Session<'_>,
+) -> Result<Target, Error> {
     let parts = Parts { helm: true, rollbacks: true, ..Parts::default() };
     Target::read(name, Some(namespace), parts, session).await
 }
 
 /// Returns the keys of Belay's annotations on a workload.
-fn keys(live: &Live, prefix: &AnnotationPrefix) -> Vec<String> {
+fn annotation_keys(live: &Live, prefix: &AnnotationPrefix) -> Vec<String> {
     let written = AnnotationKey::of_workloads().map(|key| prefix.key(key));
     let keys = written.chain(OWN_ANNOTATIONS.map(|key| prefix.key(key)));
     keys.filter(|key| live.annotations.contains_key(key)).collect()
 }
 
 /// Describes what `leave` will do.
-fn plan(target: &Target) -> Vec<Line> {
-    let keys = keys(&target.live, &target.prefix);
-    let mut lines = vec![target.subject().heading("Leave"), Line::new()];
+fn plan_lines(target: &Target) -> Vec<Line> {
+    let keys = annotation_keys(&target.live, &target.prefix);
+    let mut lines = vec![target.heading("Leave"), Line::new()];
     let containers = followed(&target.snapshot, &target.live, &target.prefix);
     for container in &containers {
         let text = format!("{}  stays {}", container.name, container.image);
@@ -145,7 +140,7 @@ fn plan(target: &Target) -> Vec<Line> {
     if owners.iter().any(|owner| is_helm(owner.entry.manager())) {
         let text = format!(
             "the chart sets {repo}: take it out there too, or the next `helm upgrade` brings it \
-                 back"
+             back"
         );
         lines.push(row("warning", text));
     }
@@ -173,7 +168,7 @@ fn plan(target: &Target) -> Vec<Line> {
 /// Forecasts the next `helm upgrade` after Belay has left.
 fn forecasts(target: &Target) -> Vec<Forecast> {
     let mut live = target.live.clone();
-    for key in keys(&target.live, &target.prefix) {
+    for key in annotation_keys(&target.live, &target.prefix) {
         live.annotations.remove(&key);
     }
     let source = Source::of(&live, &target.snapshot.helm);
@@ -189,6 +184,7 @@ fn forecasts(target: &Target) -> Vec<Forecast> {
     forecasts
 }
 
+/// Sends the patch. If the workload has changed since it was read, this builds a new patch.
 async fn leave(
     mut target: Target,
     dry_run: DryRun,
@@ -196,8 +192,9 @@ async fn leave(
 ) -> Result<DynamicObject, Error> {
     let name = target.snapshot.name.clone();
     let namespace = target.snapshot.namespace.clone();
+
     for _ in 0..MAX_ATTEMPTS {
-        let patch = patch(&target.workload, &target.live, &target.prefix)?;
+        let patch = build_patch(&target.workload, &target.live, &target.prefix)?;
         let error = match target.patch(&patch, dry_run).await {
             Err(error) if may_be_stale(&error) => error,
             answer => return answer,
@@ -205,35 +202,31 @@ async fn leave(
 
         // Try again only if the workload has really changed.
         let version = target.workload.metadata.resource_version.take();
-        target = read(&name, &namespace, session).await?;
+        target = read_target(&name, &namespace, session).await?;
         if target.workload.metadata.resource_version == version {
             return Err(error);
         }
     }
+
     let message = format!("{} was changed by others each time", target.live.resource);
     Err(Error::new(Class::Conflict, message)
-        .hint(format!("try again: kubectl release leave {}", target.subject().command_args())))
+        .hint(format!("try again: kubectl release leave {}", target.command_args())))
 }
 
 /// Whether a patch may have failed because the workload has changed. A stale resourceVersion gives
 /// 409. A failed `test` gives 422, but so does a denial by an admission policy.
 fn may_be_stale(error: &Error) -> bool {
-    error.class == Class::Conflict || error.reason.as_deref() == Some("Invalid")
+    error.class == Class::Conflict || error.has_reason("Invalid")
 }
 
 /// Builds the JSON patch with its preconditions.
-fn patch(
+fn build_patch(
     workload: &DynamicObject,
     live: &Live,
     prefix: &AnnotationPrefix,
 ) -> Result<Patch<Value>, Error> {
-    let path =
-        |tokens: &[&str]| PointerBuf::from_tokens(["metadata"].iter().chain(tokens).copied());
-    let test = |path, value| PatchOperation::Test(TestOperation { path, value });
-    let remove = |path| PatchOperation::Remove(RemoveOperation { path });
-
-    let mut steps =
-        vec![test(path(&["resourceVersion"]), json!(workload.metadata.resource_version))];
+    let resource_version = json!(workload.metadata.resource_version);
+    let mut steps = vec![test_step(&["resourceVersion"], resource_version)];
 
     let entries = workload.managed_fields();
     let operator_indices = indices_of_manager(entries, &live.operator);
@@ -254,15 +247,18 @@ fn patch(
             && entry.operation.as_deref() == Some("Update")
             && entry.manager.as_deref().is_some_and(Undo::is_made_by)
         {
-            steps.push(remove(path(&["managedFields", &index.to_string(), "time"])));
+            steps.push(remove_step(&["managedFields", &index.to_string(), "time"]));
         }
     }
 
+    // Remove the last entry first, so that the other indices stay valid.
     for index in operator_indices.iter().rev().map(ToString::to_string) {
-        steps.push(test(path(&["managedFields", &index, "manager"]), json!(live.operator)));
-        steps.push(remove(path(&["managedFields", &index])));
+        steps.push(test_step(&["managedFields", &index, "manager"], json!(live.operator)));
+        steps.push(remove_step(&["managedFields", &index]));
     }
-    steps.extend(keys(live, prefix).iter().map(|key| remove(path(&["annotations", key]))));
+    for key in annotation_keys(live, prefix) {
+        steps.push(remove_step(&["annotations", &key]));
+    }
 
     // Without this mark, the operator would think that a Helm upgrade without the post-renderer
     // had removed the annotations that `belay` copies from the pod template.
@@ -272,10 +268,22 @@ fn patch(
         .pod_annotations()
         .is_some_and(|annotations| annotations.contains_key(&repo))
     {
-        let path = path(&["annotations", &prefix.key(AnnotationKey::Copies)]);
+        let path = metadata_path(&["annotations", &prefix.key(AnnotationKey::Copies)]);
         steps.push(PatchOperation::Add(AddOperation { path, value: COPIES_LEFT.into() }));
     }
     Ok(Patch::Json(json_patch::Patch(steps)))
+}
+
+fn metadata_path(tokens: &[&str]) -> PointerBuf {
+    PointerBuf::from_tokens(["metadata"].iter().chain(tokens).copied())
+}
+
+fn test_step(tokens: &[&str], value: Value) -> PatchOperation {
+    PatchOperation::Test(TestOperation { path: metadata_path(tokens), value })
+}
+
+fn remove_step(tokens: &[&str]) -> PatchOperation {
+    PatchOperation::Remove(RemoveOperation { path: metadata_path(tokens) })
 }
 
 /// Returns the positions of a manager's entries in `managedFields`, without those of subresources.
@@ -317,7 +325,7 @@ mod tests {
         let workload = workload(managers);
         let prefix = AnnotationPrefix::default();
         let live = Live::of(&workload, &prefix);
-        match patch(&workload, &live, &prefix)? {
+        match build_patch(&workload, &live, &prefix)? {
             Patch::Json(steps) => Ok(serde_json::to_value(steps).unwrap()),
             other => panic!("{other:?}"),
         }
@@ -327,7 +335,10 @@ mod tests {
     fn patch_removes_only_the_operators_entry_and_known_annotations() {
         let expected = json!([
             { "op": "test", "path": "/metadata/resourceVersion", "value": "7" },
-            { "op": "test", "path": "/metadata/managedFields/1/manager", "value": "belay-operator" },
+            {
+                "op": "test", "path": "/metadata/managedFields/1/manager",
+                "value": "belay-operator",
+            },
             { "op": "remove", "path": "/metadata/managedFields/1" },
             { "op": "remove", "path": "/metadata/annotations/belay.dev~1repo" },
             { "op": "remove", "path": "/metadata/annotations/belay.dev~1release" },

@@ -15,13 +15,16 @@ pub mod record;
 pub mod reject;
 pub mod resume;
 pub mod rollback;
-mod rows;
 pub mod status;
 pub mod values;
 pub mod version;
 pub mod why;
 
 mod approval;
+mod automation;
 mod change;
+mod display;
 mod freeze;
-mod who;
+mod identity;
+mod plan;
+mod target;

@@ -5,6 +5,9 @@ use belay_api::{ReleaseTarget, TargetName};
 use belay_engine::workload::WorkloadKind;
 use kube::ResourceExt as _;
 
+use super::{
+    history::args::HistoryArgs, hold::HoldArgs, resume::ResumeArgs, rollback::args::RollbackArgs,
+};
 use crate::{
     Error, Session,
     cli::Verb,
@@ -25,7 +28,7 @@ enum NamedKind {
 
 /// Splits `deployment/web` into kind and name. Returns `None` if the text does not begin with a
 /// kind that Belay knows, because a tag may have slashes too.
-fn split(text: &str) -> Option<(NamedKind, &str)> {
+fn split_kind(text: &str) -> Option<(NamedKind, &str)> {
     let (resource, name) = text.split_once('/')?;
     let word = resource.split('.').next()?.to_ascii_lowercase();
     let kind = match word.as_str() {
@@ -36,8 +39,10 @@ fn split(text: &str) -> Option<(NamedKind, &str)> {
         "sts" => NamedKind::Workload(WorkloadKind::StatefulSet),
         "cj" => NamedKind::Workload(WorkloadKind::CronJob),
         word => {
-            let is_named = |kind: &WorkloadKind| [kind.singular(), kind.plural()].contains(&word);
-            NamedKind::Workload(WorkloadKind::ALL.into_iter().find(is_named)?)
+            let mut kinds = WorkloadKind::ALL.into_iter();
+            NamedKind::Workload(
+                kinds.find(|kind| word == kind.singular() || word == kind.plural())?,
+            )
         }
     };
     Some((kind, name))
@@ -45,29 +50,36 @@ fn split(text: &str) -> Option<(NamedKind, &str)> {
 
 /// Replaces each name in the arguments with that of its target or Release.
 pub async fn resolve(verb: &mut Verb, session: &mut Session<'_>) -> Result<(), Error> {
-    let release = |text: &str| match split(text) {
-        Some((NamedKind::Release, name)) => name.to_owned(),
-        _ => text.to_owned(),
-    };
-    let (names, tag): (Vec<&mut String>, Option<&String>) = match verb {
-        Verb::Status(args) => (args.name.iter_mut().chain(&mut args.others).collect(), None),
-        Verb::History(args) => {
-            let pair = |text: &str| text.split(',').map(release).collect::<Vec<_>>().join(",");
-            args.diff = args.diff.as_deref().map(pair);
-            (args.name.iter_mut().collect(), None)
+    for name in target_names(verb).into_iter().filter(|name| name.contains('/')) {
+        *name = resolve_target(name, session).await?;
+    }
+
+    match verb {
+        Verb::History(HistoryArgs { diff: Some(pair), .. }) => {
+            *pair = pair.split(',').map(release_name).collect::<Vec<_>>().join(",");
         }
-        Verb::Rollback(args) => {
-            args.to = args.to.as_deref().map(release);
-            (args.names.iter_mut().collect(), None)
-        }
-        Verb::Hold(args) => (args.name.iter_mut().collect(), args.tag.as_ref()),
-        Verb::Resume(args) => (args.name.iter_mut().collect(), args.allow.as_ref()),
-        Verb::Approve(args) => (vec![&mut args.name], None),
-        Verb::Reject(args) => (vec![&mut args.name], None),
-        Verb::Adopt(args) => (vec![&mut args.name], None),
-        Verb::Why(args) => (vec![&mut args.name], None),
-        Verb::Leave(args) => (args.name.iter_mut().collect(), None),
-        Verb::Doctor(args) => (args.name.iter_mut().collect(), None),
+        Verb::Rollback(RollbackArgs { to: Some(to), .. }) => *to = release_name(to).to_owned(),
+        Verb::Hold(HoldArgs { tag: Some(tag), .. })
+        | Verb::Resume(ResumeArgs { allow: Some(tag), .. }) => require_tag(tag, session).await?,
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Returns the arguments that name a target.
+fn target_names(verb: &mut Verb) -> Vec<&mut String> {
+    match verb {
+        Verb::Status(args) => args.name.iter_mut().chain(&mut args.others).collect(),
+        Verb::History(args) => args.name.iter_mut().collect(),
+        Verb::Rollback(args) => args.names.iter_mut().collect(),
+        Verb::Hold(args) => args.name.iter_mut().collect(),
+        Verb::Resume(args) => args.name.iter_mut().collect(),
+        Verb::Approve(args) => vec![&mut args.name],
+        Verb::Reject(args) => vec![&mut args.name],
+        Verb::Adopt(args) => vec![&mut args.name],
+        Verb::Why(args) => vec![&mut args.name],
+        Verb::Leave(args) => args.name.iter_mut().collect(),
+        Verb::Doctor(args) => args.name.iter_mut().collect(),
         // `owners` takes an object of any kind.
         Verb::Owners(_)
         | Verb::Dashboard(_)
@@ -75,27 +87,31 @@ pub async fn resolve(verb: &mut Verb, session: &mut Session<'_>) -> Result<(), E
         | Verb::Values(_)
         | Verb::Version(_)
         | Verb::Completion(_)
-        | Verb::Complete(_) => {
-            return Ok(());
-        }
-    };
-
-    for name in names.into_iter().filter(|name| name.contains('/')) {
-        *name = target_called(name, session).await?;
-    }
-
-    match tag {
-        Some(tag) if is_workload(tag, session).await? => {
-            Err(Error::usage(format!("{tag} names a workload, but a tag is expected there"))
-                .hint("run the command once for each target, or with --all for the namespace"))
-        }
-        _ => Ok(()),
+        | Verb::Complete(_) => Vec::new(),
     }
 }
 
-async fn target_called(text: &str, session: &mut Session<'_>) -> Result<String, Error> {
-    let (kind, name) = match split(text).filter(|(_, name)| !name.is_empty() && !name.contains('/'))
-    {
+/// Removes `release.belay.dev/` from the start of a Release's name.
+fn release_name(text: &str) -> &str {
+    match split_kind(text) {
+        Some((NamedKind::Release, name)) => name,
+        _ => text,
+    }
+}
+
+/// Fails if an argument that should be a tag names a target or workload, as in `hold web api`.
+async fn require_tag(text: &str, session: &mut Session<'_>) -> Result<(), Error> {
+    if is_workload(text, session).await? {
+        return Err(Error::usage(format!("{text} names a workload, but a tag is expected there"))
+            .hint("run the command once for each target, or with --all for the namespace"));
+    }
+    Ok(())
+}
+
+/// Returns the name of the target that `KIND/NAME` stands for.
+async fn resolve_target(text: &str, session: &mut Session<'_>) -> Result<String, Error> {
+    let parts = split_kind(text).filter(|(_, name)| !name.is_empty() && !name.contains('/'));
+    let (kind, name) = match parts {
         Some((NamedKind::Target, name)) => return Ok(name.to_owned()),
         Some((NamedKind::Workload(kind), name)) => (kind.as_str(), name),
         _ => {
@@ -112,10 +128,11 @@ async fn target_called(text: &str, session: &mut Session<'_>) -> Result<String, 
     if let Some(target) = targets.iter().find(|target| workload_of(target) == Some((kind, name))) {
         return Ok(target.name_any());
     }
-    if targets
+
+    let is_name_taken = targets
         .iter()
-        .any(|target| target.name_any() == default_name && workload_of(target).is_some())
-    {
+        .any(|target| target.name_any() == default_name && workload_of(target).is_some());
+    if is_name_taken {
         let message = format!(
             "Belay does not follow {text}; the target {default_name} is another workload's"
         );
@@ -124,10 +141,10 @@ async fn target_called(text: &str, session: &mut Session<'_>) -> Result<String, 
     Ok(default_name)
 }
 
-/// Whether an argument that should be a tag names a target or workload, as in `hold web api`.
+/// Whether `text` is `KIND/NAME`, or the name of a workload or target in the namespace.
 async fn is_workload(text: &str, session: &mut Session<'_>) -> Result<bool, Error> {
     if text.parse::<TargetName>().is_err() {
-        return Ok(split(text).is_some());
+        return Ok(split_kind(text).is_some());
     }
 
     let cluster = session.cluster()?;
@@ -153,6 +170,6 @@ mod tests {
     #[case("shop/web", None)]
     #[case("web", None)]
     fn a_kind_is_read_as_kubectl_does(#[case] text: &str, #[case] kind: Option<NamedKind>) {
-        assert_eq!(split(text), kind.map(|kind| (kind, "web")));
+        assert_eq!(split_kind(text), kind.map(|kind| (kind, "web")));
     }
 }

@@ -12,14 +12,14 @@ use belay_engine::{annotations::RepoSlug, plan::pipeline_label};
 use clap::{Args, builder::NonEmptyStringValueParser};
 use kube::{
     ResourceExt as _,
-    api::{DynamicObject, Patch, PatchParams, PostParams},
+    api::{DynamicObject, Patch},
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::change::{print_result, warn_of_outages};
+use super::change::{patch_params, post_params, print_result, warn_of_outages};
 use crate::{
-    Cluster, Error, Exit, FIELD_MANAGER, Session,
-    cli::change::{ChangeArgs, DryRun, pair},
+    Cluster, Error, Exit, Session,
+    cli::change::{ChangeArgs, DryRun, parse_pair},
     read::{api::kind_of, snapshot::installed},
 };
 
@@ -42,13 +42,13 @@ pub struct RecordArgs {
     #[arg(long, value_name = "SOURCE", conflicts_with = "repo")]
     pub source: Option<String>,
     /// Something else that was deployed with it, such as a chart. You can repeat this option
-    #[arg(long, value_name = "NAME=ID", value_parser = pair)]
+    #[arg(long, value_name = "NAME=ID", value_parser = parse_pair)]
     pub revision: Vec<(String, String)>,
     /// The source of a --revision: a repository URL, OWNER/NAME or a chart name; repeatable
-    #[arg(long, value_name = "NAME=SOURCE", value_parser = pair)]
+    #[arg(long, value_name = "NAME=SOURCE", value_parser = parse_pair)]
     pub revision_source: Vec<(String, String)>,
     /// A label for the Release. Analysis templates must have it too. You can repeat this option
-    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
     pub label: Vec<(String, String)>,
     /// A label selector for additional analysis templates
     #[arg(long, value_name = "LABELS")]
@@ -72,15 +72,16 @@ pub struct RecordArgs {
 /// Belay follows a workload of this target, an option cannot take effect, or the API server rejects
 /// the write.
 pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let (release, patch) = release(args, session)?;
+    let release = build_release(args, session)?;
     if args.change.dry_run == DryRun::Client {
-        return print_result(&release, "recorded", &args.change, session);
+        print_result(&release, "recorded", &args.change, session)?;
+        return Ok(Exit::Done);
     }
 
     let cluster = session.cluster()?;
     refuse_followed_target(&cluster, args.name.as_str()).await?;
-    let written = create_or_patch(&cluster, &release, patch, args.change.dry_run).await?;
-    let exit = print_result(&written, "recorded", &args.change, session)?;
+    let written = create_or_patch(&cluster, &release, args.change.dry_run).await?;
+    print_result(&written, "recorded", &args.change, session)?;
     warn_of_outages(&cluster.outage_of_all().await, session)?;
 
     let name = release.name_any();
@@ -110,7 +111,7 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
         );
         return Err(Error::other(message).hint(hint));
     }
-    Ok(exit)
+    Ok(Exit::Done)
 }
 
 async fn refuse_followed_target(cluster: &Cluster, target: &str) -> Result<(), Error> {
@@ -125,24 +126,20 @@ async fn refuse_followed_target(cluster: &Cluster, target: &str) -> Result<(), E
     Err(Error::other(message).hint(format!("kubectl release leave {target}")))
 }
 
-/// Creates the Release, or applies the merge patch if it already exists.
+/// Creates the Release, or patches its labels and annotations if it already exists.
 async fn create_or_patch(
     cluster: &Cluster,
     release: &DynamicObject,
-    patch: Value,
     dry_run: DryRun,
 ) -> Result<DynamicObject, Error> {
     let api = cluster.api(&kind_of::<Release>(), Some(&cluster.namespace));
     let name = release.name_any();
     let attempt = format!("record releases.belay.dev \"{name}\"");
-    let dry_run = dry_run == DryRun::Server;
-    let field_manager = Some(FIELD_MANAGER.to_owned());
 
-    let params = PostParams { dry_run, field_manager: field_manager.clone() };
-    match cluster.within(&attempt, api.create(&params, release)).await {
-        Err(error) if error.reason.as_deref() == Some("AlreadyExists") => {
-            let params = PatchParams { dry_run, field_manager, ..PatchParams::default() };
-            cluster.within(&attempt, api.patch(&name, &params, &Patch::Merge(patch))).await
+    match cluster.within(&attempt, api.create(&post_params(dry_run), release)).await {
+        Err(error) if error.has_reason("AlreadyExists") => {
+            let patch = Patch::Merge(json!({ "metadata": release.metadata }));
+            cluster.within(&attempt, api.patch(&name, &patch_params(dry_run), &patch)).await
         }
         created => created,
     }
@@ -189,18 +186,17 @@ fn revisions(args: &RecordArgs) -> Result<Vec<Revision>, Error> {
         let revision = revisions
             .iter_mut()
             .find(|revision| revision.name == *name && revision.source.is_none());
-        let revision = revision.ok_or_else(|| {
-            Error::usage(format!(
+        let Some(revision) = revision else {
+            return Err(Error::usage(format!(
                 "--revision-source {name}: no --revision of that name lacks a source"
-            ))
-        })?;
+            )));
+        };
         revision.source = Some(source.clone());
     }
     Ok(revisions)
 }
 
-/// Builds the Release, and the merge patch to use if it already exists.
-fn release(args: &RecordArgs, session: &Session<'_>) -> Result<(DynamicObject, Value), Error> {
+fn build_release(args: &RecordArgs, session: &Session<'_>) -> Result<DynamicObject, Error> {
     use AnnotationKey::{
         Active, AnalysisSelector, DeploymentEndTime, DeploymentStartTime, NoGlobalAnalysis,
     };
@@ -224,9 +220,9 @@ fn release(args: &RecordArgs, session: &Session<'_>) -> Result<(DynamicObject, V
         }
     }
 
-    let time = if args.starting { DeploymentStartTime } else { DeploymentEndTime };
+    let time_key = if args.starting { DeploymentStartTime } else { DeploymentEndTime };
     let annotations = release.annotations_mut();
-    annotations.insert(prefix.key(time), format!("{:.0}", session.out.now()));
+    annotations.insert(prefix.key(time_key), format!("{:.0}", session.out.now()));
     if !args.starting {
         annotations.insert(prefix.key(Active), "true".to_owned());
     }
@@ -236,7 +232,5 @@ fn release(args: &RecordArgs, session: &Session<'_>) -> Result<(DynamicObject, V
     if args.no_global_analysis {
         annotations.insert(prefix.key(NoGlobalAnalysis), "true".to_owned());
     }
-
-    let patch = json!({ "metadata": release.metadata });
-    Ok((release, patch))
+    Ok(release)
 }

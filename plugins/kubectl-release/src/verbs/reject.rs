@@ -6,12 +6,14 @@
 use belay_api::{Release, annotations::AnnotationKey, shell::quote};
 use belay_engine::approval::Rejected;
 use clap::Args;
+use jiff::Timestamp;
 
 use super::{
-    adopt::row,
     approval,
-    change::{Target, preview_plan, print_result},
-    who,
+    change::print_result,
+    identity,
+    plan::{preview_plan, row},
+    target::Target,
 };
 use crate::{
     Error, Exit, Session,
@@ -40,73 +42,80 @@ pub struct RejectArgs {
 
 pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let target = Target::read(&args.name, None, approval::parts(), session).await?;
-    let version = &target.candidate_called(&args.tag)?.tag;
-    let target_args = target.subject().command_args();
-    let members = target.snapshot.members()?;
-
-    // The Releases that have yet to record the rejection, one for each member.
-    let mut holders = Vec::new();
-    for member in members {
-        let name = &member.name;
-        let refuse = |why| Error::other(format!("reject {version}: {name} {why}"));
-        if is_same_tag(running(member), version) {
-            let member = &Snapshot { members: members.to_vec(), ..member.clone() };
-            let hint =
-                if can_roll_back(member, &target.prefix, &Destination::Latest, session.out.now()) {
-                    format!("kubectl release rollback {name} -n {}", member.namespace)
-                } else {
-                    NO_WAY_BACK.to_owned()
-                };
-            return Err(refuse("runs it already").hint(hint));
-        }
-
-        let Some(holder) = active(member).or_else(|| member.releases.values().next()) else {
-            let hint = format!("kubectl release hold {target_args}");
-            return Err(refuse("has no Release to record that in").hint(hint));
-        };
-        if target.rejected_by(member, version).is_none() {
-            holders.push(holder);
-        }
-    }
-
-    if !preview_plan(plan(&target, version), &args.change, session)? {
+    let version = &target.resolve_candidate(&args.tag)?.tag;
+    let releases = releases_to_annotate(&target, version, session.out.now())?;
+    if !preview_plan(plan_lines(&target, version), &args.change, session)? {
         return Ok(Exit::Done);
     }
 
-    let by = who::principal(&target.cluster, session).await;
-    let add = |current: &Release| {
-        let others =
-            Rejected::all(current, &target.prefix).filter(|rejection| rejection.tag != version);
-        Rejected::to_annotation(others.chain([Rejected { tag: version, by: &by }]))
-    };
-    for holder in holders {
-        let written =
-            target.annotate_release(holder, AnnotationKey::Rejected, args.change.dry_run, &add);
-        written.await.map_err(|error| {
-            error.hint(format!("kubectl release reject {target_args} {}", quote(version)))
-        })?;
+    let by = identity::principal(&target.cluster, session).await;
+    let target_args = target.command_args();
+    let quoted = quote(version);
+    for release in releases {
+        target
+            .annotate_release(release, AnnotationKey::Rejected, args.change.dry_run, |stored| {
+                let rejections = Rejected::all(stored, &target.prefix);
+                let others = rejections.filter(|rejection| rejection.tag != version);
+                Rejected::to_annotation(others.chain([Rejected { tag: version, by: &by }]))
+            })
+            .await
+            .map_err(|error| {
+                error.hint(format!("kubectl release reject {target_args} {quoted}"))
+            })?;
     }
 
-    let exit =
-        print_result(&target.workload, &format!("will not take {version}"), &args.change, session)?;
-    if let Some(others) = target.others() {
+    print_result(&target.workload, &format!("will not take {version}"), &args.change, session)?;
+    if let Some(others) = target.other_members() {
         session.out.note(format!("note: this also holds for {others}"))?;
     }
-    session.out.note(format!(
-        "hint: to undo it: kubectl release resume {target_args} --allow {}",
-        quote(version)
-    ))?;
-    Ok(exit)
+    let undo = format!("kubectl release resume {target_args} --allow {quoted}");
+    session.out.note(format!("hint: to undo it: {undo}"))?;
+    Ok(Exit::Done)
 }
 
-fn plan(target: &Target, version: &str) -> Vec<Line> {
+/// Chooses one Release for each member that has yet to record the rejection. It fails if a member
+/// runs the version already, or has no Release.
+fn releases_to_annotate<'t>(
+    target: &'t Target,
+    version: &str,
+    now: Timestamp,
+) -> Result<Vec<&'t Release>, Error> {
+    let members = target.snapshot.members()?;
+    let mut releases = Vec::new();
+    for member in members {
+        let name = &member.name;
+        if is_same_tag(running(member), version) {
+            let member = &Snapshot { members: members.to_vec(), ..member.clone() };
+            let hint = if can_roll_back(member, &target.prefix, &Destination::Latest, now) {
+                format!("kubectl release rollback {name} -n {}", member.namespace)
+            } else {
+                NO_WAY_BACK.to_owned()
+            };
+            return Err(
+                Error::other(format!("reject {version}: {name} runs it already")).hint(hint)
+            );
+        }
+
+        let Some(release) = active(member).or_else(|| member.releases.values().next()) else {
+            let message = format!("reject {version}: {name} has no Release to record that in");
+            let hint = format!("kubectl release hold {}", target.command_args());
+            return Err(Error::other(message).hint(hint));
+        };
+        if target.rejected_by(member, version).is_none() {
+            releases.push(release);
+        }
+    }
+    Ok(releases)
+}
+
+fn plan_lines(target: &Target, version: &str) -> Vec<Line> {
     let mut lines = vec![
-        target.subject().heading("Reject"),
+        target.heading("Reject"),
         Line::new(),
         row("blocks", format!("{version}, until somebody allows it again")),
         row("runs", running(&target.snapshot)),
     ];
-    if let Some(others) = target.others() {
+    if let Some(others) = target.other_members() {
         lines.push(row("also", format!("blocks it for {others}")));
     }
     lines.push(Line::new());

@@ -3,24 +3,26 @@
 use std::pin::pin;
 
 use belay_api::{
-    Release,
+    AnnotationPrefix, Release,
     annotations::AnnotationKey,
     shell::quote,
     target::{CandidateStatus, Gate, StalledReason},
 };
-use belay_engine::block::Block;
+use belay_engine::{annotations::annotation, block::Block};
 use clap::Args;
 use futures::TryStreamExt as _;
 use kube::{
-    ResourceExt,
-    api::ObjectMeta,
+    Api, ResourceExt,
+    api::{DynamicObject, ObjectMeta},
     runtime::{WatchStreamExt as _, watcher},
 };
 
 use super::{
-    adopt::{Adoption, adoption, row},
-    change::{OPERATOR_TIMEOUT, Target, confirm_plan, go_on, print_result, selected},
+    adopt::{Adoption, find_adoption},
+    change::{OPERATOR_TIMEOUT, print_result, record_result, selected_targets},
     freeze::{self, FreezeAction},
+    plan::{Prompt, confirm_plan, row},
+    target::Target,
 };
 use crate::{
     Error, Exit, Session,
@@ -30,6 +32,8 @@ use crate::{
     print::Line,
     read::{Parts, api::kind_of},
 };
+
+const REFUSAL: &str = "refusing to take the image over without confirmation; pass --yes";
 
 #[derive(Debug, Clone, Args)]
 pub struct ResumeArgs {
@@ -57,13 +61,16 @@ pub struct ResumeArgs {
 
 pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     if args.all {
-        return freeze::run(FreezeAction::Thaw, args.all_namespaces, &args.change, session).await;
+        return freeze::run(FreezeAction::Resume, args.all_namespaces, &args.change, session).await;
+    }
+    if let Some(name) = &args.name {
+        return Box::pin(resume(name, args, session)).await;
     }
 
     let mut exit = Exit::Done;
-    for name in selected(args.name.as_deref(), args.selector.as_deref(), session).await? {
+    for name in selected_targets(args.selector.as_deref(), session).await? {
         let result = Box::pin(resume(&name, args, session)).await;
-        exit = go_on(result, args.selector.is_some(), session)?.unwrap_or(exit);
+        record_result(result, &mut exit, session)?;
     }
     Ok(exit)
 }
@@ -79,11 +86,11 @@ async fn resume(name: &str, args: &ResumeArgs, session: &mut Session<'_>) -> Res
     let target = Target::read(name, None, parts, session).await?;
     target.warn_of_outage(session)?;
 
-    let allow = args.allow.as_deref().map(|text| target.version_called(text)).transpose()?;
+    let allow = args.allow.as_deref().map(|text| target.resolve_version(text)).transpose()?;
     let allow = allow.as_deref();
     let summary = Summary::of(target.snapshot.status());
     let adoption = match summary.stalled.as_ref().and_then(|cause| cause.reason) {
-        Some(StalledReason::ChangedByPerson) => adoption(&target)?,
+        Some(StalledReason::ChangedByPerson) => find_adoption(&target)?,
         _ => None,
     };
     let is_held = target.annotation(AnnotationKey::Hold).is_some();
@@ -91,15 +98,15 @@ async fn resume(name: &str, args: &ResumeArgs, session: &mut Session<'_>) -> Res
         return report_unchanged(name, &target, &summary, &args.change, session);
     }
 
-    let lines = plan(&target, adoption.as_ref(), allow);
-    let needs_confirmation = adoption.is_some() && !args.yes;
-    let refusal = "refusing to take the image over without confirmation; pass --yes";
-    if !confirm_plan(lines, needs_confirmation, refusal, &args.change, session)? {
+    let plan = plan_lines(&target, adoption.as_ref(), allow);
+    // Only taking the image over from a person needs a confirmation.
+    let prompt = Prompt::unless(adoption.is_none() || args.yes, REFUSAL);
+    if !confirm_plan(plan, prompt, &args.change, session)? {
         return Ok(Exit::Done);
     }
 
     let dry_run = args.change.dry_run;
-    let adopt = adoption.as_ref().map(Adoption::value);
+    let adopt = adoption.as_ref().map(Adoption::to_annotation);
     let mut changes = vec![(AnnotationKey::Hold, None), (AnnotationKey::HeldBy, None)];
     if let Some(tag) = allow {
         if rejected_in_group_by(&target, tag).is_some() {
@@ -113,14 +120,10 @@ async fn resume(name: &str, args: &ResumeArgs, session: &mut Session<'_>) -> Res
     }
     let object = target.annotate(&changes, dry_run).await?;
 
-    let exit = print_result(&object, "resumed", &args.change, session)?;
-    let hint = if target.snapshot.is_frozen {
-        thaw_hint(&target)
-    } else {
-        format!("kubectl release status {} -w", target.subject().command_args())
-    };
+    print_result(&object, "resumed", &args.change, session)?;
+    let hint = if target.snapshot.is_frozen { thaw_hint(&target) } else { target.watch_command() };
     session.out.note(format!("hint: {hint}"))?;
-    Ok(exit)
+    Ok(Exit::Done)
 }
 
 /// Says that there is nothing to resume. That is an error if a freeze still stops the target.
@@ -140,16 +143,15 @@ fn report_unchanged(
     session.out.note(format!("unchanged: {name} is not held"))?;
     if let Some(cause) = &summary.stalled {
         session.out.note(format!("note: it is Stalled ({}): {}", cause.word, cause.message))?;
-        session
-            .out
-            .note(format!("hint: kubectl release why {}", target.subject().command_args()))?;
+        session.out.note(format!("hint: {}", target.why_command()))?;
     }
-    print_result(&target.workload, "unchanged", change, session)
+    print_result(&target.workload, "unchanged", change, session)?;
+    Ok(Exit::Done)
 }
 
 /// Describes what `resume` will do.
-fn plan(target: &Target, adoption: Option<&Adoption>, allow: Option<&str>) -> Vec<Line> {
-    let mut lines = vec![target.subject().heading("Resume"), Line::new()];
+fn plan_lines(target: &Target, adoption: Option<&Adoption>, allow: Option<&str>) -> Vec<Line> {
+    let mut lines = vec![target.heading("Resume"), Line::new()];
     if let Some(held) = target.annotation(AnnotationKey::Hold) {
         lines.push(row("hold", format!("{held} is removed")));
         let record = target.live.hold_record(&target.prefix);
@@ -190,7 +192,7 @@ fn next_update(target: &Target, allow: Option<&str>) -> String {
 
     let status = target.snapshot.status();
     let candidates = status.map(|status| status.candidates.as_slice()).unwrap_or_default();
-    if let Some(next) = candidates.iter().find(|candidate| is_released_by_resume(candidate, allow))
+    if let Some(next) = candidates.iter().find(|candidate| is_unblocked_by_resume(candidate, allow))
     {
         let may_wait = target.annotation(AnnotationKey::Approval).is_some()
             || target.annotation(AnnotationKey::Window).is_some();
@@ -200,9 +202,6 @@ fn next_update(target: &Target, allow: Option<&str>) -> String {
         return format!("{} will be applied", next.tag);
     }
 
-    let is_passed_over = |candidate: &CandidateStatus| {
-        candidate.known_gate().is_some_and(|gate| gate.step().is_none())
-    };
     if let Some(waiting) = candidates.iter().find(|candidate| !is_passed_over(candidate)) {
         let gate = waiting.gate.as_ref().map_or("", belay_api::Open::as_str);
         return match waiting.message.as_deref() {
@@ -217,8 +216,13 @@ fn next_update(target: &Target, allow: Option<&str>) -> String {
     }
 }
 
+/// Whether Belay does not consider the candidate at all, for example because a higher one runs.
+fn is_passed_over(candidate: &CandidateStatus) -> bool {
+    candidate.known_gate().is_some_and(|gate| gate.step().is_none())
+}
+
 /// Whether a candidate has no gate, or one that this `resume` lifts.
-fn is_released_by_resume(candidate: &CandidateStatus, allow: Option<&str>) -> bool {
+fn is_unblocked_by_resume(candidate: &CandidateStatus, allow: Option<&str>) -> bool {
     let Some(gate) = candidate.gate() else { return true };
     let is_allowed = allow.is_some_and(|allow| is_same_tag(allow, &candidate.tag));
     match gate.known() {
@@ -241,15 +245,9 @@ async fn reset_allow(
     dry_run: DryRun,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let key = target.prefix.key(AnnotationKey::Blocked);
-    let has_used_allow = |release: &ObjectMeta| {
-        let text = release.annotations.as_ref().and_then(|annotations| annotations.get(&key));
-        text.and_then(|text| Block::parse(text).ok()?.allowed).is_some_and(|used| used.value == tag)
-    };
-
     let releases = target.snapshot.releases.values();
     let used: Vec<_> = releases
-        .filter(|release| has_used_allow(&release.metadata))
+        .filter(|release| has_used_allow(&release.metadata, &target.prefix, tag))
         .map(ResourceExt::name_any)
         .collect();
     if used.is_empty() || dry_run != DryRun::None {
@@ -260,32 +258,42 @@ async fn reset_allow(
         "{tag} was allowed and used up before; asking the operator to forget that"
     ))?;
     target.annotate(&[(AnnotationKey::Allow, None)], dry_run).await?;
+
     let api = target.cluster.api(&kind_of::<Release>(), Some(&target.snapshot.namespace));
-    let forgotten = async {
-        for name in &used {
-            let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
-            let mut changes = pin!(watcher(api.clone(), config).applied_objects());
-            while let Some(release) = changes.try_next().await? {
-                if !has_used_allow(&release.metadata) {
-                    break;
-                }
+    let reset = await_reset(api, &used, &target.prefix, tag);
+    let Ok(result) = tokio::time::timeout(OPERATOR_TIMEOUT, reset).await else {
+        let message = format!("the operator has not cleared the used `allow: {tag}` within 30s");
+        let again =
+            format!("kubectl release resume {} --allow {}", target.command_args(), quote(tag));
+        return Err(Error::new(Class::Timeout, message)
+            .hint("kubectl release doctor")
+            .hint(format!("then again: {again}")));
+    };
+    result.map_err(|error| Error::other(format!("watch the blocked Releases: {error}")))
+}
+
+/// Waits until none of these Releases records any more that `allow: tag` was used.
+async fn await_reset(
+    api: Api<DynamicObject>,
+    releases: &[String],
+    prefix: &AnnotationPrefix,
+    tag: &str,
+) -> Result<(), watcher::Error> {
+    for name in releases {
+        let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
+        let mut changes = pin!(watcher(api.clone(), config).applied_objects());
+        while let Some(release) = changes.try_next().await? {
+            if !has_used_allow(&release.metadata, prefix, tag) {
+                break;
             }
         }
-        Ok::<_, watcher::Error>(())
-    };
-
-    match tokio::time::timeout(OPERATOR_TIMEOUT, forgotten).await {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) => Err(Error::other(format!("watch the blocked Releases: {error}"))),
-        Err(_) => Err(Error::new(
-            Class::Timeout,
-            format!("the operator has not cleared the used `allow: {tag}` within 30s"),
-        )
-        .hint("kubectl release doctor")
-        .hint(format!(
-            "then again: kubectl release resume {} --allow {}",
-            target.subject().command_args(),
-            quote(tag)
-        ))),
     }
+    Ok(())
+}
+
+/// Whether a Release's block records that the operator has already acted on `allow: tag`.
+pub(super) fn has_used_allow(release: &ObjectMeta, prefix: &AnnotationPrefix, tag: &str) -> bool {
+    let Some(text) = annotation(release, prefix, AnnotationKey::Blocked) else { return false };
+    let Ok(block) = Block::parse(text) else { return false };
+    block.allowed.is_some_and(|used| used.value == tag)
 }

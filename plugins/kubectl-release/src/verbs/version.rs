@@ -8,7 +8,7 @@ use crate::{
     Cluster, Error, Exit, Session,
     cli::output::OutputArgs,
     facts::version::{Build, Skew, of_operator, skew},
-    print::object,
+    print::object::{self, REPORT_VERSION},
     read::{Fact, slim::Deployment},
 };
 
@@ -37,7 +37,7 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
     }
 
     if let Some(format) = args.output.machine_format() {
-        let report = report(operators.value().is_some(), &builds, &server);
+        let report = report(operators.value().map(|_| builds.as_slice()), &server);
         object::print(&report, &[format!("version/{PLUGIN}")], format, session.out)?;
         return Ok(Exit::Done);
     }
@@ -54,7 +54,7 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
         }
         Fact::Known(_) => {
             for (operator, build) in &builds {
-                print(operator, build.as_ref(), session)?;
+                print_operator(operator, build.as_ref(), session)?;
             }
         }
         Fact::Unknown(why) => {
@@ -69,14 +69,10 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
     Ok(Exit::Done)
 }
 
-/// Builds the JSON and YAML output. `operators` is null if they could not be listed.
-fn report(
-    are_operators_known: bool,
-    builds: &[(&Deployment, Option<Build>)],
-    server: &Fact<String>,
-) -> Value {
+/// Builds the JSON and YAML output. `builds` is `None` if the operators could not be listed.
+fn report(builds: Option<&[(&Deployment, Option<Build>)]>, server: &Fact<String>) -> Value {
     let mut operators = Vec::new();
-    for (operator, build) in builds {
+    for (operator, build) in builds.unwrap_or_default() {
         operators.push(json!({
             "namespace": operator.namespace(),
             "name": operator.name_any(),
@@ -84,10 +80,10 @@ fn report(
             "commit": build.as_ref().and_then(|build| build.commit.as_ref()),
         }));
     }
-    let operators = if are_operators_known { Some(operators) } else { None };
+    let operators = if builds.is_some() { Some(operators) } else { None };
 
     json!({
-        "apiVersion": "cli.belay.dev/v1",
+        "apiVersion": REPORT_VERSION,
         "kind": "Version",
         "plugin": PLUGIN,
         "pluginCommit": plugin_build().commit,
@@ -113,16 +109,16 @@ fn print_commit(build: &Build, session: &mut Session<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-fn print(
+fn print_operator(
     operator: &Deployment,
     build: Option<&Build>,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let place = format!("{}/{}", operator.namespace().unwrap_or_default(), operator.name_any());
+    let name = format!("{}/{}", operator.namespace().unwrap_or_default(), operator.name_any());
     let Some(build) = build else {
-        return Ok(session.out.line(format!("Operator:    of an unknown version ({place})"))?);
+        return Ok(session.out.line(format!("Operator:    of an unknown version ({name})"))?);
     };
-    session.out.line(format!("Operator:    v{} ({place})", build.version))?;
+    session.out.line(format!("Operator:    v{} ({name})", build.version))?;
     print_commit(build, session)?;
 
     let plugin = plugin_build();
@@ -132,12 +128,11 @@ fn print(
              upgrade the older one"
         ))?;
     }
-    warn(Some(&build.version), session)
+    warn_of_skew(&build.version, session)
 }
 
 /// Warns on standard error if the plugin and the operator have different minor versions.
-pub fn warn(operator: Option<&str>, session: &mut Session<'_>) -> Result<(), Error> {
-    let Some(operator) = operator else { return Ok(()) };
+pub(super) fn warn_of_skew(operator: &str, session: &mut Session<'_>) -> Result<(), Error> {
     let comparison = match skew(PLUGIN, operator) {
         Skew::None => return Ok(()),
         Skew::PluginIsOlder => "older: it may not understand all that the operator writes",

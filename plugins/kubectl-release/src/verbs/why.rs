@@ -4,7 +4,7 @@ use belay_api::{AnnotationPrefix, target::Note};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::{owners::REPORT_VERSION, rows};
+use super::automation::{next_steps, pipeline_title};
 use crate::{
     Error, Exit, Session,
     cli::output::OutputArgs,
@@ -16,11 +16,17 @@ use crate::{
         live::Live,
         pipeline,
     },
-    print::{Icon, Line, Paint, object},
+    print::{
+        Icon, Line, Paint,
+        object::{self, REPORT_VERSION},
+    },
     read::{Parts, Snapshot},
 };
 
 const OUTAGE: &str = "no operator runs, so nothing moves and these steps may be out of date";
+/// The columns at which the text of a row begins, and that of a cause or a next step.
+const ROW_COLUMN: usize = 12;
+const ADVICE_COLUMN: usize = 8;
 
 #[derive(Debug, Clone, Args)]
 pub struct WhyArgs {
@@ -32,9 +38,9 @@ pub struct WhyArgs {
 
 /// What `why` says, in any format.
 #[derive(Default)]
-struct Answer {
+struct WhyReport {
     title: String,
-    links: Vec<NamedLink>,
+    rows: Vec<ReportRow>,
     cause: Option<String>,
     /// What Belay will do by itself, and when.
     wait: Option<String>,
@@ -43,7 +49,7 @@ struct Answer {
 }
 
 /// A step of the update, or another fact about the target.
-struct NamedLink {
+struct ReportRow {
     name: String,
     icon: Icon,
     text: String,
@@ -66,67 +72,67 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
     };
     let snapshot = cluster.snapshot(&cluster.namespace, &args.name, parts).await;
 
-    let asked = session.global.annotation_prefix.as_ref();
-    let answer = if snapshot.is_from_pipeline(asked) {
-        let mut answer = Answer { title: rows::title(&snapshot), ..Answer::default() };
-        answer.add_rows(&pipeline::rows(&snapshot, asked), &snapshot, session);
-        answer
+    let prefix_flag = session.global.annotation_prefix.as_ref();
+    let report = if snapshot.is_from_pipeline(prefix_flag) {
+        let mut report = WhyReport { title: pipeline_title(&snapshot), ..WhyReport::default() };
+        report.add_automation(&pipeline::rows(&snapshot, prefix_flag), &snapshot, session);
+        report
     } else {
-        cluster.require_target(&snapshot, asked).await?;
-        Answer::of_workload(&snapshot, session)
+        cluster.require_target(&snapshot, prefix_flag).await?;
+        WhyReport::of_workload(&snapshot, session)
     };
 
     match args.output.machine_format() {
         Some(format) => {
             let name = object::name("belay.dev/v1alpha1", "ReleaseTarget", &args.name);
-            object::print(&answer.report(&snapshot), &[name], format, session.out)?;
+            object::print(&report.to_json(&snapshot), &[name], format, session.out)?;
         }
-        None => answer.print(&snapshot, session)?,
+        None => report.print(&snapshot, session)?,
     }
-    snapshot.lease.unchecked().try_for_each(|line| session.out.note(line))?;
+    session.out.notes(snapshot.lease.unchecked())?;
     Ok(Exit::Done)
 }
 
-impl Answer {
+impl WhyReport {
     fn of_workload(snapshot: &Snapshot, session: &Session<'_>) -> Self {
         let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
-        let namespace = session.global.cluster.namespace.as_deref().filter(|name| !name.is_empty());
+        let namespace = session.global.namespace_flag();
         let now = session.out.now();
         let diagnosis = Diagnosis::of(snapshot, &prefix, namespace, now);
         let chain = Chain::of(snapshot, &prefix, &diagnosis, now);
 
-        let mut answer = Self {
+        let mut report = Self {
             title: chain.title,
             next: diagnosis.next.clone(),
             retry: diagnosis.retry.clone(),
             ..Self::default()
         };
         // Do not suggest the command that the user has just run.
-        answer.next.retain(|step| !step.starts_with("kubectl release why "));
+        report.next.retain(|step| !step.starts_with("kubectl release why "));
         if snapshot.outage().is_some() {
-            answer.cause = Some(OUTAGE.to_owned());
+            report.cause = Some(OUTAGE.to_owned());
         } else if let Some(cause) = &diagnosis.cause {
-            answer.cause = Some(cause.text());
-            answer.wait.clone_from(&cause.wait);
+            report.cause = Some(cause.text());
+            report.wait.clone_from(&cause.wait);
         }
 
         for link in chain.links {
-            answer.add(&link.step.to_string(), link.icon, link.text);
+            report.add(&link.step.to_string(), link.icon, link.text);
         }
-        answer.add_rows(&automation::rows(snapshot), snapshot, session);
-        answer.add_warnings(snapshot, &prefix, &diagnosis);
-        answer
+        report.add_automation(&automation::rows(snapshot), snapshot, session);
+        report.add_warnings(snapshot, &prefix, &diagnosis);
+        report
     }
 
     fn add(&mut self, name: &str, icon: Icon, text: String) {
-        self.links.push(NamedLink { name: name.to_owned(), icon, text });
+        self.rows.push(ReportRow { name: name.to_owned(), icon, text });
     }
 
     fn mentions(&self, text: &str) -> bool {
-        self.links.iter().any(|link| link.text.contains(text))
+        self.rows.iter().any(|row| row.text.contains(text))
     }
 
-    fn add_rows(&mut self, rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) {
+    fn add_automation(&mut self, rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) {
         for row in rows {
             // The name `policy` is taken by the selection step.
             let name = if row.label == "Policy" { "trigger" } else { row.label };
@@ -136,7 +142,7 @@ impl Answer {
             }
         }
         if snapshot.outage().is_none() {
-            self.next.extend(rows::next(rows, snapshot, session));
+            self.next.extend(next_steps(rows, snapshot, session));
         }
     }
 
@@ -173,54 +179,44 @@ impl Answer {
 
     fn print(&self, snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Error> {
         let out = &mut *session.out;
-        out.line(Line::from((Paint::Bold, self.title.as_str())).hanging(0))?;
-        for NamedLink { name, icon, text } in &self.links {
+        out.line(Line::styled(Paint::Bold, self.title.as_str()).hanging(0))?;
+        for ReportRow { name, icon, text } in &self.rows {
             let start = Line::new().plain(" ").icon(*icon, "").plain(format!(" {name:<8} "));
             let paint = if *icon == Icon::None { Paint::Dim } else { Paint::Plain };
-            out.line(start.with(paint, text.as_str()).hanging(12))?;
+            out.line(start.with(paint, text.as_str()).hanging(ROW_COLUMN))?;
         }
 
-        if let Some(cause) = self.cause.as_ref().filter(|cause| !self.mentions(cause)) {
-            out.line(Line::from(format!("Cause:  {cause}")).hanging(8))?;
+        if let Some(cause) = &self.cause
+            && !self.mentions(cause)
+        {
+            out.line(advice_line("Cause:", cause))?;
         }
         if let Some(wait) = &self.wait {
-            out.line(Line::from(wait.as_str()).hanging(8))?;
+            out.line(Line::from(wait.as_str()).hanging(ADVICE_COLUMN))?;
         }
         for (index, step) in self.next.iter().enumerate() {
-            let label = if index == 0 { "Next:" } else { "" };
-            out.line(Line::from(format!("{label:<8}{step}")).hanging(8))?;
+            out.line(advice_line(if index == 0 { "Next:" } else { "" }, step))?;
         }
         if let Some(Retry { tag, command }) = &self.retry {
             out.line(format!("Only if the blocked {tag} was not at fault, deploy it again:"))?;
-            out.line(Line::from(format!("        {command}")).hanging(8))?;
+            out.line(advice_line("", command))?;
         }
 
         let pods = if snapshot.target().is_some() { snapshot.pods.why() } else { None };
-        for (what, why) in [
+        for (part, why) in [
             ("the workload", snapshot.workload.why()),
             ("its Releases", snapshot.releases.why()),
             ("its pods", pods),
             ("its policies", snapshot.policies.why()),
         ] {
             if let Some(why) = why {
-                out.note(format!("note: {what} could not be read: {}", why.describe()))?;
+                out.note(format!("note: {part} could not be read: {}", why.describe()))?;
             }
         }
         Ok(())
     }
 
-    fn report(&self, snapshot: &Snapshot) -> Value {
-        let link = |link: &NamedLink| {
-            let state = match link.icon {
-                Icon::Good => "good",
-                Icon::Bad => "broken",
-                Icon::Busy => "busy",
-                Icon::Idle => "held",
-                Icon::Warn => "unknown",
-                Icon::None => "not-reached",
-            };
-            json!({ "name": link.name, "state": state, "text": link.text })
-        };
+    fn to_json(&self, snapshot: &Snapshot) -> Value {
         let cause = match (&self.cause, &self.wait) {
             (Some(cause), Some(wait)) => Some(format!("{cause}. {wait}")),
             (cause, _) => cause.clone(),
@@ -231,10 +227,28 @@ impl Answer {
             "namespace": snapshot.namespace,
             "name": snapshot.name,
             "title": self.title,
-            "links": self.links.iter().map(link).collect::<Vec<_>>(),
+            "links": self.rows.iter().map(ReportRow::to_json).collect::<Vec<_>>(),
             "cause": cause,
             "next": self.next,
             "retry": self.retry.as_ref().map(|retry| &retry.command),
         })
     }
+}
+
+impl ReportRow {
+    fn to_json(&self) -> Value {
+        let state = match self.icon {
+            Icon::Good => "good",
+            Icon::Bad => "broken",
+            Icon::Busy => "busy",
+            Icon::Idle => "held",
+            Icon::Warn => "unknown",
+            Icon::None => "not-reached",
+        };
+        json!({ "name": self.name, "state": state, "text": self.text })
+    }
+}
+
+fn advice_line(label: &str, text: &str) -> Line {
+    Line::from(format!("{label:<ADVICE_COLUMN$}{text}")).hanging(ADVICE_COLUMN)
 }

@@ -5,12 +5,12 @@
 //! text, `@` and `$`. A missing field prints nothing, and an index out of range is an error. An
 //! object's members are sorted by key, where kubectl's order is random.
 
-mod fill;
-mod read;
+mod evaluate;
+mod parse;
 
 use serde_json::Value;
 
-pub use self::{fill::FillError, read::ParseError};
+pub use self::{evaluate::EvaluationError, parse::ParseError};
 
 /// A parsed template.
 #[derive(Debug, Clone, PartialEq)]
@@ -29,8 +29,8 @@ enum Part {
 enum Node {
     Field(String),
     Slice {
-        from: Option<i64>,
-        to: End,
+        start: Option<i64>,
+        end: SliceEnd,
         step: Option<i64>,
     },
     Union(Vec<Vec<Self>>),
@@ -38,8 +38,8 @@ enum Node {
     Descend,
     Filter {
         left: Vec<Self>,
-        /// The operator and the right side. `None` tests whether the left side selects anything.
-        test: Option<(String, Vec<Self>)>,
+        /// Without a comparison, the filter tests whether the left side selects anything.
+        comparison: Option<Comparison>,
     },
     /// Quoted text, which replaces all values.
     Text(Value),
@@ -49,26 +49,42 @@ enum Node {
     Unknown(String),
 }
 
+/// What follows the left side of a filter, such as `=="web"`.
+#[derive(Debug, Clone, PartialEq)]
+struct Comparison {
+    operator: Operator,
+    right: Vec<Node>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Operator {
+    Less,
+    Greater,
+    Equal,
+    NotEqual,
+    LessOrEqual,
+    GreaterOrEqual,
+}
+
 /// Where a slice ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum End {
+enum SliceEnd {
     /// After the first item: the slice is a single index.
     Index,
     /// At the end of the list.
     Open,
     /// Before this index.
-    At(i64),
+    Before(i64),
 }
 
 impl Template {
     pub fn parse(text: &str) -> Result<Self, ParseError> {
-        read::template(text).map(Self)
+        parse::template(text).map(Self)
     }
 
-    /// Evaluates the template against `value`.
-    pub fn fill(&self, value: &Value) -> Result<String, FillError> {
+    pub fn evaluate(&self, value: &Value) -> Result<String, EvaluationError> {
         let mut text = String::new();
-        fill::parts(&self.0, value, &mut text)?;
+        evaluate::append_output(&self.0, value, &mut text)?;
         Ok(text)
     }
 }
@@ -127,7 +143,7 @@ mod tests {
     #[case("{.items[0].metadata}", "{\"name\":\"web\"}")]
     #[case("a {'{'} b", "a { b")]
     fn a_template_prints_what_kubectl_prints(#[case] template: &str, #[case] expected: &str) {
-        assert_eq!(Template::parse(template).unwrap().fill(&value()).unwrap(), expected);
+        assert_eq!(Template::parse(template).unwrap().evaluate(&value()).unwrap(), expected);
     }
 
     #[rstest]
@@ -150,14 +166,14 @@ mod tests {
     #[case("{.kind[?(@.a)]}")]
     #[case("{kind}")]
     fn template_that_does_not_fit_the_value_is_an_error(#[case] template: &str) {
-        Template::parse(template).unwrap().fill(&value()).unwrap_err();
+        Template::parse(template).unwrap().evaluate(&value()).unwrap_err();
     }
 
     proptest::proptest! {
         #[test]
         fn no_template_causes_a_panic(template in "[{}.\\[\\]@$?()*'\"a-c0-9 :,<!\\\\=+-]{0,24}") {
             if let Ok(template) = Template::parse(&template) {
-                let _ = template.fill(&value());
+                let _ = template.evaluate(&value());
             }
         }
     }

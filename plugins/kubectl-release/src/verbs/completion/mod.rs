@@ -10,11 +10,14 @@ use std::{ffi::OsString, io, time::Duration};
 use clap::{CommandFactory as _, Parser as _};
 use clap_complete::engine;
 
-use self::args::{CompleteArgs, CompletionArgs, Shell};
+use self::{
+    args::{CompleteArgs, CompletionArgs, Shell},
+    names::{NameKind, PartialName},
+};
 use crate::{
     Error, Exit, Session,
     cli::Cli,
-    connect::{self, connect},
+    connect::{connect, kubeconfig_names},
 };
 
 /// The timeout for finding candidates.
@@ -58,7 +61,7 @@ pub fn run(args: &CompletionArgs, session: &mut Session<'_>) -> Result<Exit, Err
 /// Prints the candidates for kubectl.
 pub async fn complete(args: &CompleteArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let candidates = tokio::time::timeout(TIMEOUT, candidates(&args.words, session)).await;
-    for Candidate { value, description } in candidates.unwrap_or_default() {
+    for Completion { value, description } in candidates.unwrap_or_default() {
         // Skip a candidate that would not fit on one line.
         if value.chars().any(char::is_control) {
             continue;
@@ -78,28 +81,28 @@ fn one_line(text: &str) -> String {
 }
 
 /// A word that could complete the command line.
-struct Candidate {
+struct Completion {
     value: String,
     description: Option<String>,
 }
 
-impl Candidate {
+impl Completion {
     fn bare(value: String) -> Self {
         Self { value, description: None }
     }
 }
 
-async fn candidates(words: &[OsString], session: &mut Session<'_>) -> Vec<Candidate> {
+async fn candidates(words: &[OsString], session: &mut Session<'_>) -> Vec<Completion> {
     let current = words.last().and_then(|word| word.to_str()).unwrap_or_default().to_owned();
     let mut before: Vec<_> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     before.pop();
 
-    if let Some(wanted) = names::wanted(&before, &current)
-        && let Some(mut candidates) = dynamic_candidates(&wanted, &before, session).await
+    if let Some(partial) = PartialName::parse(&before, &current)
+        && let Some(mut candidates) = dynamic_candidates(&partial, &before, session).await
     {
-        candidates.retain(|candidate| candidate.value.starts_with(&wanted.typed));
+        candidates.retain(|candidate| candidate.value.starts_with(&partial.typed));
         for candidate in &mut candidates {
-            candidate.value.insert_str(0, &wanted.flag_prefix);
+            candidate.value.insert_str(0, &partial.flag_prefix);
         }
         return candidates;
     }
@@ -107,7 +110,7 @@ async fn candidates(words: &[OsString], session: &mut Session<'_>) -> Vec<Candid
 }
 
 /// Returns the static candidates: verbs, flags and their fixed values.
-fn static_candidates(words: &[OsString]) -> Vec<Candidate> {
+fn static_candidates(words: &[OsString]) -> Vec<Completion> {
     let mut command = Cli::command();
     let mut command_line: Vec<OsString> = vec!["kubectl-release".into()];
     command_line.extend(words.iter().cloned());
@@ -120,7 +123,7 @@ fn static_candidates(words: &[OsString]) -> Vec<Candidate> {
     completions
         .into_iter()
         .filter(|candidate| !candidate.is_hide_set())
-        .map(|candidate| Candidate {
+        .map(|candidate| Completion {
             value: candidate.get_value().to_string_lossy().into_owned(),
             description: candidate.get_help().map(ToString::to_string),
         })
@@ -129,10 +132,10 @@ fn static_candidates(words: &[OsString]) -> Vec<Candidate> {
 
 /// Returns candidates from the cluster or the kubeconfig.
 async fn dynamic_candidates(
-    wanted: &names::Wanted,
+    partial: &PartialName,
     before: &[String],
     session: &mut Session<'_>,
-) -> Option<Vec<Candidate>> {
+) -> Option<Vec<Completion>> {
     // The flags typed so far select the cluster and the namespace.
     let flags = names::cluster_flags(before);
     let words =
@@ -140,14 +143,14 @@ async fn dynamic_candidates(
     session.global = Cli::try_parse_from(words).ok()?.global;
 
     let environment = session.out.environment.clone();
-    if let names::NameKind::Config(entry) = wanted.kind {
-        let names = connect::names(&session.global.cluster, &environment, entry).ok()?;
-        return Some(names.into_iter().map(Candidate::bare).collect());
+    if let NameKind::Config(entry) = partial.kind {
+        let names = kubeconfig_names(&session.global.cluster, &environment, entry).ok()?;
+        return Some(names.into_iter().map(Completion::bare).collect());
     }
 
     // This may run a credential plugin, which can block for longer than the timeout.
     let args = session.global.cluster.clone();
     let connecting = tokio::task::spawn_blocking(move || connect(&args, &environment));
     let cluster = connecting.await.ok()?.ok()?;
-    Some(names::find(wanted, cluster).await)
+    Some(names::list(&partial.kind, &cluster).await)
 }

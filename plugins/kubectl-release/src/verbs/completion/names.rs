@@ -6,7 +6,7 @@ use clap::{Arg, CommandFactory as _};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{ResourceExt, api::ListParams};
 
-use super::Candidate;
+use super::Completion;
 use crate::{
     Cluster,
     cli::{Cli, cluster},
@@ -32,7 +32,7 @@ pub(super) enum NameKind {
 
 /// The name being completed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Wanted {
+pub(super) struct PartialName {
     pub(super) kind: NameKind,
     /// The part typed so far.
     pub(super) typed: String,
@@ -44,7 +44,7 @@ pub(super) struct Wanted {
 struct Flags(BTreeMap<String, Arg>);
 
 impl Flags {
-    fn read() -> Self {
+    fn collect() -> Self {
         let root = Cli::command();
         let commands = std::iter::once(&root).chain(root.get_subcommands());
         let mut flags = BTreeMap::new();
@@ -59,50 +59,54 @@ impl Flags {
     /// Whether the flag consumes the next word, which would otherwise look like a positional
     /// argument.
     fn takes_value(&self, flag: &str) -> bool {
-        let takes_next_word =
-            |arg: &Arg| arg.get_action().takes_values() && !arg.is_require_equals_set();
-        self.0.get(flag).is_some_and(takes_next_word)
+        let Some(arg) = self.0.get(flag) else { return false };
+        arg.get_action().takes_values() && !arg.is_require_equals_set()
     }
 
     /// Whether the flag selects the cluster, the user or the namespace.
-    fn is_of_cluster(&self, flag: &str) -> bool {
+    fn selects_cluster(&self, flag: &str) -> bool {
         self.0.get(flag).is_some_and(|arg| arg.get_help_heading() == Some(cluster::HEADING))
     }
 }
 
-/// Returns the kind of name that follows `before`, if it comes from the cluster or the kubeconfig.
-pub(super) fn wanted(before: &[String], current: &str) -> Option<Wanted> {
-    let flags = Flags::read();
-    let positional = positional(before, &flags);
-    let target = positional.get(1).cloned();
-    let verb = positional.first().map(String::as_str);
-    let wanted = |kind: Option<NameKind>, typed: &str, flag_prefix: &str| {
-        kind.map(|kind| Wanted {
-            kind,
-            typed: typed.to_owned(),
-            flag_prefix: flag_prefix.to_owned(),
-        })
-    };
+impl PartialName {
+    /// Works out what `current` names, given the words `before` it. Returns `None` unless that is
+    /// a name from the cluster or the kubeconfig.
+    pub(super) fn parse(before: &[String], current: &str) -> Option<Self> {
+        let flags = Flags::collect();
+        let positional = positional(before, &flags);
+        let target = positional.get(1).cloned();
 
-    if let Some(flag) = before.last().filter(|flag| flags.takes_value(flag)) {
-        return wanted(kind_after_flag(flag, target), current, "");
+        let kind = match before.last() {
+            Some(flag) if flags.takes_value(flag) => kind_after_flag(flag, target)?,
+            _ if current.starts_with('-') => {
+                let (flag, typed) = current.split_once('=')?;
+                let kind = kind_after_flag(flag, target)?;
+                return Some(Self {
+                    kind,
+                    typed: typed.to_owned(),
+                    flag_prefix: format!("{flag}="),
+                });
+            }
+            _ => kind_after_positional(&positional)?,
+        };
+        Some(Self { kind, typed: current.to_owned(), flag_prefix: String::new() })
     }
-    if current.starts_with('-') {
-        let (flag, typed) = current.split_once('=')?;
-        return wanted(kind_after_flag(flag, target), typed, &format!("{flag}="));
-    }
+}
 
-    let kind = match (verb?, positional.len()) {
+/// The first of the words is the verb.
+fn kind_after_positional(words: &[String]) -> Option<NameKind> {
+    let (verb, arguments) = words.split_first()?;
+    match (verb.as_str(), arguments) {
         ("rollback" | "undo", _)
         | (
             "status" | "get" | "ls" | "history" | "hist" | "hold" | "resume" | "adopt" | "leave"
             | "approve" | "reject" | "owners" | "who" | "why" | "doctor",
-            1,
+            [],
         ) => Some(NameKind::Target),
-        ("hold", 2) => target.map(NameKind::Tag),
+        ("hold", [target]) => Some(NameKind::Tag(target.clone())),
         _ => None,
-    };
-    wanted(kind, current, "")
+    }
 }
 
 fn kind_after_flag(flag: &str, target: Option<String>) -> Option<NameKind> {
@@ -121,15 +125,13 @@ fn kind_after_flag(flag: &str, target: Option<String>) -> Option<NameKind> {
 /// Returns the words that are neither flags nor their values.
 fn positional(words: &[String], flags: &Flags) -> Vec<String> {
     let mut positional = Vec::new();
-    let mut is_value = false;
-    for word in words {
-        if std::mem::take(&mut is_value) {
-            continue;
-        }
-        if word.starts_with('-') && word.len() > 1 {
-            is_value = flags.takes_value(word);
-        } else {
+    let mut words = words.iter();
+    while let Some(word) = words.next() {
+        let is_flag = word.starts_with('-') && word.len() > 1;
+        if !is_flag {
             positional.push(word.clone());
+        } else if flags.takes_value(word) {
+            words.next();
         }
     }
     positional
@@ -137,12 +139,12 @@ fn positional(words: &[String], flags: &Flags) -> Vec<String> {
 
 /// Returns the connection flags with their values.
 pub(super) fn cluster_flags(words: &[String]) -> Vec<String> {
-    let flags = Flags::read();
+    let flags = Flags::collect();
     let mut selected = Vec::new();
     let mut words = words.iter();
     while let Some(word) = words.next() {
         let flag = word.split_once('=').map_or(word.as_str(), |(flag, _)| flag);
-        if !flags.is_of_cluster(flag) {
+        if !flags.selects_cluster(flag) {
             continue;
         }
         if flag == word && flags.takes_value(flag) {
@@ -157,23 +159,23 @@ pub(super) fn cluster_flags(words: &[String]) -> Vec<String> {
 }
 
 /// Lists the existing names, or none if they cannot be read.
-pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<Candidate> {
-    match &wanted.kind {
+pub(super) async fn list(kind: &NameKind, cluster: &Cluster) -> Vec<Completion> {
+    match kind {
         NameKind::Config(_) => Vec::new(),
-        NameKind::Namespace => namespaces(&cluster).await,
-        NameKind::Target => targets(&cluster).await,
-        NameKind::Release(target) => releases(&cluster, target, |entry| entry.name).await,
-        NameKind::Tag(target) => releases(&cluster, target, |entry| entry.tag).await,
-        NameKind::Manager(target) => managers(&cluster, target).await,
+        NameKind::Namespace => namespaces(cluster).await,
+        NameKind::Target => targets(cluster).await,
+        NameKind::Release(target) => releases(cluster, target, |entry| entry.name).await,
+        NameKind::Tag(target) => releases(cluster, target, |entry| entry.tag).await,
+        NameKind::Manager(target) => managers(cluster, target).await,
     }
 }
 
-async fn namespaces(cluster: &Cluster) -> Vec<Candidate> {
+async fn namespaces(cluster: &Cluster) -> Vec<Completion> {
     let listed = cluster.list(&kind_of::<Namespace>(), None, &ListParams::default()).await;
-    listed.unwrap_or_default().iter().map(ResourceExt::name_any).map(Candidate::bare).collect()
+    listed.unwrap_or_default().iter().map(ResourceExt::name_any).map(Completion::bare).collect()
 }
 
-async fn targets(cluster: &Cluster) -> Vec<Candidate> {
+async fn targets(cluster: &Cluster) -> Vec<Completion> {
     let listed = cluster.fleet(Some(&cluster.namespace), None, Depth::Target, None).await;
 
     let mut candidates = Vec::new();
@@ -181,7 +183,7 @@ async fn targets(cluster: &Cluster) -> Vec<Candidate> {
         let target = &member.target.value;
         let image =
             target.status.as_ref().and_then(|status| status.current.as_ref()?.image.clone());
-        candidates.push(Candidate { value: target.name_any(), description: image });
+        candidates.push(Completion { value: target.name_any(), description: image });
     }
     candidates
 }
@@ -191,7 +193,7 @@ async fn releases(
     cluster: &Cluster,
     target: &str,
     value: fn(history::Entry) -> String,
-) -> Vec<Candidate> {
+) -> Vec<Completion> {
     let parts = Parts { releases: true, ..Parts::default() };
     let snapshot = cluster.snapshot(&cluster.namespace, target, parts).await;
     let releases: Vec<_> = snapshot.releases.values().collect();
@@ -199,16 +201,16 @@ async fn releases(
     let mut candidates = Vec::new();
     for entry in history::entries(&releases, &[]) {
         let description = Some(format!("{}, {}", entry.image, entry.word));
-        candidates.push(Candidate { value: value(entry), description });
+        candidates.push(Completion { value: value(entry), description });
     }
     candidates
 }
 
-async fn managers(cluster: &Cluster, target: &str) -> Vec<Candidate> {
+async fn managers(cluster: &Cluster, target: &str) -> Vec<Completion> {
     let snapshot = cluster.snapshot(&cluster.namespace, target, Parts::default()).await;
     let entries = snapshot.workload().map(ResourceExt::managed_fields).unwrap_or_default();
     let names: BTreeSet<_> = entries.iter().filter_map(|entry| entry.manager.clone()).collect();
-    names.into_iter().map(Candidate::bare).collect()
+    names.into_iter().map(Completion::bare).collect()
 }
 
 #[cfg(test)]
@@ -231,7 +233,11 @@ mod tests {
     #[case("rollback web", "--to=w", Some((NameKind::Release("web".to_owned()), "w", "--to=")))]
     #[case("hold web", "1", Some((NameKind::Tag("web".to_owned()), "1", "")))]
     #[case("status -n", "sh", Some((NameKind::Namespace, "sh", "")))]
-    #[case("status", "--context=p", Some((NameKind::Config(KubeconfigEntry::Context), "p", "--context=")))]
+    #[case(
+        "status",
+        "--context=p",
+        Some((NameKind::Config(KubeconfigEntry::Context), "p", "--context="))
+    )]
     #[case("status --cluster", "b", Some((NameKind::Config(KubeconfigEntry::Cluster), "b", "")))]
     #[case("status --user", "", Some((NameKind::Config(KubeconfigEntry::User), "", "")))]
     #[case("--proxy-url http://p status", "w", Some((NameKind::Target, "w", "")))]
@@ -244,12 +250,12 @@ mod tests {
         #[case] current: &str,
         #[case] expected: Option<(NameKind, &str, &str)>,
     ) {
-        let expected = expected.map(|(kind, typed, flag_prefix)| Wanted {
+        let expected = expected.map(|(kind, typed, flag_prefix)| PartialName {
             kind,
             typed: typed.to_owned(),
             flag_prefix: flag_prefix.to_owned(),
         });
-        assert_eq!(wanted(&words(before), current), expected);
+        assert_eq!(PartialName::parse(&words(before), current), expected);
     }
 
     #[test]

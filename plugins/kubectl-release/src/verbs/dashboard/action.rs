@@ -81,7 +81,8 @@ pub(super) struct Action {
 #[derive(Template)]
 #[template(
     ext = "html",
-    source = r#"<a class="button{% if is_primary %} primary{% endif %}" href="{{ href }}">{{ label }}</a>"#
+    source = "<a class=\"button{% if is_primary %} primary{% endif %}\" href=\"{{ href }}\">\
+              {{ label }}</a>"
 )]
 pub(super) struct Button {
     label: &'static str,
@@ -131,9 +132,9 @@ struct PlanRow {
 impl ShownPlan {
     /// Splits the lines at the gap that the terminal shows between label and text.
     fn new(lines: &[String]) -> Self {
-        let mut filled = lines.iter().map(|line| line.trim()).filter(|line| !line.is_empty());
-        let heading = filled.next().unwrap_or_default().to_owned();
-        let rows = filled.map(|line| {
+        let mut texts = lines.iter().map(|line| line.trim()).filter(|line| !line.is_empty());
+        let heading = texts.next().unwrap_or_default().to_owned();
+        let rows = texts.map(|line| {
             let (label, text) = line.split_once("  ").unwrap_or(("", line));
             PlanRow { label: label.to_owned(), text: text.trim_start().to_owned() }
         });
@@ -194,21 +195,15 @@ impl Action {
         let reason = confirmation.map(|form| form.reason).unwrap_or_default();
         let arguments = self.arguments(&reason);
 
-        let namespace = self.target.namespace.clone();
-        let mut global = dashboard.global.clone();
-        global.cluster.namespace = Some(namespace.clone());
-        let cluster = Cluster { namespace, has_namespace_flag: true, ..dashboard.cluster.clone() };
         let environment = dashboard.environment.clone();
         let (mut out, captured) =
             Out::captured(Timestamp::now(), Terminal::default(), environment, "");
-
-        let mut session =
-            Session::reviewed(global, &mut out, cluster, Review { agreed, plan: None });
+        let mut session = self.session(dashboard, &mut out, Review { agreed, plan: None });
         let result = run_verb(&arguments, &mut session).await;
         let review = session.review.unwrap_or_default();
 
         let is_agreed = review.is_agreed();
-        let plan = review.plan.filter(|_| !is_agreed).map(|lines| ShownPlan::new(&lines));
+        let plan = if is_agreed { None } else { review.plan.as_deref().map(ShownPlan::new) };
         let output = captured.stdout.text() + &captured.stderr.text();
         let options = cluster_options(&dashboard.global.cluster);
         let quoted: Vec<_> = options.iter().chain(&arguments).map(|word| quote(word)).collect();
@@ -223,6 +218,15 @@ impl Action {
             output: output.lines().map(str::to_owned).collect(),
             error: result.err(),
         }
+    }
+
+    /// Starts a session in the target's namespace, as if it had been given with `-n`.
+    fn session<'o>(&self, dashboard: &Dashboard, out: &'o mut Out, review: Review) -> Session<'o> {
+        let namespace = self.target.namespace.clone();
+        let mut global = dashboard.global.clone();
+        global.cluster.namespace = Some(namespace.clone());
+        let cluster = Cluster { namespace, has_namespace_flag: true, ..dashboard.cluster.clone() };
+        Session::for_dashboard(global, out, cluster, review)
     }
 }
 

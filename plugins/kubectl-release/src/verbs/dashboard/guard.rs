@@ -83,7 +83,8 @@ impl RequestGuard {
     /// Compares every byte, so that the time of an answer does not tell how many were right.
     fn is_token(&self, given: &str) -> bool {
         let pairs = given.bytes().zip(self.token.bytes());
-        let difference = pairs.fold(0, |difference, (given, own)| difference | (given ^ own));
+        let difference =
+            pairs.fold(0, |difference, (given, expected)| difference | (given ^ expected));
         given.len() == self.token.len() && difference == 0
     }
 }

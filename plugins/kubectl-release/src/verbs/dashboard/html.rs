@@ -8,7 +8,7 @@ use crate::{
     Error,
     facts::age,
     print::{Icon, Paint, clean},
-    verbs::status::{Options, seconds},
+    verbs::display::{DisplayOptions, rfc3339},
 };
 
 /// Renders a template as one line. The template escapes markup. This also spells out the characters
@@ -79,10 +79,10 @@ impl askama::filters::HtmlSafe for Moment {}
 
 impl Moment {
     /// Ages count whole minutes, so that a page at rest does not flicker.
-    pub(super) fn new(time: Timestamp, options: &Options) -> Self {
+    pub(super) fn new(time: Timestamp, options: &DisplayOptions) -> Self {
         let minutes = options.now.duration_since(time).as_mins();
         let text = if options.absolute_time {
-            seconds(time)
+            rfc3339(time)
         } else if minutes < 1 {
             "just now".to_owned()
         } else if minutes == 1 {
@@ -90,6 +90,6 @@ impl Moment {
         } else {
             format!("{} ago", age::human(SignedDuration::from_mins(minutes)))
         };
-        Self { exact: seconds(time), text }
+        Self { exact: rfc3339(time), text }
     }
 }

@@ -20,8 +20,12 @@ pub(super) struct TargetId {
     pub(super) name: String,
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("expected NAMESPACE/NAME")]
+pub(super) struct InvalidTargetId;
+
 impl TryFrom<String> for TargetId {
-    type Error = &'static str;
+    type Error = InvalidTargetId;
 
     /// Both names become part of a path on the API server, so nothing else may pass.
     fn try_from(text: String) -> Result<Self, Self::Error> {
@@ -31,7 +35,7 @@ impl TryFrom<String> for TargetId {
             {
                 Ok(Self { namespace: namespace.to_owned(), name: name.to_owned() })
             }
-            _ => Err("expected NAMESPACE/NAME"),
+            _ => Err(InvalidTargetId),
         }
     }
 }
@@ -53,6 +57,7 @@ pub(super) fn web_link(url: &str) -> Option<String> {
     origin(url).map(|_| url.to_owned())
 }
 
+/// Returns the scheme and host of an `http` or `https` URL.
 fn origin(url: &str) -> Option<String> {
     let uri: Uri = url.parse().ok()?;
     let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
@@ -80,14 +85,17 @@ impl<'r> VersionLinks<'r> {
 
     pub(super) fn notes(&self, version: &str) -> Option<String> {
         let release = self.releases.iter().find(|release| tag(release) == version);
-        match release.and_then(|release| recorded_url(release)) {
-            Some(url) => web_link(url),
-            None => Some(format!("{}/releases/tag/{}", self.repository.as_ref()?, encode(version))),
+        if let Some(url) = release.and_then(|release| recorded_url(release)) {
+            return web_link(url);
         }
+
+        let repository = self.repository.as_ref()?;
+        Some(format!("{repository}/releases/tag/{}", encode(version)))
     }
 
     pub(super) fn comparison(&self, from: &str, to: &str) -> Option<String> {
-        Some(format!("{}/compare/{}...{}", self.repository.as_ref()?, encode(from), encode(to)))
+        let repository = self.repository.as_ref()?;
+        Some(format!("{repository}/compare/{}...{}", encode(from), encode(to)))
     }
 }
 

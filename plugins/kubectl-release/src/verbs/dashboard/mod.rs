@@ -1,44 +1,27 @@
 //! `dashboard`: a web page on this machine that shows the targets and acts on them.
 //!
-//! The server renders all HTML. `view` reads the cluster for a page and keeps it current, and
+//! The server renders all HTML. `live_page` reads the cluster for a page and keeps it current.
 //! `overview` and `target` turn what was read into the values of the templates. `action` runs the
 //! other verbs. `guard` decides who may ask at all.
 
 mod action;
+pub mod args;
 mod guard;
 mod html;
 mod links;
+mod live_page;
 mod overview;
 mod server;
 mod target;
-mod view;
 
-use std::{net::Ipv4Addr, sync::Arc};
+use std::{io, net::Ipv4Addr, sync::Arc};
 
-use clap::Args;
 use jiff::Timestamp;
 use tokio::net::TcpListener;
 
-use self::guard::RequestGuard;
-use super::status::Options;
-use crate::{Cluster, Error, Exit, Session, cli::GlobalArgs, out::Environment, print::Style};
-
-#[derive(Debug, Clone, Args)]
-#[command(after_help = "\
-Examples:
-  kubectl release dashboard -A                    show the targets of all namespaces
-  kubectl release dashboard -n shop --read-only   show one namespace, without the buttons")]
-pub struct DashboardArgs {
-    /// Show the targets of all namespaces
-    #[arg(short = 'A', long)]
-    pub all_namespaces: bool,
-    /// Port to listen on, at 127.0.0.1; default: any free port
-    #[arg(long, value_name = "PORT")]
-    pub port: Option<u16>,
-    /// Only show the targets, and refuse every action
-    #[arg(long)]
-    pub read_only: bool,
-}
+use self::{args::DashboardArgs, guard::RequestGuard};
+use super::display::DisplayOptions;
+use crate::{Cluster, Error, Exit, Session, cli::global::GlobalArgs, out::Environment};
 
 /// What all requests share.
 struct Dashboard {
@@ -55,17 +38,8 @@ impl Dashboard {
         self.cluster.scope(self.args.all_namespaces)
     }
 
-    fn options(&self) -> Options {
-        Options {
-            now: Timestamp::now(),
-            absolute_time: self.global.style.absolute_time,
-            all_revisions: false,
-            wide: false,
-            namespace: None,
-            prefix: self.global.annotation_prefix.clone(),
-            style: Style::default(),
-            columns: None,
-        }
+    fn options(&self) -> DisplayOptions {
+        DisplayOptions::new(&self.global, Timestamp::now())
     }
 }
 
@@ -73,16 +47,14 @@ pub async fn run(args: &DashboardArgs, session: &mut Session<'_>) -> Result<Exit
     let cluster = session.cluster()?;
 
     let wanted_port = args.port.unwrap_or(0);
-    let cannot_listen = |error| {
-        Error::other(format!("listen on 127.0.0.1:{wanted_port}: {error}"))
-            .hint("choose another --port, or leave it out to get a free one")
-    };
-    let listener =
-        TcpListener::bind((Ipv4Addr::LOCALHOST, wanted_port)).await.map_err(cannot_listen)?;
-    let guard = RequestGuard::new(listener.local_addr().map_err(cannot_listen)?.port())?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, wanted_port))
+        .await
+        .map_err(|error| listen_error(wanted_port, &error))?;
+    let address = listener.local_addr().map_err(|error| listen_error(wanted_port, &error))?;
+    let guard = RequestGuard::new(address.port())?;
 
     // Only the address goes to standard output, so that a script can open it.
-    session.out.note(format!("Open this address to see the targets of {}:", cluster.place()))?;
+    session.out.note(format!("Open this address to see the targets of {}:", cluster.describe()))?;
     session.out.line(guard.address())?;
     session.out.note("It works with your permissions, so do not share it. Ctrl-C stops it.")?;
     session.out.flush()?;
@@ -98,4 +70,9 @@ pub async fn run(args: &DashboardArgs, session: &mut Session<'_>) -> Result<Exit
         .await
         .map_err(|error| Error::other(format!("serve the dashboard: {error}")))?;
     Ok(Exit::Done)
+}
+
+fn listen_error(port: u16, error: &io::Error) -> Error {
+    Error::other(format!("listen on 127.0.0.1:{port}: {error}"))
+        .hint("choose another --port, or leave it out to get a free one")
 }

@@ -1,11 +1,7 @@
 //! The list of all targets, in sections by how much they need a person.
 
 use askama::Template;
-use belay_api::{
-    Release,
-    reasons::TargetReadyReason,
-    target::{Attention, CandidateStatus, Gate},
-};
+use belay_api::{Release, reasons::TargetReadyReason, target::Gate};
 use kube::ResourceExt as _;
 
 use super::{
@@ -23,18 +19,21 @@ use crate::{
         lease::Outage,
         snapshot::installed,
     },
-    verbs::status::{Options, list},
+    verbs::{
+        display::DisplayOptions,
+        status::backlog::{self, NewerVersion, needs_person},
+    },
 };
 
 /// What the list is made from.
-pub(super) struct Targets {
+pub(super) struct OverviewData {
     pub(super) fleet: Fleet,
     /// The active Release of each target that a pipeline deploys.
     pipelines: Fact<Vec<Release>>,
     has_all_namespaces: bool,
 }
 
-impl Targets {
+impl OverviewData {
     pub(super) async fn read(dashboard: &Dashboard) -> Result<Self, Error> {
         let cluster = &dashboard.cluster;
         let scope = dashboard.scope();
@@ -61,8 +60,8 @@ impl Targets {
 /// Whether the row depends on the workload: on its pods, or on its `tag-pattern`.
 fn needs_workload(member: &Member) -> bool {
     let Some(status) = member.status() else { return false };
-    let is_out_of_range = |candidate: &CandidateStatus| candidate.known_gate() == Some(Gate::Range);
-    Summary::of(Some(status)).is_first_rollout() || status.candidates.iter().any(is_out_of_range)
+    Summary::of(Some(status)).is_first_rollout()
+        || status.candidates.iter().any(|candidate| candidate.known_gate() == Some(Gate::Range))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,8 +124,8 @@ struct TargetRow {
 }
 
 impl Overview {
-    pub(super) fn new(targets: &Targets, options: &Options) -> Self {
-        let Targets { fleet, pipelines, has_all_namespaces } = targets;
+    pub(super) fn new(targets: &OverviewData, options: &DisplayOptions) -> Self {
+        let OverviewData { fleet, pipelines, has_all_namespaces } = targets;
         let followed = fleet.members.iter().map(|member| TargetRow::new(fleet, member, options));
         let deployed =
             pipelines.items().iter().map(|release| TargetRow::of_pipeline(release, options));
@@ -140,8 +139,8 @@ impl Overview {
 
         let mut notices: Vec<_> = fleet.operators.unchecked().collect();
         if let Some(why) = pipelines.why() {
-            notices
-                .push(format!("Targets that a pipeline deploys are unknown: {}", why.describe()));
+            let why = why.describe();
+            notices.push(format!("Targets that a pipeline deploys are unknown: {why}"));
         }
         if let Some(why) = fleet.members.iter().find_map(unread_workload) {
             notices.push(format!("Workloads are unknown: {why}"));
@@ -163,37 +162,38 @@ impl Overview {
 
 fn unread_workload(member: &Member) -> Option<&str> {
     let why = member.live.why()?;
-    why.should_report().then(|| why.describe())
+    if why.should_report() { Some(why.describe()) } else { None }
 }
 
 impl TargetRow {
-    fn new(fleet: &Fleet, member: &Member, options: &Options) -> Self {
+    fn new(fleet: &Fleet, member: &Member, options: &DisplayOptions) -> Self {
         let summary = fleet.summary(member);
-        let problem = list::problem(member, &summary);
-        let newer = list::newer(member, options);
+        let problem = backlog::problem(member, &summary);
+        let newer = backlog::newer_versions(member, options);
         // A blocked version asks nothing of a person. Either somebody wanted the block, or the
         // target's state already shows the failure.
-        let request = newer.iter().find(|(gate, ..)| {
-            matches!(gate.attention(), Attention::Requested | Attention::Needed) && !is_block(*gate)
-        });
+        let request =
+            newer.iter().find(|version| needs_person(version.gate) && !is_block(version.gate));
 
         let urgency = if problem.is_some() || request.is_some() {
             Urgency::NeedsPerson
         } else if summary.progressing.is_some() {
             Urgency::InProgress
-        } else if !summary.is_ready() || list::is_behind(member, &summary, options) {
+        } else if !summary.is_ready() || backlog::is_behind(member, &summary, options) {
             Urgency::Waiting
         } else {
             Urgency::UpToDate
         };
 
-        let awaited = list::awaited(member, &summary, options);
+        let waiting = backlog::waiting_version(member, &summary, options);
         // The message of `RolledBack` says only what runs. The blocked version says why.
         let is_rolled_back = summary.reason == Some(TargetReadyReason::RolledBack);
-        let message = match (problem, request.or(awaited.as_ref())) {
+        let message = match (problem, request.or(waiting.as_ref())) {
             (Some(problem), newer) if newer.is_none() || !is_rolled_back => problem,
-            (_, Some((Gate::Approval, tag, _))) => format!("{tag} waits for an approval"),
-            (_, Some((.., line))) => without_command(line).to_owned(),
+            (_, Some(NewerVersion { gate: Gate::Approval, tag, .. })) => {
+                format!("{tag} waits for an approval")
+            }
+            (_, Some(version)) => without_command(&version.message).to_owned(),
             (_, None) if urgency == Urgency::UpToDate => String::new(),
             (_, None) => summary.sentence(),
         };
@@ -201,8 +201,9 @@ impl TargetRow {
         let status = member.status();
         let current = status.and_then(|status| status.current.clone()).unwrap_or_default();
         let version = current.tag.or(current.image).unwrap_or_default();
-        let next = match awaited {
-            Some((gate, tag, _)) => Some(tag).filter(|_| !is_block(gate)),
+        let next = match waiting {
+            Some(waiting) if is_block(waiting.gate) => None,
+            Some(waiting) => Some(waiting.tag),
             None => status.and_then(|status| status.wanted.as_ref()?.tag.clone()),
         };
 
@@ -223,7 +224,7 @@ impl TargetRow {
         }
     }
 
-    fn of_pipeline(release: &Release, options: &Options) -> Self {
+    fn of_pipeline(release: &Release, options: &DisplayOptions) -> Self {
         let entry = Entry::of(release, [].into_iter());
         let (urgency, icon) = match icon_of(entry.paint()) {
             Icon::Bad => (Urgency::NeedsPerson, Icon::Bad),

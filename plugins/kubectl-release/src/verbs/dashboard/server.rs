@@ -21,7 +21,7 @@ use super::{
     action::{Action, Confirmation},
     html::{Frame, render},
     links::TargetId,
-    view::View,
+    live_page::LivePage,
 };
 use crate::Error;
 
@@ -41,10 +41,10 @@ const HEADERS: [(HeaderName, &str); 4] = [
     (header::CACHE_CONTROL, "no-store"),
 ];
 
-type Shared = State<Arc<Dashboard>>;
+type DashboardState = State<Arc<Dashboard>>;
 
 pub(super) fn router(dashboard: Arc<Dashboard>) -> Router {
-    let mut router = Router::new()
+    let router = Router::new()
         .route("/{token}", get(add_slash))
         .route("/{token}/", get(page))
         .route("/{token}/events", get(events))
@@ -58,12 +58,15 @@ pub(super) fn router(dashboard: Arc<Dashboard>) -> Router {
     } else {
         get(show_plan).post(apply_plan)
     };
-    router = router.route("/{token}/action", action);
 
-    router.layer(middleware::from_fn_with_state(dashboard.clone(), protect)).with_state(dashboard)
+    router
+        .route("/{token}/action", action)
+        .layer(middleware::from_fn_with_state(dashboard.clone(), protect))
+        .with_state(dashboard)
 }
 
-async fn protect(State(dashboard): Shared, request: Request, next: Next) -> Response {
+/// Refuses the requests that the guard does not allow, and adds [`HEADERS`] to every response.
+async fn protect(State(dashboard): DashboardState, request: Request, next: Next) -> Response {
     let verdict = dashboard.guard.check(request.method(), request.uri().path(), request.headers());
     let mut response = match verdict {
         Ok(()) => next.run(request).await,
@@ -95,7 +98,7 @@ struct PageQuery {
 
 #[derive(Template)]
 #[template(path = "page.html")]
-struct Page {
+struct PageTemplate {
     frame: Frame,
     target: Option<TargetId>,
     namespace: Option<String>,
@@ -103,23 +106,28 @@ struct Page {
     content: String,
 }
 
-async fn page(State(dashboard): Shared, Query(PageQuery { target }): Query<PageQuery>) -> Response {
-    let view = View::open(dashboard.clone(), target.clone()).await;
+async fn page(
+    State(dashboard): DashboardState,
+    Query(PageQuery { target }): Query<PageQuery>,
+) -> Response {
+    let live_page = LivePage::open(dashboard.clone(), target.clone()).await;
 
     let title = target.as_ref().map_or_else(|| "Targets".to_owned(), TargetId::to_string);
     let frame = Frame::new(&dashboard, title);
     let namespace = dashboard.scope().map(str::to_owned);
-    let html = view.html().and_then(|content| render(&Page { frame, target, namespace, content }));
+    let html = live_page
+        .html()
+        .and_then(|content| render(&PageTemplate { frame, target, namespace, content }));
     respond(StatusCode::OK, html)
 }
 
 async fn events(
-    State(dashboard): Shared,
+    State(dashboard): DashboardState,
     Query(PageQuery { target }): Query<PageQuery>,
 ) -> Response {
     let (sender, mut receiver) = mpsc::channel(1);
     tokio::spawn(async move {
-        let follow = async { View::open(dashboard, target).await.follow(&sender).await };
+        let follow = async { LivePage::open(dashboard, target).await.follow(&sender).await };
         tokio::select! {
             _ = follow => {}
             () = sender.closed() => {}
@@ -132,12 +140,12 @@ async fn events(
     Sse::new(events).into_response()
 }
 
-async fn show_plan(State(dashboard): Shared, Query(action): Query<Action>) -> Response {
+async fn show_plan(State(dashboard): DashboardState, Query(action): Query<Action>) -> Response {
     run_action(dashboard, action, None).await
 }
 
 async fn apply_plan(
-    State(dashboard): Shared,
+    State(dashboard): DashboardState,
     Query(action): Query<Action>,
     Form(confirmation): Form<Confirmation>,
 ) -> Response {

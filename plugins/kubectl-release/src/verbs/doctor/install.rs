@@ -16,6 +16,7 @@ use kube::{
     api::{ApiResource, ListParams, PostParams},
 };
 
+use super::notifications;
 use crate::{
     Cluster, Error,
     facts::{
@@ -42,7 +43,7 @@ fn warning(check: Check, message: impl Into<String>) -> Finding {
     Finding::new(check, Level::Warning, "", message)
 }
 
-fn kinds() -> [ApiResource; 4] {
+fn belay_kinds() -> [ApiResource; 4] {
     [
         kind_of::<ReleaseTarget>(),
         kind_of::<Release>(),
@@ -52,34 +53,37 @@ fn kinds() -> [ApiResource; 4] {
 }
 
 /// Runs all checks of the installation.
-pub(super) async fn findings(
+pub(super) async fn check(
     cluster: &Cluster,
-    prefix: AnnotationPrefix,
+    prefix: &AnnotationPrefix,
     namespace: Option<&str>,
 ) -> InstallationReport {
     let (served, schema, operators, server, permissions) = futures::join!(
-        served(cluster),
-        schema(cluster, &prefix),
+        check_served(cluster),
+        check_schemas(cluster, prefix),
         cluster.operators(),
         cluster.server_version(),
-        permissions(cluster, namespace),
+        check_permissions(cluster, namespace),
     );
 
     let mut findings = vec![served];
     findings.extend(schema);
-    findings.extend(operator(&operators));
+    findings.extend(check_operators(&operators));
     for operator in operators.items() {
-        findings.extend(operator_build(cluster, operator).await.as_ref().and_then(other_build));
+        if let Some(build) = operator_build(cluster, operator).await {
+            findings.extend(check_skew(&build));
+        }
     }
     findings.push(permissions);
     for operator in operators.items() {
-        findings.extend(super::notifications::findings(cluster, operator).await);
+        findings.extend(notifications::check(cluster, operator).await);
     }
     InstallationReport { findings, operators, server }
 }
 
-async fn served(cluster: &Cluster) -> Finding {
-    let lists = kinds().map(|kind| async move {
+/// Checks that the API server serves Belay's kinds.
+async fn check_served(cluster: &Cluster) -> Finding {
+    let lists = belay_kinds().map(|kind| async move {
         let params = ListParams::default().limit(1);
         let namespace = Some(cluster.namespace.as_str());
         (resource(&kind), cluster.list(&kind, namespace, &params).await)
@@ -107,10 +111,11 @@ async fn served(cluster: &Cluster) -> Finding {
     Finding::new(Check::Served, Level::Ok, "", format!("CRDs installed, served {VERSION}"))
 }
 
-async fn schema(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding> {
+/// Checks that no CRD is older than this plugin.
+async fn check_schemas(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding> {
     let api: Api<CustomResourceDefinition> = Api::all(cluster.client.clone());
     let api = &api;
-    let reads = kinds().map(|kind| async move {
+    let reads = belay_kinds().map(|kind| async move {
         let name = resource(&kind);
         let attempt = format!("get customresourcedefinitions.apiextensions.k8s.io \"{name}\"");
         let metadata = cluster.within(&attempt, api.get_metadata(&name)).await;
@@ -150,26 +155,20 @@ async fn schema(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding>
     }
 }
 
-fn operator(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
-    let deployments = match operators {
+fn check_operators(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
+    match operators {
         Fact::Known(deployments) if deployments.is_empty() => {
-            let message = "no Deployment of the operator was found";
-            return vec![
-                warning(Check::Operator, message)
-                    .fix("look for it: kubectl get deploy -A -l app.kubernetes.io/name=belay"),
-            ];
+            let finding = warning(Check::Operator, "no Deployment of the operator was found");
+            vec![finding.fix("look for it: kubectl get deploy -A -l app.kubernetes.io/name=belay")]
         }
-        Fact::Known(deployments) => deployments,
+        Fact::Known(deployments) => deployments.iter().map(check_readiness).collect(),
         Fact::Unknown(why) => {
-            let message = format!("operator: unknown: {}", why.describe());
-            return vec![warning(Check::Operator, message)];
+            vec![warning(Check::Operator, format!("operator: unknown: {}", why.describe()))]
         }
-    };
-
-    deployments.iter().map(readiness).collect()
+    }
 }
 
-fn readiness(operator: &Deployment) -> Finding {
+fn check_readiness(operator: &Deployment) -> Finding {
     let namespace = operator.namespace().unwrap_or_default();
     let name = operator.name_any();
     let wanted = operator.spec.replicas.unwrap_or(1);
@@ -187,7 +186,7 @@ fn readiness(operator: &Deployment) -> Finding {
     Finding::new(Check::Operator, Level::Error, "", message).fix(fix)
 }
 
-fn other_build(operator: &Build) -> Option<Finding> {
+fn check_skew(operator: &Build) -> Option<Finding> {
     let plugin = plugin_build();
     let (relation, fix) = match skew(PLUGIN, &operator.version) {
         Skew::PluginIsOlder => ("older", "update the plugin"),
@@ -221,7 +220,7 @@ const PERMISSIONS: [Permission; 9] = [
 ];
 
 /// Checks the user's permissions in one namespace, or in all.
-async fn permissions(cluster: &Cluster, namespace: Option<&str>) -> Finding {
+async fn check_permissions(cluster: &Cluster, namespace: Option<&str>) -> Finding {
     let reviews = PERMISSIONS.iter().map(|permission| is_allowed(cluster, permission, namespace));
     let answers = join_all(reviews).await;
 
@@ -240,23 +239,23 @@ async fn permissions(cluster: &Cluster, namespace: Option<&str>) -> Finding {
         }
     }
 
-    let place = match namespace {
+    let scope = match namespace {
         Some(name) => format!("in namespace {name}"),
         None => "in all namespaces".to_owned(),
     };
     if !denied.is_empty() {
         denied.extend(denied_optional);
-        let message = format!("you may not: {} ({place})", denied.join(", "));
+        let message = format!("you may not: {} ({scope})", denied.join(", "));
         let fix = "ask for a RoleBinding to the role edit; to roll back, it also needs the chart's \
                    rbac.editCanRollback";
         return warning(Check::Permissions, message).fix(fix);
     }
     if !denied_optional.is_empty() {
         let actions = denied_optional.join(", ");
-        let message = format!("you may not: {actions} ({place}): parts of answers will be unknown");
+        let message = format!("you may not: {actions} ({scope}): parts of answers will be unknown");
         return warning(Check::Permissions, message);
     }
-    Finding::new(Check::Permissions, Level::Ok, "", format!("you may run every command ({place})"))
+    Finding::new(Check::Permissions, Level::Ok, "", format!("you may run every command ({scope})"))
 }
 
 async fn is_allowed(

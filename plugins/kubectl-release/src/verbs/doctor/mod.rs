@@ -1,10 +1,10 @@
 //! `doctor`: checks the installation, every target and every Helm release.
 
 pub mod args;
-mod fleet;
 mod install;
 mod notifications;
 mod releases;
+mod targets;
 mod text;
 
 use std::collections::BTreeSet;
@@ -15,7 +15,10 @@ use k8s_openapi::api::admissionregistration::v1::{
 use kube::api::ListParams;
 use serde_json::Value;
 
-use self::{args::DoctorArgs, fleet::CheckedTargets, install::InstallationReport, text::Detail};
+use self::{
+    args::DoctorArgs, install::InstallationReport, releases::ReleaseChecker,
+    targets::CheckedTargets, text::Detail,
+};
 use super::version::PLUGIN;
 use crate::{
     Cluster, Error, Exit, Session,
@@ -24,35 +27,25 @@ use crate::{
         version::of_operator,
     },
     print::{Line, object},
-    read::{api::kind_of, helm_release::Autoscalers},
+    read::api::kind_of,
 };
 
 pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
-    let asked = session.global.annotation_prefix.clone();
-    let prefix = asked.clone().unwrap_or_default();
-    let guards = guards(&cluster).await;
+    let prefix_flag = session.global.annotation_prefix.clone();
+    let prefix = prefix_flag.clone().unwrap_or_default();
+    let guards = read_guards(&cluster).await;
+    let release_checker = ReleaseChecker::new(&cluster, &prefix, &guards);
 
     if let Some(name) = &args.release {
         let namespace = &cluster.namespace;
-        let reported = BTreeSet::new();
-        let autoscalers = Autoscalers::default();
-        let findings = releases::of_release(
-            &cluster,
-            namespace,
-            name,
-            &reported,
-            &prefix,
-            &guards,
-            &autoscalers,
-        )
-        .await?;
+        let findings = release_checker.check(namespace, name, &BTreeSet::new()).await?;
         return conclude(findings, &format!("Helm release {namespace}/{name}"), args, session);
     }
 
     let now = session.out.now();
     let namespace = cluster.scope(args.all_namespaces);
-    let installation = install::findings(&cluster, prefix.clone(), namespace).await;
+    let installation = install::check(&cluster, &prefix, namespace).await;
     let heading = heading(&cluster, &installation);
     let InstallationReport { mut findings, operators, .. } = installation;
     let lacks_crds = findings
@@ -60,14 +53,14 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
         .any(|finding| finding.check == Check::Served && finding.level == Level::Error);
 
     let mut checked = CheckedTargets::default();
-    match fleet::findings(&cluster, args, asked.as_ref(), &guards, &operators, now).await {
+    match targets::check(&cluster, args, prefix_flag.as_ref(), &guards, &operators, now).await {
         Ok(targets) => checked = targets,
         // Without the CRDs there are no targets, which a finding has reported. A name can then only
         // be a Helm release.
         Err(_) if lacks_crds => {
-            checked
-                .releases
-                .extend(args.name.clone().map(|name| (cluster.namespace.clone(), name)));
+            if let Some(name) = &args.name {
+                checked.releases.insert((cluster.namespace.clone(), name.clone()));
+            }
         }
         Err(error) if args.name.is_some() || error.exit() == Exit::Usage => return Err(error),
         Err(error) => {
@@ -77,7 +70,7 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
     }
     findings.append(&mut checked.findings);
 
-    findings.extend(releases::findings(&cluster, args, &checked, &prefix, &guards).await);
+    findings.extend(release_checker.check_selected(args, &checked).await);
     conclude(findings, &heading, args, session)
 }
 
@@ -88,10 +81,11 @@ fn heading(cluster: &Cluster, installation: &InstallationReport) -> String {
         None => "operator not found".to_owned(),
     };
     let server = installation.server.value().map_or("version unknown", String::as_str);
-    format!("{}, {operator} (plugin v{PLUGIN}), Kubernetes {server}", cluster.place())
+    format!("{}, {operator} (plugin v{PLUGIN}), Kubernetes {server}", cluster.describe())
 }
 
-async fn guards(cluster: &Cluster) -> Guards {
+/// Reads the admission policies with which the chart guards images against Helm.
+async fn read_guards(cluster: &Cluster) -> Guards {
     let params = ListParams::default().labels("app.kubernetes.io/name=belay");
     let list = async |kind| cluster.list(&kind, None, &params).await.into();
     let (policies, bindings) = futures::join!(
@@ -109,9 +103,8 @@ fn conclude(
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     findings.retain(|finding| !args.skip.contains(&finding.check));
-    let count = |level| findings.iter().filter(|finding| finding.level == level).count();
-    let errors = count(Level::Error);
-    let warnings = count(Level::Warning);
+    let errors = findings.iter().filter(|finding| finding.level == Level::Error).count();
+    let warnings = findings.iter().filter(|finding| finding.level == Level::Warning).count();
 
     if let Some(format) = args.output.machine_format() {
         let value = findings.iter().map(Finding::report).collect::<Value>();

@@ -1,6 +1,6 @@
 //! Checks the Secrets of the webhooks for notifications. It never prints any part of one.
 
-use std::net::Ipv4Addr;
+use std::{net::Ipv4Addr, ops::RangeInclusive};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::Uri;
@@ -16,6 +16,9 @@ use crate::{
     read::slim::Deployment,
 };
 
+/// The lengths that the Standard Webhooks specification allows for a signing key.
+const KEY_BYTES: RangeInclusive<usize> = 24..=64;
+
 /// The server that an address names.
 #[derive(Debug)]
 struct Endpoint {
@@ -24,7 +27,7 @@ struct Endpoint {
     port: u16,
 }
 
-pub(super) async fn findings(cluster: &Cluster, operator: &Deployment) -> Vec<Finding> {
+pub(super) async fn check(cluster: &Cluster, operator: &Deployment) -> Vec<Finding> {
     let namespace = operator.namespace().unwrap_or_default();
     let secrets = cluster.namespaced::<Secret>(&namespace);
     let operator = OperatorDeployment(operator);
@@ -36,7 +39,7 @@ pub(super) async fn findings(cluster: &Cluster, operator: &Deployment) -> Vec<Fi
         let name = folder.rsplit('/').next().unwrap_or(folder);
         let attempt = format!("get secrets \"{name}\"");
         let (level, state) = match cluster.within(&attempt, secrets.get_opt(name)).await {
-            Ok(secret) => match flaw(secret.as_ref(), &allowed_hosts) {
+            Ok(secret) => match find_flaw(secret.as_ref(), &allowed_hosts) {
                 Some(flaw) => (Level::Error, format!("{flaw}, so nothing is sent")),
                 None => (Level::Ok, "has a valid url and key".to_owned()),
             },
@@ -53,7 +56,7 @@ pub(super) async fn findings(cluster: &Cluster, operator: &Deployment) -> Vec<Fi
 
 /// What the operator would refuse in a Secret. A name that looks public may still resolve to a
 /// private address, which only the operator can tell.
-fn flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<&'static str> {
+fn find_flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<&'static str> {
     let Some(secret) = secret else { return Some("does not exist") };
     let Some(endpoint) = text_of(secret, "url").and_then(Endpoint::parse) else {
         return Some("has no valid url");
@@ -73,14 +76,15 @@ fn flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<&'static str>
 }
 
 fn text_of<'s>(secret: &'s Secret, key: &str) -> Option<&'s str> {
-    let text = str::from_utf8(&secret.data.as_ref()?.get(key)?.0).ok()?;
-    let text = text.trim_start_matches('\u{feff}').trim();
+    let bytes = &secret.data.as_ref()?.get(key)?.0;
+    // Some editors start a file with a byte order mark.
+    let text = str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}').trim();
     if text.is_empty() { None } else { Some(text) }
 }
 
 fn is_signing_key(line: &str) -> bool {
     let bytes = STANDARD.decode(line.strip_prefix("whsec_").unwrap_or(line));
-    bytes.is_ok_and(|bytes| (24..=64).contains(&bytes.len()))
+    bytes.is_ok_and(|bytes| KEY_BYTES.contains(&bytes.len()))
 }
 
 impl Endpoint {
@@ -151,7 +155,7 @@ mod tests {
             .map(|(name, text)| (name.to_owned(), ByteString(text.into())));
         let secret = Secret { data: Some(data.into()), ..Secret::default() };
 
-        match flaw(Some(&secret), &["http://chat.ops.svc:8065", "10.0.0.7"]) {
+        match find_flaw(Some(&secret), &["http://chat.ops.svc:8065", "10.0.0.7"]) {
             Some(flaw) => assert!(!word.is_empty() && flaw.contains(word), "{flaw}"),
             None => assert_eq!(word, ""),
         }

@@ -10,6 +10,8 @@ use crate::{
 const MAX_LINE_WIDTH: usize = 160;
 /// Where a finding continues on the next line.
 const FIX_COLUMN: usize = 9;
+/// What separates a finding from a fix on the same line.
+const FIX_GAP: &str = "    ";
 /// A finding that at least this many objects have is printed only once.
 const MIN_GROUP_SIZE: usize = 3;
 
@@ -38,16 +40,12 @@ pub(super) fn print(
 ) -> Result<(), Error> {
     let groups = groups(findings, detail);
     let single = groups.iter().filter(|group| group.objects.len() == 1);
-    let column = single.map(|group| width(&group.finding.object)).max().unwrap_or_default();
-    let terminal = session.out.terminal;
-    let limit = match terminal.width {
-        Some(columns) if terminal.stdout => usize::from(columns),
-        _ => MAX_LINE_WIDTH,
-    };
+    let name_width = single.map(|group| width(&group.finding.object)).max().unwrap_or_default();
+    let max_width = session.out.columns().unwrap_or(MAX_LINE_WIDTH);
 
     for (index, group) in groups.iter().enumerate() {
         let finding = group.finding;
-        let line = first_line(group, column);
+        let line = first_line(group, name_width);
 
         // The findings about one Helm release's fields share a fix, which follows the last of them.
         let next = groups.get(index + 1).map(|next| next.finding);
@@ -61,9 +59,9 @@ pub(super) fn print(
         if let Some(fix) = &fix
             && group.objects.len() == 1
             && finding.field.is_none()
-            && width(&line.plain_text(session.out.style)) + width(fix) + 4 <= limit
+            && width(&line.plain_text(session.out.style)) + FIX_GAP.len() + width(fix) <= max_width
         {
-            session.out.line(line.plain("    ").plain(fix.as_str()))?;
+            session.out.line(line.plain(FIX_GAP).plain(fix.as_str()))?;
             continue;
         }
 
@@ -76,8 +74,7 @@ pub(super) fn print(
     Ok(())
 }
 
-/// `column` is the width of the objects' names.
-fn first_line(group: &FindingGroup<'_>, column: usize) -> Line {
+fn first_line(group: &FindingGroup<'_>, name_width: usize) -> Line {
     let finding = group.finding;
     let line = Line::new().hanging(FIX_COLUMN).plain(" ").icon(finding.level.icon(), "");
     let line = line.dim(format!(" {} ", finding.check.id()));
@@ -89,24 +86,34 @@ fn first_line(group: &FindingGroup<'_>, column: usize) -> Line {
     if finding.object.is_empty() {
         return line.plain(finding.message.clone());
     }
-    let pad = " ".repeat(column.saturating_sub(width(&finding.object)));
+    let pad = " ".repeat(name_width.saturating_sub(width(&finding.object)));
     line.with(Paint::Bold, finding.object.clone()).plain(format!("{pad}  {}", finding.message))
 }
 
+impl Detail {
+    fn shows(self, finding: &Finding) -> bool {
+        let is_about_installation = finding.object.is_empty();
+        if finding.level != Level::Ok || is_about_installation {
+            return true;
+        }
+
+        match self {
+            Self::Brief => false,
+            Self::Forecast => finding.forecast.is_some(),
+            Self::Full => true,
+        }
+    }
+}
+
 fn groups(findings: &[Finding], detail: Detail) -> Vec<FindingGroup<'_>> {
-    let is_shown = |finding: &&Finding| match detail {
-        _ if finding.level != Level::Ok || finding.object.is_empty() => true,
-        Detail::Brief => false,
-        Detail::Forecast => finding.forecast.is_some(),
-        Detail::Full => true,
-    };
-    let shown: Vec<_> = findings.iter().filter(is_shown).collect();
+    let shown: Vec<_> = findings.iter().filter(|finding| detail.shows(finding)).collect();
 
     let mut groups: Vec<FindingGroup<'_>> = Vec::new();
     for finding in shown.iter().copied() {
         if groups.iter().any(|group| group.objects.len() > 1 && group.finding.is_like(finding)) {
             continue;
         }
+
         let alike = shown.iter().filter(|other| other.is_like(finding));
         let mut objects: Vec<_> = alike.map(|other| other.object.as_str()).collect();
         // A target has some findings once for each container.

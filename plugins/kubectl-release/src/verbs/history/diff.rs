@@ -1,9 +1,9 @@
 //! `history --diff`: compares the pod templates of two Releases. A Release's template comes from
 //! the ReplicaSet with its images. If there is none, only the images are compared.
 
-use std::{ffi::OsString, fs, process::Command};
+use std::{fs, io, process::Command};
 
-use belay_api::Release;
+use belay_api::release::ContainerImage;
 use belay_engine::version::VersionId;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The label that the Deployment controller adds to each template.
-const HASH: &str = "pod-template-hash";
+const HASH_LABEL: &str = "pod-template-hash";
 
 /// One side of the diff.
 struct Side<'a> {
@@ -41,14 +41,15 @@ pub(super) fn run(
     entries: &[Entry],
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let malformed = || Error::usage(format!("--diff {pair:?}: expected two Releases, as in -1,-2"));
-    let (first, second) = pair.split_once(',').ok_or_else(malformed)?;
+    let Some((first, second)) = pair.split_once(',') else {
+        return Err(Error::usage(format!("--diff {pair:?}: expected two Releases, as in -1,-2")));
+    };
     let first = index_of(first.trim(), entries)?;
     let second = index_of(second.trim(), entries)?;
 
     // A diff reads from old to new, whatever the order of the arguments.
-    let old = entries.get(first.max(second)).ok_or_else(malformed)?;
-    let new = entries.get(first.min(second)).ok_or_else(malformed)?;
+    let old = &entries[first.max(second)];
+    let new = &entries[first.min(second)];
     let Sides { old, new, has_templates } = sides(snapshot, old, new)?;
     if !has_templates {
         session
@@ -59,7 +60,9 @@ pub(super) fn run(
     let differs = old.yaml != new.yaml;
     if let Some(program) = session.out.variable("KUBECTL_EXTERNAL_DIFF").map(str::to_owned) {
         session.out.flush()?;
-        run_external(&program, &old, &new)?;
+        run_external(&program, &old, &new).map_err(|error| {
+            Error::other(format!("run KUBECTL_EXTERNAL_DIFF {program:?}: {error}"))
+        })?;
     } else if differs {
         print(session, &old, &new)?;
     } else {
@@ -71,18 +74,19 @@ pub(super) fn run(
 /// Returns the index of the Release that an argument names. `-1` is the newest.
 fn index_of(word: &str, entries: &[Entry]) -> Result<usize, Error> {
     if let Some(back) = word.strip_prefix('-').and_then(|back| back.parse::<usize>().ok()) {
-        let index = back.checked_sub(1).filter(|index| *index < entries.len());
-        return index.ok_or_else(|| {
-            Error::usage(format!("--diff {word}: there are {} Releases", entries.len()))
-        });
+        if back == 0 || back > entries.len() {
+            let count = entries.len();
+            return Err(Error::usage(format!("--diff {word}: there are {count} Releases")));
+        }
+        return Ok(back - 1);
     }
 
-    let is_named = |entry: &Entry| {
+    let index = entries.iter().position(|entry| {
         entry.name == word
             || entry.tag == word
             || VersionId::from(entry.tag.as_str()).is_called(word)
-    };
-    entries.iter().position(is_named).ok_or_else(|| {
+    });
+    index.ok_or_else(|| {
         let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();
         Error::new(Class::NotFound, format!("no Release {word:?}"))
             .hint(format!("known: {}", names.join(", ")))
@@ -90,12 +94,15 @@ fn index_of(word: &str, entries: &[Entry]) -> Result<usize, Error> {
 }
 
 fn sides<'e>(snapshot: &Snapshot, old: &'e Entry, new: &'e Entry) -> Result<Sides<'e>, Error> {
-    let release =
-        |entry: &Entry| snapshot.releases.values().find(|release| release.name_any() == entry.name);
-    let template = |entry: &Entry| template(release(entry)?, snapshot.replica_sets.items());
-    let (old_value, new_value, has_templates) = match (template(old), template(new)) {
-        (Some(old), Some(new)) => (old, new, true),
-        _ => (images(release(old)), images(release(new)), false),
+    let old_images = images_of(snapshot, old);
+    let new_images = images_of(snapshot, new);
+    let sets = snapshot.replica_sets.items();
+
+    let templates = (find_template(old_images, sets), find_template(new_images, sets));
+    let has_templates = matches!(templates, (Some(_), Some(_)));
+    let (old_value, new_value) = match templates {
+        (Some(old), Some(new)) => (old, new),
+        _ => (json!({ "images": old_images }), json!({ "images": new_images })),
     };
 
     Ok(Sides {
@@ -105,32 +112,30 @@ fn sides<'e>(snapshot: &Snapshot, old: &'e Entry, new: &'e Entry) -> Result<Side
     })
 }
 
-fn images(release: Option<&Release>) -> Value {
+fn images_of<'s>(snapshot: &'s Snapshot, entry: &Entry) -> &'s [ContainerImage] {
+    let release = snapshot.releases.values().find(|release| release.name_any() == entry.name);
     let status = release.and_then(|release| release.status.as_ref());
-    let images = status.map(|status| status.images.as_slice()).unwrap_or_default();
-    json!({ "images": images })
+    status.map(|status| status.images.as_slice()).unwrap_or_default()
 }
 
-/// Returns the pod template of the newest ReplicaSet that has all of the Release's images.
-fn template(release: &Release, sets: &[ReplicaSet]) -> Option<Value> {
-    let images = &release.status.as_ref()?.images;
+fn has_image(set: &ReplicaSet, image: &ContainerImage) -> bool {
+    let (list, name) = match image.container.strip_prefix("init:") {
+        Some(name) => ("initContainers", name),
+        None => ("containers", image.container.as_str()),
+    };
+    let wanted = image.stored.as_ref().unwrap_or(&image.asked);
+
+    let mut containers = set.spec.template["spec"][list].as_array().into_iter().flatten();
+    containers.any(|container| container["name"] == name && container["image"] == *wanted)
+}
+
+/// Returns the pod template of the newest ReplicaSet that has all of these images.
+fn find_template(images: &[ContainerImage], sets: &[ReplicaSet]) -> Option<Value> {
     if images.is_empty() {
         return None;
     }
-
-    let has_images = |set: &&ReplicaSet| {
-        let pod = &set.spec.template["spec"];
-        images.iter().all(|image| {
-            let (list, name) = match image.container.strip_prefix("init:") {
-                Some(name) => ("initContainers", name),
-                None => ("containers", image.container.as_str()),
-            };
-            let wanted = image.stored.as_ref().unwrap_or(&image.asked);
-            let mut containers = pod[list].as_array().into_iter().flatten();
-            containers.any(|container| container["name"] == name && container["image"] == *wanted)
-        })
-    };
-    let mut template = sets.iter().find(has_images)?.spec.template.clone();
+    let set = sets.iter().find(|set| images.iter().all(|image| has_image(set, image)))?;
+    let mut template = set.spec.template.clone();
 
     // Sort the keys as `kubectl get -o yaml` does.
     template.sort_all_objects();
@@ -139,14 +144,14 @@ fn template(release: &Release, sets: &[ReplicaSet]) -> Option<Value> {
         metadata.retain(|_, value| !value.is_null());
     }
     if let Some(labels) = template.pointer_mut("/metadata/labels").and_then(Value::as_object_mut) {
-        labels.shift_remove(HASH);
+        labels.shift_remove(HASH_LABEL);
     }
     Some(json!({ "template": template }))
 }
 
 fn print(session: &mut Session<'_>, old: &Side<'_>, new: &Side<'_>) -> Result<(), Error> {
-    session.out.line(Line::new().with(Paint::Bold, format!("--- {}", old.release)))?;
-    session.out.line(Line::new().with(Paint::Bold, format!("+++ {}", new.release)))?;
+    session.out.line(Line::styled(Paint::Bold, format!("--- {}", old.release)))?;
+    session.out.line(Line::styled(Paint::Bold, format!("+++ {}", new.release)))?;
 
     let diff = TextDiff::from_lines(old.yaml.as_str(), new.yaml.as_str());
     for hunk in diff.unified_diff().context_radius(3).iter_hunks() {
@@ -158,7 +163,7 @@ fn print(session: &mut Session<'_>, old: &Side<'_>, new: &Side<'_>) -> Result<()
                 ChangeTag::Equal => (' ', Paint::Plain),
             };
             let text = change.value().trim_end_matches('\n');
-            session.out.line(Line::new().with(paint, format!("{sign}{text}")))?;
+            session.out.line(Line::styled(paint, format!("{sign}{text}")))?;
         }
     }
     Ok(())
@@ -166,26 +171,22 @@ fn print(session: &mut Session<'_>, old: &Side<'_>, new: &Side<'_>) -> Result<()
 
 /// Runs `KUBECTL_EXTERNAL_DIFF` on two files. As in kubectl, the command is split at white space.
 /// Exit code 1 means that the files differ, and is not an error.
-fn run_external(program: &str, old: &Side<'_>, new: &Side<'_>) -> Result<(), Error> {
-    let failed =
-        |why: String| Error::other(format!("run KUBECTL_EXTERNAL_DIFF {program:?}: {why}"));
-    let folder = tempfile::tempdir().map_err(|error| failed(error.to_string()))?;
-    let write = |side: &Side<'_>| -> Result<OsString, Error> {
-        let path = folder.path().join(format!("{}.yaml", side.release));
-        fs::write(&path, &side.yaml).map_err(|error| failed(error.to_string()))?;
-        Ok(path.into_os_string())
-    };
-
+fn run_external(program: &str, old: &Side<'_>, new: &Side<'_>) -> io::Result<()> {
+    let folder = tempfile::tempdir()?;
     let mut words = program.split_whitespace();
-    let command = words.next().ok_or_else(|| failed("it is empty".to_owned()))?;
-    let files = [write(old)?, write(new)?];
-    let status = Command::new(command)
-        .args(words)
-        .args(files)
-        .status()
-        .map_err(|error| failed(error.to_string()))?;
+    let Some(executable) = words.next() else { return Err(io::Error::other("it is empty")) };
+
+    let mut command = Command::new(executable);
+    command.args(words);
+    for side in [old, new] {
+        let path = folder.path().join(format!("{}.yaml", side.release));
+        fs::write(&path, &side.yaml)?;
+        command.arg(path);
+    }
+
+    let status = command.status()?;
     match status.code() {
         Some(0 | 1) => Ok(()),
-        _ => Err(failed(status.to_string())),
+        _ => Err(io::Error::other(status.to_string())),
     }
 }

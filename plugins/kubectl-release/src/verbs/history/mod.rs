@@ -2,11 +2,15 @@
 
 pub mod args;
 mod diff;
+mod holds;
 mod timeline;
 
+use belay_api::Release;
 use kube::ResourceExt as _;
 
 use self::args::HistoryArgs;
+pub(super) use self::holds::own_hold;
+use super::display::{DisplayOptions, note_unparsed};
 use crate::{
     Error, Exit, Session,
     facts::{
@@ -14,8 +18,7 @@ use crate::{
         history::{Entry, add_migrations, add_reviews, entries, newer_schema, removed},
     },
     print::{Line, Table, object},
-    read::Parts,
-    verbs::status::seconds,
+    read::{Parts, Snapshot},
 };
 
 const COLUMNS: &[&str] = &["RELEASE", "IMAGE", "STATUS", "WHEN", "TOOK", "BY", "NOTE"];
@@ -52,42 +55,32 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     }
 
     let parsed: Vec<_> = snapshot.releases.values().collect();
-    // Reverse to oldest first, because an entry's note uses the last Rollback that matches.
-    let rollbacks: Vec<_> = snapshot.rollbacks.values().rev().collect();
-    let mut rows = entries(&parsed, &rollbacks);
-    if let Some(status) = snapshot.status() {
-        add_migrations(&mut rows, &parsed, status);
-        let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
-        add_reviews(&mut rows, &parsed, status, &prefix);
-    }
+    let mut rows = rows(&snapshot, &parsed, session);
 
     if let Some(pair) = &args.diff {
         return diff::run(pair, args, &snapshot, &rows, session);
     }
     if let Some(schema) = snapshot.status().and_then(newer_schema) {
-        for active in rows.iter_mut().filter(|entry| entry.is_active) {
-            let before = active.note.as_ref().map(|note| format!("{note}; ")).unwrap_or_default();
-            active.note = Some(before + schema);
-        }
+        note_newer_schema(&mut rows, schema);
     }
 
-    let shown = rows.len().min(args.limit.unwrap_or(usize::MAX));
-    let rows = rows.get(..shown).unwrap_or_default();
+    rows.truncate(args.limit.unwrap_or(usize::MAX));
     if let Some(format) = args.output.machine_format() {
-        let find =
-            |entry: &Entry| releases.iter().find(|release| release.value.name_any() == entry.name);
-        let items: Vec<_> = rows.iter().filter_map(find).map(|release| &release.raw).collect();
+        let mut items = Vec::new();
+        for entry in &rows {
+            let release = releases.iter().find(|release| release.value.name_any() == entry.name);
+            items.extend(release.map(|release| &release.raw));
+        }
         object::print_list(&items, format, session.out)?;
     } else {
-        print_table(args, rows, session)?;
+        print_table(args, &rows, session)?;
     }
 
     if let Some(why) = snapshot.rollbacks.why().filter(|why| why.should_report()) {
         session.out.note(format!("note: Rollbacks are unknown: {}", why.describe()))?;
     }
-    for why in &snapshot.unread {
-        session.out.note(format!("note: skipped an object that cannot be parsed: {why}"))?;
-    }
+    note_unparsed(&snapshot.unread, session)?;
+    let shown = rows.len();
     let count = releases.len();
     if shown < count {
         session.out.note(format!("note: {shown} of {count} Releases (--limit)"))?;
@@ -97,24 +90,45 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     Ok(Exit::Done)
 }
 
+fn rows(snapshot: &Snapshot, releases: &[&Release], session: &Session<'_>) -> Vec<Entry> {
+    // Reverse to oldest first, because an entry's note uses the last Rollback that matches.
+    let rollbacks: Vec<_> = snapshot.rollbacks.values().rev().collect();
+    let mut rows = entries(releases, &rollbacks);
+
+    if let Some(status) = snapshot.status() {
+        add_migrations(&mut rows, releases, status);
+        let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
+        add_reviews(&mut rows, releases, status, &prefix);
+    }
+    rows
+}
+
+/// Appends the operator's note about a newer schema to the note of the active Release.
+fn note_newer_schema(rows: &mut [Entry], message: &str) {
+    for active in rows.iter_mut().filter(|entry| entry.is_active) {
+        active.note = Some(match &active.note {
+            Some(note) => format!("{note}; {message}"),
+            None => message.to_owned(),
+        });
+    }
+}
+
 fn print_table(args: &HistoryArgs, rows: &[Entry], session: &mut Session<'_>) -> Result<(), Error> {
-    let now = session.out.now();
-    let is_absolute = session.global.style.absolute_time;
-    let when = |time| if is_absolute { seconds(time) } else { age::between(time, now) };
+    let options = DisplayOptions::new(&session.global, session.out.now());
     let wide = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
-    let mut table = Table::of(&[COLUMNS, wide].concat());
+    let mut table = Table::new(&[COLUMNS, wide].concat()).with_headers(!args.no_headers);
 
     for entry in rows {
-        table.row([
+        table.push_row([
             entry.name.clone().into(),
             entry.labelled(&entry.image).into(),
-            Line::new().with(entry.paint(), entry.word.clone()),
-            entry.when.map(when).unwrap_or_default().into(),
+            Line::styled(entry.paint(), entry.word.clone()),
+            entry.when.map(|time| options.age(time)).unwrap_or_default().into(),
             entry.took.map(age::human).unwrap_or_default().into(),
             entry.by.clone().unwrap_or_default().into(),
             entry.note.clone().unwrap_or_default().into(),
             entry.digest.clone().unwrap_or_default().into(),
         ]);
     }
-    Ok(table.print(session.out, !args.no_headers)?)
+    Ok(table.print(session.out)?)
 }

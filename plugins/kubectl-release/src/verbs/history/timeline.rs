@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey, conditions::find};
-use belay_engine::{annotations::annotation, hold::HoldRecord};
-use futures::{future::join_all, join};
-use k8s_openapi::api::core::v1::Namespace;
+use belay_api::{Release, Rollback};
+use futures::join;
 use kube::{Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::args::HistoryArgs;
+use super::{args::HistoryArgs, holds::CurrentHolds};
 use crate::{
     Cluster, Error, Exit, Session,
     facts::{
@@ -18,14 +16,17 @@ use crate::{
         history::actor,
         timeline::{Change, timeline},
     },
-    print::{Line, Table, object},
+    print::{
+        Line, Table,
+        object::{self, REPORT_VERSION},
+    },
     read::{
-        Object, Why,
+        Object,
         api::kind_of,
-        fleet::{Depth, Fleet, prefix_of},
+        fleet::{Depth, prefix_of},
         snapshot::installed,
     },
-    verbs::{owners::REPORT_VERSION, status::seconds},
+    verbs::display::{DisplayOptions, note_unparsed},
 };
 
 const COLUMNS: &[&str] = &["NAMESPACE", "WHEN", "NAME", "EVENT", "VERSION", "BY", "NOTE"];
@@ -37,14 +38,14 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
     let prefix_flag = session.global.annotation_prefix.clone();
     let (fleet, releases, rollbacks) = join!(
         cluster.fleet(scope, None, Depth::Workload, prefix_flag.as_ref()),
-        records(&cluster, scope),
-        records(&cluster, scope),
+        list::<Release>(&cluster, scope),
+        list::<Rollback>(&cluster, scope),
     );
 
     let fleet = fleet.map_err(installed)?;
-    let (releases, unread_releases) = releases?;
-    let (rollbacks, unread_rollbacks) = rollbacks?;
-    let (holds, unknown) = holds(&cluster, &fleet, prefix_flag.as_ref()).await;
+    let releases = releases?;
+    let rollbacks = rollbacks?;
+    let holds = CurrentHolds::read(&cluster, &fleet, prefix_flag.as_ref()).await;
 
     let mut prefixes = BTreeMap::new();
     for member in &fleet.members {
@@ -52,10 +53,11 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
         let key = (target.namespace().unwrap_or_default(), target.name_any());
         prefixes.insert(key, prefix_of(target, prefix_flag.as_ref()));
     }
-    let mut changes = timeline(&releases, &rollbacks, holds, |namespace, target| {
-        let own = prefixes.get(&(namespace.to_owned(), target.to_owned()));
-        own.or(prefix_flag.as_ref()).cloned().unwrap_or_default()
-    });
+    let mut changes =
+        timeline(&releases.items, &rollbacks.items, holds.rows, |namespace, target| {
+            let of_target = prefixes.get(&(namespace.to_owned(), target.to_owned()));
+            of_target.or(prefix_flag.as_ref()).cloned().unwrap_or_default()
+        });
 
     if args.name.is_some() {
         changes.retain(|change| change.target == args.name);
@@ -73,11 +75,11 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
         print_table(args, &changes, session)?;
     }
 
-    for why in unknown {
+    for why in holds.unknown {
         session.out.note(format!("note: {why}"))?;
     }
-    for why in fleet.unread.iter().chain(&unread_releases).chain(&unread_rollbacks) {
-        session.out.note(format!("note: skipped an object that cannot be parsed: {why}"))?;
+    for errors in [&fleet.unread, &releases.unparsed, &rollbacks.unparsed] {
+        note_unparsed(errors, session)?;
     }
     if changes.len() < count {
         session.out.note(format!("note: {} of {count} changes (--limit)", changes.len()))?;
@@ -85,69 +87,27 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
     Ok(Exit::Done)
 }
 
-/// Lists a kind. Also returns an error for each object that this version cannot parse.
-async fn records<K: Resource<DynamicType = ()> + DeserializeOwned>(
+/// All objects of one kind.
+struct Listed<K> {
+    items: Vec<K>,
+    /// An error for each object that this version cannot parse.
+    unparsed: Vec<String>,
+}
+
+async fn list<K: Resource<DynamicType = ()> + DeserializeOwned>(
     cluster: &Cluster,
     namespace: Option<&str>,
-) -> Result<(Vec<K>, Vec<String>), Error> {
-    let mut parsed = Vec::new();
-    let mut unread = Vec::new();
+) -> Result<Listed<K>, Error> {
+    let mut items = Vec::new();
+    let mut unparsed = Vec::new();
     for object in cluster.pages(&kind_of::<K>(), namespace, None).await? {
         let name = object.name_any();
         match Object::<K>::read(object) {
-            Ok(object) => parsed.push(object.value),
-            Err(error) => unread.push(format!("{} {name}: {}", K::kind(&()), error.message)),
+            Ok(object) => items.push(object.value),
+            Err(error) => unparsed.push(format!("{} {name}: {}", K::kind(&()), error.message)),
         }
     }
-    Ok((parsed, unread))
-}
-
-/// The holds and freezes in force, and why some are unknown.
-async fn holds(
-    cluster: &Cluster,
-    fleet: &Fleet,
-    prefix_flag: Option<&AnnotationPrefix>,
-) -> (Vec<Change>, Vec<String>) {
-    let mut holds = Vec::new();
-    let mut unknown = Vec::new();
-
-    // A freeze shows as a hold on every target, so only namespaces with a held target need a read.
-    let mut namespaces = BTreeMap::new();
-    for member in &fleet.members {
-        let Some(status) = member.status() else { continue };
-        let Some(held) = find(&status.conditions, "Held") else { continue };
-        let target = &member.target.value;
-        let namespace = target.namespace().unwrap_or_default();
-        let prefix = prefix_of(target, prefix_flag);
-        let since = held.last_transition_time.0;
-        if status.hold.is_some() {
-            let record = member.live().and_then(|live| live.hold_record(&prefix));
-            let hold = Change::of_hold(namespace.clone(), Some(target.name_any()), record, since);
-            let version = status.current.as_ref().and_then(|current| current.tag.clone());
-            holds.push(Change { version, ..hold });
-            let why = member.live.why().map(Why::describe);
-            unknown.extend(why.map(|why| format!("who set a hold is unknown: {why}")));
-        }
-        namespaces.insert(namespace, (prefix, since));
-    }
-
-    let kind = kind_of::<Namespace>();
-    let reads = join_all(namespaces.keys().map(|name| cluster.get(&kind, None, name))).await;
-    for ((name, (prefix, since)), read) in namespaces.into_iter().zip(reads) {
-        match read {
-            Ok(Some(namespace)) => {
-                let hold = annotation(&namespace.metadata, &prefix, AnnotationKey::Hold);
-                if hold.is_some_and(|hold| hold != "false") {
-                    let record = HoldRecord::of_namespace(&namespace.metadata, &prefix);
-                    holds.push(Change::of_hold(name, None, record, since));
-                }
-            }
-            Ok(None) => {}
-            Err(error) => unknown.push(format!("a freeze is unknown: {}", error.message)),
-        }
-    }
-    unknown.dedup();
-    (holds, unknown)
+    Ok(Listed { items, unparsed })
 }
 
 fn print_table(
@@ -155,15 +115,13 @@ fn print_table(
     changes: &[Change],
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let now = session.out.now();
-    let is_absolute = session.global.style.absolute_time;
+    let options = DisplayOptions::new(&session.global, session.out.now());
+    // The first column is the namespace, which only `-A` shows.
     let skip = usize::from(!args.all_namespaces);
     let wide = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
-    let mut table = Table::of(&[&COLUMNS[skip..], wide].concat());
-    let cell = |text: &Option<String>| Line::from(text.clone().unwrap_or_default());
+    let mut table = Table::new(&[&COLUMNS[skip..], wide].concat()).with_headers(!args.no_headers);
 
     for change in changes {
-        let when = if is_absolute { seconds(change.time) } else { age::between(change.time, now) };
         let version = change.version.as_deref().unwrap_or_default();
         let by = change.by.as_ref().map(|by| actor(by, version));
         let ended =
@@ -172,16 +130,16 @@ fn print_table(
 
         let cells = [
             change.namespace.clone().into(),
-            when.into(),
-            cell(&change.target),
-            Line::new().with(change.paint(), change.event),
-            cell(&change.version),
-            cell(&by),
+            options.age(change.time).into(),
+            change.target.as_deref().unwrap_or_default().into(),
+            Line::styled(change.paint(), change.event),
+            version.into(),
+            by.unwrap_or_default().into(),
             notes.join("; ").into(),
             change.object.clone().into(),
-            cell(&change.url),
+            change.url.as_deref().unwrap_or_default().into(),
         ];
-        table.row(cells.into_iter().skip(skip));
+        table.push_row(cells.into_iter().skip(skip));
     }
-    Ok(table.print(session.out, !args.no_headers)?)
+    Ok(table.print(session.out)?)
 }

@@ -1,12 +1,13 @@
 //! Prints an object as YAML, with the owner of each line in a gutter.
 
-use belay_ownership::{Answer, Element, FieldPath, Operation, Query, Schema, State, Structure};
+use belay_ownership::{Element, Entry, FieldPath, Operation, Query, Schema, State, Structure};
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    OwnedObject,
-    field::{is_unowned_replicas, shown},
+    args::OwnersArgs,
+    field::{is_unowned_replicas, one_line},
+    object::OwnedObject,
 };
 use crate::{
     Error, Session,
@@ -15,7 +16,10 @@ use crate::{
 };
 
 /// The maximum width to which the column of manager names is padded.
-const MAX_NAME: usize = 30;
+const MAX_NAME_WIDTH: usize = 30;
+
+const UNOWNED_REPLICAS: &str =
+    "no owner is recorded: an autoscaler or `kubectl scale` may have set it";
 
 /// A line of YAML and who owns it.
 struct BlameLine {
@@ -51,21 +55,25 @@ impl Gutter {
 
 /// Prints the pod template, or the whole object.
 pub(super) fn print(
-    subject: &OwnedObject,
-    all: bool,
+    object: &OwnedObject,
+    args: &OwnersArgs,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let mut lines = Vec::new();
-    let mut walk = Walk { subject, lines: &mut lines };
+    let mut walk = Walk { object, lines: Vec::new() };
     let template = FieldPath::of_fields(["spec", "template"]);
-    match template.value_in(&subject.value) {
-        Some(value) if !all => walk.entry(&template, "template", value, 2),
-        _ => walk.children(&FieldPath::root(), &subject.value, 0),
+    match template.value_in(&object.value) {
+        Some(value) if !args.all => walk.add_field(&template, "template", value, 2),
+        _ => walk.add_fields(&FieldPath::root(), &object.value, 0),
     }
+    let lines = walk.lines;
 
     let now = session.out.now();
-    let name_width =
-        lines.iter().map(|line| width(&line.owner.name())).max().unwrap_or_default().min(MAX_NAME);
+    let name_width = lines
+        .iter()
+        .map(|line| width(&line.owner.name()))
+        .max()
+        .unwrap_or_default()
+        .min(MAX_NAME_WIDTH);
     let age_width = lines.iter().map(|line| width(&line.owner.age(now))).max().unwrap_or_default();
     for BlameLine { owner, text, comment } in lines {
         let name = owner.name();
@@ -85,129 +93,131 @@ pub(super) fn print(
 
 /// Walks through an object, and adds a line for each field.
 struct Walk<'w> {
-    subject: &'w OwnedObject,
-    lines: &'w mut Vec<BlameLine>,
+    object: &'w OwnedObject,
+    lines: Vec<BlameLine>,
 }
 
 impl Walk<'_> {
-    fn children(&mut self, path: &FieldPath, value: &Value, indent: usize) {
+    fn add_fields(&mut self, path: &FieldPath, value: &Value, indent: usize) {
         for (name, child) in value.as_object().into_iter().flatten() {
-            self.entry(&path.clone().join(Element::field(name)), name, child, indent);
+            self.add_field(&path.clone().join(Element::field(name)), name, child, indent);
         }
     }
 
     /// Adds the lines for `name: value`.
-    fn entry(&mut self, path: &FieldPath, name: &str, value: &Value, indent: usize) {
+    fn add_field(&mut self, path: &FieldPath, name: &str, value: &Value, indent: usize) {
         let key = format!("{}{}:", " ".repeat(indent), scalar(&Value::from(name)));
-        self.keyed_value(path, &key, value, indent);
+        self.add_value(path, &key, value, indent);
     }
 
-    fn keyed_value(&mut self, path: &FieldPath, key: &str, value: &Value, indent: usize) {
-        let is_atomic = Schema::default().structure_at(path.elements()) == Some(Structure::Atomic);
+    /// Adds the lines for a value. `key` is the text before it, with its indent.
+    fn add_value(&mut self, path: &FieldPath, key: &str, value: &Value, indent: usize) {
         match value {
             Value::Object(fields) if !fields.is_empty() => {
-                self.add_line(path, key.to_owned(), true);
-                self.children(path, value, indent + 2);
+                self.add_parent(path, key);
+                self.add_fields(path, value, indent + 2);
+            }
+            Value::Array(items) if items.iter().any(|item| item.is_object() || item.is_array()) => {
+                self.add_parent(path, key);
+                self.add_items(path, items, indent);
             }
             Value::Array(items) if !items.is_empty() => {
-                if items.iter().all(|item| !item.is_object() && !item.is_array()) {
-                    let flow: Vec<String> = items.iter().map(ToString::to_string).collect();
-                    self.add_line(path, format!("{key} [{}]", flow.join(", ")), false);
-                    if is_atomic && let Some(line) = self.lines.last_mut() {
-                        line.comment = "atomic: one owner for the whole list";
-                    }
-                    return;
+                let scalars: Vec<String> = items.iter().map(ToString::to_string).collect();
+                self.add_leaf(path, format!("{key} [{}]", scalars.join(", ")));
+
+                let structure = Schema::default().structure_at(path.elements());
+                if structure == Some(Structure::Atomic)
+                    && let Some(line) = self.lines.last_mut()
+                {
+                    line.comment = "atomic: one owner for the whole list";
                 }
-                self.add_line(path, key.to_owned(), true);
-                self.items(path, items, indent);
             }
-            value => {
-                self.add_line(path, format!("{key} {}", scalar(value)), false);
-            }
+            value => self.add_leaf(path, format!("{key} {}", scalar(value))),
         }
     }
 
-    fn items(&mut self, path: &FieldPath, items: &[Value], indent: usize) {
+    fn add_items(&mut self, path: &FieldPath, items: &[Value], indent: usize) {
         let paths = self.item_paths(path, items.len());
         for (item, path) in items.iter().zip(paths) {
             let dash = format!("{}-", " ".repeat(indent));
             let Some(fields) = item.as_object().filter(|fields| !fields.is_empty()) else {
-                self.add_line(&path, format!("{dash} {item}"), false);
+                self.add_leaf(&path, format!("{dash} {item}"));
                 continue;
             };
             for (index, (name, value)) in fields.iter().enumerate() {
                 let path = path.clone().join(Element::field(name));
                 let lead = if index == 0 { format!("{dash} ") } else { " ".repeat(indent + 2) };
                 let key = format!("{lead}{}:", scalar(&Value::from(name.as_str())));
-                self.keyed_value(&path, &key, value, indent + 2);
+                self.add_value(&path, &key, value, indent + 2);
             }
         }
     }
 
     /// Returns the paths of a list's items: by key if they have one, otherwise by index.
     fn item_paths(&self, path: &FieldPath, count: usize) -> Vec<FieldPath> {
-        let wildcard = format!("{path}[*]").parse::<Query>().ok();
-        let answers = wildcard
-            .map(|query| self.subject.ownership.lookup(&query, Some(&self.subject.value)).answers);
-        let answers = answers.unwrap_or_default();
+        let answers = match format!("{path}[*]").parse::<Query>() {
+            Ok(query) => self.object.ownership.lookup(&query, Some(&self.object.value)).answers,
+            Err(_) => Vec::new(),
+        };
         if answers.len() == count {
             return answers.into_iter().map(|answer| answer.path).collect();
         }
 
-        let by_index =
-            |index| path.clone().join(Element::Index(i64::try_from(index).unwrap_or_default()));
-        (0..count).map(by_index).collect()
+        (0..).take(count).map(|index| path.clone().join(Element::Index(index))).collect()
     }
 
-    fn add_line(&mut self, path: &FieldPath, text: String, has_children: bool) {
-        let answer = self.subject.ownership.at(path);
-        let owner = gutter(&answer, has_children);
+    /// Adds the line of a field whose children follow on lines of their own.
+    fn add_parent(&mut self, path: &FieldPath, key: &str) {
+        let answer = self.object.ownership.at(path);
+        // A parent field often has no owner, so show the owners of its children.
+        let entries = if answer.owners.is_empty() {
+            answer.below.clone()
+        } else {
+            answer.owners.iter().map(|owner| owner.entry).collect()
+        };
+        let comment = if is_unowned_replicas(&answer) { UNOWNED_REPLICAS } else { "" };
+        self.lines.push(BlameLine { owner: gutter(entries), text: key.to_owned(), comment });
+    }
+
+    fn add_leaf(&mut self, path: &FieldPath, text: String) {
+        let answer = self.object.ownership.at(path);
+        let entries = answer.owners.iter().map(|owner| owner.entry).collect();
         let comment = if is_unowned_replicas(&answer) {
-            "no owner is recorded: an autoscaler or `kubectl scale` may have set it"
-        } else if !has_children && answer.state == State::Unowned {
+            UNOWNED_REPLICAS
+        } else if answer.state == State::Unowned {
             "no owner: an API default, or released"
         } else {
             ""
         };
-        self.lines.push(BlameLine { owner, text, comment });
+        self.lines.push(BlameLine { owner: gutter(entries), text, comment });
     }
 }
 
-fn gutter(answer: &Answer<'_>, has_children: bool) -> Gutter {
-    let operation = |operation| match operation {
-        Operation::Apply => "A",
-        Operation::Update => "U",
-    };
-
-    let mut entries: Vec<_> = answer.owners.iter().map(|owner| owner.entry).collect();
-    if entries.is_empty() && has_children {
-        // A parent field often has no owner, so show the owners of its children.
-        entries.clone_from(&answer.below);
-    }
-
+fn gutter(mut entries: Vec<Entry<'_>>) -> Gutter {
     // Show appliers first: they own the field on purpose, whereas an updater may not.
     entries
         .sort_by_key(|entry| (entry.operation() != Operation::Apply, entry.manager().to_owned()));
-    match entries.first() {
-        Some(first) => Gutter {
-            manager: first.manager().to_owned(),
-            operation: operation(first.operation()),
-            time: first.time(),
-            others: entries.len() - 1,
+    let Some(first) = entries.first() else {
+        return Gutter { manager: "-".to_owned(), ..Gutter::default() };
+    };
+
+    Gutter {
+        manager: first.manager().to_owned(),
+        operation: match first.operation() {
+            Operation::Apply => "A",
+            Operation::Update => "U",
         },
-        None => Gutter { manager: "-".to_owned(), ..Gutter::default() },
+        time: first.time(),
+        others: entries.len() - 1,
     }
 }
 
 /// Formats a scalar as one line of YAML. A string is quoted if YAML would read it as anything else.
 fn scalar(value: &Value) -> String {
-    let Value::String(text) = value else { return shown(value) };
-    let is_safe = |char: char| {
-        char.is_ascii_alphanumeric() || matches!(char, '.' | '_' | '/' | '-' | ':' | '@' | '+')
-    };
+    let Value::String(text) = value else { return one_line(value) };
     let is_plain = text.starts_with(|char: char| char.is_ascii_alphanumeric() || char == '/')
         && !text.ends_with(':')
-        && text.chars().all(is_safe)
+        && text.chars().all(|char| char.is_ascii_alphanumeric() || "._/-:@+".contains(char))
         && serde_yaml::from_str::<Value>(text).is_ok_and(|read| read == *value);
     if is_plain { text.clone() } else { value.to_string() }
 }
@@ -217,7 +227,7 @@ mod tests {
     use rstest::rstest;
     use serde_json::json;
 
-    use super::*;
+    use super::{super::object::ObjectSource, *};
 
     #[rstest]
     #[case(json!("nginx:1.9.2"), "nginx:1.9.2")]
@@ -245,18 +255,21 @@ mod tests {
             "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": "web" },
             "spec": { "replicas": 2, "template": { "spec": {
                 "containers": [
-                    { "name": "app", "image": "a:1", "args": ["--a", "b"], "env": [{ "name": "X", "value": "1" }] },
+                    {
+                        "name": "app", "image": "a:1", "args": ["--a", "b"],
+                        "env": [{ "name": "X", "value": "1" }],
+                    },
                     { "name": "side", "resources": {} },
                 ],
                 "lists": [[1, 2], []], "tolerations": [{}],
             } } },
         });
-        let subject = OwnedObject::new(value.clone(), true, belay_api::AnnotationPrefix::default());
-        let subject = subject.unwrap();
-        let mut lines = Vec::new();
-        let mut walk = Walk { subject: &subject, lines: &mut lines };
-        walk.children(&FieldPath::root(), &value, 0);
-        let texts: Vec<&str> = lines.iter().map(|line| line.text.as_str()).collect();
+        let prefix = belay_api::AnnotationPrefix::default();
+        let object = OwnedObject::new(value.clone(), ObjectSource::ApiServer, prefix).unwrap();
+        let mut walk = Walk { object: &object, lines: Vec::new() };
+        walk.add_fields(&FieldPath::root(), &value, 0);
+
+        let texts: Vec<&str> = walk.lines.iter().map(|line| line.text.as_str()).collect();
         let text = texts.join("\n");
         assert_eq!(serde_yaml::from_str::<Value>(&text).unwrap(), value, "{text}");
     }

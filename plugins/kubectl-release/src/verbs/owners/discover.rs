@@ -12,7 +12,7 @@ use crate::{Cluster, Error, error::Class};
 
 /// A kind that the API server serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Kind {
+pub struct ServedKind {
     pub resource: ApiResource,
     pub namespaced: bool,
 }
@@ -22,7 +22,7 @@ pub struct Kind {
 ///
 /// # Errors
 /// Discovery failed, or the server has no such kind.
-pub async fn discover(cluster: &Cluster, word: &str) -> Result<Kind, Error> {
+pub async fn discover(cluster: &Cluster, word: &str) -> Result<ServedKind, Error> {
     if let Some(kind) = workload_kind(word) {
         return Ok(kind);
     }
@@ -40,7 +40,7 @@ pub async fn discover(cluster: &Cluster, word: &str) -> Result<Kind, Error> {
 }
 
 /// Resolves the built-in workload kinds without a request.
-fn workload_kind(word: &str) -> Option<Kind> {
+fn workload_kind(word: &str) -> Option<ServedKind> {
     let (kind, plural) = match word.to_ascii_lowercase().as_str() {
         "deploy" | "deployment" | "deployments" | "deployment.apps" | "deployments.apps" => {
             ("Deployment", "deployments")
@@ -54,11 +54,11 @@ fn workload_kind(word: &str) -> Option<Kind> {
         _ => return None,
     };
     let gvk = GroupVersionKind::gvk("apps", "v1", kind);
-    Some(Kind { resource: ApiResource::from_gvk_with_plural(&gvk, plural), namespaced: true })
+    Some(ServedKind { resource: ApiResource::from_gvk_with_plural(&gvk, plural), namespaced: true })
 }
 
 /// Returns the first match in the API server's order of preference, with the core group first.
-fn find(word: &str, lists: &[&APIGroupDiscoveryList]) -> Option<Kind> {
+fn find(word: &str, lists: &[&APIGroupDiscoveryList]) -> Option<ServedKind> {
     let word = word.to_ascii_lowercase();
     let (name, qualifier) = match word.split_once('.') {
         Some((name, qualifier)) => (name, Some(qualifier)),
@@ -104,14 +104,14 @@ fn is_called(resource: &APIResourceDiscovery, kind: &str, name: &str) -> bool {
         || kind.eq_ignore_ascii_case(name)
 }
 
-fn kind_of(resource: &APIResourceDiscovery, group: &str, version: &str) -> Option<Kind> {
+fn kind_of(resource: &APIResourceDiscovery, group: &str, version: &str) -> Option<ServedKind> {
     let plural = resource.resource.as_deref()?;
     let kind = resource.response_kind.as_ref()?.kind.as_deref()?;
     if !resource.verbs.iter().any(|verb| verb == "get") {
         return None;
     }
     let gvk = GroupVersionKind::gvk(group, version, kind);
-    Some(Kind {
+    Some(ServedKind {
         resource: ApiResource::from_gvk_with_plural(&gvk, plural),
         namespaced: resource.scope.as_deref() == Some("Namespaced"),
     })
@@ -137,9 +137,10 @@ mod tests {
             resource("events", "event", "Event", &["ev"], "Namespaced"),
         ] }] }] });
         let others = json!({ "items": [
-            { "metadata": { "name": "events.k8s.io" }, "versions": [{ "version": "v1", "resources": [
-                resource("events", "event", "Event", &["ev"], "Namespaced"),
-            ] }] },
+            { "metadata": { "name": "events.k8s.io" }, "versions": [
+                { "version": "v1", "resources": [
+                    resource("events", "event", "Event", &["ev"], "Namespaced")] },
+            ] },
             { "metadata": { "name": "example.com" }, "versions": [
                 { "version": "v2", "resources": [
                     resource("widgets", "widget", "Widget", &["cm", "wd"], "Namespaced")] },

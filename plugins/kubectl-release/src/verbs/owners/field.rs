@@ -9,11 +9,11 @@ use belay_render_rules::replicas::{self, Autoscaler};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{OwnedObject, REPORT_VERSION};
+use super::{args::OwnersArgs, object::OwnedObject};
 use crate::{
     Error, Session,
     facts::age,
-    print::{Line, Paint, Table},
+    print::{Line, Paint, Table, object::REPORT_VERSION},
 };
 
 /// Returns the path of the pod spec in an object of this kind.
@@ -34,19 +34,20 @@ fn pod_spec(kind: &str) -> Option<&'static str> {
 
 /// Looks up the owners of a path. `image` means the images of the followed containers, or of all if
 /// none are named.
-pub(super) fn answers<'s>(subject: &'s OwnedObject, path: &str) -> Result<Vec<Answer<'s>>, Error> {
+pub(super) fn look_up<'s>(object: &'s OwnedObject, path: &str) -> Result<Vec<Answer<'s>>, Error> {
     let mut answers = Vec::new();
-    for path in expand(subject, path)? {
+    for path in expand(object, path)? {
         let query: Query = path.parse().map_err(|error: belay_ownership::PathError| {
             Error::usage(format!("read the path {path:?}: {error}"))
                 .hint("a path looks like .spec.template.spec.containers[name=\"app\"].image")
         })?;
-        answers.extend(subject.ownership.lookup(&query, Some(&subject.value)).answers);
+        answers.extend(object.ownership.lookup(&query, Some(&object.value)).answers);
     }
     Ok(answers)
 }
 
-fn expand(subject: &OwnedObject, path: &str) -> Result<Vec<String>, Error> {
+/// Replaces the shorthands `replicas` and `image` with whole paths.
+fn expand(object: &OwnedObject, path: &str) -> Result<Vec<String>, Error> {
     if path == "replicas" {
         return Ok(vec!["spec.replicas".to_owned()]);
     }
@@ -54,26 +55,26 @@ fn expand(subject: &OwnedObject, path: &str) -> Result<Vec<String>, Error> {
         return Ok(vec![path.to_owned()]);
     }
 
-    let Some(spec) = pod_spec(subject.text("/kind")) else {
-        return Err(Error::usage(format!("{} has no containers", subject.name()))
+    let Some(spec) = pod_spec(object.text("/kind")) else {
+        return Err(Error::usage(format!("{} has no containers", object.name()))
             .hint("name the field with its whole path"));
     };
-    let Some(named) = subject.annotation(AnnotationKey::Container) else {
+    let Some(named) = object.annotation(AnnotationKey::Container) else {
         return Ok(vec![format!("{spec}.containers[*].image")]);
     };
-    let image_path = |name: &str| match name.split_once(':') {
-        Some(("init", name)) => format!("{spec}.initContainers[name={name:?}].image"),
-        _ => format!("{spec}.containers[name={name:?}].image"),
-    };
-    Ok(named.split(',').map(str::trim).map(image_path).collect())
+    let paths = named.split(',').map(str::trim).map(|name| match name.strip_prefix("init:") {
+        Some(name) => format!("{spec}.initContainers[name={name:?}].image"),
+        None => format!("{spec}.containers[name={name:?}].image"),
+    });
+    Ok(paths.collect())
 }
 
 /// Prints the owners as tables.
 pub(super) fn print(
-    subject: &OwnedObject,
+    object: &OwnedObject,
     answers: &[Answer<'_>],
     autoscaler: Option<&Autoscaler>,
-    headers: bool,
+    args: &OwnersArgs,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     for (index, answer) in answers.iter().enumerate() {
@@ -82,9 +83,9 @@ pub(super) fn print(
         }
 
         let path = answer.path.to_string();
-        let path = path.strip_prefix('.').unwrap_or(&path).to_owned();
-        let value = answer.value.map(|value| format!(" = {}", shown(value)));
-        let line = Line::from((Paint::Bold, subject.name().as_str()));
+        let path = path.strip_prefix('.').unwrap_or(&path);
+        let value = answer.value.map(|value| format!(" = {}", one_line(value)));
+        let line = Line::styled(Paint::Bold, object.name());
         session.out.line(line.plain(format!("  {path}{}", value.unwrap_or_default())))?;
         for hint in &answer.hints {
             session.out.note(format!("hint: {hint}"))?;
@@ -92,13 +93,15 @@ pub(super) fn print(
         session.out.line("")?;
 
         match answer.state {
-            State::Owned => owners_table(subject, answer, session).print(session.out, headers)?,
-            State::Unowned if answer.value.is_none() => {
-                session
-                    .out
-                    .line("The object has no such field. A path starts at its top: .spec")?;
+            State::Owned => {
+                let table = owners_table(object, answer, session);
+                table.with_headers(!args.no_headers).print(session.out)?;
             }
-            State::Unowned => session.out.line(unowned(subject, answer, autoscaler))?,
+            State::Unowned if answer.value.is_none() => {
+                let text = "The object has no such field. A path starts at its top: .spec";
+                session.out.line(text)?;
+            }
+            State::Unowned => session.out.line(explain_unowned(object, answer, autoscaler))?,
             State::Untracked => session.out.line("The API server does not track this field.")?,
             State::NoManagedFields => {
                 session.out.line("Nobody is known to own it: the object has no managedFields.")?;
@@ -110,19 +113,16 @@ pub(super) fn print(
     Ok(())
 }
 
-fn owners_table(subject: &OwnedObject, answer: &Answer<'_>, session: &Session<'_>) -> Table {
-    let now = session.out.now();
-    let absolute = session.global.style.absolute_time;
-
-    let mut table = Table::of(&["OWNER", "OPERATION", "SUBRESOURCE", "ENTRY WRITTEN", "NOTE"]);
+fn owners_table(object: &OwnedObject, answer: &Answer<'_>, session: &Session<'_>) -> Table {
+    let mut table = Table::new(&["OWNER", "OPERATION", "SUBRESOURCE", "ENTRY WRITTEN", "NOTE"]);
     for owner in &answer.owners {
         let entry = owner.entry;
-        table.row([
-            Line::new().with(Paint::manager(entry.manager()), entry.manager()),
+        table.push_row([
+            Line::styled(Paint::manager(entry.manager()), entry.manager()),
             entry.operation().as_str().into(),
             entry.subresource().into(),
-            written(entry.time(), now, absolute).into(),
-            note(subject, answer, owner).into(),
+            entry_time(entry.time(), session).into(),
+            note(object, answer, owner).into(),
         ]);
     }
     table
@@ -133,14 +133,19 @@ pub(super) fn is_unowned_replicas(answer: &Answer<'_>) -> bool {
 }
 
 /// Explains why a field has no owner.
-fn unowned(subject: &OwnedObject, answer: &Answer<'_>, autoscaler: Option<&Autoscaler>) -> String {
-    if !subject.ownership.undecodable().is_empty() {
+fn explain_unowned(
+    object: &OwnedObject,
+    answer: &Answer<'_>,
+    autoscaler: Option<&Autoscaler>,
+) -> String {
+    if !object.ownership.undecodable().is_empty() {
         return "Nobody is known to own it; entries that cannot be decoded may.".to_owned();
     }
     if !is_unowned_replicas(answer) {
         return "Nobody owns it: a default of the API server, or released by its last owner."
             .to_owned();
     }
+
     let scaler = match autoscaler {
         Some(autoscaler) => format!("It is scaled by {}", autoscaler.names),
         None => "An autoscaler or `kubectl scale` may have set it".to_owned(),
@@ -151,20 +156,21 @@ fn unowned(subject: &OwnedObject, answer: &Answer<'_>, autoscaler: Option<&Autos
 }
 
 fn print_partial_owners(
-    what: &str,
+    label: &str,
     entries: &[Entry<'_>],
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     if entries.is_empty() {
         return Ok(());
     }
+
     let names: Vec<String> = entries.iter().map(|entry| entry.identity().to_string()).collect();
     session.out.line("")?;
-    Ok(session.out.line(format!("{what}: {}", names.join(", ")))?)
+    Ok(session.out.line(format!("{label}: {}", names.join(", ")))?)
 }
 
 /// Formats a value on one line.
-pub(super) fn shown(value: &Value) -> String {
+pub(super) fn one_line(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         other => other.to_string(),
@@ -172,19 +178,19 @@ pub(super) fn shown(value: &Value) -> String {
 }
 
 /// Formats the time of a `managedFields` entry. The field itself may have been written earlier.
-pub(super) fn written(time: Option<Timestamp>, now: Timestamp, absolute: bool) -> String {
+fn entry_time(time: Option<Timestamp>, session: &Session<'_>) -> String {
     match time {
         None => "unknown".to_owned(),
-        Some(time) if absolute => format!("≤ {time}"),
+        Some(time) if session.global.style.absolute_time => format!("≤ {time}"),
         Some(time) => {
             let day = time.strftime("%Y-%m-%d");
-            format!("≤ {} ({day})", age::between(time, now))
+            format!("≤ {} ({day})", age::between(time, session.out.now()))
         }
     }
 }
 
 /// Returns the NOTE column for an owner.
-fn note(subject: &OwnedObject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
+fn note(object: &OwnedObject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
     if let Some(note) = &owner.note {
         return note.to_string();
     }
@@ -193,10 +199,11 @@ fn note(subject: &OwnedObject, answer: &Answer<'_>, owner: &Owner<'_>) -> String
     }
 
     let entry = owner.entry;
-    let co_owner = if answer.owners.len() > 1 { "co-owner: " } else { "" };
+    let is_shared = answer.owners.len() > 1;
+    let co_owner = if is_shared { "co-owner: " } else { "" };
     let is_image = answer.path.elements().last() == Some(&Element::field("image"));
-    let is_followed = subject.annotation(AnnotationKey::Repo).is_some();
-    let has_release = subject.annotation(AnnotationKey::Release).is_some();
+    let is_followed = object.annotation(AnnotationKey::Repo).is_some();
+    let has_release = object.annotation(AnnotationKey::Release).is_some();
 
     match (entry.manager(), entry.operation()) {
         (IMAGE_FIELD_MANAGER, Operation::Apply) if is_followed => "expected".to_owned(),
@@ -206,81 +213,82 @@ fn note(subject: &OwnedObject, answer: &Answer<'_>, owner: &Owner<'_>) -> String
         (manager, Operation::Update) if is_helm(manager) && is_image => {
             format!("{co_owner}next Helm 3 upgrade that changes the image takes it")
         }
-        (manager, Operation::Apply) if is_helm(manager) && !co_owner.is_empty() => {
+        (manager, Operation::Apply) if is_helm(manager) && is_shared => {
             format!("{co_owner}Helm 4 conflicts once the others change it")
         }
         (manager, _) if is_gitops(manager) => "GitOps: puts its own value back".to_owned(),
-        _ => co_owner.trim_end_matches(": ").to_owned(),
+        _ if is_shared => "co-owner".to_owned(),
+        _ => String::new(),
     }
 }
 
 /// Builds the JSON and YAML output.
-pub(super) fn report(subject: &OwnedObject, answers: &[Answer<'_>]) -> Value {
-    let owner = |owner: &Owner<'_>| {
-        let via = match &owner.via {
-            Via::Field => "field".to_owned(),
-            Via::Atomic(whole) => format!("atomic {whole}"),
-        };
-        json!({
-            "manager": owner.entry.manager(),
-            "operation": owner.entry.operation().as_str(),
-            "subresource": owner.entry.subresource(),
-            "apiVersion": owner.entry.api_version(),
-            "time": owner.entry.time().map(|time| time.to_string()),
-            "via": via,
-        })
-    };
-    let claim = |entry: &Entry<'_>| {
-        json!({
-            "manager": entry.manager(),
-            "operation": entry.operation().as_str(),
-        })
-    };
-    let field = |answer: &Answer<'_>| {
-        json!({
-            "path": answer.path.to_string(),
-            "value": answer.value,
-            "state": answer.state.to_string(),
-            "owners": answer.owners.iter().map(owner).collect::<Vec<_>>(),
-            "parentClaims": answer.parents.iter().map(claim).collect::<Vec<_>>(),
-            "claimsBelow": answer.below.iter().map(claim).collect::<Vec<_>>(),
-        })
-    };
+pub(super) fn report(object: &OwnedObject, answers: &[Answer<'_>]) -> Value {
     json!({
         "apiVersion": REPORT_VERSION,
         "kind": "FieldOwnership",
-        "object": subject.reference(),
-        "fields": answers.iter().map(field).collect::<Vec<_>>(),
-        "undecodable": subject.undecodable(),
+        "object": object.reference(),
+        "fields": answers.iter().map(field_json).collect::<Vec<_>>(),
+        "undecodable": object.undecodable(),
     })
 }
 
+fn field_json(answer: &Answer<'_>) -> Value {
+    json!({
+        "path": answer.path.to_string(),
+        "value": answer.value,
+        "state": answer.state.to_string(),
+        "owners": answer.owners.iter().map(owner_json).collect::<Vec<_>>(),
+        "parentClaims": answer.parents.iter().map(claim_json).collect::<Vec<_>>(),
+        "claimsBelow": answer.below.iter().map(claim_json).collect::<Vec<_>>(),
+    })
+}
+
+fn owner_json(owner: &Owner<'_>) -> Value {
+    let via = match &owner.via {
+        Via::Field => "field".to_owned(),
+        Via::Atomic(whole) => format!("atomic {whole}"),
+    };
+    json!({
+        "manager": owner.entry.manager(),
+        "operation": owner.entry.operation().as_str(),
+        "subresource": owner.entry.subresource(),
+        "apiVersion": owner.entry.api_version(),
+        "time": owner.entry.time().map(|time| time.to_string()),
+        "via": via,
+    })
+}
+
+fn claim_json(entry: &Entry<'_>) -> Value {
+    json!({ "manager": entry.manager(), "operation": entry.operation().as_str() })
+}
+
 /// Whether all fields have the expected owner. Mismatches are printed on standard error.
-pub(super) fn expect(
-    subject: &OwnedObject,
+pub(super) fn check_expected_owner(
+    object: &OwnedObject,
     answers: &[Answer<'_>],
     expected: &ExpectedOwner,
     session: &mut Session<'_>,
 ) -> Result<bool, Error> {
-    let mut met = true;
+    let mut is_met = true;
     for answer in answers {
         let path = &answer.path;
-        let line = match answer.expect(&subject.ownership, expected) {
+        let line = match answer.expect(&object.ownership, expected) {
             Expectation::Met => continue,
             Expectation::Differs { unexpected, .. } if unexpected.is_empty() => {
                 format!("{path}: expected {expected}, found no owner")
             }
             Expectation::Differs { unexpected, missing } => {
                 let names: Vec<String> = unexpected.iter().map(ToString::to_string).collect();
-                let also = if missing { "found" } else { "found also" };
-                format!("{path}: expected {expected}, {also} {}", names.join(", "))
+                let found = if missing { "found" } else { "found also" };
+                format!("{path}: expected {expected}, {found} {}", names.join(", "))
             }
             Expectation::Undecided { undecodable } => {
                 format!("{path}: {undecodable} entries cannot be decoded, so the owner is unknown")
             }
         };
-        met = false;
+        is_met = false;
         session.out.note(line)?;
     }
-    Ok(met)
+    Ok(is_met)
 }

@@ -2,13 +2,18 @@
 
 use std::path::Path;
 
-use belay_api::ReleaseTarget;
+use belay_api::{AnnotationPrefix, ReleaseTarget};
 use belay_connect::file::{self, FileError};
 use belay_ownership::Answer;
 use belay_render_rules::replicas::Autoscaler;
 use serde_json::{Value, json};
 
-use super::{OwnedObject, args::OwnersArgs, discover, field::is_unowned_replicas};
+use super::{
+    args::OwnersArgs,
+    discover::discover,
+    field::is_unowned_replicas,
+    object::{ObjectSource, OwnedObject},
+};
 use crate::{
     Error, Session,
     error::Class,
@@ -19,25 +24,24 @@ use crate::{
 };
 
 /// Loads all objects that the command line names.
-pub(super) async fn subjects(
+pub(super) async fn load_objects(
     args: &OwnersArgs,
     session: &mut Session<'_>,
 ) -> Result<Vec<OwnedObject>, Error> {
-    let prefix = session.global.annotation_prefix.clone();
     if args.filename.is_empty() {
-        let (value, recorded_prefix) = live(&args.object, session).await?;
-        let prefix = prefix.or(recorded_prefix).unwrap_or_default();
-        return Ok(vec![OwnedObject::new(value, true, prefix)?]);
+        return Ok(vec![load_live(&args.object, session).await?]);
     }
 
-    let mut subjects = Vec::new();
+    let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
+    let mut objects = Vec::new();
     for file in &args.filename {
-        let unreadable = |error| Error::other(format!("read {}: {error}", file.display()));
-        for value in objects(file, session).map_err(unreadable)? {
-            subjects.push(OwnedObject::new(value, false, prefix.clone().unwrap_or_default())?);
+        let values = read_file(file, session)
+            .map_err(|error| Error::other(format!("read {}: {error}", file.display())))?;
+        for value in values {
+            objects.push(OwnedObject::new(value, ObjectSource::File, prefix.clone())?);
         }
     }
-    Ok(subjects)
+    Ok(objects)
 }
 
 /// Finds the autoscaler that sets replicas which have no owner.
@@ -45,22 +49,24 @@ pub(super) async fn subjects(
 /// The API server records a write to `/scale` only if the replicas already had an owner. So the
 /// autoscaler of a chart that leaves them out never appears in `managedFields`.
 pub(super) async fn unrecorded_autoscaler(
-    subject: &OwnedObject,
+    object: &OwnedObject,
     answers: &[Answer<'_>],
     session: &mut Session<'_>,
 ) -> Option<Autoscaler> {
-    let is_workload = subject.is_live && subject.text("/apiVersion").starts_with("apps/");
+    let is_workload =
+        object.source == ObjectSource::ApiServer && object.text("/apiVersion").starts_with("apps/");
     if !is_workload || !answers.iter().any(is_unowned_replicas) {
         return None;
     }
 
     let cluster = session.cluster().ok()?;
-    let [namespace, kind, name] =
-        ["/metadata/namespace", "/kind", "/metadata/name"].map(|pointer| subject.text(pointer));
+    let namespace = object.text("/metadata/namespace");
+    let kind = object.text("/kind");
+    let name = object.text("/metadata/name");
     cluster.autoscaler(namespace, kind, name, &Autoscalers::default()).await?.ok()?
 }
 
-fn objects(path: &Path, session: &mut Session<'_>) -> Result<Vec<Value>, FileError> {
+fn read_file(path: &Path, session: &mut Session<'_>) -> Result<Vec<Value>, FileError> {
     let bytes = if path == Path::new("-") {
         session.out.read_stdin(file::MAX_BYTES)?
     } else {
@@ -73,11 +79,8 @@ fn objects(path: &Path, session: &mut Session<'_>) -> Result<Vec<Value>, FileErr
     Ok(objects)
 }
 
-/// Gets a live object, and the annotation prefix from its ReleaseTarget.
-async fn live(
-    words: &[String],
-    session: &mut Session<'_>,
-) -> Result<(Value, Option<belay_api::AnnotationPrefix>), Error> {
+/// Gets the object that the words name. A bare name stands for the workload of that target.
+async fn load_live(words: &[String], session: &mut Session<'_>) -> Result<OwnedObject, Error> {
     let (given_kind, name) = match words {
         [] => {
             return Err(Error::usage("name an object: NAME, KIND/NAME, or a file with -f")
@@ -100,19 +103,24 @@ async fn live(
         }
     };
     let status = |pointer: &str| target.as_ref()?.data.pointer(pointer)?.as_str();
-    let workload = status("/status/workload/kind").zip(status("/status/workload/name"));
-    let (kind, name) = workload.unwrap_or(("Deployment", name));
+    let (kind, name) = match (status("/status/workload/kind"), status("/status/workload/name")) {
+        (Some(kind), Some(name)) => (kind, name),
+        _ => ("Deployment", name),
+    };
     let kind = discover(&cluster, given_kind.unwrap_or(&kind.to_ascii_lowercase())).await?;
 
     let scope = if kind.namespaced { Some(namespace) } else { None };
-    let object = cluster.get(&kind.resource, scope, name).await?;
-    let object = object.ok_or_else(|| {
+    let Some(object) = cluster.get(&kind.resource, scope, name).await? else {
         let message = format!("{} \"{name}\" not found", resource(&kind.resource));
         let error = Error::new(Class::NotFound, message).reason("NotFound");
-        match given_kind {
+        return Err(match given_kind {
             Some(_) => error,
             None => error.hint("for another kind: kubectl release owners KIND/NAME"),
-        }
-    })?;
-    Ok((json!(object), status("/status/annotationPrefix").and_then(|text| text.parse().ok())))
+        });
+    };
+
+    let recorded_prefix: Option<AnnotationPrefix> =
+        status("/status/annotationPrefix").and_then(|text| text.parse().ok());
+    let prefix = session.global.annotation_prefix.clone().or(recorded_prefix).unwrap_or_default();
+    OwnedObject::new(json!(object), ObjectSource::ApiServer, prefix)
 }

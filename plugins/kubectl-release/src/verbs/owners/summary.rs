@@ -2,14 +2,14 @@
 
 use belay_api::names::{IMAGE_FIELD_MANAGER, PLUGIN_FIELD_MANAGER};
 use belay_engine::annotations::is_gitops;
-use belay_ownership::{BEFORE_FIRST_APPLY, Element, Entry, FieldPath, Operation};
+use belay_ownership::{BEFORE_FIRST_APPLY, Element, Entry, FieldPath, Literal, Operation};
 use serde_json::{Value, json};
 
-use super::{OwnedObject, REPORT_VERSION};
+use super::{args::OwnersArgs, object::OwnedObject};
 use crate::{
     Error, Session,
     facts::age,
-    print::{Line, Paint, Table},
+    print::{Line, Paint, Table, object::REPORT_VERSION},
 };
 
 /// The maximum number of items in the WRITES column.
@@ -20,40 +20,40 @@ const MAX_FIELDS: usize = 3;
 
 /// Prints the summary as a table.
 pub(super) fn print(
-    subject: &OwnedObject,
-    headers: bool,
+    object: &OwnedObject,
+    args: &OwnersArgs,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    if !subject.ownership.has_entries() {
+    if !object.ownership.has_entries() {
         return Ok(());
     }
 
     let now = session.out.now();
     let absolute = session.global.style.absolute_time;
     let columns = ["MANAGER", "OP", "SUB", "FIELDS", "WRITES", "LAST ENTRY", "LOOKS LIKE"];
-    let mut table = Table::of(&columns);
-    for entry in subject.ownership.entries() {
+    let mut table = Table::new(&columns).with_headers(!args.no_headers);
+    for entry in object.ownership.entries() {
         let time = match entry.time() {
             None => String::new(),
             Some(time) if absolute => time.to_string(),
             Some(time) => age::between(time, now),
         };
-        table.row([
-            Line::new().with(Paint::manager(entry.manager()), entry.manager()),
+        table.push_row([
+            Line::styled(Paint::manager(entry.manager()), entry.manager()),
             entry.operation().as_str().into(),
             entry.subresource().into(),
             entry.len().to_string().into(),
-            writes(&entry.paths()).into(),
+            summarize_fields(&entry.paths()).into(),
             time.into(),
-            looks_like(&entry).into(),
+            guess_tool(&entry).into(),
         ]);
     }
-    Ok(table.print(session.out, headers)?)
+    Ok(table.print(session.out)?)
 }
 
 /// Builds the JSON and YAML output.
-pub(super) fn report(subject: &OwnedObject) -> Value {
-    let manager = |entry: Entry<'_>| {
+pub(super) fn report(object: &OwnedObject) -> Value {
+    let managers = object.ownership.entries().map(|entry| {
         json!({
             "manager": entry.manager(),
             "operation": entry.operation().as_str(),
@@ -62,19 +62,27 @@ pub(super) fn report(subject: &OwnedObject) -> Value {
             "time": entry.time().map(|time| time.to_string()),
             "fields": entry.paths().iter().map(ToString::to_string).collect::<Vec<_>>(),
         })
-    };
+    });
     json!({
         "apiVersion": REPORT_VERSION,
         "kind": "OwnershipSummary",
-        "object": subject.reference(),
-        "managers": subject.ownership.entries().map(manager).collect::<Vec<_>>(),
-        "undecodable": subject.undecodable(),
+        "object": object.reference(),
+        "managers": managers.collect::<Vec<_>>(),
+        "undecodable": object.undecodable(),
     })
 }
 
+/// What a manager's fields are grouped by.
+#[derive(PartialEq, Eq)]
+enum FieldGroup {
+    Container(String),
+    /// `annotations`, `labels`, or a field at the top of the object.
+    Other(String),
+}
+
 /// Summarizes a manager's fields for the WRITES column.
-pub(crate) fn writes(paths: &[FieldPath]) -> String {
-    let mut groups: Vec<(String, Vec<String>)> = Vec::new();
+pub(crate) fn summarize_fields(paths: &[FieldPath]) -> String {
+    let mut groups: Vec<(FieldGroup, Vec<String>)> = Vec::new();
     for path in paths {
         let (group, field) = group_and_field(path.elements());
         match groups.iter_mut().find(|(known, _)| *known == group) {
@@ -86,21 +94,22 @@ pub(crate) fn writes(paths: &[FieldPath]) -> String {
 
     let mut words = Vec::new();
     for (group, mut fields) in groups {
-        if group.ends_with('.') {
-            // Every manager of a container owns the item and its name, so omit those.
-            fields.retain(|field| !matches!(field.as_str(), "" | "name"));
-            match fields.len() {
-                0 => words.push(group.trim_end_matches('.').to_owned()),
-                1..=MAX_FIELDS => {
-                    words.extend(fields.iter().map(|field| format!("{group}{field}")));
+        match group {
+            FieldGroup::Container(container) => {
+                // Every manager of a container owns the item and its name, so omit those.
+                fields.retain(|field| !matches!(field.as_str(), "" | "name"));
+                match fields.len() {
+                    0 => words.push(container),
+                    1..=MAX_FIELDS => {
+                        words.extend(fields.iter().map(|field| format!("{container}.{field}")));
+                    }
+                    _ => words.push(format!("{container}.*")),
                 }
-                _ => words.push(format!("{group}*")),
             }
-        } else {
-            words.push(match fields.as_slice() {
+            FieldGroup::Other(name) => words.push(match fields.as_slice() {
                 [only] if !only.is_empty() => only.clone(),
-                _ => group,
-            });
+                _ => name,
+            }),
         }
     }
 
@@ -109,36 +118,41 @@ pub(crate) fn writes(paths: &[FieldPath]) -> String {
     if more > 0 { format!("{text}, +{more}") } else { text }
 }
 
-/// Returns the group that a field belongs to, and its name in that group. A container's group ends
-/// with a dot.
-fn group_and_field(elements: &[Element]) -> (String, String) {
-    let name = |element: &Element| match element {
+/// Returns the group that a field belongs to, and its name in that group.
+fn group_and_field(elements: &[Element]) -> (FieldGroup, String) {
+    if let Some(index) = elements.iter().position(is_container_list)
+        && let Some(Element::Key(key)) = elements.get(index + 1)
+        && let Some(Literal::Text(container)) = key.get("name")
+    {
+        let field = elements.get(index + 2).map(element_name).unwrap_or_default();
+        return (FieldGroup::Container(container.to_string()), field);
+    }
+
+    let names: Vec<String> = elements.iter().map(element_name).collect();
+    if let Some(index) = names.iter().position(|name| name == "annotations" || name == "labels") {
+        let short_key = names.get(index + 1).and_then(|key| key.rsplit('/').next());
+        return (FieldGroup::Other(names[index].clone()), short_key.unwrap_or_default().to_owned());
+    }
+    match names.split_first() {
+        Some((top, rest)) => (FieldGroup::Other(top.clone()), rest.join(".")),
+        None => (FieldGroup::Other(String::new()), String::new()),
+    }
+}
+
+fn is_container_list(element: &Element) -> bool {
+    let Element::Field(name) = element else { return false };
+    matches!(name.as_ref(), "containers" | "initContainers" | "ephemeralContainers")
+}
+
+fn element_name(element: &Element) -> String {
+    match element {
         Element::Field(name) => name.to_string(),
         other => FieldPath::new(vec![other.clone()]).to_string(),
-    };
-    let is_list = |element: &Element| {
-        matches!(element, Element::Field(name)
-            if matches!(name.as_ref(), "containers" | "initContainers" | "ephemeralContainers"))
-    };
-
-    if let Some(index) = elements.iter().position(is_list)
-        && let Some(Element::Key(key)) = elements.get(index + 1)
-        && let Some(belay_ownership::Literal::Text(container)) = key.get("name")
-    {
-        let field = elements.get(index + 2).map(name).unwrap_or_default();
-        return (format!("{container}."), field);
     }
-
-    let names: Vec<String> = elements.iter().map(name).collect();
-    if let Some(index) = names.iter().position(|name| name == "annotations" || name == "labels") {
-        let last = names.get(index + 1).and_then(|key| key.rsplit('/').next());
-        return (names[index].clone(), last.unwrap_or_default().to_owned());
-    }
-    names.split_first().map(|(group, rest)| (group.clone(), rest.join("."))).unwrap_or_default()
 }
 
 /// Guesses which tool a manager is. Any client can use any manager name.
-pub(crate) fn looks_like(entry: &Entry<'_>) -> &'static str {
+pub(crate) fn guess_tool(entry: &Entry<'_>) -> &'static str {
     let applies = entry.operation() == Operation::Apply;
     match (entry.manager(), entry.subresource()) {
         ("helm", _) if applies => "Helm 4 (server-side)",
@@ -209,6 +223,6 @@ mod tests {
         #[case] texts: &[&str],
         #[case] expected: &str,
     ) {
-        assert_eq!(writes(&paths(texts)), expected);
+        assert_eq!(summarize_fields(&paths(texts)), expected);
     }
 }

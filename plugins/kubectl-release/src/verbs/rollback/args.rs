@@ -6,7 +6,10 @@ use belay_api::rollback::Driver;
 use clap::Args;
 use serde_json::Value;
 
-use crate::cli::change::{ChangeArgs, InvalidPair, pair, reason};
+use crate::cli::{
+    change::{ChangeArgs, InvalidPair, parse_pair, parse_reason},
+    duration,
+};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
@@ -40,10 +43,10 @@ pub struct RollbackArgs {
     #[arg(long, value_name = "DRIVER")]
     pub driver: Option<Driver>,
     /// An option for the driver, in which true and false count as booleans. You can repeat it
-    #[arg(long, value_name = "KEY=VALUE", value_parser = option)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_option)]
     pub option: Vec<(String, Value)>,
     /// Why you roll back. The target's history shows this text
-    #[arg(long, value_name = "TEXT", value_parser = reason)]
+    #[arg(long, value_name = "TEXT", value_parser = parse_reason)]
     pub reason: Option<String>,
     /// Wait until the Rollback finishes, by default for up to 30m
     #[arg(
@@ -51,7 +54,7 @@ pub struct RollbackArgs {
         num_args = 0..=1,
         require_equals = true,
         default_missing_value = "30m",
-        value_parser = crate::cli::duration,
+        value_parser = duration::parse,
         value_name = "DURATION"
     )]
     pub wait: Option<Duration>,
@@ -63,8 +66,8 @@ pub struct RollbackArgs {
 }
 
 /// Parses the value of `--option`. `true` and `false` become booleans.
-fn option(text: &str) -> Result<(String, Value), InvalidPair> {
-    let (key, value) = pair(text)?;
+fn parse_option(text: &str) -> Result<(String, Value), InvalidPair> {
+    let (key, value) = parse_pair(text)?;
     let value = match value.parse() {
         Ok(boolean) => Value::Bool(boolean),
         Err(_) => Value::String(value),

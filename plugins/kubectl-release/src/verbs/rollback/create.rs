@@ -2,61 +2,63 @@
 //! with the first and joins it.
 
 use belay_api::{GROUP, Rollback, VERSION, rollback::RollbackStatus};
-use kube::api::{DynamicObject, PostParams};
+use kube::api::DynamicObject;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::{super::change::Subject, args::RollbackArgs, who};
+use super::args::RollbackArgs;
 use crate::{
-    Error, FIELD_MANAGER, Session,
+    Error, Session,
     cli::change::DryRun,
     facts::{history::DEFAULT_REASON, plan::Plan},
     read::api::kind_of,
+    verbs::{change::post_params, identity, target::TargetRef},
 };
 
 /// A Rollback that this run created or joined.
-pub(super) struct Started {
+pub(super) struct StartedRollback {
     pub(super) name: String,
     /// The object from the API server, or the request body in a client-side dry run.
     pub(super) object: Value,
-    /// Who started it, if this run joined it.
-    pub(super) joined: Option<String>,
+    /// The user who had already started it, if this run joined it.
+    pub(super) started_by: Option<String>,
 }
 
 /// Creates the Rollback, or joins one in progress to the same Release.
 pub(super) async fn create(
-    target: Subject<'_>,
+    target: TargetRef<'_>,
     plan: &Plan,
     args: &RollbackArgs,
     session: &mut Session<'_>,
-) -> Result<Started, Error> {
+) -> Result<StartedRollback, Error> {
     if let Some(name) = &plan.joins
         && let Some(started) = join(target, plan, name).await?
     {
         return Ok(started);
     }
 
-    let principal = who::principal(target.cluster, session).await;
+    let principal = identity::principal(target.cluster, session).await;
     for name in &plan.names {
         let body = body(target, plan, args, name, &principal);
         if args.change.dry_run == DryRun::Client {
-            return Ok(Started { name: name.clone(), object: body, joined: None });
+            return Ok(StartedRollback { name: name.clone(), object: body, started_by: None });
         }
 
         let sent = DynamicObject::deserialize(&body)
             .map_err(|error| Error::other(format!("make the Rollback: {error}")))?;
-        let params = PostParams {
-            dry_run: args.change.dry_run == DryRun::Server,
-            field_manager: Some(FIELD_MANAGER.to_owned()),
-        };
+        let params = post_params(args.change.dry_run);
         let kind = kind_of::<Rollback>();
         let api = target.cluster.api(&kind, Some(&target.snapshot.namespace));
         let attempt = format!("create rollbacks.belay.dev \"{name}\"");
         match target.cluster.within(&attempt, api.create(&params, &sent)).await {
             Ok(created) => {
-                return Ok(Started { name: name.clone(), object: json!(created), joined: None });
+                return Ok(StartedRollback {
+                    name: name.clone(),
+                    object: json!(created),
+                    started_by: None,
+                });
             }
-            Err(error) if error.reason.as_deref() == Some("AlreadyExists") => {
+            Err(error) if error.has_reason("AlreadyExists") => {
                 if let Some(started) = join(target, plan, name).await? {
                     return Ok(started);
                 }
@@ -70,7 +72,11 @@ pub(super) async fn create(
 }
 
 /// Returns the Rollback called `name`, if it is in progress and goes to the same Release.
-async fn join(target: Subject<'_>, plan: &Plan, name: &str) -> Result<Option<Started>, Error> {
+async fn join(
+    target: TargetRef<'_>,
+    plan: &Plan,
+    name: &str,
+) -> Result<Option<StartedRollback>, Error> {
     let kind = kind_of::<Rollback>();
     let namespace = Some(target.snapshot.namespace.as_str());
     let Some(rollback) = target.cluster.get(&kind, namespace, name).await? else { return Ok(None) };
@@ -89,11 +95,11 @@ async fn join(target: Subject<'_>, plan: &Plan, name: &str) -> Result<Option<Sta
 
     let principal = object.pointer("/spec/initiatedBy/principal").and_then(Value::as_str);
     let principal = principal.unwrap_or("somebody").to_owned();
-    Ok(Some(Started { name: name.to_owned(), object, joined: Some(principal) }))
+    Ok(Some(StartedRollback { name: name.to_owned(), object, started_by: Some(principal) }))
 }
 
 fn body(
-    target: Subject<'_>,
+    target: TargetRef<'_>,
     plan: &Plan,
     args: &RollbackArgs,
     name: &str,

@@ -12,36 +12,39 @@ use belay_api::{
 use futures::TryStreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher};
 
-use super::super::change::Subject;
 use crate::{
     Error, Exit, Session,
     error::Class,
     facts::explanation::explain,
     read::{Object, Snapshot, api::kind_of},
+    verbs::target::TargetRef,
 };
 
 /// Watches the Rollback until it finishes or the timeout expires.
 pub(super) async fn follow(
-    target: Subject<'_>,
+    target: TargetRef<'_>,
     name: &str,
     timeout: Duration,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    match tokio::time::timeout(timeout, watch(target, name, session)).await {
-        Ok(end) => end,
-        Err(_) => Err(Error::new(
-            Class::Timeout,
-            format!("rollback.belay.dev/{name} has not ended within {}s", timeout.as_secs()),
-        )
-        .hint(format!("it goes on: kubectl release status {} -w", target.command_args()))),
+    if let Ok(result) = tokio::time::timeout(timeout, watch(target, name, session)).await {
+        return result;
     }
+
+    let message = format!("rollback.belay.dev/{name} has not ended within {}s", timeout.as_secs());
+    Err(Error::new(Class::Timeout, message).hint(format!("it goes on: {}", target.watch_command())))
 }
 
-async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Result<Exit, Error> {
+async fn watch(
+    target: TargetRef<'_>,
+    name: &str,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
     let api = target.cluster.api(&kind_of::<Rollback>(), Some(&target.snapshot.namespace));
     let mut changes = pin!(watcher::watch_object(api, name).default_backoff());
     let mut last_line = String::new();
     let mut has_existed = false;
+
     loop {
         let rollback = match changes.try_next().await {
             Ok(Some(rollback)) => rollback,
@@ -67,7 +70,7 @@ async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Re
         has_existed = true;
 
         let status = Object::<Rollback>::read(rollback)?.value.status.unwrap_or_default();
-        let line = line(&status);
+        let line = describe(&status);
         if line != last_line {
             let time = session.out.now();
             let Snapshot { namespace, name, .. } = target.snapshot;
@@ -82,25 +85,24 @@ async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Re
 }
 
 /// Formats a status as one line.
-fn line(status: &RollbackStatus) -> String {
-    let reason = |kind: RollbackCondition| {
-        find(&status.conditions, kind.as_str()).map(|condition| condition.reason.clone())
-    };
-    let word = if status.is_terminal() {
-        reason(RollbackCondition::Succeeded)
+fn describe(status: &RollbackStatus) -> String {
+    let kind = if status.is_terminal() {
+        RollbackCondition::Succeeded
     } else {
-        reason(RollbackCondition::InProgress)
+        RollbackCondition::InProgress
     };
-    let word = word.unwrap_or_else(|| "Pending".to_owned());
-    match status.message.as_deref().filter(|message| !message.is_empty()) {
-        Some(message) => format!("{word} {message}"),
-        None => word,
+    let condition = find(&status.conditions, kind.as_str());
+    let reason = condition.map_or("Pending", |condition| &condition.reason);
+
+    match status.message.as_deref() {
+        None | Some("") => reason.to_owned(),
+        Some(message) => format!("{reason} {message}"),
     }
 }
 
 /// Returns the exit code for a finished Rollback, and prints hints if it has failed.
 fn conclude(
-    target: Subject<'_>,
+    target: TargetRef<'_>,
     status: &RollbackStatus,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {

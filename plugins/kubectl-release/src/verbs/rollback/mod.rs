@@ -9,11 +9,11 @@ use belay_api::{
 };
 use serde_json::Value;
 
-use self::{args::RollbackArgs, create::Started};
+use self::{args::RollbackArgs, create::StartedRollback};
 use super::{
-    adopt::row,
-    change::{self, Subject, Target, confirm_plan, go_on, suffix, warn_of_outages},
-    who,
+    change::{dry_run_suffix, print_result, record_result, warn_of_outages},
+    plan::{Prompt, confirm_plan, label, row},
+    target::{Target, TargetRef},
 };
 use crate::{
     Error, Exit, Session,
@@ -31,16 +31,19 @@ use crate::{
 const REFUSAL: &str = "refusing to roll back without confirmation; pass --yes";
 
 pub async fn run(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let to = Destination::read(args.to.as_deref()).map_err(Error::usage)?;
-    let names = names(args, session).await?;
+    let destination = Destination::read(args.to.as_deref()).map_err(Error::usage)?;
+    let names = target_names(args, session).await?;
     let [name] = names.as_slice() else {
-        return Box::pin(roll_back_several(args, &to, &names, session)).await;
+        return Box::pin(roll_back_several(args, &destination, &names, session)).await;
     };
-    Box::pin(roll_back(args, &to, name, &mut Vec::new(), session)).await
+    Box::pin(roll_back(args, &destination, name, &mut Vec::new(), session)).await
 }
 
 /// Returns the selected targets. More than one needs `--yes`.
-async fn names(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Vec<String>, Error> {
+async fn target_names(
+    args: &RollbackArgs,
+    session: &mut Session<'_>,
+) -> Result<Vec<String>, Error> {
     let ways_to_select = usize::from(!args.names.is_empty())
         + usize::from(args.all)
         + usize::from(args.selector.is_some());
@@ -67,7 +70,7 @@ async fn names(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Vec<Str
 /// Rolls back several targets in turn. A failure does not stop the rest.
 async fn roll_back_several(
     args: &RollbackArgs,
-    to: &Destination,
+    destination: &Destination,
     names: &[String],
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
@@ -84,8 +87,8 @@ async fn roll_back_several(
             print_line(format!("{name} goes back with its group"), args, session)?;
             continue;
         }
-        let result = Box::pin(roll_back(args, to, name, &mut followers, session)).await;
-        exit = go_on(result, true, session)?.unwrap_or(exit);
+        let result = Box::pin(roll_back(args, destination, name, &mut followers, session)).await;
+        record_result(result, &mut exit, session)?;
     }
     Ok(exit)
 }
@@ -93,7 +96,7 @@ async fn roll_back_several(
 /// Rolls back one target, and adds the members of its group that go back with it to `followers`.
 async fn roll_back(
     args: &RollbackArgs,
-    to: &Destination,
+    destination: &Destination,
     name: &str,
     followers: &mut Vec<String>,
     session: &mut Session<'_>,
@@ -108,10 +111,10 @@ async fn roll_back(
     };
     let cluster = session.cluster()?;
     let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
-    let request = RollbackRequest { to, force: args.force, hold: args.hold };
+    let request = RollbackRequest { to: destination, force: args.force, hold: args.hold };
 
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
-        let target = Subject { cluster: &cluster, snapshot: &snapshot };
+        let target = TargetRef { cluster: &cluster, snapshot: &snapshot };
         return roll_back_pipeline(target, &request, args, session).await;
     }
     snapshot.required_target()?;
@@ -121,7 +124,7 @@ async fn roll_back(
         )));
     }
 
-    let target = Target::of(cluster, snapshot, session).await?;
+    let target = Target::from_snapshot(cluster, snapshot, session).await?;
     let now = session.out.now();
     let plan = match way_back(&target.snapshot, &target.live, &target.prefix, &request, now) {
         Ok(Way::Own(plan)) => plan,
@@ -129,7 +132,7 @@ async fn roll_back(
             session.out.note(format!(
                 "note: {name} has no such earlier Release, so {other} leads its group back"
             ))?;
-            return Box::pin(roll_back(args, to, other, followers, session)).await;
+            return Box::pin(roll_back(args, destination, other, followers, session)).await;
         }
         Err(PlanError::Unchanged(tag)) => {
             print_line(unchanged(name, &tag), args, session)?;
@@ -140,38 +143,50 @@ async fn roll_back(
         }
         Err(
             why @ PlanError::Rejected(Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound, _),
-        ) if matches!(to, Destination::Named(_)) => {
-            let subject = target.subject();
-            return Err(refused(subject, why)
+        ) if matches!(destination, Destination::Named(_)) => {
+            return Err(plan_error(target.to_ref(), why)
                 .hint("to run a version that never ran, hold updates and use `kubectl set image`")
-                .hint(format!("kubectl release hold {}", subject.command_args())));
+                .hint(format!("kubectl release hold {}", target.command_args())));
         }
-        Err(why) => return Err(refused(target.subject(), why)),
+        Err(why) => return Err(plan_error(target.to_ref(), why)),
     };
 
+    carry_out(&target, &plan, args, followers, session).await
+}
+
+/// Asks the user to confirm the plan, creates the Rollback, and sets the hold of `--hold`.
+async fn carry_out(
+    target: &Target,
+    plan: &Plan,
+    args: &RollbackArgs,
+    followers: &mut Vec<String>,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
     if target.snapshot.outage().is_some() {
         target.warn_of_outage(session)?;
-        session
-            .out
-            .note(format!("hint: to go back without it: {}", set_image_command(&target, &plan)))?;
+        let command = set_image_command(target, plan);
+        session.out.note(format!("hint: to go back without it: {command}"))?;
     }
-    if !confirm_plan(plan_lines(&target, &plan), !args.yes, REFUSAL, &args.change, session)? {
+
+    let prompt = Prompt::unless(args.yes, REFUSAL);
+    if !confirm_plan(plan_lines(target, plan), prompt, &args.change, session)? {
         return Ok(Exit::Done);
     }
 
-    let started = create::create(target.subject(), &plan, args, session).await?;
+    let started = create::create(target.to_ref(), plan, args, session).await?;
     followers.extend(in_step(&target.snapshot).map(|member| member.name.clone()));
     print_started(&started, args, session)?;
+
     if args.hold {
-        hold(&target, &plan.to_tag, args, session).await.map_err(|error| {
+        hold(target, &plan.to_tag, args, session).await.map_err(|error| {
             error.hint(format!(
                 "the Rollback was created; hold it with: kubectl release hold {} {}",
-                target.subject().command_args(),
+                target.command_args(),
                 quote(&plan.to_tag)
             ))
         })?;
     }
-    finish(target.subject(), &started, "-w", args, session).await
+    finish(target.to_ref(), &started, &target.watch_command(), args, session).await
 }
 
 /// Returns the command with which users can roll back by hand while no operator runs.
@@ -186,7 +201,7 @@ fn set_image_command(target: &Target, plan: &Plan) -> String {
 
 /// Rolls back a target that a pipeline deploys. The driver defaults to that of its policy.
 async fn roll_back_pipeline(
-    target: Subject<'_>,
+    target: TargetRef<'_>,
     request: &RollbackRequest<'_>,
     args: &RollbackArgs,
     session: &mut Session<'_>,
@@ -219,8 +234,11 @@ async fn roll_back_pipeline(
     let prefix = target.snapshot.prefix(session.global.annotation_prefix.as_ref());
     let plan = match pipeline::plan(target.snapshot, prefix, request) {
         Ok(plan) => plan,
-        Err(PlanError::Unchanged(tag)) => return print_line(unchanged(name, &tag), &args, session),
-        Err(why) => return Err(refused(target, why)),
+        Err(PlanError::Unchanged(tag)) => {
+            print_line(unchanged(name, &tag), &args, session)?;
+            return Ok(Exit::Done);
+        }
+        Err(why) => return Err(plan_error(target, why)),
     };
 
     warn_of_outages(&target.cluster.outage_of_all().await, session)?;
@@ -233,20 +251,21 @@ async fn roll_back_pipeline(
         row("driver", format!("  {driver} {}", args.option.iter().cloned().collect::<Value>())),
         row("next", "  the pipeline's next run deploys as usual"),
     ];
-    if !confirm_plan(lines, !args.yes, REFUSAL, &args.change, session)? {
+    if !confirm_plan(lines, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
         return Ok(Exit::Done);
     }
 
     let started = create::create(target, &plan, &args, session).await?;
     print_started(&started, &args, session)?;
-    finish(target, &started, "", &args, session).await
+    let status_command = format!("kubectl release status {}", target.command_args());
+    finish(target, &started, &status_command, &args, session).await
 }
 
-/// Waits for the Rollback if `--wait` is given. Otherwise suggests `status` with `flag`.
+/// Waits for the Rollback if `--wait` is given. Otherwise suggests `status_command`.
 async fn finish(
-    target: Subject<'_>,
-    started: &Started,
-    flag: &str,
+    target: TargetRef<'_>,
+    started: &StartedRollback,
+    status_command: &str,
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
@@ -254,30 +273,27 @@ async fn finish(
         return Ok(Exit::Done);
     }
     if let Some(timeout) = args.wait {
-        follow::follow(target, &started.name, timeout, session).await
-    } else {
-        session.out.note(
-            format!("hint: kubectl release status {} {flag}", target.command_args()).trim_end(),
-        )?;
-        Ok(Exit::Done)
+        return follow::follow(target, &started.name, timeout, session).await;
     }
+
+    session.out.note(format!("hint: {status_command}"))?;
+    Ok(Exit::Done)
 }
 
 /// Prints a result line, on standard error if the output is machine-readable.
-fn print_line(line: String, args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+fn print_line(line: String, args: &RollbackArgs, session: &mut Session<'_>) -> Result<(), Error> {
     match args.change.output.machine_format() {
         None => session.out.line(line)?,
         Some(_) => session.out.note(line)?,
     }
-    Ok(Exit::Done)
+    Ok(())
 }
 
 fn unchanged(name: &str, tag: &str) -> String {
     format!("unchanged: {name} already runs {tag}")
 }
 
-/// Converts a failed plan into an error.
-fn refused(target: Subject<'_>, why: PlanError) -> Error {
+fn plan_error(target: TargetRef<'_>, why: PlanError) -> Error {
     let name = &target.snapshot.name;
     match why {
         PlanError::Unchanged(tag) => Error::other(format!("{name} already runs {tag}")),
@@ -293,23 +309,25 @@ fn refused(target: Subject<'_>, why: PlanError) -> Error {
 
 /// Formats the plan for the confirmation prompt.
 fn plan_lines(target: &Target, plan: &Plan) -> Vec<Line> {
-    let mut lines = vec![target.subject().heading("Roll back"), Line::new()];
+    let mut lines = vec![target.heading("Roll back"), Line::new()];
+    let source = target.live.source(&target.prefix);
     for (index, change) in plan.changes.iter().enumerate() {
-        let about = match index {
+        let releases = match index {
             0 => format!("  ({} → {}, {})", plan.from, plan.to, plan.about),
             _ => String::new(),
         };
-        let source = target.live.source(&target.prefix);
-        let [from, to] = [&change.from, &change.to].map(|image| version(image, source.as_ref()));
-        let line = Line::new().dim(format!("  {:<14}", format!("container {}", change.container)));
-        let line = line.with(Paint::Warn, format!("  {from}")).plain("  →  ");
-        lines.push(line.with(Paint::Good, to).plain(about));
+        let line = label(&format!("container {}", change.container))
+            .with(Paint::Warn, format!("  {}", version(&change.from, source.as_ref())))
+            .plain("  →  ")
+            .with(Paint::Good, version(&change.to, source.as_ref()))
+            .plain(releases);
+        lines.push(line);
     }
 
     if let Some((from, to)) = &plan.digest {
         lines.push(row("digest", format!("  {from}  →  {to}")));
     }
-    if let Some(others) = target.others() {
+    if let Some(others) = target.other_members() {
         let tag = &plan.from_tag;
         lines.push(row("also", format!("  rolls back {others}, if they run {tag}")));
     }
@@ -330,16 +348,16 @@ fn plan_lines(target: &Target, plan: &Plan) -> Vec<Line> {
 }
 
 fn print_started(
-    started: &Started,
+    started: &StartedRollback,
     args: &RollbackArgs,
     session: &mut Session<'_>,
-) -> Result<Exit, Error> {
+) -> Result<(), Error> {
     let name = object::name_of(&started.object);
-    if let Some(by) = &started.joined {
+    if let Some(by) = &started.started_by {
         session.out.note(format!("{name} is already in progress, started by {by}; joining"))?;
     }
-    let verb = if started.joined.is_some() { "joined" } else { "created" };
-    change::print_result(&started.object, verb, &args.change, session)
+    let verb = if started.started_by.is_some() { "joined" } else { "created" };
+    print_result(&started.object, verb, &args.change, session)
 }
 
 async fn hold(
@@ -347,8 +365,9 @@ async fn hold(
     tag: &str,
     args: &RollbackArgs,
     session: &mut Session<'_>,
-) -> Result<Exit, Error> {
+) -> Result<(), Error> {
     target.hold(tag, args.reason.as_deref(), args.change.dry_run, session).await?;
-    let line = format!("{} held at {tag}{}", target.live.resource, suffix(args.change.dry_run));
+    let line =
+        format!("{} held at {tag}{}", target.live.resource, dry_run_suffix(args.change.dry_run));
     print_line(line, args, session)
 }

@@ -2,7 +2,7 @@
 
 use belay_api::target::{Gate, UpdateStep};
 
-use super::view::{Options, TargetView, unknown};
+use super::view::TargetView;
 use crate::{
     facts::{
         diagnosis::{Cause, Diagnosis, Origin, Severity},
@@ -10,54 +10,59 @@ use crate::{
         obstacle::{outside_range, waiting},
     },
     print::{Line, Paint},
+    verbs::display::{DisplayOptions, field, unknown},
 };
 
 /// `status` shows at most this many next steps. `why` shows them all.
 const MAX_STEPS: usize = 3;
 
 impl TargetView<'_> {
-    pub(super) fn diagnosis(&self, options: &Options) -> Diagnosis {
+    pub(super) fn diagnosis(&self, options: &DisplayOptions) -> Diagnosis {
         Diagnosis::of(self.snapshot, &self.prefix, options.namespace.as_deref(), options.now)
     }
 
-    pub(super) fn advice(&self, diagnosis: &Diagnosis, options: &Options) -> Vec<Line> {
+    pub(super) fn advice_lines(
+        &self,
+        diagnosis: &Diagnosis,
+        options: &DisplayOptions,
+    ) -> Vec<Line> {
         let mut lines = Vec::new();
-        let mut add_line = |label: &str, text: &str| {
-            if !text.is_empty() {
-                lines.push(options.line(label, text.into(), Line::new()));
-            }
-        };
-
         if let Some(cause) = &diagnosis.cause
             && let Some(label) = self.cause_label(cause)
         {
-            add_line(label, &cause.text());
+            lines.extend(optional_field(label, &cause.text()));
         }
         for problem in diagnosis.setup_faults() {
-            add_line("Setup", &problem.message);
+            lines.extend(optional_field("Setup", &problem.message));
         }
-        for line in self.newer(diagnosis) {
-            add_line("Newer", &line);
+        for text in self.describe_newer_versions(diagnosis) {
+            lines.extend(optional_field("Newer", &text));
         }
 
         // The first lines of the page have said what to do about an operator that is down.
-        if self.snapshot.outage().is_some() {
-            return lines;
+        if self.snapshot.outage().is_none() {
+            lines.extend(self.step_lines(diagnosis, options));
         }
+        lines
+    }
+
+    fn step_lines(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<Line> {
         let mut steps = diagnosis.next.clone();
         steps.retain(|step| !step.starts_with("kubectl release status "));
         steps.truncate(MAX_STEPS);
+
+        let mut lines = Vec::new();
         for (index, step) in steps.iter().enumerate() {
-            add_line(if index == 0 { step_label(diagnosis) } else { "" }, step);
+            let label = if index == 0 { step_label(diagnosis) } else { "" };
+            lines.extend(optional_field(label, step));
         }
         if let Some(retry) = &diagnosis.retry {
-            add_line("To retry", &retry.command);
+            lines.extend(optional_field("To retry", &retry.command));
         }
-
         if diagnosis.state.is_bad() {
             let mut more = self.further_reading(diagnosis, options);
             more.retain(|command| !steps.contains(command));
-            add_line("See", &more.join("        "));
+            lines.extend(optional_field("See", &more.join("        ")));
         }
         lines
     }
@@ -70,14 +75,14 @@ impl TargetView<'_> {
             // The table of pods shows how a rollout goes.
             Origin::Progress if cause.severity == Severity::Busy => {
                 let has_table = self.snapshot.pods.value().is_some();
-                (!has_table && !cause.message.is_empty()).then_some("Cause")
+                if has_table || cause.message.is_empty() { None } else { Some("Cause") }
             }
             _ => Some("Cause"),
         }
     }
 
     /// A line for each newer version that does not run.
-    fn newer(&self, diagnosis: &Diagnosis) -> Vec<String> {
+    fn describe_newer_versions(&self, diagnosis: &Diagnosis) -> Vec<String> {
         let mut lines = Vec::new();
         if self.summary.stalled.is_none() {
             lines.extend(diagnosis.stuck.as_ref().map(|stuck| stuck.line.clone()));
@@ -95,7 +100,7 @@ impl TargetView<'_> {
         lines
     }
 
-    fn further_reading(&self, diagnosis: &Diagnosis, options: &Options) -> Vec<String> {
+    fn further_reading(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<String> {
         let namespace = options.namespace.as_deref();
         let names = Names { target: &self.snapshot.name, namespace, ..Names::default() };
         let first = match diagnosis.cause.as_ref().map(|cause| cause.step) {
@@ -105,41 +110,43 @@ impl TargetView<'_> {
         [first, "kubectl release why {t}"].iter().filter_map(|step| names.fill(step)).collect()
     }
 
-    pub(super) fn notes(&self, diagnosis: &Diagnosis, options: &Options) -> Vec<Line> {
+    pub(super) fn note_lines(&self, diagnosis: &Diagnosis) -> Vec<Line> {
         let mut notes = Vec::new();
         for remark in &diagnosis.remarks {
             let paint = if remark.is_warning { Paint::Warn } else { Paint::Plain };
-            notes.push(Line::new().with(paint, remark.sentence()));
+            notes.push(Line::styled(paint, remark.sentence()));
         }
         for workload in &self.snapshot.left_behind {
-            notes.push(Line::new().with(Paint::Warn, format!("LeftBehind: {workload}")));
+            notes.push(Line::styled(Paint::Warn, format!("LeftBehind: {workload}")));
         }
-        notes.extend(self.stale_note().map(|text| Line::new().with(Paint::Warn, text)));
+        notes.extend(self.stale_note().map(|text| Line::styled(Paint::Warn, text)));
 
-        for (what, why) in [
+        for (part, why) in [
             ("Releases", self.snapshot.releases.why()),
             ("pods", self.snapshot.pods.why()),
             ("ReplicaSets", self.snapshot.replica_sets.why()),
         ] {
             if let Some(why) = why.filter(|why| why.should_report()) {
-                notes.push(Line::from(format!("{what}: ")).and(unknown(why.describe())));
+                notes.push(Line::from(format!("{part}: ")).append(unknown(why.describe())));
             }
         }
-        notes.into_iter().map(|note| options.line("Note", note, Line::new())).collect()
+        notes.into_iter().map(|note| field("Note", note)).collect()
     }
 
     /// Returns a note if the operator has not processed the live image yet. Its status is stale
     /// until then.
-    pub fn stale_note(&self) -> Option<String> {
+    pub(crate) fn stale_note(&self) -> Option<String> {
         let reported = self.status.current.as_ref()?.image.as_deref()?;
-        let container = self.followed().into_iter().next()?;
-        (container.image != reported).then(|| {
-            format!(
-                "the operator last saw {reported}; it has not processed {} yet",
-                container.image
-            )
-        })
+        let live = &self.first_followed()?.image;
+        if live == reported {
+            return None;
+        }
+        Some(format!("the operator last saw {reported}; it has not processed {live} yet"))
     }
+}
+
+fn optional_field(label: &str, text: &str) -> Option<Line> {
+    if text.is_empty() { None } else { Some(field(label, text)) }
 }
 
 /// The label of the next steps. They are called a fix only if something is wrong.

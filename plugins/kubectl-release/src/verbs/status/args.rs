@@ -4,10 +4,15 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use super::list::StatusSelector;
+use super::selector::StatusSelector;
 use crate::{
-    cli::output::{Format, OutputArgs},
+    Session,
+    cli::{
+        duration,
+        output::{Format, OutputArgs},
+    },
     read::fleet::Depth,
+    verbs::display::DisplayOptions,
 };
 
 #[derive(Debug, Clone, Args)]
@@ -27,7 +32,11 @@ pub struct StatusArgs {
     /// Name of the target; default: all in the namespace
     pub name: Option<String>,
     /// More names, which give a list
-    #[arg(value_name = "NAME", hide = true, conflicts_with_all = ["watch", "until", "all_namespaces"])]
+    #[arg(
+        value_name = "NAME",
+        hide = true,
+        conflicts_with_all = ["watch", "until", "all_namespaces"]
+    )]
     pub others: Vec<String>,
     /// List all namespaces
     #[arg(short = 'A', long)]
@@ -60,7 +69,7 @@ pub struct StatusArgs {
     #[arg(long = "for", requires = "until", value_name = "TAG|DIGEST")]
     pub awaited: Option<String>,
     /// Time limit for --watch and --until
-    #[arg(long, value_parser = crate::cli::duration, value_name = "DURATION")]
+    #[arg(long, value_parser = duration::parse, value_name = "DURATION")]
     pub timeout: Option<Duration>,
     /// Exit with 3 unless everything shown is Ready
     #[arg(long)]
@@ -72,6 +81,17 @@ pub struct StatusArgs {
 impl StatusArgs {
     pub(super) fn names(&self) -> impl Iterator<Item = &String> {
         self.name.iter().chain(&self.others)
+    }
+
+    pub(super) fn display_options(&self, session: &Session<'_>) -> DisplayOptions {
+        DisplayOptions {
+            all_revisions: self.all_revisions || self.output.is_wide(),
+            wide: self.output.is_wide(),
+            namespace: session.global.namespace_flag().map(str::to_owned),
+            style: session.out.style,
+            columns: session.out.columns(),
+            ..DisplayOptions::new(&session.global, session.out.now())
+        }
     }
 
     /// Whether a list shows only some targets.

@@ -46,9 +46,34 @@ const SLOW_POLL: Duration = Duration::from_secs(30);
 /// The chart's default `pollInterval`. It is assumed if the operator's Lease names none.
 const DEFAULT_POLL_INTERVAL: Duration = Duration::from_mins(1);
 
+/// The fewest hexadecimal digits that count as the start of a digest.
+const MIN_DIGEST_DIGITS: usize = 7;
+
+/// What one reading of the target says about the awaited version.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Arrival {
+    Pending,
+    Arrived,
+    /// It will not arrive, for this reason.
+    Never(String),
+}
+
+/// Whether `--timeout` has passed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Deadline {
+    Ahead,
+    Passed,
+}
+
+/// Another member of the target's group.
+struct OtherMember<'a> {
+    name: String,
+    status: &'a TargetStatus,
+}
+
 /// The version that a wait is for, and what the wait has seen so far.
 #[derive(Default)]
-pub(super) struct Awaited {
+pub(super) struct AwaitedVersion {
     /// A tag, or a digest with or without its algorithm.
     text: String,
     until_rolled_out: bool,
@@ -67,22 +92,21 @@ pub(super) struct Awaited {
 
 /// How far a wait has come.
 #[derive(Clone, Copy)]
-struct Waited {
+struct WaitProgress {
     /// For how long the operator has been polling.
     elapsed: Duration,
     poll_interval: Duration,
-    /// Whether `--timeout` has passed.
-    is_over: bool,
+    deadline: Deadline,
 }
 
-impl Waited {
+impl WaitProgress {
     /// Whether the operator has had the time to poll since the push. Even a version that has a
     /// Release may just have been pushed again, so only a poll can rule it out.
-    fn has_polled(self, has_release: bool) -> bool {
-        let needed = match (has_release, self.is_over) {
-            (true, true) => Duration::ZERO,
-            (true, false) | (false, true) => self.poll_interval + LATE_POLL,
-            (false, false) => self.poll_interval + SLOW_POLL,
+    fn has_polled(self, release: Option<&Release>) -> bool {
+        let needed = match (release, self.deadline) {
+            (Some(_), Deadline::Passed) => Duration::ZERO,
+            (Some(_), Deadline::Ahead) | (None, Deadline::Passed) => self.poll_interval + LATE_POLL,
+            (None, Deadline::Ahead) => self.poll_interval + SLOW_POLL,
         };
         self.elapsed >= needed
     }
@@ -96,8 +120,12 @@ enum Replacement {
     Certain,
 }
 
-impl Awaited {
-    pub(super) fn of(args: &StatusArgs, view: &TargetView<'_>) -> Result<Option<Self>, Error> {
+impl AwaitedVersion {
+    /// Returns `None` without `--for`.
+    pub(super) fn from_args(
+        args: &StatusArgs,
+        view: &TargetView<'_>,
+    ) -> Result<Option<Self>, Error> {
         let Some(given) = &args.awaited else { return Ok(None) };
         let text = tag_or_digest(given);
         if args.until == Some(Until::Held) || text.is_empty() {
@@ -106,11 +134,11 @@ impl Awaited {
             ));
         }
 
-        let live = view.live.as_ref();
-        let source = live.and_then(|live| live.source(&view.prefix));
+        let source = view.live.as_ref().and_then(|live| live.source(&view.prefix));
         let fixed = source.as_ref().and_then(Source::fixed_tag);
         let digits = text.trim_start_matches("sha256:");
-        let is_digest = digits.len() >= 7 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let is_digest = digits.len() >= MIN_DIGEST_DIGITS
+            && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
         if let Some(fixed) = fixed
             && (!is_digest || fixed == text)
         {
@@ -120,27 +148,25 @@ impl Awaited {
             )));
         }
 
-        let annotation = |key| live?.annotation(&view.prefix, key);
-        let pattern = annotation(AnnotationKey::TagPattern).and_then(|text| text.parse().ok());
+        let pattern = view.annotation(AnnotationKey::TagPattern).and_then(|text| text.parse().ok());
         Ok(Some(Self {
             text,
             until_rolled_out: args.until == Some(Until::RolledOut),
             is_fixed_tag: fixed.is_some(),
-            is_in_group: annotation(AnnotationKey::Group).is_some(),
-            has_range: annotation(AnnotationKey::Range).is_some(),
+            is_in_group: view.annotation(AnnotationKey::Group).is_some(),
+            has_range: view.annotation(AnnotationKey::Range).is_some(),
             pattern: pattern.unwrap_or_default(),
             prefix: view.prefix.clone(),
             ..Self::default()
         }))
     }
 
-    /// Returns `None` while the wait goes on. An error says why the version will not arrive.
-    pub(super) fn verdict(
+    pub(super) fn check(
         &mut self,
         view: &TargetView<'_>,
         now: Instant,
-        is_over: bool,
-    ) -> Option<Result<(), String>> {
+        deadline: Deadline,
+    ) -> Arrival {
         let snapshot = view.snapshot;
         let status = &view.status;
         if snapshot.outage().is_some() || selection_note(status, Note::SourceUnread).is_some() {
@@ -148,27 +174,35 @@ impl Awaited {
         }
 
         let operator = snapshot.lease.of(Some(status)).and_then(Fact::value);
-        let waited = Waited {
+        let progress = WaitProgress {
             elapsed: now - *self.polled_since.get_or_insert(now),
             poll_interval: operator
                 .and_then(|operator| operator.poll_interval)
                 .unwrap_or(DEFAULT_POLL_INTERVAL),
-            is_over,
+            deadline,
         };
 
         let releases: Vec<_> = snapshot.releases.values().collect();
-        let members = snapshot.group.iter().flat_map(|group| group.members.items());
-        let others =
-            members.filter_map(|member| Some((member.target.value.name_any(), member.status()?)));
-        let others: Vec<_> = others.filter(|(name, _)| *name != snapshot.name).collect();
-        let verdict = self.judge(status, &releases, &others, waited)?;
-        Some(verdict.map_err(|why| format!("{} {why}", self.text)))
+        let mut others = Vec::new();
+        for member in snapshot.group.iter().flat_map(|group| group.members.items()) {
+            let name = member.target.value.name_any();
+            if let Some(status) = member.status()
+                && name != snapshot.name
+            {
+                others.push(OtherMember { name, status });
+            }
+        }
+
+        match self.judge(status, &releases, &others, progress) {
+            Arrival::Never(why) => Arrival::Never(format!("{} {why}", self.text)),
+            arrival => arrival,
+        }
     }
 
     /// Says what keeps the version from being ready, for the message at a timeout.
-    pub(super) fn waits_for(&self, view: &TargetView<'_>) -> String {
+    pub(super) fn describe_wait(&self, view: &TargetView<'_>) -> String {
         let status = &view.status;
-        let release = view.snapshot.releases.values().find(|release| self.is_release(release));
+        let release = view.snapshot.releases.values().find(|release| self.matches_release(release));
         let candidate = self.candidate(status, release);
         if let Some(candidate) = candidate
             && let Some(gate) = candidate.gate()
@@ -188,19 +222,23 @@ impl Awaited {
         }
     }
 
-    fn is_release(&self, release: &Release) -> bool {
-        let is_awaited = |index: &String| {
-            self.is_digest(Some(index)) || index.starts_with(&format!("sha256:{}", self.text))
-        };
-        self.is_version(history::tag(release))
-            || self.is_version(&image_tag(release))
-            || images(release).iter().any(|image| self.is_digest(image.digest.as_ref()))
-            || Digests::of(release, &self.prefix).indexes.iter().any(is_awaited)
+    fn matches_release(&self, release: &Release) -> bool {
+        self.matches_version(history::tag(release))
+            || self.matches_version(&image_tag(release))
+            || images(release).iter().any(|image| self.matches_digest(image.digest.as_ref()))
+            || Digests::of(release, &self.prefix)
+                .indexes
+                .iter()
+                .any(|index| self.matches_index(index))
+    }
+
+    fn matches_index(&self, digest: &String) -> bool {
+        self.matches_digest(Some(digest)) || digest.starts_with(&format!("sha256:{}", self.text))
     }
 
     /// Whether `tag` is the awaited version, whose Release may know it by another name.
-    fn is_tag(&self, tag: &str, release: Option<&Release>) -> bool {
-        self.is_version(tag) || release.is_some_and(|release| history::tag(release) == tag)
+    fn matches_tag(&self, tag: &str, release: Option<&Release>) -> bool {
+        self.matches_version(tag) || release.is_some_and(|release| history::tag(release) == tag)
     }
 
     fn candidate<'s>(
@@ -208,17 +246,17 @@ impl Awaited {
         status: &'s TargetStatus,
         release: Option<&Release>,
     ) -> Option<&'s CandidateStatus> {
-        status.candidates.iter().find(|candidate| self.is_tag(&candidate.tag, release))
+        status.candidates.iter().find(|candidate| self.matches_tag(&candidate.tag, release))
     }
 
     /// Says why a target has blocked the version. While the version is a candidate, its gate
     /// decides, because the list of blocks does not show that `resume --allow` has lifted one.
-    fn block(&self, status: &TargetStatus, release: Option<&Release>) -> Option<String> {
+    fn describe_block(&self, status: &TargetStatus, release: Option<&Release>) -> Option<String> {
         if let Some(candidate) = self.candidate(status, release) {
             return refusal_at(candidate, Gate::Blocked);
         }
 
-        let block = status.blocked.iter().find(|block| self.is_tag(&block.from, release))?;
+        let block = status.blocked.iter().find(|block| self.matches_tag(&block.from, release))?;
         let running = status.current.as_ref().and_then(|current| current.tag.as_deref());
         if running.is_some_and(|tag| is_same_tag(tag, &block.from)) {
             return None;
@@ -226,52 +264,54 @@ impl Awaited {
         Some(format!("is blocked: {}", block.reason))
     }
 
-    fn is_version(&self, version: &str) -> bool {
+    fn matches_version(&self, version: &str) -> bool {
         is_same_tag(version, &self.text) || VersionId::from(version).is_called(&self.text)
     }
 
-    fn is_digest(&self, digest: Option<&String>) -> bool {
-        self.text.len() >= "sha256:".len() + 7
+    fn matches_digest(&self, digest: Option<&String>) -> bool {
+        self.text.len() >= "sha256:".len() + MIN_DIGEST_DIGITS
             && digest.is_some_and(|digest| digest.starts_with(&self.text))
     }
 
-    /// Judges one reading of the target. `others` are the other members of its group, by name.
+    /// Judges one reading of the target.
     fn judge(
         &mut self,
         status: &TargetStatus,
         releases: &[&Release],
-        others: &[(String, &TargetStatus)],
-        waited: Waited,
-    ) -> Option<Result<(), String>> {
+        others: &[OtherMember<'_>],
+        progress: WaitProgress,
+    ) -> Arrival {
         let summary = Summary::of(Some(status));
-        let mut matching = releases.iter().copied().filter(|release| self.is_release(release));
+        let mut matching = releases.iter().copied().filter(|release| self.matches_release(release));
         let is_active =
             |release: &&Release| status.active.as_deref() == Some(history::name(release));
         let active = matching.clone().find(is_active);
         let release = matching.next();
-        if let Some(why) = self.refusal_in_group(others, release, active.is_some()) {
-            return Some(Err(why));
+        if let Some(why) = self.refusal_in_group(others, release, active) {
+            return Arrival::Never(why);
         }
 
         let current = status.current.clone().unwrap_or_default();
         let running = current.tag.unwrap_or_default();
-        if active.is_some() || self.is_version(&running) || self.is_digest(current.digest.as_ref())
+        if active.is_some()
+            || self.matches_version(&running)
+            || self.matches_digest(current.digest.as_ref())
         {
             self.was_seen = true;
             return self.judge_rollout(&summary, active);
         }
 
         let candidate = self.candidate(status, release);
-        let refused = candidate.and_then(refusal).or_else(|| self.block(status, release));
-        if let Some(why) = refused.or_else(|| stall(&summary, candidate)) {
-            return Some(Err(why));
+        let refused = candidate.and_then(refusal).or_else(|| self.describe_block(status, release));
+        if let Some(why) = refused.or_else(|| describe_stall(&summary, candidate)) {
+            return Arrival::Never(why);
         }
 
         // The operator may still finish an update to a digest that the fixed tag no longer names.
         let wanted = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
-        let is_coming = candidate.is_some() || wanted.is_some_and(|tag| self.is_version(tag));
+        let is_coming = candidate.is_some() || wanted.is_some_and(|tag| self.matches_version(tag));
         let replacement = if self.is_fixed_tag {
-            self.replacement_of_digest(status, is_coming, waited)
+            self.replacement_of_digest(status, is_coming, progress)
         } else {
             let active_tag = releases.iter().copied().find(is_active).map(history::tag);
             self.replacement_of_tag(status, release, active_tag.unwrap_or(&running))
@@ -279,31 +319,31 @@ impl Awaited {
 
         match replacement {
             Replacement::Certain => {
-                let what =
+                let fate =
                     if release.is_some_and(must_roll_back) { "failed" } else { "was replaced" };
-                Some(Err(format!("{what}; {running} runs")))
+                Arrival::Never(format!("{fate}; {running} runs"))
             }
-            Replacement::Suspected(other) if !is_coming && waited.has_polled(release.is_some()) => {
-                let or = if release.is_some() { "" } else { ", or has not reached the source" };
-                Some(Err(format!("was replaced by {other} before this wait began{or}")))
+            Replacement::Suspected(other) if !is_coming && progress.has_polled(release) => {
+                let doubt = if release.is_some() { "" } else { ", or has not reached the source" };
+                Arrival::Never(format!("was replaced by {other} before this wait began{doubt}"))
             }
-            Replacement::Suspected(_) | Replacement::None => None,
+            Replacement::Suspected(_) | Replacement::None => Arrival::Pending,
         }
     }
 
     /// Says which other member has blocked the version, or is on hold before the version is active.
     fn refusal_in_group(
         &self,
-        others: &[(String, &TargetStatus)],
+        others: &[OtherMember<'_>],
         release: Option<&Release>,
-        is_active: bool,
+        active: Option<&Release>,
     ) -> Option<String> {
-        for (name, member) in others {
-            let hold = match self.candidate(member, release) {
-                Some(candidate) if !is_active => refusal_at(candidate, Gate::Hold),
+        for OtherMember { name, status } in others {
+            let hold = match self.candidate(status, release) {
+                Some(candidate) if active.is_none() => refusal_at(candidate, Gate::Hold),
                 _ => None,
             };
-            if let Some(why) = self.block(member, release).or(hold) {
+            if let Some(why) = self.describe_block(status, release).or(hold) {
                 return Some(format!("{why} (on {name}, a member of its group)"));
             }
         }
@@ -316,11 +356,11 @@ impl Awaited {
         &mut self,
         status: &TargetStatus,
         is_coming: bool,
-        waited: Waited,
+        progress: WaitProgress,
     ) -> Replacement {
         let newest = status.candidates.first().map(|candidate| candidate.tag.clone());
         self.was_seen |= is_coming;
-        if waited.elapsed < LATE_POLL || self.digest_before_push.is_none() {
+        if progress.elapsed < LATE_POLL || self.digest_before_push.is_none() {
             self.digest_before_push.clone_from(&newest);
         }
 
@@ -358,14 +398,10 @@ impl Awaited {
     }
 
     /// Judges the rollout of the awaited version, once the workload has its image.
-    fn judge_rollout(
-        &self,
-        summary: &Summary,
-        active: Option<&Release>,
-    ) -> Option<Result<(), String>> {
+    fn judge_rollout(&self, summary: &Summary, active: Option<&Release>) -> Arrival {
         let active = active.filter(|release| open_activation(release).is_some());
         if summary.reason == Some(TargetReadyReason::Failed) || active.is_some_and(must_roll_back) {
-            return Some(Err("failed".to_owned()));
+            return Arrival::Never("failed".to_owned());
         }
 
         // A healthy Release ends the wait even if the target is on hold or a later version has a
@@ -382,12 +418,12 @@ impl Awaited {
         let is_healthy = active.is_some_and(is_healthy) && !is_unfinished;
         let is_rolled_out = self.until_rolled_out && summary.is_rolled_out();
         if summary.is_ready() || is_healthy || is_rolled_out {
-            return Some(Ok(()));
+            return Arrival::Arrived;
         }
         if summary.is_final() && summary.progressing.is_none() {
-            return Some(Err(format!("is not known to be healthy: {}", summary.message)));
+            return Arrival::Never(format!("is not known to be healthy: {}", summary.message));
         }
-        None
+        Arrival::Pending
     }
 }
 
@@ -427,7 +463,7 @@ fn refusal(candidate: &CandidateStatus) -> Option<String> {
 
 /// Describes a stall that keeps the awaited version from being deployed. Other stalls concern the
 /// version that ran before, and the push may end them.
-fn stall(summary: &Summary, candidate: Option<&CandidateStatus>) -> Option<String> {
+fn describe_stall(summary: &Summary, candidate: Option<&CandidateStatus>) -> Option<String> {
     let cause = summary.stalled.as_ref()?;
     let stops_version = match cause.reason {
         Some(StalledReason::InvalidConfig) => true,
@@ -530,7 +566,8 @@ mod tests {
     #[case::not_yet_the_latest("1.3.0", "1.0.0 Ready 1.2.0:Approval, =, =, =, =", None)]
     #[case::blocked_on_a_member(
         "1.1.0",
-        "1.0.0 Ready 1.1.0:WaitingForGroup | 1.0.0 Ready 1.1.0:WaitingForImage, 1.0.0 Ready 1.1.0:WaitingForGroup | 1.0.0 RolledBack 1.1.0:Blocked",
+        "1.0.0 Ready 1.1.0:WaitingForGroup | 1.0.0 Ready 1.1.0:WaitingForImage, \
+         1.0.0 Ready 1.1.0:WaitingForGroup | 1.0.0 RolledBack 1.1.0:Blocked",
         Some(false)
     )]
     #[case::runs_here_only("1.1.0", "1.1.0 Ready | 1.0.0 RolledBack 1.1.0:!", Some(false))]
@@ -551,20 +588,32 @@ mod tests {
         #[case] expected: Option<bool>,
     ) {
         let is_fixed_tag = !text.contains('.');
-        let mut awaited = Awaited { text: text.to_owned(), is_fixed_tag, ..Awaited::default() };
+        let mut awaited =
+            AwaitedVersion { text: text.to_owned(), is_fixed_tag, ..AwaitedVersion::default() };
 
-        let mut verdict = None;
+        let mut arrival = Arrival::Pending;
         let mut last = "";
         for (second, words) in (0..).step_by(10).zip(statuses.split(", ")) {
-            assert_eq!(verdict, None, "before {words}");
+            assert_eq!(arrival, Arrival::Pending, "before {words}");
             last = if words == "=" { last } else { words };
             let statuses: Vec<_> = last.split(" | ").map(status).collect();
-            let others: Vec<_> =
-                statuses[1..].iter().map(|status| (String::new(), status)).collect();
-            let [elapsed, poll_interval] = [second, 10].map(Duration::from_secs);
-            let waited = Waited { elapsed, poll_interval, is_over: false };
-            verdict = awaited.judge(&statuses[0], &[], &others, waited);
+            let others: Vec<_> = statuses[1..]
+                .iter()
+                .map(|status| OtherMember { name: String::new(), status })
+                .collect();
+            let progress = WaitProgress {
+                elapsed: Duration::from_secs(second),
+                poll_interval: Duration::from_secs(10),
+                deadline: Deadline::Ahead,
+            };
+            arrival = awaited.judge(&statuses[0], &[], &others, progress);
         }
-        assert_eq!(verdict.as_ref().map(Result::is_ok), expected, "{verdict:?}");
+
+        let has_arrived = match arrival {
+            Arrival::Pending => None,
+            Arrival::Arrived => Some(true),
+            Arrival::Never(_) => Some(false),
+        };
+        assert_eq!(has_arrived, expected, "{arrival:?}");
     }
 }

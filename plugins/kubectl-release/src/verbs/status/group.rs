@@ -3,7 +3,7 @@
 use belay_api::target::TargetStatus;
 use kube::ResourceExt as _;
 
-use super::view::{Options, TargetView, unknown};
+use super::view::TargetView;
 use crate::{
     facts::{
         live::short_as,
@@ -11,18 +11,21 @@ use crate::{
         summary::Summary,
     },
     print::{Line, Paint, Table},
+    verbs::display::{DisplayOptions, field, unknown},
 };
 
 impl TargetView<'_> {
-    pub(super) fn group(&self, options: &Options) -> Vec<Line> {
+    pub(super) fn group_lines(&self, options: &DisplayOptions) -> Vec<Line> {
         let Some(group) = &self.snapshot.group else { return Vec::new() };
-        let heading = |detail| options.line("Group", group.name.as_str().into(), detail);
         let members = match group.members.get() {
             Ok(members) => members,
-            Err(why) => return vec![heading(unknown(why.describe()))],
+            Err(why) => {
+                let detail = unknown(why.describe());
+                return vec![options.field_with_detail("Group", group.name.as_str(), detail)];
+            }
         };
 
-        let mut table = Table::of(&["NAME", "KIND", "STATUS", "IMAGE", "MESSAGE"]);
+        let mut table = Table::new(&["NAME", "KIND", "STATUS", "IMAGE", "MESSAGE"]);
         let mut tags = Vec::new();
         for member in members {
             let target = &member.target.value;
@@ -33,15 +36,11 @@ impl TargetView<'_> {
             };
             let current = status.current.clone().unwrap_or_default();
             let tag = current.tag.unwrap_or_default();
-            table.row([
+            let kind = status.workload.as_ref().map_or("", |workload| &workload.kind);
+            table.push_row([
                 target.name_any().into(),
-                status
-                    .workload
-                    .as_ref()
-                    .map(|workload| workload.kind.clone())
-                    .unwrap_or_default()
-                    .into(),
-                Line::new().with(summary.icon().paint(), summary.word.clone()),
+                kind.into(),
+                Line::styled(summary.icon().paint(), summary.word.clone()),
                 short_as(&current.image.unwrap_or_default(), &tag).into(),
                 message(&status, &summary).into(),
             ]);
@@ -52,11 +51,12 @@ impl TargetView<'_> {
         tags.dedup();
         let detail = match tags.as_slice() {
             [tag] => format!("all members run {tag}").into(),
-            _ => Line::new().with(Paint::Warn, format!("members run {}", tags.join(", "))),
+            _ => Line::styled(Paint::Warn, format!("members run {}", tags.join(", "))),
         };
-        let rows = table.lines(options.style, &table.widths(options.style), true);
-        let rows = rows.into_iter().map(|row| options.line("", row, Line::new()));
-        [heading(detail)].into_iter().chain(rows).collect()
+
+        let mut lines = vec![options.field_with_detail("Group", group.name.as_str(), detail)];
+        lines.extend(table.lines(options.style).into_iter().map(|row| field("", row)));
+        lines
     }
 }
 

@@ -1,48 +1,152 @@
 //! Assembles the lines of `status` for one target.
 
-use super::{
-    helm, tree,
-    view::{Options, TargetView},
+use belay_api::annotations::AnnotationKey;
+use belay_engine::{
+    annotations::Source,
+    history::{has_ended, is_system, last_activation},
 };
-use crate::print::{Line, Paint};
+
+use super::{
+    tree,
+    view::{TargetView, recorded_workload},
+};
+use crate::{
+    facts::{
+        age,
+        diagnosis::{Diagnosis, Origin},
+        history, pause,
+    },
+    print::{Line, Paint},
+    verbs::display::{DisplayOptions, field, outage_lines, rfc3339, unknown},
+};
 
 impl TargetView<'_> {
-    pub fn lines(&self, options: &Options) -> Vec<Line> {
-        let mut lines = options.outages(&self.snapshot.lease);
-        lines.extend([self.header(options), self.target(options)]);
-        lines.extend(self.images(options));
-        lines.extend(self.autoscaler(options));
-        lines.extend(self.pause(options));
+    pub(super) fn lines(&self, options: &DisplayOptions) -> Vec<Line> {
+        let mut lines = outage_lines(&self.snapshot.lease);
+        lines.extend([self.header(options), self.workload_line(options)]);
+        lines.extend(self.image_lines(options));
+        lines.extend(self.autoscaler_line(options));
+        lines.extend(self.pause_line(options));
 
-        let is_at_rest = !self.summary.is_bad() && self.summary.progressing.is_none();
-        if is_at_rest {
-            lines.extend(self.source(options));
+        if self.is_idle() {
+            lines.extend(self.source_line());
         }
-        lines.extend(helm::line(self, is_at_rest, options));
+        lines.extend(self.helm_line(options));
         if options.wide {
-            lines.extend(helm::chart(self, options));
+            lines.extend(self.chart_line());
         }
-        lines.extend(self.group(options));
+        lines.extend(self.group_lines(options));
 
         let diagnosis = self.diagnosis(options);
-        lines.extend(self.rollback(&diagnosis, options));
-        lines.extend(self.advice(&diagnosis, options));
-        lines.extend(self.notes(&diagnosis, options));
+        lines.extend(self.rollback_line(&diagnosis));
+        lines.extend(self.advice_lines(&diagnosis, options));
+        lines.extend(self.note_lines(&diagnosis));
 
         let tree = tree::lines(self, options);
-        if tree.is_empty() {
-            lines.extend(self.last_change(options));
-        } else {
+        if !tree.is_empty() {
             lines.push(Line::new());
             lines.extend(tree);
+        } else if let Some(last_change) = self.last_change_line(options) {
+            lines.extend([Line::new(), last_change]);
         }
         lines
     }
 
-    fn autoscaler(&self, options: &Options) -> Option<Line> {
+    fn workload_line(&self, options: &DisplayOptions) -> Line {
+        let Some(live) = &self.live else {
+            let state = match self.snapshot.workload.why() {
+                Some(why) => unknown(why.describe()),
+                None => Line::styled(Paint::Bad, "does not exist"),
+            };
+            return options.field_with_detail("Workload", recorded_workload(&self.status), state);
+        };
+        if !live.has_replicas() {
+            return field("Workload", live.resource.clone());
+        }
+
+        let available = format!("{}/{} available", live.replicas.available, live.replicas.wanted);
+        let detail = match &live.revision {
+            Some(revision) => format!("{available}, revision {revision}"),
+            None => available,
+        };
+        options.field_with_detail("Workload", live.resource.clone(), detail.into())
+    }
+
+    fn autoscaler_line(&self, options: &DisplayOptions) -> Option<Line> {
         let autoscaler = self.snapshot.at_maximum.as_ref()?;
         let name = format!("hpa/{}", autoscaler.name);
         let state = format!("at its maximum of {}, and wants more", autoscaler.replicas);
-        Some(options.line("Autoscaler", name.into(), Line::new().with(Paint::Warn, state)))
+        Some(options.field_with_detail("Autoscaler", name, Line::styled(Paint::Warn, state)))
+    }
+
+    /// Returns the line about the KEDA pause, if there is one.
+    fn pause_line(&self, options: &DisplayOptions) -> Option<Line> {
+        let claim = self.status.pause.as_ref()?;
+        let (end, is_over) = pause::end(claim, options.now);
+        let detail = if is_over {
+            Line::styled(Paint::Bad, end)
+        } else if options.absolute_time {
+            format!("expires at {}", rfc3339(claim.expires.0)).into()
+        } else {
+            end.into()
+        };
+        Some(options.field_with_detail("Pause", pause::held(claim), detail))
+    }
+
+    fn source_line(&self) -> Option<Line> {
+        let live = self.live.as_ref()?;
+        let repo = live.annotation(&self.prefix, AnnotationKey::Repo);
+        let text = match (repo, live.annotation(&self.prefix, AnnotationKey::Range)) {
+            (Some(repo), Some(range)) => format!("{}, range {range}", Source::describe(repo)),
+            (Some(repo), None) if repo.starts_with("oci://") => Source::describe(repo),
+            (Some(repo), None) => format!("GitHub {repo}, latest release"),
+            (None, _) => format!("none: the annotation {}/repo is gone", self.prefix),
+        };
+        let mode = if live.is_observed(&self.prefix) { " (observe mode: no updates)" } else { "" };
+        Some(field("Source", text + mode))
+    }
+
+    /// Who asked for the Rollback that is under way or brought the active Release back, and why.
+    fn rollback_line(&self, diagnosis: &Diagnosis) -> Option<Line> {
+        let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
+        if let Some(why) = &diagnosis.rolled_back
+            && origin != Some(&Origin::Rollback)
+        {
+            return Some(field("Rollback", why.as_str()));
+        }
+
+        let rollbacks = &self.snapshot.rollbacks;
+        let pending = rollbacks.values().find(|rollback| !has_ended(rollback));
+        let rollback = pending.or_else(|| {
+            let active = self.snapshot.active_release()?;
+            history::rollback_to(active, last_activation(active)?, rollbacks.values().rev())
+        })?;
+
+        let signature = history::signature(rollback);
+        // Leave the line out if the line with the cause already says the same.
+        if let Some(cause) = &diagnosis.rolled_back
+            && (is_system(rollback) || cause.ends_with(&signature))
+        {
+            return None;
+        }
+        Some(field("Rollback", signature))
+    }
+
+    fn last_change_line(&self, options: &DisplayOptions) -> Option<Line> {
+        let active = self.snapshot.active_release()?;
+        let started = last_activation(active)?.start_time.0;
+        let entry = history::Entry::of(active, [].into_iter());
+        let tag_before = history::before(&self.releases(), active)
+            .map(|before| history::Entry::of(before, [].into_iter()).tag);
+
+        let change = match tag_before {
+            Some(before) if before != entry.tag => format!("{before} → {}", entry.tag),
+            _ => format!("{} found running", entry.tag),
+        };
+        let when = options.ago(started);
+        let took =
+            entry.took.map(|took| format!("   took {}", age::human(took))).unwrap_or_default();
+        let name = active.metadata.name.as_deref().unwrap_or_default();
+        Some(field("Last change", format!("{change}   {when}{took}   by release {name}")))
     }
 }

@@ -8,7 +8,7 @@ use crate::{
     facts::{automation, history::Entry, pipeline},
     print::{Icon, Line, Table, object},
     read::Snapshot,
-    verbs::rows,
+    verbs,
 };
 
 /// Shows one target. It has no ReleaseTarget, so machine-readable output is its active Release.
@@ -23,12 +23,12 @@ pub(super) fn show_target(
             .ok_or_else(|| Error::other(format!("no Release of {} is active", snapshot.name)))?;
         object::print_one(serde_json::json!(active), format, session.out)?;
     } else {
-        session.out.line(rows::title(snapshot))?;
-        rows::print(&rows, snapshot, session)?;
+        session.out.line(verbs::automation::pipeline_title(snapshot))?;
+        verbs::automation::print(&rows, snapshot, session)?;
     }
 
     let is_bad =
-        rows.iter().any(|row| row.icon == Icon::Bad || args.exit_code && row.icon != Icon::Good);
+        rows.iter().any(|row| row.icon == Icon::Bad || (args.exit_code && row.icon != Icon::Good));
     Ok(if is_bad { Exit::Bad } else { Exit::Done })
 }
 
@@ -39,8 +39,9 @@ pub(super) async fn table(
     cluster: &Cluster,
     session: &mut Session<'_>,
 ) -> Result<Table, Error> {
-    let first = usize::from(!args.all_namespaces);
-    let mut table = Table::of(&["NAMESPACE", "PIPELINE", "STATUS", "REVISION", "RELEASE"][first..]);
+    // The first column is the namespace, which only `-A` shows.
+    let skip = usize::from(!args.all_namespaces);
+    let mut table = Table::new(&["NAMESPACE", "PIPELINE", "STATUS", "REVISION", "RELEASE"][skip..]);
     if args.no_headers || args.output.machine_format().is_some() || args.is_narrowed() {
         return Ok(table);
     }
@@ -56,9 +57,9 @@ pub(super) async fn table(
         let entry = Entry::of(&release, [].into_iter());
         let namespace = release.namespace().unwrap_or_default();
         let target = release.spec.config.target_name;
-        let status = Line::new().with(entry.paint(), entry.word);
+        let status = Line::styled(entry.paint(), entry.word);
         let cells = [namespace.into(), target.into(), status, entry.tag.into(), entry.name.into()];
-        table.row(cells.into_iter().skip(first));
+        table.push_row(cells.into_iter().skip(skip));
     }
     Ok(table)
 }

@@ -3,13 +3,20 @@
 
 use std::time::Duration;
 
+use belay_api::ReleaseTarget;
 use futures::{FutureExt as _, StreamExt as _, stream::BoxStream};
+use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api,
     api::DynamicObject,
     runtime::{WatchStreamExt as _, watcher},
 };
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
+
+use crate::{
+    Cluster,
+    read::{Snapshot, api::kind_of, collect::selector_of},
+};
 
 /// How often ages are updated.
 const TICK: Duration = Duration::from_secs(1);
@@ -40,17 +47,16 @@ pub(crate) enum Tick {
 /// How often a watch reads.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rate {
-    /// The minimum interval between reads.
-    pub(crate) pace: Duration,
-    /// The poll interval in seconds, for when watches fail.
-    pub(crate) poll: u32,
+    pub(crate) min_interval: Duration,
+    /// The seconds between two reads if watches fail.
+    pub(crate) poll_seconds: u32,
 }
 
 pub(crate) struct Refresh {
     signals: BoxStream<'static, Signal>,
     rate: Rate,
     /// Whether to poll, because changes may go unreported.
-    polls: bool,
+    is_polling: bool,
     tick: Interval,
     ticks: u32,
     deadline: Option<Instant>,
@@ -67,16 +73,16 @@ impl Refresh {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         tick.reset();
         let deadline = timeout.map(|timeout| Instant::now() + timeout);
-        Self { signals, rate, polls: false, tick, ticks: 0, deadline }
+        Self { signals, rate, is_polling: false, tick, ticks: 0, deadline }
     }
 
-    /// Turns polling on if `is_needed`. Nothing turns it off again.
-    pub(crate) fn poll_if(&mut self, is_needed: bool) {
-        self.polls |= is_needed;
+    /// Nothing turns polling off again.
+    pub(crate) fn start_polling(&mut self) {
+        self.is_polling = true;
     }
 
     pub(crate) fn is_polling(&self) -> bool {
-        self.polls
+        self.is_polling
     }
 
     pub(crate) async fn next(&mut self) -> Tick {
@@ -88,16 +94,17 @@ impl Refresh {
                 None => std::future::pending().await,
             }
         };
+
         tokio::select! {
             biased;
             () = timeout => Tick::Timeout,
             signal = self.signals.next() => {
-                self.polls |= signal != Some(Signal::Changed);
+                self.is_polling |= signal != Some(Signal::Changed);
                 Tick::Read
             }
             _ = self.tick.tick() => {
                 self.ticks = self.ticks.wrapping_add(1);
-                let is_due = self.polls && self.ticks.is_multiple_of(self.rate.poll);
+                let is_due = self.is_polling && self.ticks.is_multiple_of(self.rate.poll_seconds);
                 if is_due {
                     Tick::Read
                 } else if self.ticks.is_multiple_of(LEASE_TICKS) {
@@ -109,23 +116,13 @@ impl Refresh {
         }
     }
 
-    /// Like `next`, for output that has no ages to update.
-    pub(crate) async fn next_for_lease(&mut self) -> Tick {
-        loop {
-            match self.next().await {
-                Tick::Interval => {}
-                tick => return tick,
-            }
-        }
-    }
-
-    /// Waits out the minimum interval after the read that started at `read`. Drains pending
-    /// signals, because the next read covers them.
-    pub(crate) async fn throttle(&mut self, read: Instant) {
+    /// Waits out the minimum interval since the last read began. Drains pending signals, because
+    /// the next read covers them.
+    pub(crate) async fn throttle(&mut self, last_read: Instant) {
         #[expect(clippy::disallowed_methods, reason = "the pace of what a terminal shows")]
-        sleep_until(read + self.rate.pace).await;
+        sleep_until(last_read + self.rate.min_interval).await;
         while let Some(Some(signal)) = self.signals.next().now_or_never() {
-            self.polls |= signal != Signal::Changed;
+            self.is_polling |= signal != Signal::Changed;
         }
     }
 }
@@ -142,4 +139,31 @@ pub(crate) fn changes(
             Err(_) => Signal::Refused,
         })
         .boxed()
+}
+
+/// Watches a target, its workload and its pods.
+pub(crate) fn target_signals(
+    cluster: &Cluster,
+    namespace: &str,
+    name: &str,
+    snapshot: &Snapshot,
+) -> BoxStream<'static, Signal> {
+    let target = cluster.api(&kind_of::<ReleaseTarget>(), Some(namespace));
+    let mut streams = vec![changes(target, by_name(name))];
+    if let Some(workload) = snapshot.workload() {
+        let types = workload.types.clone().unwrap_or_default();
+        let kind = snapshot.resource.clone().filter(|kind| kind.kind == types.kind);
+        if let (Some(kind), Some(name)) = (kind, &workload.metadata.name) {
+            streams.push(changes(cluster.api(&kind, Some(namespace)), by_name(name)));
+        }
+        if let Ok(selector) = selector_of(workload) {
+            let config = watcher::Config::default().labels(&selector.to_string());
+            streams.push(changes(cluster.api(&kind_of::<Pod>(), Some(namespace)), config));
+        }
+    }
+    futures::stream::select_all(streams).boxed()
+}
+
+fn by_name(name: &str) -> watcher::Config {
+    watcher::Config::default().fields(&format!("metadata.name={name}"))
 }

@@ -1,34 +1,37 @@
 //! Redraws a frame in place on a terminal.
 
-use std::{fmt::Write as _, io};
+use std::io;
 
 use crate::{
     out::Out,
     print::{Line, Style},
 };
 
+// The terminal's escape codes.
+const ERASE_REST_OF_ROW: &str = "\u{1b}[K";
+const ERASE_REST_OF_SCREEN: &str = "\u{1b}[J";
+
 #[derive(Debug, Default)]
 pub(super) struct Screen {
     /// The height of the frame on the screen, in rows.
-    drawn: usize,
+    drawn_rows: usize,
 }
 
 impl Screen {
     /// Draws a frame over the previous one. Lines are wrapped or clipped to the terminal's width,
     /// so that each takes one row. Excess lines are dropped from the bottom.
     pub(super) fn draw(&mut self, lines: &[Line], out: &mut Out) -> io::Result<()> {
-        let (width, height) = out.size();
-        let (text, drawn) = frame(lines, out.style, self.drawn, width, Some(height));
-        self.drawn = drawn;
+        let size = out.size();
+        let (text, rows) = frame(lines, out.style, self.drawn_rows, size.columns, Some(size.rows));
+        self.drawn_rows = rows;
         out.raw(&text)?;
         out.flush()
     }
 
     /// Draws the final frame at its full height.
     pub(super) fn finish(&mut self, lines: &[Line], out: &mut Out) -> io::Result<()> {
-        let (width, _) = out.size();
-        let (text, _) = frame(lines, out.style, self.drawn, width, None);
-        self.drawn = 0;
+        let (text, _) = frame(lines, out.style, self.drawn_rows, out.size().columns, None);
+        self.drawn_rows = 0;
         out.raw(&text)?;
         out.flush()
     }
@@ -38,7 +41,7 @@ impl Screen {
 fn frame(
     lines: &[Line],
     style: Style,
-    drawn: usize,
+    drawn_rows: usize,
     width: usize,
     height: Option<usize>,
 ) -> (String, usize) {
@@ -46,10 +49,8 @@ fn frame(
     // Nothing is drawn over the final frame, so a long command may take two rows there.
     let width = if height.is_some() { width } else { usize::MAX };
 
-    let mut text = String::new();
-    if drawn > 0 {
-        let _ = write!(text, "\r\u{1b}[{drawn}A");
-    }
+    // Move the cursor up to where the previous frame began.
+    let mut text = if drawn_rows > 0 { format!("\r\u{1b}[{drawn_rows}A") } else { String::new() };
 
     // Leave one row for the cursor, below the frame.
     let room = match height {
@@ -63,11 +64,12 @@ fn frame(
         let is_last = is_cut && index + 1 == shown && shown > 1;
         let line = if is_last { Line::new().dim(more) } else { line.clone() };
         text.push_str(&line.clipped(style, width));
-        text.push_str("\u{1b}[K\n");
+        text.push_str(ERASE_REST_OF_ROW);
+        text.push('\n');
     }
 
     // Erase the rest of a taller previous frame.
-    text.push_str("\u{1b}[J");
+    text.push_str(ERASE_REST_OF_SCREEN);
     (text, shown)
 }
 

@@ -4,7 +4,7 @@ use belay_engine::slim::Pod;
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::view::{Options, TargetView};
+use super::view::TargetView;
 use crate::{
     facts::{
         obstacle::{TroubledPod, is_of},
@@ -12,9 +12,11 @@ use crate::{
     },
     print::{Icon, Line, Table},
     read::{collect::revision, slim::ReplicaSet},
+    verbs::display::DisplayOptions,
 };
 
 struct TreeRow {
+    /// The lines of the tree that are drawn before the name.
     prefix: String,
     name: String,
     kind: &'static str,
@@ -30,7 +32,7 @@ pub(super) fn troubled_pods(view: &TargetView<'_>) -> Vec<PodLine> {
 }
 
 /// Returns the table. It is empty for a healthy, idle target unless older revisions were requested.
-pub(super) fn lines(view: &TargetView<'_>, options: &Options) -> Vec<Line> {
+pub(super) fn lines(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<Line> {
     let is_wanted = view.summary.progressing.is_some()
         || options.all_revisions
         || !troubled_pods(view).is_empty();
@@ -38,9 +40,9 @@ pub(super) fn lines(view: &TargetView<'_>, options: &Options) -> Vec<Line> {
         return Vec::new();
     }
 
-    let mut table = Table::of(&["NAME", "KIND", "STATUS", "AGE", "INFO"]);
+    let mut table = Table::new(&["NAME", "KIND", "STATUS", "AGE", "INFO"]);
     for row in rows(view, options) {
-        table.row([
+        table.push_row([
             Line::new().dim(row.prefix).plain(row.name),
             row.kind.into(),
             Line::new().icon(row.icon, &row.status),
@@ -48,10 +50,10 @@ pub(super) fn lines(view: &TargetView<'_>, options: &Options) -> Vec<Line> {
             row.info.into(),
         ]);
     }
-    table.lines(options.style, &table.widths(options.style), true)
+    table.lines(options.style)
 }
 
-fn rows(view: &TargetView<'_>, options: &Options) -> Vec<TreeRow> {
+fn rows(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<TreeRow> {
     let Some(live) = &view.live else { return Vec::new() };
     let summary = &view.summary;
     let created = view.snapshot.workload().and_then(ResourceExt::creation_timestamp);
@@ -75,7 +77,7 @@ fn rows(view: &TargetView<'_>, options: &Options) -> Vec<TreeRow> {
     for (index, set) in sets.iter().enumerate() {
         let is_last = index + 1 == sets.len();
         let is_new = index == 0;
-        rows.push(set_row(set, is_new, is_last));
+        rows.push(replica_set_row(set, is_new, is_last));
         if is_new || options.all_revisions {
             let pods_of_set = pods.iter().filter(|pod| is_of(pod, set));
             rows.extend(pod_rows(pods_of_set, if is_last { "   " } else { "│  " }));
@@ -85,25 +87,31 @@ fn rows(view: &TargetView<'_>, options: &Options) -> Vec<TreeRow> {
 }
 
 /// Returns the newest revision and those that still have pods, or all with `--all-revisions`.
-fn shown_replica_sets<'s>(view: &TargetView<'s>, options: &Options) -> Vec<&'s ReplicaSet> {
+fn shown_replica_sets<'s>(view: &TargetView<'s>, options: &DisplayOptions) -> Vec<&'s ReplicaSet> {
     let sets = view.snapshot.replica_sets.items();
-    let is_shown = |(index, set): &(usize, &ReplicaSet)| {
-        *index == 0 || options.all_revisions || set.status.replicas > 0
-    };
-    sets.iter().enumerate().filter(is_shown).map(|(_, set)| set).collect()
+    let mut shown = Vec::new();
+    for (index, set) in sets.iter().enumerate() {
+        if index == 0 || options.all_revisions || set.status.replicas > 0 {
+            shown.push(set);
+        }
+    }
+    shown
 }
 
-fn set_row(set: &ReplicaSet, is_new: bool, is_last: bool) -> TreeRow {
+fn replica_set_row(set: &ReplicaSet, is_new: bool, is_last: bool) -> TreeRow {
     let current = set.status.replicas;
     let wanted = set.spec.replicas.unwrap_or(1);
     let ready = set.status.ready_replicas;
-    let (icon, status, info) = match (is_new, current) {
-        (true, _) if wanted > 0 && ready >= wanted => {
-            (Icon::Good, format!("{ready}/{wanted} ready"), "new")
-        }
-        (true, _) => (Icon::Busy, format!("{ready}/{wanted} ready"), "new"),
-        (false, 0) => (Icon::None, "no pods".to_owned(), "old"),
-        (false, _) => (Icon::Idle, format!("{current} left"), "old"),
+    let icon = match (is_new, current) {
+        (true, _) if wanted > 0 && ready >= wanted => Icon::Good,
+        (true, _) => Icon::Busy,
+        (false, 0) => Icon::None,
+        (false, _) => Icon::Idle,
+    };
+    let status = match (is_new, current) {
+        (true, _) => format!("{ready}/{wanted} ready"),
+        (false, 0) => "no pods".to_owned(),
+        (false, _) => format!("{current} left"),
     };
 
     TreeRow {
@@ -116,7 +124,7 @@ fn set_row(set: &ReplicaSet, is_new: bool, is_last: bool) -> TreeRow {
         icon,
         status,
         created: set.creation_timestamp().map(|time| time.0),
-        info: info.to_owned(),
+        info: if is_new { "new" } else { "old" }.to_owned(),
     }
 }
 
@@ -128,9 +136,11 @@ fn pod_rows<'p>(pods: impl Iterator<Item = &'p Pod>, indent: &str) -> Vec<TreeRo
     let mut pods: Vec<_> = pods.map(PodLine::of).collect();
     pods.sort_by_key(|pod| (pod.created, pod.name.clone()));
     let count = pods.len();
-    let row = |(index, PodLine { name, icon, word, created, info, .. })| {
+
+    let mut rows = Vec::new();
+    for (index, PodLine { name, icon, word, created, info, .. }) in pods.into_iter().enumerate() {
         let prefix = branch(indent, index + 1 == count);
-        TreeRow { prefix, name, kind: "Pod", icon, status: word, created, info }
-    };
-    pods.into_iter().enumerate().map(row).collect()
+        rows.push(TreeRow { prefix, name, kind: "Pod", icon, status: word, created, info });
+    }
+    rows
 }

@@ -4,32 +4,30 @@
 
 use std::time::Duration;
 
-use futures::{StreamExt as _, stream::BoxStream};
-use k8s_openapi::api::core::v1::Pod;
-use kube::runtime::watcher;
 use tokio::time::Instant;
 
 use super::{
-    PARTS,
     args::{StatusArgs, Until},
-    awaited::Awaited,
-    line, options, raw_target,
-    refresh::{Rate, Refresh, Signal, Tick, changes},
+    awaited::{Arrival, AwaitedVersion, Deadline},
+    log::ChangeLog,
+    parts::BASIC,
+    raw_target,
+    refresh::{Rate, Refresh, Tick, target_signals},
     screen::Screen,
     view::TargetView,
     warn_unchecked,
 };
 use crate::{
-    Cluster, Error, Exit, Session,
+    Error, Exit, Session,
     cli::output::Format,
     error::Class,
     facts::{diagnosis::Diagnosis, summary::Summary},
     print::object,
-    read::{Fact, Parts, Snapshot, api::kind_of, collect::selector_of, lease::Outage},
+    read::{Fact, Parts, Snapshot, lease::Outage},
 };
 
 /// At most five frames a second.
-const RATE: Rate = Rate { pace: Duration::from_millis(200), poll: 2 };
+const RATE: Rate = Rate { min_interval: Duration::from_millis(200), poll_seconds: 2 };
 
 /// How long a wait gives the operator to notice a `resume`.
 const RESUME_GRACE: Duration = Duration::from_secs(20);
@@ -37,8 +35,15 @@ const RESUME_GRACE: Duration = Duration::from_secs(20);
 /// How changes are shown.
 enum Presentation {
     Frames(Screen),
-    Lines(line::Lines),
+    Log(ChangeLog),
     Json { last: Option<String> },
+}
+
+/// How a watch ends.
+struct Ending {
+    exit: Exit,
+    /// Why the version of `--for` will not arrive.
+    note: Option<String>,
 }
 
 pub(super) async fn run(
@@ -48,59 +53,41 @@ pub(super) async fn run(
 ) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.clone();
-    let parts = Parts { helm: false, group: args.awaited.is_some(), ..PARTS };
+    let parts = Parts { helm: false, group: args.awaited.is_some(), ..BASIC };
     let mut snapshot = cluster.snapshot(&namespace, name, parts).await;
     snapshot.required_target()?;
     warn_unchecked(&snapshot.lease, args, session)?;
 
-    let mut presentation = match args.output.machine_format() {
-        Some(Format::Json) => Presentation::Json { last: None },
-        Some(_) => return Err(Error::usage("-w supports only -o json and -o wide")),
-        None if session.out.terminal.stdout => Presentation::Frames(Screen::default()),
-        None => Presentation::Lines(line::Lines::default()),
-    };
-
+    let mut presentation = Presentation::choose(args, session)?;
     let prefix = session.global.annotation_prefix.as_ref();
-    let mut awaited = Awaited::of(args, &TargetView::of(&snapshot, prefix))?;
-    let signals = signals(&cluster, &namespace, name, &snapshot);
+    let mut awaited = AwaitedVersion::from_args(args, &TargetView::of(&snapshot, prefix))?;
+    let signals = target_signals(&cluster, &namespace, name, &snapshot);
     let mut refresh = Refresh::new(signals, RATE, args.timeout);
-    refresh.poll_if(snapshot.workload().is_none());
+    if snapshot.workload().is_none() {
+        refresh.start_polling();
+    }
 
     let started = Instant::now();
     let mut last_read = started;
     let mut outage_notes: Vec<_> = snapshot.outage().into_iter().flat_map(Outage::notes).collect();
-    let mut has_timed_out = false;
+    let mut deadline = Deadline::Ahead;
 
     loop {
         let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
         let is_resuming = args.until != Some(Until::Held)
             && started.elapsed() < RESUME_GRACE
             && view.predates_resume(&cluster).await;
-        let (verdict, why) = match &mut awaited {
-            _ if is_resuming => (None, None),
-            // Do not end on a status that describes a previous image.
-            _ if view.stale_note().is_some() => (None, None),
-            None => (verdict(&view.summary, args.until), None),
-            Some(awaited) => match awaited.verdict(&view, Instant::now(), has_timed_out) {
-                Some(Ok(())) => (Some(Exit::Done), None),
-                Some(Err(why)) => (Some(Exit::Bad), Some(why)),
-                None => (None, None),
-            },
-        };
-
-        // Without an operator, success is unknown. It may only be restarting, so the wait goes on.
-        let wants_verdict = args.until.is_some() || args.exit_code;
-        let is_unknown = wants_verdict && snapshot.outage().is_some();
-        let verdict = verdict.filter(|exit| *exit != Exit::Done || !is_unknown);
-        if has_timed_out && verdict.is_none() {
-            let diagnosis = view.diagnosis(&options(args, session));
-            return Err(timed_out(args, &view, &diagnosis, awaited.as_ref()));
+        let ending =
+            if is_resuming { None } else { ending(&view, awaited.as_mut(), deadline, args) };
+        if deadline == Deadline::Passed && ending.is_none() {
+            let diagnosis = view.diagnosis(&args.display_options(session));
+            return Err(timeout_error(args, &view, &diagnosis, awaited.as_ref()));
         }
 
-        if verdict.is_some() && matches!(presentation, Presentation::Frames(_)) {
+        if ending.is_some() && matches!(presentation, Presentation::Frames(_)) {
             // The final frame includes the parts that earlier frames skip, because its advice
             // depends on the other members and on a freeze.
-            let parts = Parts { members: true, surroundings: true, rollbacks: true, ..PARTS };
+            let parts = Parts { members: true, surroundings: true, rollbacks: true, ..BASIC };
             let whole = cluster.snapshot(&namespace, name, parts).await;
             if whole.target().is_some() {
                 snapshot = whole;
@@ -108,17 +95,17 @@ pub(super) async fn run(
         }
 
         if !matches!(presentation, Presentation::Frames(_)) {
-            outage_notes.drain(..).try_for_each(|line| session.out.note(line))?;
+            session.out.notes(outage_notes.drain(..))?;
         }
-        display(&mut presentation, &snapshot, verdict.is_some(), args, session)?;
-        if let Some(exit) = verdict {
-            why.into_iter().try_for_each(|why| session.out.note(why))?;
+        presentation.show(&snapshot, ending.as_ref(), args, session)?;
+        if let Some(Ending { exit, note }) = ending {
+            session.out.notes(note)?;
             return Ok(exit);
         }
 
         match refresh.next().await {
             Tick::Timeout => {
-                has_timed_out = true;
+                deadline = Deadline::Passed;
                 continue;
             }
             Tick::Interval => continue,
@@ -138,7 +125,9 @@ pub(super) async fn run(
         let next = cluster.snapshot(&namespace, name, parts).await;
         match &next.target {
             Fact::Known(Some(_)) => {
-                refresh.poll_if(next.workload().is_none());
+                if next.workload().is_none() {
+                    refresh.start_polling();
+                }
                 outage_notes = snapshot.lease.update(next.lease);
                 snapshot = Snapshot { lease: snapshot.lease, ..next };
             }
@@ -146,83 +135,119 @@ pub(super) async fn run(
                 return Err(Error::new(Class::NotFound, format!("{namespace}/{name} was deleted")));
             }
             // Keep the last snapshot until a read succeeds again.
-            Fact::Unknown(_) => refresh.poll_if(true),
+            Fact::Unknown(_) => refresh.start_polling(),
         }
     }
 }
 
-fn display(
-    presentation: &mut Presentation,
-    snapshot: &Snapshot,
-    is_last: bool,
+impl Presentation {
+    fn choose(args: &StatusArgs, session: &Session<'_>) -> Result<Self, Error> {
+        match args.output.machine_format() {
+            Some(Format::Json) => Ok(Self::Json { last: None }),
+            Some(_) => Err(Error::usage("-w supports only -o json and -o wide")),
+            None if session.out.terminal.stdout => Ok(Self::Frames(Screen::default())),
+            None => Ok(Self::Log(ChangeLog::default())),
+        }
+    }
+
+    fn show(
+        &mut self,
+        snapshot: &Snapshot,
+        ending: Option<&Ending>,
+        args: &StatusArgs,
+        session: &mut Session<'_>,
+    ) -> Result<(), Error> {
+        let view = TargetView::of(snapshot, session.global.annotation_prefix.as_ref());
+        let options = args.display_options(session);
+        match self {
+            Self::Frames(screen) if ending.is_some() => {
+                screen.finish(&view.lines(&options), session.out)?;
+            }
+            Self::Frames(screen) => screen.draw(&view.lines(&options), session.out)?,
+            Self::Log(log) => {
+                if let Some(line) = log.next(&view, &options) {
+                    session.out.line(line)?;
+                    session.out.flush()?;
+                }
+            }
+            Self::Json { last } => {
+                let text = object::compact(&raw_target(snapshot));
+                if last.as_ref() != Some(&text) {
+                    session.out.raw(&text)?;
+                    session.out.flush()?;
+                    *last = Some(text);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns `None` while the watch goes on.
+fn ending(
+    view: &TargetView<'_>,
+    awaited: Option<&mut AwaitedVersion>,
+    deadline: Deadline,
     args: &StatusArgs,
-    session: &mut Session<'_>,
-) -> Result<(), Error> {
-    let view = TargetView::of(snapshot, session.global.annotation_prefix.as_ref());
-    let options = options(args, session);
-    match presentation {
-        Presentation::Frames(screen) => {
-            let lines = view.lines(&options);
-            if is_last {
-                screen.finish(&lines, session.out)?;
-            } else {
-                screen.draw(&lines, session.out)?;
-            }
-        }
-        Presentation::Lines(lines) => {
-            if let Some(line) = lines.next(&view, &options) {
-                session.out.line(line)?;
-                session.out.flush()?;
-            }
-        }
-        Presentation::Json { last } => {
-            let text = object::compact(&raw_target(snapshot));
-            if last.as_ref() != Some(&text) {
-                session.out.raw(&text)?;
-                session.out.flush()?;
-                *last = Some(text);
-            }
-        }
+) -> Option<Ending> {
+    // Do not end on a status that describes a previous image.
+    if view.stale_note().is_some() {
+        return None;
     }
-    Ok(())
+
+    let ending = match awaited {
+        None => Ending { exit: exit_code(&view.summary, args.until)?, note: None },
+        Some(awaited) => match awaited.check(view, Instant::now(), deadline) {
+            Arrival::Pending => return None,
+            Arrival::Arrived => Ending { exit: Exit::Done, note: None },
+            Arrival::Never(why) => Ending { exit: Exit::Bad, note: Some(why) },
+        },
+    };
+
+    // Without an operator, success is unknown. It may only be restarting, so the wait goes on.
+    let wants_verdict = args.until.is_some() || args.exit_code;
+    if ending.exit == Exit::Done && wants_verdict && view.snapshot.outage().is_some() {
+        return None;
+    }
+    Some(ending)
 }
 
-/// Returns the exit code if the watch should end.
-pub(super) fn verdict(summary: &Summary, until: Option<Until>) -> Option<Exit> {
-    let bad = (summary.is_final() && summary.is_bad()).then_some(Exit::Bad);
+/// Returns the exit code if the target's state ends the watch.
+fn exit_code(summary: &Summary, until: Option<Until>) -> Option<Exit> {
     let is_held = summary.word == "Held" && summary.progressing.is_none();
     match until {
-        None => bad.or_else(|| summary.is_final().then_some(Exit::Done)),
         Some(Until::Ready) if summary.is_ready() => Some(Exit::Done),
-        // A held target does not become ready by itself.
-        Some(Until::Ready) => bad.or_else(|| is_held.then_some(Exit::Bad)),
         Some(Until::Held) if is_held => Some(Exit::Done),
         Some(Until::RolledOut) if summary.is_rolled_out() => Some(Exit::Done),
-        Some(Until::Held | Until::RolledOut) => bad,
+        _ if summary.is_final() && summary.is_bad() => Some(Exit::Bad),
+        // A held target does not become ready by itself.
+        Some(Until::Ready) if is_held => Some(Exit::Bad),
+        None if summary.is_final() => Some(Exit::Done),
+        _ => None,
     }
 }
 
-fn timed_out(
+fn timeout_error(
     args: &StatusArgs,
     view: &TargetView<'_>,
     diagnosis: &Diagnosis,
-    awaited: Option<&Awaited>,
+    awaited: Option<&AwaitedVersion>,
 ) -> Error {
     let Snapshot { namespace, name, .. } = view.snapshot;
     let outage = view.snapshot.outage();
     let word = if outage.is_some() { "Unknown" } else { &view.summary.word };
     let seconds = args.timeout.unwrap_or_default().as_secs();
     let running = view.status.current.as_ref().and_then(|current| current.tag.as_ref());
-    let message = match args.awaited.as_ref().zip(running) {
-        Some((awaited, running)) => {
+    let message = match (&args.awaited, running) {
+        (Some(awaited), Some(running)) => {
             format!("waited {seconds}s for {awaited}; {namespace}/{name} is {word} at {running}")
         }
-        None => format!("{namespace}/{name} is still {word} after {seconds}s"),
+        _ => format!("{namespace}/{name} is still {word} after {seconds}s"),
     };
 
     let cause = match (outage, awaited) {
         (Some(outage), _) => outage.fact.clone(),
-        (None, Some(awaited)) => awaited.waits_for(view),
+        (None, Some(awaited)) => awaited.describe_wait(view),
         (None, None) => match &diagnosis.cause {
             Some(cause) => cause.sentence(),
             None => diagnosis.state.sentence(),
@@ -231,30 +256,6 @@ fn timed_out(
     let error = Error::new(Class::Timeout, message);
     let error = if cause.is_empty() { error } else { error.cause(cause) };
     error.hint(format!("kubectl release why {name} -n {namespace}"))
-}
-
-/// Watches a target, its workload and its pods.
-pub(crate) fn signals(
-    cluster: &Cluster,
-    namespace: &str,
-    name: &str,
-    snapshot: &Snapshot,
-) -> BoxStream<'static, Signal> {
-    let named = |name: &str| watcher::Config::default().fields(&format!("metadata.name={name}"));
-    let target = cluster.api(&kind_of::<belay_api::ReleaseTarget>(), Some(namespace));
-    let mut streams = vec![changes(target, named(name))];
-    if let Some(workload) = snapshot.workload() {
-        let types = workload.types.clone().unwrap_or_default();
-        let kind = snapshot.resource.clone().filter(|kind| kind.kind == types.kind);
-        if let (Some(kind), Some(name)) = (kind, &workload.metadata.name) {
-            streams.push(changes(cluster.api(&kind, Some(namespace)), named(name)));
-        }
-        if let Ok(selector) = selector_of(workload) {
-            let config = watcher::Config::default().labels(&selector.to_string());
-            streams.push(changes(cluster.api(&kind_of::<Pod>(), Some(namespace)), config));
-        }
-    }
-    futures::stream::select_all(streams).boxed()
 }
 
 #[cfg(test)]
@@ -297,6 +298,6 @@ mod tests {
         #[case] until: Option<Until>,
         #[case] expected: Option<Exit>,
     ) {
-        assert_eq!(verdict(&summary(word, progressing), until), expected);
+        assert_eq!(exit_code(&summary(word, progressing), until), expected);
     }
 }

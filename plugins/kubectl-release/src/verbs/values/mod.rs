@@ -29,7 +29,7 @@ command exits with 3.";
 #[command(after_help = EXAMPLES)]
 pub struct ValuesArgs {
     /// Name of the Helm release, as `helm list` shows it
-    #[arg(value_parser = release_name)]
+    #[arg(value_parser = parse_release_name)]
     pub release: String,
     /// A values file of the release; repeat it in the order in which Helm gets the files
     #[arg(short = 'f', long = "values", value_name = "FILE", value_delimiter = ',')]
@@ -46,11 +46,16 @@ pub struct ValuesArgs {
     pub keys: Vec<NamedKey>,
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("the name of a Helm release has only letters, digits, '-' and '.'")]
+struct InvalidReleaseName;
+
 /// The name goes into a label selector, where other characters have a meaning.
-fn release_name(text: &str) -> Result<String, &'static str> {
-    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "-.".contains(letter);
-    if text.is_empty() || !text.chars().all(is_allowed) {
-        return Err("the name of a Helm release has only letters, digits, '-' and '.'");
+fn parse_release_name(text: &str) -> Result<String, InvalidReleaseName> {
+    let has_valid_chars =
+        text.chars().all(|char| char.is_ascii_alphanumeric() || "-.".contains(char));
+    if text.is_empty() || !has_valid_chars {
+        return Err(InvalidReleaseName);
     }
     Ok(text.to_owned())
 }
@@ -66,10 +71,9 @@ pub async fn run(args: &ValuesArgs, session: &mut Session<'_>) -> Result<Exit, E
     } else {
         installation.update(&files, &args.keys)?
     };
+
     let out = &mut *session.out;
-    for note in &plan.notes {
-        out.note(note.as_str())?;
-    }
+    out.notes(plan.notes.iter().map(String::as_str))?;
     let exit = if plan.is_complete { Exit::Done } else { Exit::Bad };
     if files.is_empty() {
         plan.files.iter().try_for_each(|file| out.raw(&file.text))?;
@@ -96,9 +100,7 @@ pub async fn run(args: &ValuesArgs, session: &mut Session<'_>) -> Result<Exit, E
     for edit in &edits {
         print_diff(out, edit)?;
     }
-    for change in &plan.changes {
-        out.note(change.as_str())?;
-    }
+    out.notes(plan.changes.iter().map(String::as_str))?;
 
     let names: Vec<_> = edits.iter().map(|edit| edit.after.name.as_str()).collect();
     if args.write {
@@ -131,7 +133,7 @@ fn print_diff(out: &mut Out, edit: &FileEdit<'_>) -> Result<(), Error> {
         out.line(Line::new().dim(hunk.header().to_string()))?;
         for change in hunk.iter_changes() {
             let paint = if change.tag() == ChangeTag::Delete { Paint::Bad } else { Paint::Good };
-            out.line(Line::new().with(paint, format!("{}{}", change.tag(), change.value())))?;
+            out.line(Line::styled(paint, format!("{}{}", change.tag(), change.value())))?;
         }
     }
     Ok(())

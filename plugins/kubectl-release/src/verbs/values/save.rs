@@ -17,30 +17,31 @@ pub(super) struct FileEdit<'a> {
 }
 
 /// The new content, in a file beside the one that it will replace.
-struct Prepared {
+struct PreparedFile {
     new: NamedTempFile,
     old: PathBuf,
 }
 
 /// Prepares all files before it replaces the first.
-pub(super) fn replace_all(replacements: &[FileEdit<'_>]) -> Result<(), Error> {
-    let failed = |replacement: &FileEdit<'_>, why: io::Error| {
-        Error::other(format!("write the values file {}: {why}", replacement.after.name))
-    };
-
-    let mut all = Vec::new();
-    for replacement in replacements {
-        all.push(prepare(replacement).map_err(|why| failed(replacement, why))?);
+pub(super) fn replace_all(edits: &[FileEdit<'_>]) -> Result<(), Error> {
+    let mut prepared = Vec::new();
+    for edit in edits {
+        prepared.push(prepare(edit).map_err(|error| write_error(edit, &error))?);
     }
-    for (replacement, prepared) in replacements.iter().zip(all) {
-        prepared.new.persist(prepared.old).map_err(|why| failed(replacement, why.error))?;
+
+    for (edit, file) in edits.iter().zip(prepared) {
+        file.new.persist(file.old).map_err(|failure| write_error(edit, &failure.error))?;
     }
     Ok(())
 }
 
-fn prepare(replacement: &FileEdit<'_>) -> io::Result<Prepared> {
+fn write_error(edit: &FileEdit<'_>, error: &io::Error) -> Error {
+    Error::other(format!("write the values file {}: {error}", edit.after.name))
+}
+
+fn prepare(edit: &FileEdit<'_>) -> io::Result<PreparedFile> {
     // A symbolic link stays, and the file that it points to is replaced.
-    let old = fs::canonicalize(replacement.path)?;
+    let old = fs::canonicalize(edit.path)?;
     let metadata = fs::metadata(&old)?;
     if !metadata.is_file() {
         return Err(io::Error::other("it is not a regular file"));
@@ -48,12 +49,12 @@ fn prepare(replacement: &FileEdit<'_>) -> io::Result<Prepared> {
     if metadata.permissions().readonly() {
         return Err(io::Error::other("it is read-only; make it writable first"));
     }
-    if fs::read(&old)? != replacement.before.bytes() {
+    if fs::read(&old)? != edit.before.bytes() {
         return Err(io::Error::other("it has changed since it was read; run the command again"));
     }
 
     let mut new = NamedTempFile::new_in(old.parent().unwrap_or(&old))?;
-    new.write_all(&replacement.after.bytes())?;
+    new.write_all(&edit.after.bytes())?;
     #[cfg(unix)]
     {
         use std::os::unix::fs::{MetadataExt as _, fchown};
@@ -63,7 +64,7 @@ fn prepare(replacement: &FileEdit<'_>) -> io::Result<Prepared> {
     }
     new.as_file().set_permissions(metadata.permissions())?;
     new.as_file().sync_all()?;
-    Ok(Prepared { new, old })
+    Ok(PreparedFile { new, old })
 }
 
 #[cfg(test)]

@@ -2,10 +2,10 @@
 //! offers the actions that make sense now. Each submodule fills in one section of the page.
 
 mod details;
+mod diagnosis;
 mod events;
 mod owners;
 mod pods;
-mod verdict;
 mod versions;
 
 use askama::Template;
@@ -13,8 +13,8 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey, target::StalledRea
 use belay_engine::annotations::Source;
 
 use self::{
-    details::KeyFact, events::Event, owners::OwnerRow, pods::PodGroup, verdict::Verdict,
-    versions::WaitingVersion,
+    details::KeyFact, diagnosis::DiagnosisText, events::TimelineEvent, owners::OwnerRow,
+    pods::PodGroup, versions::WaitingVersion,
 };
 use super::{
     action::{Action, ActionVerb, Button},
@@ -33,7 +33,7 @@ use crate::{
     },
     print::Icon,
     read::{Snapshot, lease::Outage},
-    verbs::status::{Options, TargetView},
+    verbs::{display::DisplayOptions, status::TargetView},
 };
 
 #[derive(Template)]
@@ -46,12 +46,12 @@ pub(super) struct TargetPage {
     /// What could not be read.
     notices: Vec<String>,
     /// `None` for a target that a pipeline deploys.
-    verdict: Option<Verdict>,
+    diagnosis: Option<DiagnosisText>,
     remarks: Vec<Badge>,
     details: Vec<KeyFact>,
     versions: Vec<WaitingVersion>,
     pods: Vec<PodGroup>,
-    events: Vec<Event>,
+    events: Vec<TimelineEvent>,
     owners: Vec<OwnerRow>,
 }
 
@@ -69,17 +69,23 @@ impl Badge {
     }
 }
 
+impl From<&automation::Row> for Badge {
+    fn from(row: &automation::Row) -> Self {
+        Self::new(row.icon, format!("{}: {}", row.label, row.text))
+    }
+}
+
 /// What the parts of the page are made from.
 struct PageInputs<'a> {
     snapshot: &'a Snapshot,
     prefix: AnnotationPrefix,
     live: Option<Live>,
     can_act: bool,
-    options: &'a Options,
+    options: &'a DisplayOptions,
 }
 
 impl TargetPage {
-    pub(super) fn new(snapshot: &Snapshot, can_act: bool, options: &Options) -> Self {
+    pub(super) fn new(snapshot: &Snapshot, can_act: bool, options: &DisplayOptions) -> Self {
         let prefix = snapshot.prefix(options.prefix.as_ref());
         let live = snapshot.workload().map(|workload| Live::of(workload, &prefix));
         let inputs = PageInputs { snapshot, prefix, live, can_act, options };
@@ -90,7 +96,7 @@ impl TargetPage {
             buttons: inputs.buttons(),
             outages: snapshot.outage().into_iter().cloned().collect(),
             notices: inputs.notices(),
-            verdict: None,
+            diagnosis: None,
             remarks: Vec::new(),
             details: inputs.details(),
             versions: inputs.waiting_versions(),
@@ -98,12 +104,10 @@ impl TargetPage {
             events: inputs.events(),
             owners: inputs.owners(),
         };
-        let remark =
-            |row: automation::Row| Badge::new(row.icon, format!("{}: {}", row.label, row.text));
 
         if snapshot.target().is_none() {
-            page.remarks
-                .extend(pipeline::rows(snapshot, Some(&inputs.prefix)).into_iter().map(remark));
+            let rows = pipeline::rows(snapshot, Some(&inputs.prefix));
+            page.remarks.extend(rows.iter().map(Badge::from));
             return page;
         }
 
@@ -114,9 +118,9 @@ impl TargetPage {
             Some(_) => Badge::new(Icon::Warn, "Unknown"),
             None => Badge::new(state.icon(), &state.word),
         };
-        page.verdict = Some(inputs.verdict(&diagnosis));
+        page.diagnosis = Some(inputs.diagnosis_text(&diagnosis));
         page.remarks = inputs.remarks(&diagnosis);
-        page.remarks.extend(automation::rows(snapshot).into_iter().map(remark));
+        page.remarks.extend(automation::rows(snapshot).iter().map(Badge::from));
         page
     }
 }
@@ -144,8 +148,10 @@ impl PageInputs<'_> {
     }
 
     fn button(&self, verb: ActionVerb, version: Option<&str>) -> Option<Button> {
-        let action = Action { verb, target: self.id(), version: version.map(str::to_owned) };
-        self.can_act.then(|| action.button())
+        if !self.can_act {
+            return None;
+        }
+        Some(Action { verb, target: self.id(), version: version.map(str::to_owned) }.button())
     }
 
     fn rollback_button(&self, version: Option<&str>) -> Option<Button> {
@@ -154,9 +160,12 @@ impl PageInputs<'_> {
             return None;
         }
 
-        let to = version.map_or(Destination::Latest, |version| Destination::Named(version.into()));
         let button = self.button(ActionVerb::Rollback, version)?;
-        can_roll_back(self.snapshot, &self.prefix, &to, self.options.now).then_some(button)
+        let destination = match version {
+            Some(version) => Destination::Named(version.to_owned()),
+            None => Destination::Latest,
+        };
+        can_roll_back(self.snapshot, &self.prefix, &destination, self.options.now).then_some(button)
     }
 
     fn buttons(&self) -> Vec<Button> {
@@ -189,13 +198,16 @@ impl PageInputs<'_> {
         ];
 
         let mut notices: Vec<_> = snapshot.lease.unchecked().collect();
-        for (what, why) in parts {
-            if let Some(why) = why.filter(|why| why.should_report()) {
-                notices.push(format!("{what} could not be read: {}", why.describe()));
+        for (part, why) in parts {
+            if let Some(why) = why
+                && why.should_report()
+            {
+                notices.push(format!("{part} could not be read: {}", why.describe()));
             }
         }
-        notices
-            .extend(snapshot.unread.iter().map(|why| format!("An object cannot be parsed: {why}")));
+        for why in &snapshot.unread {
+            notices.push(format!("An object cannot be parsed: {why}"));
+        }
         notices
     }
 }

@@ -4,7 +4,7 @@ use belay_ownership::Ownership;
 use kube::ResourceExt as _;
 
 use super::PageInputs;
-use crate::verbs::owners::{looks_like, writes};
+use crate::verbs::owners::{guess_tool, summarize_fields};
 
 pub(super) struct OwnerRow {
     pub(super) manager: String,
@@ -16,20 +16,23 @@ pub(super) struct OwnerRow {
 
 impl PageInputs<'_> {
     pub(super) fn owners(&self) -> Vec<OwnerRow> {
-        let workload = self.snapshot.workload().filter(|_| self.snapshot.target().is_some());
-        let Some(workload) = workload else { return Vec::new() };
+        // A target that a pipeline deploys has no ReleaseTarget, and gets no such section.
+        if self.snapshot.target().is_none() {
+            return Vec::new();
+        }
+        let Some(workload) = self.snapshot.workload() else { return Vec::new() };
         let ownership = Ownership::decode(workload.managed_fields());
 
         let mut owners = Vec::new();
         for entry in ownership.entries() {
             let paths = entry.paths();
             let mut kind =
-                vec![looks_like(&entry), entry.operation().as_str(), entry.subresource()];
+                vec![guess_tool(&entry), entry.operation().as_str(), entry.subresource()];
             kind.retain(|word| !word.is_empty());
             owners.push(OwnerRow {
                 manager: entry.manager().to_owned(),
                 kind: kind.join(" · "),
-                summary: writes(&paths),
+                summary: summarize_fields(&paths),
                 fields: paths.iter().map(ToString::to_string).collect(),
             });
         }

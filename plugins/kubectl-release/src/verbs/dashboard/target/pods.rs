@@ -24,20 +24,15 @@ impl PageInputs<'_> {
     pub(super) fn pods(&self) -> Vec<PodGroup> {
         let Some(followed) = self.first_container() else { return Vec::new() };
         let source = self.source();
-        let version_of = |pod: &Pod| {
-            let spec = pod.spec.as_ref()?;
-            let mut containers =
-                spec.containers.iter().chain(spec.init_containers.iter().flatten());
-            let container = containers.find(|container| container.name == followed.name.name)?;
-            Some(live::version(container.image.as_ref()?, source.as_ref()))
-        };
 
         let mut by_version = BTreeMap::<String, Vec<PodRow>>::new();
         for pod in self.snapshot.pods.items() {
             let line = PodLine::of(pod);
             let state = Badge::new(line.icon, line.word);
             let row = PodRow { name: line.name, state, info: line.info };
-            by_version.entry(version_of(pod).unwrap_or_default()).or_default().push(row);
+            let image = image_of(pod, &followed.name.name);
+            let version = image.map(|image| live::version(image, source.as_ref()));
+            by_version.entry(version.unwrap_or_default()).or_default().push(row);
         }
 
         let mut groups: Vec<_> =
@@ -45,4 +40,10 @@ impl PageInputs<'_> {
         groups.sort_by_key(|group| group.version != followed.tag());
         groups
     }
+}
+
+fn image_of<'p>(pod: &'p Pod, container_name: &str) -> Option<&'p str> {
+    let spec = pod.spec.as_ref()?;
+    let mut containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
+    containers.find(|container| container.name == container_name)?.image.as_deref()
 }

@@ -9,8 +9,8 @@ use crate::{
 
 const TIME: &str = "2026-01-01T00:00:00Z";
 
-pub(crate) fn options() -> Options {
-    Options {
+pub(crate) fn options() -> DisplayOptions {
+    DisplayOptions {
         now: TIME.parse().unwrap(),
         absolute_time: false,
         all_revisions: false,

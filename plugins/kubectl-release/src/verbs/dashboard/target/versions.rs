@@ -2,7 +2,7 @@
 
 use belay_api::{
     annotations::AnnotationKey,
-    target::{Attention, CandidateStatus, Gate, UpdateStep},
+    target::{CandidateStatus, Gate, UpdateStep},
 };
 use belay_engine::history::tag;
 
@@ -13,10 +13,13 @@ use crate::{
         plan::active,
     },
     print::Icon,
-    verbs::dashboard::{
-        action::{ActionVerb, Button},
-        html::without_command,
-        links::VersionLinks,
+    verbs::{
+        dashboard::{
+            action::{ActionVerb, Button},
+            html::without_command,
+            links::VersionLinks,
+        },
+        status::backlog::needs_person,
     },
 };
 
@@ -50,11 +53,7 @@ impl PageInputs<'_> {
 
             let icon = match gate.known() {
                 Some(gate) if is_block(gate) => Icon::Bad,
-                Some(gate)
-                    if matches!(gate.attention(), Attention::Requested | Attention::Needed) =>
-                {
-                    Icon::Warn
-                }
+                Some(gate) if needs_person(gate) => Icon::Warn,
                 _ => Icon::Idle,
             };
             versions.push(WaitingVersion {

@@ -3,12 +3,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use belay_api::ReleaseTarget;
 use kube::{ResourceExt as _, runtime::watcher};
 use tokio::time::Instant;
 
 use super::{
     args::StatusArgs,
-    empty_list_message, list, note_unreadable, options,
+    empty_list_message, list, note_unreadable,
     refresh::{Rate, Refresh, Tick, changes},
     screen::Screen,
 };
@@ -21,10 +22,11 @@ use crate::{
         fleet::{Fleet, Member},
         snapshot::installed,
     },
+    verbs::display::outage_lines,
 };
 
 /// The list is read less often than one target, because each read lists all targets.
-const RATE: Rate = Rate { pace: Duration::from_millis(500), poll: 5 };
+const RATE: Rate = Rate { min_interval: Duration::from_millis(500), poll_seconds: 5 };
 
 /// The longest value of the STATUS column.
 const LONGEST_STATUS: &str = "Progressing";
@@ -38,67 +40,90 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
 
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
-    let target = cluster.api(&kind_of::<belay_api::ReleaseTarget>(), scope);
-    let mut refresh = Refresh::new(changes(target, watcher::Config::default()), RATE, args.timeout);
-    let redraws = args.refresh && session.out.terminal.stdout && !is_json;
-    let mut rows = Rows { seen: BTreeMap::new(), widths: None, is_json, screen: Screen::default() };
+    let targets = cluster.api(&kind_of::<ReleaseTarget>(), scope);
+    let mut refresh =
+        Refresh::new(changes(targets, watcher::Config::default()), RATE, args.timeout);
+    let mut printer = ListPrinter {
+        is_json,
+        redraws: args.refresh && session.out.terminal.stdout && !is_json,
+        ..ListPrinter::default()
+    };
     let prefix = session.global.annotation_prefix.clone();
 
-    let mut is_first = true;
     let mut latest = Fleet::default();
     loop {
         let read_started = Instant::now();
         match cluster.fleet(scope, args.selector.as_deref(), args.depth(), prefix.as_ref()).await {
             Ok(fleet) => latest = Fleet { operators: latest.operators, ..fleet },
-            // After the first read, keep the last output until a read succeeds again.
-            Err(error) if is_first => return Err(installed(error)),
-            Err(_) => refresh.poll_if(true),
+            Err(error) if !printer.has_printed => return Err(installed(error)),
+            // Keep the last output until a read succeeds again.
+            Err(_) => refresh.start_polling(),
         }
+        let outage_notes = cluster.check_operators(&mut latest).await;
+        printer.print(&latest, outage_notes, scope, args, session)?;
 
         // Until the next read is due, only a change in the operators' Leases prints anything.
-        let mut is_new_list = true;
         loop {
-            let news = cluster.check_operators(&mut latest).await;
-            let is_changed = std::mem::take(&mut is_new_list) || !news.is_empty();
-            if !redraws {
-                for line in news {
-                    session.out.note(line)?;
-                }
-            }
-            if is_changed {
-                let mut fleet = latest.clone();
-                list::select(&mut fleet, args, &options(args, session));
-                if std::mem::take(&mut is_first) {
-                    note_unreadable(&fleet, session)?;
-                    if fleet.members.is_empty() {
-                        session.out.note(empty_list_message(args, scope))?;
-                    }
-                }
-                if redraws {
-                    rows.refresh(&fleet, args, session)?;
-                } else {
-                    rows.append(&fleet, args, session)?;
-                }
-            }
-            match refresh.next_for_lease().await {
+            match refresh.next().await {
                 Tick::Timeout => return Ok(Exit::Timeout),
                 Tick::Read => break,
-                Tick::Lease | Tick::Interval => {}
+                Tick::Interval => {}
+                Tick::Lease => {
+                    let outage_notes = cluster.check_operators(&mut latest).await;
+                    if !outage_notes.is_empty() {
+                        printer.print(&latest, outage_notes, scope, args, session)?;
+                    }
+                }
             }
         }
         refresh.throttle(read_started).await;
     }
 }
 
-struct Rows {
-    /// The last row printed for each target.
-    seen: BTreeMap<(String, String), String>,
-    widths: Option<Vec<usize>>,
+#[derive(Default)]
+struct ListPrinter {
     is_json: bool,
+    /// Whether the table is redrawn in place. Otherwise the changed rows are appended.
+    redraws: bool,
+    has_printed: bool,
+    /// The last row printed for each target, by its namespace and name.
+    last_rows: BTreeMap<(String, String), String>,
+    /// The column widths of the first table.
+    widths: Option<Vec<usize>>,
     screen: Screen,
 }
 
-impl Rows {
+impl ListPrinter {
+    fn print(
+        &mut self,
+        fleet: &Fleet,
+        outage_notes: Vec<String>,
+        scope: Option<&str>,
+        args: &StatusArgs,
+        session: &mut Session<'_>,
+    ) -> Result<(), Error> {
+        // A table that is redrawn shows the outages above it.
+        if !self.redraws {
+            session.out.notes(outage_notes)?;
+        }
+
+        let mut fleet = fleet.clone();
+        list::select(&mut fleet, args, &args.display_options(session));
+        if !self.has_printed {
+            self.has_printed = true;
+            note_unreadable(&fleet, session)?;
+            if fleet.members.is_empty() {
+                session.out.note(empty_list_message(args, scope))?;
+            }
+        }
+
+        if self.redraws {
+            self.redraw(&fleet, args, session)
+        } else {
+            self.append(&fleet, args, session)
+        }
+    }
+
     /// Prints the rows that have changed.
     fn append(
         &mut self,
@@ -106,16 +131,16 @@ impl Rows {
         args: &StatusArgs,
         session: &mut Session<'_>,
     ) -> Result<(), Error> {
-        let options = options(args, session);
+        let options = args.display_options(session);
         let style = options.style;
         let mut changed = Fleet { operators: fleet.operators.clone(), ..Fleet::default() };
 
         for member in &fleet.members {
             let target = &member.target.value;
             let key = (target.namespace().unwrap_or_default(), target.name_any());
-            let text = self.text(fleet, member, args, session);
-            if self.seen.get(&key) != Some(&text) {
-                self.seen.insert(key, text);
+            let text = self.comparable_row(fleet, member, args, session);
+            if self.last_rows.get(&key) != Some(&text) {
+                self.last_rows.insert(key, text);
                 changed.members.push(member.clone());
             }
         }
@@ -130,8 +155,8 @@ impl Rows {
             return Ok(());
         }
 
-        let table = list::table(&changed, args.all_namespaces, &options);
-        let headers = self.widths.is_none() && !args.no_headers;
+        let has_headers = self.widths.is_none() && !args.no_headers;
+        let table = list::table(&changed, args, &options).with_headers(has_headers);
         let widths = self.widths.get_or_insert_with(|| {
             let mut widths = table.widths(style);
             // Leave room for any status in later rows.
@@ -141,14 +166,12 @@ impl Rows {
             }
             widths
         });
-        for line in table.lines(style, widths, headers) {
-            session.out.line(line)?;
-        }
+        session.out.lines(table.lines_with_widths(style, widths))?;
         Ok(session.out.flush()?)
     }
 
     /// Returns the text by which changes are detected: the row without its age.
-    fn text(
+    fn comparable_row(
         &self,
         fleet: &Fleet,
         member: &Member,
@@ -158,22 +181,22 @@ impl Rows {
         if self.is_json {
             return member.target.raw.to_string();
         }
-        let mut options = options(args, session);
+
+        let mut options = args.display_options(session);
         options.absolute_time = true;
         let cells = list::row(fleet, member, &options);
         cells.iter().map(|cell| cell.plain_text(options.style)).collect::<Vec<_>>().join("\u{0}")
     }
 
-    fn refresh(
+    fn redraw(
         &mut self,
         fleet: &Fleet,
         args: &StatusArgs,
         session: &mut Session<'_>,
     ) -> Result<(), Error> {
-        let options = options(args, session);
-        let table = list::table(fleet, args.all_namespaces, &options);
-        let mut lines = options.outages(&fleet.operators);
-        lines.extend(table.lines(options.style, &table.widths(options.style), !args.no_headers));
+        let options = args.display_options(session);
+        let mut lines = outage_lines(&fleet.operators);
+        lines.extend(list::table(fleet, args, &options).lines(options.style));
         Ok(self.screen.draw(&lines, session.out)?)
     }
 }

@@ -1,5 +1,6 @@
 //! Prints the rows about analysis, policies and the targets of pipelines, for `status` and `why`.
 
+use super::display::VALUE_COLUMN;
 use crate::{
     Error, Session,
     facts::{automation::Row, explanation::names_in},
@@ -8,8 +9,8 @@ use crate::{
 };
 
 /// Returns the rows' suggested commands, except `status` and `why`, which would only repeat them.
-pub(super) fn next(rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) -> Vec<String> {
-    let namespace = session.global.cluster.namespace.as_deref().filter(|name| !name.is_empty());
+pub(super) fn next_steps(rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) -> Vec<String> {
+    let namespace = session.global.namespace_flag();
     let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
 
     let mut commands = Vec::new();
@@ -24,7 +25,7 @@ pub(super) fn next(rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) -> 
     commands
 }
 
-pub(super) fn title(snapshot: &Snapshot) -> String {
+pub(super) fn pipeline_title(snapshot: &Snapshot) -> String {
     format!("{}/{} is deployed by a pipeline.", snapshot.namespace, snapshot.name)
 }
 
@@ -33,19 +34,23 @@ pub(super) fn print(
     snapshot: &Snapshot,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let label = |label: &str| Line::from(format!("{:<13}", format!("{label}:"))).hanging(13);
     for row in rows {
         session.out.line(label(row.label).icon(row.icon, "").plain(format!(" {}", row.text)))?;
     }
-    for command in next(rows, snapshot, session) {
+    for command in next_steps(rows, snapshot, session) {
         session.out.line(label("Next").plain(command))?;
     }
-    for (what, why) in
+
+    for (kind, why) in
         [("policies", snapshot.policies.why()), ("Rollbacks", snapshot.rollbacks.why())]
     {
         if let Some(why) = why.filter(|why| why.should_report()) {
-            session.out.note(format!("note: {what} are unknown: {}", why.describe()))?;
+            session.out.note(format!("note: {kind} are unknown: {}", why.describe()))?;
         }
     }
     Ok(())
+}
+
+fn label(text: &str) -> Line {
+    Line::from(format!("{:<VALUE_COLUMN$}", format!("{text}:"))).hanging(VALUE_COLUMN)
 }

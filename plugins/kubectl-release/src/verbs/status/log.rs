@@ -2,37 +2,39 @@
 
 use belay_api::target::ProgressingReason;
 
-use super::{
-    tree,
-    view::{Options, TargetView, seconds},
+use super::{image::VersionChange, tree, view::TargetView};
+use crate::{
+    facts::summary::Summary,
+    print::Line,
+    verbs::display::{DisplayOptions, rfc3339},
 };
-use crate::{facts::summary::Summary, print::Line};
 
 /// The width of the longest common status, `Progressing`.
 const STATUS_WIDTH: usize = 11;
 
 /// Remembers the last line, to suppress repeats.
 #[derive(Debug, Default)]
-pub(super) struct Lines {
-    last: Option<String>,
-    change: Option<String>,
+pub(super) struct ChangeLog {
+    /// What the last line said, without its time.
+    last_content: Option<String>,
+    last_change: Option<String>,
 }
 
-impl Lines {
+impl ChangeLog {
     /// Returns the next line, unless it repeats the previous one.
-    pub(super) fn next(&mut self, view: &TargetView<'_>, options: &Options) -> Option<Line> {
+    pub(super) fn next(&mut self, view: &TargetView<'_>, options: &DisplayOptions) -> Option<Line> {
         let unknown = view.snapshot.outage().map(|outage| Summary::unknown(&outage.fact));
-        let change = if unknown.is_none() { view.change() } else { None };
+        let change = if unknown.is_none() { describe_change(view) } else { None };
         let summary = unknown.as_ref().unwrap_or(&view.summary);
-        let text = text(view, summary);
-        let key = format!("{} {text}", change.as_deref().unwrap_or_default());
-        if self.last.as_ref() == Some(&key) {
+        let text = describe(view, summary);
+        let content = format!("{} {text}", change.as_deref().unwrap_or_default());
+        if self.last_content.as_ref() == Some(&content) {
             return None;
         }
 
         // The change of version is printed only on the first line that has it.
         let shown = match &change {
-            Some(_) if change == self.change => text,
+            Some(_) if change == self.last_change => text,
             Some(change) if text.is_empty() => change.clone(),
             Some(change) => format!("{change} {text}"),
             None => text,
@@ -41,20 +43,26 @@ impl Lines {
         let word = &summary.word;
         let line = format!(
             "{} {}/{} {word:STATUS_WIDTH$} {shown}",
-            seconds(options.now),
+            rfc3339(options.now),
             snapshot.namespace,
             snapshot.name
         );
 
-        self.last = Some(key);
-        self.change = change;
-        Some(Line::new().with(summary.icon().paint(), line.trim_end().to_owned()))
+        self.last_content = Some(content);
+        self.last_change = change;
+        Some(Line::styled(summary.icon().paint(), line.trim_end().to_owned()))
     }
 }
 
+/// Formats the first container's change of tags: `1.9.2 -> 2.0.0`.
+fn describe_change(view: &TargetView<'_>) -> Option<String> {
+    let VersionChange { from, to } = view.version_change(view.first_followed()?)?;
+    Some(format!("{from} -> {to}"))
+}
+
 /// Describes the progress or the problem, without anything that changes merely with time.
-fn text(view: &TargetView<'_>, summary: &Summary) -> String {
-    let mut text = state(view, summary);
+fn describe(view: &TargetView<'_>, summary: &Summary) -> String {
+    let mut text = describe_state(view, summary);
     for pod in tree::troubled_pods(view) {
         if !text.is_empty() {
             text.push_str("; ");
@@ -64,14 +72,14 @@ fn text(view: &TargetView<'_>, summary: &Summary) -> String {
     text
 }
 
-fn state(view: &TargetView<'_>, summary: &Summary) -> String {
+fn describe_state(view: &TargetView<'_>, summary: &Summary) -> String {
     if let Some(cause) = &summary.stalled {
         return cause.sentence();
     }
     if let Some(cause) = &summary.progressing {
         return match cause.reason {
-            Some(ProgressingReason::Rolling) => updated(view),
-            _ => format!("{} {}", cause.word, updated(view)),
+            Some(ProgressingReason::Rolling) => updated_replicas(view),
+            _ => format!("{} {}", cause.word, updated_replicas(view)),
         };
     }
     if !summary.is_ready() {
@@ -93,7 +101,7 @@ fn state(view: &TargetView<'_>, summary: &Summary) -> String {
     format!("{running} {state}")
 }
 
-fn updated(view: &TargetView<'_>) -> String {
+fn updated_replicas(view: &TargetView<'_>) -> String {
     let Some(live) = &view.live else { return String::new() };
     let replicas = live.replicas;
     let updated = if replicas.is_observed { replicas.updated } else { 0 };

@@ -4,12 +4,12 @@ use std::cmp::Ordering;
 
 use serde_json::Value;
 
-use super::{End, Node, Part};
+use super::{Comparison, Node, Operator, Part, SliceEnd};
 use crate::print::json;
 
 /// Why a template cannot be evaluated against a value.
 #[derive(Debug, thiserror::Error)]
-pub enum FillError {
+pub enum EvaluationError {
     #[error("{0:?} means nothing; a field has a dot")]
     UnknownWord(String),
     #[error("{0} is not a list")]
@@ -26,22 +26,29 @@ pub enum FillError {
     Incomparable { left: String, right: String },
 }
 
+/// How many characters of a value an error quotes.
+const MAX_QUOTED_CHARS: usize = 60;
+
 /// The values that the steps so far have selected.
 type Selection<'v> = Vec<&'v Value>;
 
 /// Appends the output of `parts` for `value` to `text`.
-pub(super) fn parts(parts: &[Part], value: &Value, text: &mut String) -> Result<(), FillError> {
+pub(super) fn append_output(
+    parts: &[Part],
+    value: &Value,
+    text: &mut String,
+) -> Result<(), EvaluationError> {
     for part in parts {
         match part {
             Part::Text(literal) => text.push_str(literal),
             Part::Action(nodes) => {
-                let selection = walk(nodes, vec![value])?;
-                let words: Vec<String> = selection.iter().map(|value| shown(value)).collect();
+                let selection = select(nodes, vec![value])?;
+                let words: Vec<String> = selection.iter().map(|value| to_text(value)).collect();
                 text.push_str(&words.join(" "));
             }
             Part::Range(nodes, inner) => {
-                for item in walk(nodes, vec![value])? {
-                    self::parts(inner, item, text)?;
+                for item in select(nodes, vec![value])? {
+                    append_output(inner, item, text)?;
                 }
             }
         }
@@ -49,38 +56,38 @@ pub(super) fn parts(parts: &[Part], value: &Value, text: &mut String) -> Result<
     Ok(())
 }
 
-fn walk<'v>(nodes: &'v [Node], start: Selection<'v>) -> Result<Selection<'v>, FillError> {
-    nodes.iter().try_fold(start, |selection, node| step(node, selection))
+fn select<'v>(nodes: &'v [Node], start: Selection<'v>) -> Result<Selection<'v>, EvaluationError> {
+    nodes.iter().try_fold(start, |selection, node| apply_node(node, selection))
 }
 
-fn step<'v>(node: &'v Node, input: Selection<'v>) -> Result<Selection<'v>, FillError> {
+fn apply_node<'v>(node: &'v Node, input: Selection<'v>) -> Result<Selection<'v>, EvaluationError> {
     Ok(match node {
         Node::Text(text) => vec![text],
         Node::Literal(value) => vec![value; input.len()],
-        Node::Unknown(word) => return Err(FillError::UnknownWord(word.clone())),
+        Node::Unknown(word) => return Err(EvaluationError::UnknownWord(word.clone())),
         Node::Field(name) => input.into_iter().filter_map(|value| value.get(name)).collect(),
         Node::Wildcard => input.into_iter().flat_map(children).collect(),
         Node::Descend => input.into_iter().flat_map(descendants).collect(),
         Node::Union(branches) => {
             let mut selected = Vec::new();
             for branch in branches {
-                selected.append(&mut walk(branch, input.clone())?);
+                selected.append(&mut select(branch, input.clone())?);
             }
             selected
         }
-        Node::Slice { from, to, step } => {
+        Node::Slice { start, end, step } => {
             let mut selected = Vec::new();
-            for value in lists(input)? {
-                let range = bounds(length(value), *from, *to, *step)?;
-                selected.extend(range.into_iter().filter_map(|index| value.get(index)));
+            for list in lists(input)? {
+                let indices = slice_indices(length(list), *start, *end, *step)?;
+                selected.extend(indices.into_iter().filter_map(|index| list.get(index)));
             }
             selected
         }
-        Node::Filter { left, test } => {
+        Node::Filter { left, comparison } => {
             let mut selected = Vec::new();
-            for value in lists(input)? {
-                for item in children(value) {
-                    if passes(item, left, test.as_ref())? {
+            for list in lists(input)? {
+                for item in children(list) {
+                    if passes_filter(item, left, comparison.as_ref())? {
                         selected.push(item);
                     }
                 }
@@ -113,17 +120,17 @@ fn descendants(value: &Value) -> Vec<&Value> {
 }
 
 /// Skips nulls, and fails on any other value that is not a list.
-fn lists(input: Selection<'_>) -> Result<Selection<'_>, FillError> {
+fn lists(input: Selection<'_>) -> Result<Selection<'_>, EvaluationError> {
     let values: Selection<'_> = input.into_iter().filter(|value| !value.is_null()).collect();
     match values.iter().find(|value| !value.is_array()) {
-        Some(other) => Err(FillError::NotAList(clipped(other))),
+        Some(other) => Err(EvaluationError::NotAList(clipped(other))),
         None => Ok(values),
     }
 }
 
 fn clipped(value: &Value) -> String {
-    let text = shown(value);
-    let clipped: String = text.chars().take(60).collect();
+    let text = to_text(value);
+    let clipped: String = text.chars().take(MAX_QUOTED_CHARS).collect();
     if clipped.len() < text.len() { format!("{clipped}…") } else { clipped }
 }
 
@@ -132,20 +139,21 @@ fn length(value: &Value) -> i64 {
 }
 
 /// Returns the indices that a slice selects.
-fn bounds(
+fn slice_indices(
     length: i64,
-    from: Option<i64>,
-    to: End,
+    given_start: Option<i64>,
+    given_end: SliceEnd,
     step: Option<i64>,
-) -> Result<Vec<usize>, FillError> {
-    let start = from.unwrap_or(0);
-    let end = match to {
-        End::Index => start.saturating_add(1),
-        End::Open => length,
-        End::At(end) => end,
+) -> Result<Vec<usize>, EvaluationError> {
+    let start = given_start.unwrap_or(0);
+    let end = match given_end {
+        SliceEnd::Index => start.saturating_add(1),
+        SliceEnd::Open => length,
+        SliceEnd::Before(end) => end,
     };
 
-    let counts_from_end = end < 0 || (end == 0 && to == End::Index);
+    // Negative numbers count from the end of the list. The end of the index -1 is 0, and does too.
+    let counts_from_end = end < 0 || (end == 0 && given_end == SliceEnd::Index);
     let end = if counts_from_end { end.saturating_add(length) } else { end };
     let start = if start < 0 { start.saturating_add(length) } else { start };
 
@@ -153,58 +161,56 @@ fn bounds(
         return Ok(Vec::new());
     }
     if !(0..length).contains(&start) || !(0..=length).contains(&end) || start > end {
-        return Err(match to {
-            End::Index => FillError::NoIndex { index: from.unwrap_or(0), length },
-            End::Open | End::At(_) => FillError::NoSlice { start, end, length },
+        return Err(match given_end {
+            SliceEnd::Index => EvaluationError::NoIndex { index: given_start.unwrap_or(0), length },
+            SliceEnd::Open | SliceEnd::Before(_) => EvaluationError::NoSlice { start, end, length },
         });
     }
 
     let step = step.unwrap_or(1);
     if step < 1 {
-        return Err(FillError::InvalidStep(step));
+        return Err(EvaluationError::InvalidStep(step));
     }
     let indices = (start..end).step_by(usize::try_from(step).unwrap_or(usize::MAX));
     Ok(indices.filter_map(|index| usize::try_from(index).ok()).collect())
 }
 
-/// Whether a list's item passes a filter.
-fn passes(
+fn passes_filter(
     item: &Value,
     left: &[Node],
-    test: Option<&(String, Vec<Node>)>,
-) -> Result<bool, FillError> {
-    let Some((operator, right)) = test else {
-        return Ok(walk(left, vec![item]).is_ok_and(|selection| !selection.is_empty()));
+    comparison: Option<&Comparison>,
+) -> Result<bool, EvaluationError> {
+    let Some(Comparison { operator, right }) = comparison else {
+        return Ok(select(left, vec![item]).is_ok_and(|selection| !selection.is_empty()));
     };
     let Some(left) = operand(left, item)? else { return Ok(false) };
     let Some(right) = operand(right, item)? else { return Ok(false) };
 
-    let is_equality = matches!(operator.as_str(), "==" | "!=");
-    let Some(order) = compare(left, right, is_equality) else {
-        return Err(FillError::Incomparable { left: clipped(left), right: clipped(right) });
+    let Some(order) = compare(left, right, *operator) else {
+        return Err(EvaluationError::Incomparable { left: clipped(left), right: clipped(right) });
     };
-
-    Ok(match operator.as_str() {
-        "<" => order.is_lt(),
-        ">" => order.is_gt(),
-        "==" => order.is_eq(),
-        "!=" => order.is_ne(),
-        "<=" => order.is_le(),
-        _ => order.is_ge(),
+    Ok(match operator {
+        Operator::Less => order.is_lt(),
+        Operator::Greater => order.is_gt(),
+        Operator::Equal => order.is_eq(),
+        Operator::NotEqual => order.is_ne(),
+        Operator::LessOrEqual => order.is_le(),
+        Operator::GreaterOrEqual => order.is_ge(),
     })
 }
 
 /// Evaluates one side of a comparison, which may select at most one value.
-fn operand<'v>(nodes: &'v [Node], item: &'v Value) -> Result<Option<&'v Value>, FillError> {
-    let mut selection = walk(nodes, vec![item])?;
+fn operand<'v>(nodes: &'v [Node], item: &'v Value) -> Result<Option<&'v Value>, EvaluationError> {
+    let mut selection = select(nodes, vec![item])?;
     if selection.len() > 1 {
-        return Err(FillError::SeveralOperands(selection.len()));
+        return Err(EvaluationError::SeveralOperands(selection.len()));
     }
     Ok(selection.pop())
 }
 
 /// As in Go, values of different types cannot be compared, not even an integer with a float.
-fn compare(left: &Value, right: &Value, is_equality: bool) -> Option<Ordering> {
+fn compare(left: &Value, right: &Value, operator: Operator) -> Option<Ordering> {
+    let is_equality = matches!(operator, Operator::Equal | Operator::NotEqual);
     match (left, right) {
         (Value::String(left), Value::String(right)) => Some(left.cmp(right)),
         (Value::Bool(left), Value::Bool(right)) if is_equality => Some(left.cmp(right)),
@@ -217,7 +223,7 @@ fn compare(left: &Value, right: &Value, is_equality: bool) -> Option<Ordering> {
     }
 }
 
-fn shown(value: &Value) -> String {
+fn to_text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         other => json::compact(other),

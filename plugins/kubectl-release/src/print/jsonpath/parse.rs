@@ -1,8 +1,9 @@
-//! Parses a template.
+//! Parses a template. Most functions take the text that remains as `rest`, and remove from it what
+//! they have parsed.
 
 use serde_json::Value;
 
-use super::{End, Node, Part};
+use super::{Comparison, Node, Operator, Part, SliceEnd};
 
 /// Why a template cannot be parsed.
 #[derive(Debug, thiserror::Error)]
@@ -38,7 +39,7 @@ pub enum ParseError {
 }
 
 pub(super) fn template(text: &str) -> Result<Vec<Part>, ParseError> {
-    Ok(parts(&mut &*text, 0)?.0)
+    Ok(block(&mut &*text, 0)?.parts)
 }
 
 /// The maximum nesting of ranges. It bounds the recursion.
@@ -47,49 +48,55 @@ const MAX_DEPTH: usize = 64;
 /// The maximum nesting of ranges without `{end}`.
 const MAX_OPEN_DEPTH: usize = 4;
 
-/// Parses up to the `{end}` of the current range, and returns whether it was found.
-fn parts(rest: &mut &str, depth: usize) -> Result<(Vec<Part>, bool), ParseError> {
-    let mut parsed = Vec::new();
+/// The body of a range, or the whole template.
+struct Block {
+    parts: Vec<Part>,
+    /// Whether it ends with `{end}`.
+    is_closed: bool,
+}
+
+/// Parses up to the `{end}` of the current range, or to the end of the text.
+fn block(rest: &mut &str, depth: usize) -> Result<Block, ParseError> {
     if depth > MAX_DEPTH {
         return Err(ParseError::TooDeep);
     }
 
+    let mut parts = Vec::new();
     while !rest.is_empty() {
         let Some((text, tail)) = rest.split_once('{') else {
-            parsed.push(Part::Text((*rest).to_owned()));
+            parts.push(Part::Text((*rest).to_owned()));
             *rest = "";
             break;
         };
         if !text.is_empty() {
-            parsed.push(Part::Text(text.to_owned()));
+            parts.push(Part::Text(text.to_owned()));
         }
 
         *rest = tail;
         let mut nodes = action(rest, Some('}'))?;
         match nodes.first() {
             Some(Node::Unknown(word)) if word == "end" => {
-                return if depth > 0 {
-                    Ok((parsed, true))
-                } else {
-                    Err(ParseError::EndWithoutRange)
-                };
+                if depth == 0 {
+                    return Err(ParseError::EndWithoutRange);
+                }
+                return Ok(Block { parts, is_closed: true });
             }
             Some(Node::Unknown(word)) if word == "range" => {
                 nodes.remove(0);
-                let (inner, is_closed) = parts(rest, depth + 1)?;
-                parsed.push(Part::Range(nodes, inner.clone()));
-                if !is_closed {
+                let body = block(rest, depth + 1)?;
+                parts.push(Part::Range(nodes, body.parts.clone()));
+                if !body.is_closed {
                     // Without `{end}`, kubectl evaluates the parts once more after the range.
                     if depth > MAX_OPEN_DEPTH {
                         return Err(ParseError::RangeWithoutEnd);
                     }
-                    parsed.extend(inner);
+                    parts.extend(body.parts);
                 }
             }
-            _ => parsed.push(Part::Action(nodes)),
+            _ => parts.push(Part::Action(nodes)),
         }
     }
-    Ok((parsed, false))
+    Ok(Block { parts, is_closed: false })
 }
 
 /// Parses an action up to `close`, or to the end of the text.
@@ -185,10 +192,11 @@ fn word(rest: &mut &str) -> Node {
 }
 
 fn number(rest: &mut &str) -> Result<Node, ParseError> {
-    let sign = usize::from(rest.starts_with(['+', '-']));
-    let is_other = |char: char| char != '.' && !char.is_ascii_digit();
-    let digits = rest.get(sign..).unwrap_or_default();
-    let text = take(rest, digits.find(is_other).map_or(rest.len(), |end| sign + end));
+    let unsigned = rest.strip_prefix(['+', '-']).unwrap_or(rest);
+    let after_digits =
+        unsigned.trim_start_matches(|char: char| char == '.' || char.is_ascii_digit());
+    let length = rest.len() - after_digits.len();
+    let text = take(rest, length);
 
     if let Ok(integer) = text.parse::<i64>() {
         return Ok(Node::Literal(integer.into()));
@@ -205,7 +213,7 @@ fn quoted(rest: &mut &str, quote: char) -> Result<Node, ParseError> {
         match chars.next() {
             None | Some('\n') => return Err(ParseError::UnclosedText(quote)),
             Some(char) if char == quote => break,
-            Some('\\') => text.push(escaped(&mut chars, quote)?),
+            Some('\\') => text.push(escape_sequence(&mut chars, quote)?),
             Some(char) => text.push(char),
         }
     }
@@ -213,8 +221,9 @@ fn quoted(rest: &mut &str, quote: char) -> Result<Node, ParseError> {
     Ok(Node::Text(text.into()))
 }
 
-fn escaped(chars: &mut std::str::Chars<'_>, quote: char) -> Result<char, ParseError> {
-    let digits = match chars.next() {
+/// Parses what follows a backslash.
+fn escape_sequence(chars: &mut std::str::Chars<'_>, quote: char) -> Result<char, ParseError> {
+    let digit_count = match chars.next() {
         Some('a') => return Ok('\u{7}'),
         Some('b') => return Ok('\u{8}'),
         Some('f') => return Ok('\u{c}'),
@@ -228,17 +237,20 @@ fn escaped(chars: &mut std::str::Chars<'_>, quote: char) -> Result<char, ParseEr
         Some('U') => 8,
         _ => 0,
     };
-    let digits: String = chars.by_ref().take(digits).collect();
+    let digits: String = chars.by_ref().take(digit_count).collect();
     let char = u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32);
     char.ok_or(ParseError::UnknownEscape)
 }
 
 /// Parses a bracket expression that is not a filter.
 fn bracket(rest: &mut &str) -> Result<Vec<Node>, ParseError> {
-    let end = rest.find(['\n', ']']).filter(|end| rest[*end..].starts_with(']'));
-    let end = end.ok_or_else(|| ParseError::UnclosedBracket((*rest).to_owned()))?;
+    let end = match rest.find(['\n', ']']) {
+        Some(end) if rest[end..].starts_with(']') => end,
+        _ => return Err(ParseError::UnclosedBracket((*rest).to_owned())),
+    };
+
     let text = take(rest, end);
-    take(rest, 1);
+    take(rest, "]".len());
     bracket_content(text)
 }
 
@@ -256,58 +268,66 @@ fn bracket_content(text: &str) -> Result<Vec<Node>, ParseError> {
     slice(if text == "*" { ":" } else { text }).map(|slice| vec![slice])
 }
 
-/// Parses `[index]` or `[from:to:step]`, in which each number is optional.
+/// Parses `[index]` or `[start:end:step]`, in which each number is optional.
 fn slice(text: &str) -> Result<Node, ParseError> {
-    let number = |text: &str| match text {
-        "" => Ok(None),
-        text => {
-            text.parse::<i64>().map(Some).map_err(|_| ParseError::InvalidIndex(text.to_owned()))
-        }
+    let mut numbers = text.split(':');
+    let start = optional_index(numbers.next().unwrap_or_default())?;
+    let end = match numbers.next() {
+        Some(number) => optional_index(number)?.map_or(SliceEnd::Open, SliceEnd::Before),
+        None => SliceEnd::Index,
     };
+    let step = optional_index(numbers.next().unwrap_or_default())?;
 
-    let mut numbers = text.split(':').map(number);
-    let from = numbers.next().transpose()?.flatten();
-    let to = match numbers.next().transpose()? {
-        None => End::Index,
-        Some(None) => End::Open,
-        Some(Some(to)) => End::At(to),
-    };
-    let step = numbers.next().transpose()?.flatten();
     if numbers.next().is_some() {
         return Err(ParseError::InvalidIndex(text.to_owned()));
     }
-    Ok(Node::Slice { from, to, step })
+    Ok(Node::Slice { start, end, step })
+}
+
+fn optional_index(text: &str) -> Result<Option<i64>, ParseError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    text.parse().map(Some).map_err(|_| ParseError::InvalidIndex(text.to_owned()))
 }
 
 /// Parses a filter after its `[?(`.
 fn filter(rest: &mut &str) -> Result<Node, ParseError> {
-    let unclosed = || ParseError::UnclosedFilter((*rest).to_owned());
-    let end = end_of_filter(rest).ok_or_else(unclosed)?;
-    let text = rest.get(..end).unwrap_or_default();
-    let tail = rest.get(end..).and_then(|tail| tail.strip_prefix(")]")).ok_or_else(unclosed)?;
-
-    let is_operator = |char| matches!(char, '!' | '<' | '>' | '=');
-    let node = match text.find(is_operator) {
-        Some(start) if start > 0 => {
-            let (left, right) = text.split_at(start);
-            let length = right.find(|char| !is_operator(char)).unwrap_or(right.len());
-            let (operator, right) = right.split_at(length);
-            if !matches!(operator, "<" | ">" | "==" | "!=" | "<=" | ">=") {
-                return Err(ParseError::InvalidOperator(operator.to_owned()));
-            }
-            if right.is_empty() {
-                return Err(ParseError::MissingOperand(text.to_owned()));
-            }
-            let right = action(&mut &*right, None)?;
-            Node::Filter {
-                left: action(&mut &*left, None)?,
-                test: Some((operator.to_owned(), right)),
-            }
-        }
-        _ => Node::Filter { left: action(&mut &*text, None)?, test: None },
+    let end = match end_of_filter(rest) {
+        Some(end) if rest[end..].starts_with(")]") => end,
+        _ => return Err(ParseError::UnclosedFilter((*rest).to_owned())),
     };
-    *rest = tail;
-    Ok(node)
+
+    let text = take(rest, end);
+    take(rest, ")]".len());
+    filter_content(text)
+}
+
+/// Parses the text between a filter's parentheses, such as `@.name=="web"` or `@.name`.
+fn filter_content(text: &str) -> Result<Node, ParseError> {
+    const OPERATOR_CHARS: [char; 4] = ['!', '<', '>', '='];
+
+    let (mut left, tail) = match text.find(OPERATOR_CHARS) {
+        Some(start) if start > 0 => text.split_at(start),
+        _ => return Ok(Node::Filter { left: action(&mut &*text, None)?, comparison: None }),
+    };
+
+    let mut right = tail.trim_start_matches(OPERATOR_CHARS);
+    let operator = match &tail[..tail.len() - right.len()] {
+        "<" => Operator::Less,
+        ">" => Operator::Greater,
+        "==" => Operator::Equal,
+        "!=" => Operator::NotEqual,
+        "<=" => Operator::LessOrEqual,
+        ">=" => Operator::GreaterOrEqual,
+        other => return Err(ParseError::InvalidOperator(other.to_owned())),
+    };
+    if right.is_empty() {
+        return Err(ParseError::MissingOperand(text.to_owned()));
+    }
+
+    let comparison = Comparison { operator, right: action(&mut right, None)? };
+    Ok(Node::Filter { left: action(&mut left, None)?, comparison: Some(comparison) })
 }
 
 /// Finds the parenthesis that closes a filter, skipping quoted text.

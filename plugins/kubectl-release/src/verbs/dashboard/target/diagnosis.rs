@@ -12,22 +12,22 @@ use crate::{
 };
 
 /// The diagnosis in words.
-pub(super) struct Verdict {
+pub(super) struct DiagnosisText {
     pub(super) heading: Badge,
     pub(super) sentences: Vec<String>,
-    pub(super) steps: Vec<Step>,
+    pub(super) steps: Vec<NextStep>,
 }
 
-pub(super) struct Step {
+pub(super) struct NextStep {
     pub(super) text: String,
     pub(super) is_command: bool,
 }
 
 impl PageInputs<'_> {
-    pub(super) fn verdict(&self, diagnosis: &Diagnosis) -> Verdict {
+    pub(super) fn diagnosis_text(&self, diagnosis: &Diagnosis) -> DiagnosisText {
         let steps =
             diagnosis.next.iter().filter(|step| !step.starts_with("kubectl release status "));
-        let steps = steps.map(|step| Step {
+        let steps = steps.map(|step| NextStep {
             text: step.clone(),
             is_command: step.starts_with("kubectl ") || step.starts_with("helm "),
         });
@@ -36,13 +36,13 @@ impl PageInputs<'_> {
         if self.snapshot.outage().is_some() {
             let heading = Badge::new(Icon::Warn, "The state is unknown");
             let sentence = format!("When an operator last ran, it was {}.", diagnosis.state.word);
-            return Verdict { heading, sentences: vec![sentence], steps };
+            return DiagnosisText { heading, sentences: vec![sentence], steps };
         }
         let Some(cause) = &diagnosis.cause else {
             let state = &diagnosis.state;
             let heading = if state.is_ready() { "Nothing needs a person" } else { &state.word };
             let heading = Badge::new(state.icon(), heading);
-            return Verdict { heading, sentences: vec![state.sentence()], steps };
+            return DiagnosisText { heading, sentences: vec![state.sentence()], steps };
         };
 
         let icon = match cause.severity {
@@ -72,7 +72,7 @@ impl PageInputs<'_> {
             sentences.extend(cause.wait.clone());
         }
         sentences.retain(|sentence| *sentence != cause.reason);
-        Verdict { heading, sentences, steps }
+        DiagnosisText { heading, sentences, steps }
     }
 
     pub(super) fn remarks(&self, diagnosis: &Diagnosis) -> Vec<Badge> {
@@ -81,8 +81,9 @@ impl PageInputs<'_> {
         let reverted = snapshot.status().and_then(|status| Reverted::of(&snapshot.name, status));
 
         let mut warnings = Vec::new();
-        warnings
-            .extend(diagnosis.rolled_back.clone().filter(|_| origin != Some(&Origin::Rollback)));
+        if origin != Some(&Origin::Rollback) {
+            warnings.extend(diagnosis.rolled_back.clone());
+        }
         warnings.extend(reverted.map(|reverted| reverted.line));
         warnings.extend(diagnosis.setup_faults().map(|problem| problem.message.clone()));
         warnings.extend(snapshot.left_behind.iter().map(ToString::to_string));

@@ -18,47 +18,36 @@ use super::{
     Dashboard,
     html::{Moment, render},
     links::TargetId,
-    overview::{Overview, Targets},
+    overview::{Overview, OverviewData},
     target::TargetPage,
 };
 use crate::{
     Class, Error,
-    read::{Fact, Parts, Snapshot, Why, api::kind_of, fleet::Member},
+    read::{Fact, Snapshot, Why, api::kind_of, fleet::Member},
     verbs::status::{
-        PARTS,
-        refresh::{Rate, Refresh, Signal, Tick, changes},
-        watch::signals,
+        parts,
+        refresh::{Rate, Refresh, Signal, Tick, changes, target_signals},
     },
 };
 
-const RATE: Rate = Rate { pace: Duration::from_millis(500), poll: 5 };
+const RATE: Rate = Rate { min_interval: Duration::from_millis(500), poll_seconds: 5 };
 
 /// How long a page polls before it tries to watch again.
 const WATCH_AGAIN_AFTER: Duration = Duration::from_secs(30);
 
-/// What `status NAME` reads, so that both come to the same diagnosis.
-const TARGET_PARTS: Parts = Parts {
-    operator: true,
-    rollbacks: true,
-    policies: true,
-    members: true,
-    surroundings: true,
-    ..PARTS
-};
-
-enum Data {
-    All(Targets),
-    One(Box<Snapshot>),
+enum PageData {
+    Overview(OverviewData),
+    Target(Box<Snapshot>),
 }
 
-pub(super) struct View {
+pub(super) struct LivePage {
     dashboard: Arc<Dashboard>,
     /// `None` for the list.
     target: Option<TargetId>,
     /// The result of the last read that succeeded.
-    data: Option<Data>,
+    data: Option<PageData>,
     /// When the data was last known to be current.
-    confirmed: Timestamp,
+    confirmed_at: Timestamp,
     /// Why the last read failed.
     failure: Option<Error>,
 }
@@ -68,34 +57,43 @@ pub(super) struct View {
 #[template(path = "content.html")]
 struct Content<'a> {
     failure: Option<&'a Error>,
-    confirmed: Moment,
+    confirmed_at: Moment,
     overview: Option<Overview>,
     target: Option<TargetPage>,
 }
 
-/// The browser has closed the page.
-pub(super) struct Closed;
+/// What the watches of a page depend on. If it changes, they must be started again.
+#[derive(Default, PartialEq, Eq)]
+struct WatchKey {
+    workload_uid: Option<String>,
+    group: Option<String>,
+}
 
-impl View {
+/// The browser has closed the page.
+pub(super) struct PageClosed;
+
+impl LivePage {
     pub(super) async fn open(dashboard: Arc<Dashboard>, target: Option<TargetId>) -> Self {
-        let confirmed = Timestamp::now();
-        let mut view = Self { dashboard, target, data: None, confirmed, failure: None };
-        view.read().await;
-        view
+        let confirmed_at = Timestamp::now();
+        let mut page = Self { dashboard, target, data: None, confirmed_at, failure: None };
+        page.read().await;
+        page
     }
 
     pub(super) fn html(&self) -> Result<String, Error> {
         let options = self.dashboard.options();
         let mut content = Content {
             failure: self.failure.as_ref(),
-            confirmed: Moment::new(self.confirmed, &options),
+            confirmed_at: Moment::new(self.confirmed_at, &options),
             overview: None,
             target: None,
         };
 
         match &self.data {
-            Some(Data::All(targets)) => content.overview = Some(Overview::new(targets, &options)),
-            Some(Data::One(snapshot)) => {
+            Some(PageData::Overview(targets)) => {
+                content.overview = Some(Overview::new(targets, &options));
+            }
+            Some(PageData::Target(snapshot)) => {
                 let can_act = !self.dashboard.args.read_only && self.failure.is_none();
                 content.target = Some(TargetPage::new(snapshot, can_act, &options));
             }
@@ -106,23 +104,25 @@ impl View {
 
     /// Sends the event `content` whenever the HTML changes. The event `state` goes out each second,
     /// so that the browser notices when this program stops or hangs.
-    pub(super) async fn follow(mut self, browser: &Sender<Event>) -> Result<(), Closed> {
+    pub(super) async fn follow(mut self, browser: &Sender<Event>) -> Result<(), PageClosed> {
         let mut refresh = Refresh::new(self.signals(), RATE, None);
-        let mut watched = self.watched();
+        let mut watch_key = self.watch_key();
         let mut watching_since = Instant::now();
         let mut last_read = Instant::now();
-        let mut sent = String::new();
+        let mut last_html = String::new();
         let mut tick = Tick::Read;
 
         loop {
-            refresh.poll_if(self.is_incomplete());
+            if self.is_incomplete() {
+                refresh.start_polling();
+            }
 
             // Only the page of one target counts seconds.
             if tick != Tick::Interval || self.target.is_some() {
-                let html = self.html().map_err(|_| Closed)?;
-                if html != sent {
+                let html = self.html().map_err(|_| PageClosed)?;
+                if html != last_html {
                     send(browser, "content", &html).await?;
-                    sent = html;
+                    last_html = html;
                 }
             }
             let state = match &self.failure {
@@ -144,9 +144,9 @@ impl View {
             }
 
             let should_retry = refresh.is_polling() && watching_since.elapsed() > WATCH_AGAIN_AFTER;
-            if should_retry || watched != self.watched() {
+            if should_retry || watch_key != self.watch_key() {
                 refresh = Refresh::new(self.signals(), RATE, None);
-                watched = self.watched();
+                watch_key = self.watch_key();
                 watching_since = Instant::now();
             }
         }
@@ -155,14 +155,14 @@ impl View {
     async fn read(&mut self) {
         let started = Timestamp::now();
         let read = match &self.target {
-            None => Targets::read(&self.dashboard).await.map(Data::All),
+            None => OverviewData::read(&self.dashboard).await.map(PageData::Overview),
             Some(target) => self.read_target(target).await,
         };
 
         match read {
             Ok(data) => {
                 self.data = Some(data);
-                self.confirmed = started;
+                self.confirmed_at = started;
                 self.failure = None;
             }
             Err(error) => {
@@ -174,21 +174,24 @@ impl View {
         }
     }
 
-    async fn read_target(&self, target: &TargetId) -> Result<Data, Error> {
+    async fn read_target(&self, target: &TargetId) -> Result<PageData, Error> {
         let Dashboard { cluster, global, .. } = &*self.dashboard;
-        let snapshot = cluster.snapshot(&target.namespace, &target.name, TARGET_PARTS).await;
+        // Read what `status NAME` reads, so that both come to the same diagnosis.
+        let snapshot = cluster.snapshot(&target.namespace, &target.name, parts::FULL).await;
         if !snapshot.is_from_pipeline(global.annotation_prefix.as_ref()) {
             snapshot.required_target()?;
         }
-        Ok(Data::One(Box::new(snapshot)))
+        Ok(PageData::Target(Box::new(snapshot)))
     }
 
     /// A Lease runs out without any event. Reading it also shows whether the API server still
     /// answers, which a silent watch does not.
     async fn check_operators(&mut self) {
         let statuses: Vec<&TargetStatus> = match &self.data {
-            Some(Data::All(all)) => all.fleet.members.iter().filter_map(Member::status).collect(),
-            Some(Data::One(snapshot)) => snapshot.status().into_iter().collect(),
+            Some(PageData::Overview(overview)) => {
+                overview.fleet.members.iter().filter_map(Member::status).collect()
+            }
+            Some(PageData::Target(snapshot)) => snapshot.status().into_iter().collect(),
             None => return,
         };
         if statuses.is_empty() {
@@ -205,18 +208,18 @@ impl View {
         }
 
         if self.failure.is_none() {
-            self.confirmed = Timestamp::now();
+            self.confirmed_at = Timestamp::now();
         }
         match &mut self.data {
-            Some(Data::All(all)) => drop(all.fleet.operators.update(operators)),
-            Some(Data::One(snapshot)) => drop(snapshot.lease.update(operators)),
+            Some(PageData::Overview(overview)) => drop(overview.fleet.operators.update(operators)),
+            Some(PageData::Target(snapshot)) => drop(snapshot.lease.update(operators)),
             None => {}
         }
     }
 
     /// Whether a read has failed. No watch reports when it would work again, so the page must poll.
     fn is_incomplete(&self) -> bool {
-        let Some(Data::One(snapshot)) = &self.data else { return self.failure.is_some() };
+        let Some(PageData::Target(snapshot)) = &self.data else { return self.failure.is_some() };
         let whys = [
             snapshot.workload.why(),
             snapshot.releases.why(),
@@ -226,13 +229,12 @@ impl View {
         self.failure.is_some() || whys.iter().any(|why| matches!(why, Some(Why::Unreachable(_))))
     }
 
-    /// What the watches depend on: the workload's UID, and the name of its group.
-    fn watched(&self) -> [Option<String>; 2] {
-        let Some(Data::One(snapshot)) = &self.data else { return [None, None] };
-        [
-            snapshot.workload().and_then(|workload| workload.metadata.uid.clone()),
-            snapshot.group.as_ref().map(|group| group.name.clone()),
-        ]
+    fn watch_key(&self) -> WatchKey {
+        let Some(PageData::Target(snapshot)) = &self.data else { return WatchKey::default() };
+        WatchKey {
+            workload_uid: snapshot.workload().and_then(|workload| workload.metadata.uid.clone()),
+            group: snapshot.group.as_ref().map(|group| group.name.clone()),
+        }
     }
 
     fn signals(&self) -> BoxStream<'static, Signal> {
@@ -254,22 +256,24 @@ impl View {
 
         let no_snapshot = Snapshot::default();
         let snapshot = match &self.data {
-            Some(Data::One(snapshot)) => snapshot,
+            Some(PageData::Target(snapshot)) => snapshot,
             _ => &no_snapshot,
         };
-        let own = |field: &str| Config::default().fields(&format!("{field}={name}"));
-        let mut all = vec![
-            signals(cluster, namespace, name, snapshot),
-            changes(releases, own("config.targetName")),
-            changes(rollbacks, own("spec.toReleaseRef.target")),
+        let mut streams = vec![
+            target_signals(cluster, namespace, name, snapshot),
+            changes(releases, Config::default().fields(&format!("config.targetName={name}"))),
+            changes(
+                rollbacks,
+                Config::default().fields(&format!("spec.toReleaseRef.target={name}")),
+            ),
         ];
         if snapshot.group.is_some() {
-            all.push(changes(targets, Config::default()));
+            streams.push(changes(targets, Config::default()));
         }
-        futures::stream::select_all(all).boxed()
+        futures::stream::select_all(streams).boxed()
     }
 }
 
-async fn send(browser: &Sender<Event>, name: &str, data: &str) -> Result<(), Closed> {
-    browser.send(Event::default().event(name).data(data)).await.map_err(|_| Closed)
+async fn send(browser: &Sender<Event>, name: &str, data: &str) -> Result<(), PageClosed> {
+    browser.send(Event::default().event(name).data(data)).await.map_err(|_| PageClosed)
 }

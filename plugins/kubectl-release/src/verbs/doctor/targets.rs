@@ -51,22 +51,22 @@ impl CheckedTargets {
 }
 
 /// Checks the targets that `args` select.
-pub(super) async fn findings(
+pub(super) async fn check(
     cluster: &Cluster,
     args: &DoctorArgs,
-    asked: Option<&AnnotationPrefix>,
+    prefix_flag: Option<&AnnotationPrefix>,
     guards: &Guards,
     operators: &Fact<Vec<Deployment>>,
     now: Timestamp,
 ) -> Result<CheckedTargets, Error> {
     let default_namespace = cluster.namespace.as_str();
     let scope = cluster.scope(args.all_namespaces);
-    let prefix = asked.cloned().unwrap_or_default();
+    let prefix = prefix_flag.cloned().unwrap_or_default();
     let targets = match &args.name {
         Some(name) => {
             let kind = kind_of::<ReleaseTarget>();
             let Some(target) = cluster.get(&kind, Some(default_namespace), name).await? else {
-                return missing_target(cluster, name, &prefix).await;
+                return explain_missing_target(cluster, name, &prefix).await;
             };
             vec![target]
         }
@@ -79,26 +79,26 @@ pub(super) async fn findings(
         })
         .collect();
 
-    let mut checked =
-        CheckedTargets { findings: outages(cluster, &targets).await, ..CheckedTargets::default() };
+    let findings = check_operators(cluster, &targets).await;
+    let mut checked = CheckedTargets { findings, ..CheckedTargets::default() };
     let checks = names.iter().map(|(namespace, name)| async move {
         let mut snapshot = read_target(cluster, namespace, name).await;
         snapshot.operator = operators.clone();
-        check_snapshot(cluster, &snapshot, asked, guards, now)
+        check_snapshot(cluster, &snapshot, prefix_flag, guards, now)
     });
     for target in stream::iter(checks).buffered(CONCURRENCY).collect::<Vec<_>>().await {
         checked.add(target);
     }
 
     if args.name.is_none() && args.selector.is_none() {
-        checked.findings.extend(unfollowed(cluster, scope, &names, &prefix).await);
-        checked.findings.extend(unsupported(cluster, scope, &prefix).await);
+        checked.findings.extend(find_unfollowed(cluster, scope, &names, &prefix).await);
+        checked.findings.extend(find_unsupported(cluster, scope, &prefix).await);
     }
     Ok(checked)
 }
 
 /// Explains why the workload with this name has no ReleaseTarget, or fails with `NotFound`.
-async fn missing_target(
+async fn explain_missing_target(
     cluster: &Cluster,
     name: &str,
     prefix: &AnnotationPrefix,
@@ -117,7 +117,7 @@ async fn missing_target(
 }
 
 /// Returns a finding for each operator of these targets that does not run.
-async fn outages(cluster: &Cluster, targets: &[DynamicObject]) -> Vec<Finding> {
+async fn check_operators(cluster: &Cluster, targets: &[DynamicObject]) -> Vec<Finding> {
     let statuses: Vec<TargetStatus> =
         targets.iter().filter_map(|target| typed(&target.data["status"]).ok()).collect();
 
@@ -152,21 +152,20 @@ async fn read_target(cluster: &Cluster, namespace: &str, name: &str) -> Snapshot
 fn check_snapshot(
     cluster: &Cluster,
     snapshot: &Snapshot,
-    asked: Option<&AnnotationPrefix>,
+    prefix_flag: Option<&AnnotationPrefix>,
     guards: &Guards,
     now: Timestamp,
 ) -> CheckedTargets {
-    let prefix = snapshot.prefix(asked);
-    // Suggested commands need `-n` unless the context already selects the target's namespace.
-    let needs_namespace = cluster.has_namespace_flag || snapshot.namespace != cluster.namespace;
-    let namespace = if needs_namespace { Some(snapshot.namespace.as_str()) } else { None };
+    let prefix = snapshot.prefix(prefix_flag);
+    let namespace = cluster.flag_for_namespace(&snapshot.namespace);
     let findings =
         check_target(&TargetInputs { snapshot, prefix: &prefix, namespace, guards }, now);
 
     let uid = snapshot.workload().and_then(|workload| workload.metadata.uid.clone());
-    let record = snapshot.helm.items().first();
-    let release =
-        record.and_then(|record| record.namespace().zip(record.labels().get("name").cloned()));
+    let release = snapshot.helm.items().first().and_then(|record| {
+        let name = record.labels().get("name")?;
+        Some((record.namespace()?, name.clone()))
+    });
     CheckedTargets {
         findings,
         workloads: uid.into_iter().collect(),
@@ -175,7 +174,7 @@ fn check_snapshot(
 }
 
 /// Finds annotated workloads of an unsupported kind, and those with misplaced annotations.
-async fn unsupported(
+async fn find_unsupported(
     cluster: &Cluster,
     namespace: Option<&str>,
     prefix: &AnnotationPrefix,
@@ -197,7 +196,7 @@ fn unsupported_finding(workload: Unsupported) -> Finding {
 }
 
 /// Finds Deployments that have the `repo` annotation but no ReleaseTarget.
-async fn unfollowed(
+async fn find_unfollowed(
     cluster: &Cluster,
     namespace: Option<&str>,
     targets: &[(String, String)],
@@ -215,28 +214,24 @@ async fn unfollowed(
         }
     };
 
+    let repo_key = prefix.key(AnnotationKey::Repo);
     let mut findings = Vec::new();
     for deployment in &deployments {
+        if !deployment.annotations().contains_key(&repo_key) {
+            continue;
+        }
+
         let namespace = deployment.namespace().unwrap_or_default();
         let name = deployment.name_any();
         let target = target_name(prefix, "Deployment", &name, deployment.annotations());
-        let has_repo = deployment.annotations().contains_key(&prefix.key(AnnotationKey::Repo));
-        let is_known = target
-            .as_ref()
-            .is_some_and(|target| known.contains(&(namespace.as_str(), target.as_str())));
-        if has_repo && !is_known {
-            let key = prefix.key(AnnotationKey::Repo);
-            let message = format!("has {key}, but no ReleaseTarget");
-            findings.push(
-                Finding::new(
-                    Check::Unfollowed,
-                    Level::Error,
-                    format!("{namespace}/{name}"),
-                    message,
-                )
-                .fix("see whether the operator runs and watches this namespace"),
-            );
+        if target.is_some_and(|target| known.contains(&(namespace.as_str(), target.as_str()))) {
+            continue;
         }
+
+        let object = format!("{namespace}/{name}");
+        let message = format!("has {repo_key}, but no ReleaseTarget");
+        let finding = Finding::new(Check::Unfollowed, Level::Error, object, message);
+        findings.push(finding.fix("see whether the operator runs and watches this namespace"));
     }
     findings
 }

@@ -1,0 +1,43 @@
+//! The flags that all verbs share.
+
+use belay_api::AnnotationPrefix;
+
+use super::{cluster::ClusterArgs, output::StyleArgs};
+use crate::error::Verbosity;
+
+/// Flags shared by all verbs.
+#[derive(Debug, Clone, clap::Args)]
+pub struct GlobalArgs {
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
+    #[command(flatten)]
+    pub style: StyleArgs,
+    /// Prefix of Belay's annotations; default: from the ReleaseTarget, otherwise belay.dev
+    #[arg(long, global = true, value_name = "PREFIX", help_heading = "Global")]
+    pub annotation_prefix: Option<AnnotationPrefix>,
+    /// Show details of errors; accepts kubectl's levels
+    #[arg(
+        short = 'v',
+        long = "v",
+        global = true,
+        num_args = 0..=1,
+        require_equals = true,
+        default_value = "0",
+        default_missing_value = "1",
+        hide_default_value = true,
+        value_name = "LEVEL",
+        help_heading = "Global"
+    )]
+    pub verbosity: u8,
+}
+
+impl GlobalArgs {
+    /// The value of `-n`. As in kubectl, an empty value counts as unset.
+    pub fn namespace_flag(&self) -> Option<&str> {
+        self.cluster.namespace.as_deref().filter(|name| !name.is_empty())
+    }
+
+    pub fn verbosity(&self) -> Verbosity {
+        if self.verbosity > 0 { Verbosity::Verbose } else { Verbosity::Normal }
+    }
+}

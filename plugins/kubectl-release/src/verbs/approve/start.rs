@@ -1,0 +1,123 @@
+//! Works out when an update will start once it is approved. An approval ends only one wait, so the
+//! plan also names a hold, a stall, another gate or a closed window.
+
+use std::collections::BTreeSet;
+
+use belay_api::{
+    annotations::AnnotationKey,
+    conditions::find,
+    target::{CandidateStatus, Gate, StalledReason},
+};
+use belay_engine::{annotations::Windows, history::last_activation};
+use jiff::Timestamp;
+use kube::ResourceExt as _;
+
+use crate::{
+    facts::{
+        chain::is_same_tag,
+        plan::{active, gate_after_approval, running},
+    },
+    read::Snapshot,
+    verbs::{approval::gated_candidate, target::Target},
+};
+
+/// Says when the update starts once it is approved: `after the hold has ended`, or `now`.
+pub(super) fn describe_start(
+    target: &Target,
+    members: &[Snapshot],
+    version: &str,
+    skips_window: bool,
+    now: Timestamp,
+) -> String {
+    let waits = remaining_waits(target, members, version, now);
+    let start =
+        if waits.is_empty() { "now".to_owned() } else { format!("after {}", waits.join(", and ")) };
+
+    let Some(window) = target.annotation(AnnotationKey::Window) else { return start };
+    if skips_window {
+        return format!("{start}, even outside its window");
+    }
+    if !waits.is_empty() {
+        return format!("{start}, inside the window {window}");
+    }
+    match window.parse::<Windows>().ok().and_then(|windows| windows.closed_until(now)) {
+        Some(opens) => {
+            format!("inside the window {window}, on {}", opens.strftime("%a %F at %R %Q"))
+        }
+        None => start,
+    }
+}
+
+/// Lists what the update waits for besides its approval and its window. Each item is a clause that
+/// can follow "after".
+fn remaining_waits(
+    target: &Target,
+    members: &[Snapshot],
+    version: &str,
+    now: Timestamp,
+) -> Vec<String> {
+    let is_group = members.len() > 1;
+    let mut waits = Vec::new();
+    for member in members {
+        waits.extend(waits_in_status(target, member, version, is_group));
+    }
+
+    if waits.is_empty() {
+        // The status shows only the first gate, so check those that come after the approval.
+        for member in members.iter().filter(|member| !is_same_tag(running(member), version)) {
+            if let Some((gate, why)) =
+                gate_after_approval(member, members, &target.prefix, version, now)
+            {
+                waits.push(format!("it has passed the gate {gate} on {} ({why})", member.name));
+            }
+        }
+    }
+
+    let mut seen = BTreeSet::new();
+    waits.retain(|wait| seen.insert(wait.clone()));
+    waits
+}
+
+/// The waits that one member's status shows: a hold, a stall or a rollout, and another gate.
+fn waits_in_status(
+    target: &Target,
+    member: &Snapshot,
+    version: &str,
+    is_group: bool,
+) -> Vec<String> {
+    let Some(status) = member.status() else { return Vec::new() };
+    let name = &member.name;
+    let true_condition =
+        |kind| find(&status.conditions, kind).filter(|condition| condition.status == "True");
+    let mut waits = Vec::new();
+
+    // Read the hold from the workload, because the status may be a moment behind.
+    let hold_key = target.prefix.key(AnnotationKey::Hold);
+    let hold = member.workload().and_then(|workload| workload.annotations().get(&hold_key));
+    if hold.is_some_and(|hold| hold != "false") {
+        waits.push(if is_group {
+            format!("the hold of {name} has ended")
+        } else {
+            "the hold has ended".to_owned()
+        });
+    } else if hold.is_none() && status.hold.is_none() && true_condition("Held").is_some() {
+        waits.push("the hold of the namespace has ended".to_owned());
+    }
+
+    if let Some(stall) = true_condition("Stalled")
+        && !stall.reason.parse().is_ok_and(StalledReason::is_ended_by_update)
+    {
+        waits.push(format!("{name} is no longer stalled ({})", stall.reason));
+    } else if let Some(progress) = true_condition("Progressing")
+        && active(member).and_then(last_activation).is_none_or(|last| last.verdict.is_none())
+    {
+        waits.push(format!("{name} is no longer in progress ({})", progress.reason));
+    }
+
+    if let Some(other) = gated_candidate(member, version).and_then(CandidateStatus::known_gate)
+        && !matches!(other, Gate::Approval | Gate::Window | Gate::Hold | Gate::InFlight)
+    {
+        waits.push(format!("it has passed the gate {other} on {name}"));
+    }
+    waits
+}

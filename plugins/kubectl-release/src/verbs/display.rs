@@ -1,0 +1,112 @@
+//! How the verbs that read show times, labelled lines and values that are unknown.
+
+use belay_api::AnnotationPrefix;
+use jiff::Timestamp;
+
+use crate::{
+    Error, Session,
+    cli::global::GlobalArgs,
+    facts::age,
+    print::{Line, Paint, Style, width},
+    read::lease::Operators,
+};
+
+/// The column of the value after a label.
+pub(super) const VALUE_COLUMN: usize = 13;
+/// The column of the detail after a value, if the value leaves room.
+const DETAIL_COLUMN: usize = 44;
+const MIN_DETAIL_GAP: usize = 3;
+
+#[derive(Debug, Clone)]
+pub(crate) struct DisplayOptions {
+    pub(crate) now: Timestamp,
+    /// Show timestamps instead of ages.
+    pub(crate) absolute_time: bool,
+    pub(crate) all_revisions: bool,
+    /// Do not shorten anything.
+    pub(crate) wide: bool,
+    /// Set if suggested commands need `-n`.
+    pub(crate) namespace: Option<String>,
+    /// The value of `--annotation-prefix`.
+    pub(crate) prefix: Option<AnnotationPrefix>,
+    pub(crate) style: Style,
+    /// The terminal's width, if the output goes to one.
+    pub(crate) columns: Option<usize>,
+}
+
+impl DisplayOptions {
+    /// Takes what the global flags determine. The rest is that of plain output to a pipe.
+    pub(super) fn new(global: &GlobalArgs, now: Timestamp) -> Self {
+        Self {
+            now,
+            absolute_time: global.style.absolute_time,
+            all_revisions: false,
+            wide: false,
+            namespace: None,
+            prefix: global.annotation_prefix.clone(),
+            style: Style::default(),
+            columns: None,
+        }
+    }
+
+    /// Formats a time as an age or a timestamp.
+    pub(super) fn age(&self, time: Timestamp) -> String {
+        if self.absolute_time { rfc3339(time) } else { age::between(time, self.now) }
+    }
+
+    /// Like `age`, for use in a sentence: `3d ago`.
+    pub(super) fn ago(&self, time: Timestamp) -> String {
+        if self.absolute_time { rfc3339(time) } else { format!("{} ago", self.age(time)) }
+    }
+
+    /// Like [`field`], with a detail in a column of its own.
+    pub(super) fn field_with_detail(
+        &self,
+        label: &str,
+        value: impl Into<Line>,
+        detail: Line,
+    ) -> Line {
+        let line = field(label, value);
+        if detail.is_empty() {
+            return line;
+        }
+
+        let used_columns = width(&line.plain_text(self.style));
+        let gap = DETAIL_COLUMN.saturating_sub(used_columns).max(MIN_DETAIL_GAP);
+        line.plain(" ".repeat(gap)).append(detail)
+    }
+}
+
+/// Formats `Label:       value`. A line without a label continues the previous one.
+pub(super) fn field(label: &str, value: impl Into<Line>) -> Line {
+    let label = if label.is_empty() { String::new() } else { format!("{label}:") };
+    let gap = VALUE_COLUMN.saturating_sub(width(&label)).max(1);
+    Line::new().dim(label).plain(" ".repeat(gap)).append(value.into()).hanging(VALUE_COLUMN)
+}
+
+/// The lines about operators that do not run.
+pub(super) fn outage_lines(operators: &Operators) -> Vec<Line> {
+    let mut lines = Vec::new();
+    for outage in operators.outages() {
+        lines.push(field("Operator", Line::styled(Paint::Warn, &*outage.fact)));
+        lines.push(field("See", outage.command.clone()));
+    }
+    lines
+}
+
+pub(super) fn unknown(why: &str) -> Line {
+    Line::styled(Paint::Warn, format!("unknown: {why}"))
+}
+
+/// Formats a time in UTC, with whole seconds.
+pub(super) fn rfc3339(time: Timestamp) -> String {
+    Timestamp::from_second(time.as_second()).unwrap_or(time).to_string()
+}
+
+/// Prints a note for each object that this version of the plugin cannot parse.
+pub(super) fn note_unparsed(errors: &[String], session: &mut Session<'_>) -> Result<(), Error> {
+    for error in errors {
+        session.out.note(format!("note: skipped an object that cannot be parsed: {error}"))?;
+    }
+    Ok(())
+}

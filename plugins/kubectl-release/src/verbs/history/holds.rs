@@ -1,0 +1,98 @@
+//! The rows of a timeline for the holds and freezes that are still in force. Those that have ended
+//! are logged in Releases, but these must be read from the workloads and the namespaces.
+
+use std::collections::BTreeMap;
+
+use belay_api::{
+    AnnotationPrefix, annotations::AnnotationKey, conditions::find, target::TargetStatus,
+};
+use belay_engine::{annotations::annotation, hold::HoldRecord};
+use futures::future::join_all;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Namespace;
+use kube::ResourceExt as _;
+
+use crate::{
+    Cluster,
+    facts::{live::Live, timeline::Change},
+    read::{
+        api::kind_of,
+        fleet::{Fleet, prefix_of},
+    },
+};
+
+#[derive(Default)]
+pub(super) struct CurrentHolds {
+    pub(super) rows: Vec<Change>,
+    /// What could not be read, and why.
+    pub(super) unknown: Vec<String>,
+}
+
+/// Returns the row for a target's own hold, if it has one.
+pub(crate) fn own_hold(
+    namespace: &str,
+    name: &str,
+    status: &TargetStatus,
+    workload: Option<&Live>,
+    prefix: &AnnotationPrefix,
+) -> Option<Change> {
+    status.hold.as_ref()?;
+    let since = held_since(status)?;
+    let record = workload.and_then(|workload| workload.hold_record(prefix));
+    Some(Change::of_hold(namespace.to_owned(), Some(name.to_owned()), record, since))
+}
+
+fn held_since(status: &TargetStatus) -> Option<Timestamp> {
+    find(&status.conditions, "Held").map(|held| held.last_transition_time.0)
+}
+
+impl CurrentHolds {
+    pub(super) async fn read(
+        cluster: &Cluster,
+        fleet: &Fleet,
+        prefix_flag: Option<&AnnotationPrefix>,
+    ) -> Self {
+        let mut holds = Self::default();
+
+        // A freeze shows as a hold on every target, so only a namespace with a held target can be
+        // frozen.
+        let mut namespaces = BTreeMap::new();
+        for member in &fleet.members {
+            let Some(status) = member.status() else { continue };
+            let Some(since) = held_since(status) else { continue };
+            let target = &member.target.value;
+            let namespace = target.namespace().unwrap_or_default();
+            let prefix = prefix_of(target, prefix_flag);
+
+            if let Some(row) =
+                own_hold(&namespace, &target.name_any(), status, member.live(), &prefix)
+            {
+                let version = status.current.as_ref().and_then(|current| current.tag.clone());
+                holds.rows.push(Change { version, ..row });
+                if let Some(why) = member.live.why() {
+                    holds.unknown.push(format!("who set a hold is unknown: {}", why.describe()));
+                }
+            }
+            namespaces.insert(namespace, (prefix, since));
+        }
+
+        let kind = kind_of::<Namespace>();
+        let reads = join_all(namespaces.keys().map(|name| cluster.get(&kind, None, name))).await;
+        for ((name, (prefix, since)), read) in namespaces.into_iter().zip(reads) {
+            match read {
+                Ok(Some(namespace)) => {
+                    let hold = annotation(&namespace.metadata, &prefix, AnnotationKey::Hold);
+                    if hold.is_some_and(|hold| hold != "false") {
+                        let record = HoldRecord::of_namespace(&namespace.metadata, &prefix);
+                        holds.rows.push(Change::of_hold(name, None, record, since));
+                    }
+                }
+                Ok(None) => {}
+                Err(error) => holds.unknown.push(format!("a freeze is unknown: {}", error.message)),
+            }
+        }
+
+        holds.unknown.dedup();
+        holds
+    }
+}

@@ -1,0 +1,78 @@
+//! Shows what a verb is about to write, and asks the user to confirm it.
+
+use crate::{
+    Error, Session,
+    cli::change::{ChangeArgs, DryRun},
+    print::{Line, Style},
+};
+
+const INDENT: &str = "  ";
+const LABEL_WIDTH: usize = 14;
+
+/// Whether the user must confirm a plan.
+#[derive(Clone, Copy)]
+pub(super) enum Prompt {
+    Skip,
+    /// `refusal` is the error if there is no terminal to ask on.
+    Ask {
+        refusal: &'static str,
+    },
+}
+
+impl Prompt {
+    pub(super) fn unless(is_confirmed: bool, refusal: &'static str) -> Self {
+        if is_confirmed { Self::Skip } else { Self::Ask { refusal } }
+    }
+}
+
+/// Formats the label at the start of a plan's line.
+pub(super) fn label(text: &str) -> Line {
+    Line::new().dim(format!("{INDENT}{text:<LABEL_WIDTH$}"))
+}
+
+/// Formats a labelled line of a plan.
+pub(super) fn row(name: &str, text: impl Into<String>) -> Line {
+    label(name).plain(text).hanging(INDENT.len() + LABEL_WIDTH)
+}
+
+/// Prints the plan, and returns whether the verb may go on. A dry run never asks. With
+/// machine-readable output, the plan goes to standard error, and only before a prompt.
+pub(super) fn confirm_plan(
+    plan: impl IntoIterator<Item = Line>,
+    prompt: Prompt,
+    change: &ChangeArgs,
+    session: &mut Session<'_>,
+) -> Result<bool, Error> {
+    if let Some(review) = &mut session.review {
+        let lines = plan.into_iter().map(|line| line.plain_text(Style::default()));
+        review.plan = Some(lines.collect());
+        return Ok(review.is_agreed());
+    }
+
+    let prompt = if change.dry_run == DryRun::None { prompt } else { Prompt::Skip };
+    if change.output.machine_format().is_none() {
+        session.out.lines(plan)?;
+    } else if matches!(prompt, Prompt::Ask { .. }) {
+        session.out.notes(plan)?;
+    }
+
+    let Prompt::Ask { refusal } = prompt else { return Ok(true) };
+    let is_agreed = session.confirm("Proceed?", refusal)?;
+    if !is_agreed {
+        session.out.note("nothing was changed")?;
+    }
+    Ok(is_agreed)
+}
+
+/// Like [`confirm_plan`], for a verb that never asks. On the command line, only a dry run shows its
+/// plan.
+pub(super) fn preview_plan(
+    plan: Vec<Line>,
+    change: &ChangeArgs,
+    session: &mut Session<'_>,
+) -> Result<bool, Error> {
+    if change.dry_run == DryRun::None && session.review.is_none() {
+        return Ok(true);
+    }
+    confirm_plan(plan, Prompt::Skip, change, session)
+}

@@ -1,0 +1,114 @@
+//! Tells whether a target in a list needs attention. A target can be Ready and still be behind, for
+//! example if 2.0.0 needs an approval. `status --behind` and the dashboard share this rule.
+
+use belay_api::target::{Attention, Gate, Note};
+
+use crate::{
+    facts::{
+        obstacle::{Newer, Stuck, is_held_up, outside_range, selection_note, waiting},
+        summary::Summary,
+    },
+    print::Icon,
+    read::fleet::{Member, prefix_of},
+    verbs::display::DisplayOptions,
+};
+
+/// A newer version that does not run.
+#[derive(PartialEq, Eq)]
+pub(crate) struct NewerVersion {
+    pub(crate) gate: Gate,
+    pub(crate) tag: String,
+    /// Names the tag and the gate, and says why the version waits.
+    pub(crate) message: String,
+}
+
+impl From<Newer<'_>> for NewerVersion {
+    fn from((gate, tag, message): Newer<'_>) -> Self {
+        Self { gate, tag: tag.to_owned(), message }
+    }
+}
+
+/// Whether a version stays at this gate until a person acts.
+pub(crate) fn needs_person(gate: Gate) -> bool {
+    matches!(gate.attention(), Attention::Requested | Attention::Needed)
+}
+
+/// Whether a newer version does not run, or a person must act. A rollout that goes well is neither.
+pub(crate) fn is_behind(member: &Member, summary: &Summary, options: &DisplayOptions) -> bool {
+    let Some(status) = member.status() else { return true };
+    let current = status.current.as_ref().and_then(|current| current.tag.as_ref());
+    let wanted = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_ref());
+
+    problem(member, summary).is_some()
+        || (summary.progressing.is_none() && wanted.is_some() && wanted != current)
+        || !newer_versions(member, options).is_empty()
+}
+
+/// Describes what is wrong with the target itself, whatever newer versions there are.
+pub(crate) fn problem(member: &Member, summary: &Summary) -> Option<String> {
+    const URGENT: [Note; 4] =
+        [Note::CrashLoop, Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue];
+
+    if matches!(summary.icon(), Icon::Bad | Icon::Warn) || is_held_up(summary) {
+        return Some(summary.sentence());
+    }
+    let status = member.status()?;
+    let urgent_note = URGENT.into_iter().find_map(|note| selection_note(status, note));
+    incomplete_first_rollout(member, summary).or(urgent_note.map(str::to_owned))
+}
+
+/// Describes a first rollout that lacks pods. Belay has no Release to judge it by, and no earlier
+/// version may be serving.
+pub(super) fn incomplete_first_rollout(member: &Member, summary: &Summary) -> Option<String> {
+    let live = member.live()?;
+    if !live.has_replicas() || !summary.is_first_rollout() {
+        return None;
+    }
+
+    let wanted = live.replicas.wanted;
+    let running = live.replicas.available.min(live.replicas.updated);
+    if running >= wanted {
+        return None;
+    }
+    Some(format!("its first rollout has {running} of {wanted} pods"))
+}
+
+/// The newer versions that do not run. Those that wait for a person come first.
+pub(crate) fn newer_versions(member: &Member, options: &DisplayOptions) -> Vec<NewerVersion> {
+    let Some(status) = member.status() else { return Vec::new() };
+    let prefix = prefix_of(&member.target.value, options.prefix.as_ref());
+
+    let mut versions: Vec<_> = waiting(status).map(NewerVersion::from).collect();
+    versions.sort_by_key(|version| version.gate.attention() != Attention::Requested);
+    if let Some(stuck) = Stuck::of(status)
+        && let Some((gate, tag)) = stuck.gated
+    {
+        versions.push(NewerVersion { gate, tag, message: stuck.line });
+    }
+    versions.extend(outside_range(status, member.live(), &prefix).map(NewerVersion::from));
+    versions
+}
+
+/// The version that the column WANTED shows in place of the one that runs. A rollout or a stall
+/// matters more than most gates, so it usually hides that version.
+pub(crate) fn waiting_version(
+    member: &Member,
+    summary: &Summary,
+    options: &DisplayOptions,
+) -> Option<NewerVersion> {
+    let first = newer_versions(member, options).into_iter().next()?;
+    let is_shown = match first.gate {
+        Gate::WaitingForMigration if summary.migrating().is_some() => summary.stalled.is_none(),
+        _ if summary.progressing.is_some() => false,
+        Gate::Range if observed_update(member, summary).is_some() => false,
+        Gate::Approval => true,
+        _ => summary.stalled.is_none(),
+    };
+    is_shown.then_some(first)
+}
+
+/// The tag that Belay would deploy, if it did not only observe the target.
+pub(super) fn observed_update<'m>(member: &'m Member, summary: &Summary) -> Option<&'m str> {
+    let wanted = member.status()?.wanted.as_ref()?;
+    if summary.is_observed() && wanted.release.is_none() { wanted.tag.as_deref() } else { None }
+}

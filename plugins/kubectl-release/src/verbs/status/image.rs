@@ -1,0 +1,169 @@
+//! The `Image:` lines of `status`: what each followed container runs, and who owns its image.
+
+use belay_api::{Release, target::ProgressingReason};
+use belay_engine::version::VersionId;
+
+use super::view::TargetView;
+use crate::{
+    facts::{
+        history,
+        live::{self, Live, LiveContainer, short_digest},
+    },
+    print::{Line, Paint},
+    read::Fact,
+    verbs::display::{DisplayOptions, field, unknown},
+};
+
+/// The versions that a rollout goes between.
+pub(super) struct VersionChange {
+    pub(super) from: String,
+    pub(super) to: String,
+}
+
+impl TargetView<'_> {
+    pub(super) fn image_lines(&self, options: &DisplayOptions) -> Vec<Line> {
+        let Some(live) = &self.live else {
+            return self.image_from_status(options).into_iter().collect();
+        };
+        let followed = self.followed();
+        if followed.is_empty() {
+            return vec![field(
+                "Image",
+                Line::styled(Paint::Warn, "no container is named to follow"),
+            )];
+        }
+
+        let mut lines = Vec::new();
+        for (index, container) in followed.into_iter().enumerate() {
+            let label = if index == 0 { "Image" } else { "" };
+            let image = format!("{}  {}", container.name, self.describe_image(container, options));
+            lines.push(options.field_with_detail(label, image, owners(live, container)));
+        }
+        lines
+    }
+
+    /// Shows the image from the ReleaseTarget's status, if the workload cannot be read.
+    fn image_from_status(&self, options: &DisplayOptions) -> Option<Line> {
+        if matches!(self.snapshot.workload, Fact::Known(_)) {
+            return None;
+        }
+
+        let current = self.status.current.as_ref()?;
+        let image = current.image.as_ref()?;
+        let image = match &current.digest {
+            Some(digest) if !image.contains('@') => format!("{image} @{}", short_digest(digest)),
+            _ => image.clone(),
+        };
+        let owner = Line::from("owner: ").with(Paint::Warn, "unknown");
+        Some(options.field_with_detail("Image", image, owner))
+    }
+
+    /// Formats the image as `ghcr.io/acme/web:1.9.2 @sha256:4f1c…a9`, or as a change of tags.
+    fn describe_image(&self, container: &LiveContainer, options: &DisplayOptions) -> String {
+        if let Some(VersionChange { from, to }) = self.version_change(container) {
+            return format!("{} → {}", self.labelled(&from, &from), self.labelled(&to, &to));
+        }
+
+        let running = container.tag();
+        if self.summary.progressing.is_none()
+            && let Some(wanted) = self.wanted_instead(container)
+        {
+            let wanted = self.labelled(wanted, wanted);
+            return format!("wanted {wanted}, live {}", self.labelled(&running, &running));
+        }
+
+        let image = &container.image;
+        let recorded = self.status.current.as_ref().and_then(|current| current.digest.as_ref());
+        match (image.split_once('@'), recorded) {
+            (Some((name, _)), _) if VersionId::from(running.as_str()).is_digest() => {
+                let digest = running.split_once('@').map_or("", |(_, digest)| digest);
+                let short = format!("{name}@{digest}");
+                self.labelled(&running, if options.wide { image } else { &short })
+            }
+            (Some((name, digest)), _) if !options.wide => {
+                format!("{name} @{}", short_digest(digest))
+            }
+            (None, Some(digest)) if options.wide => format!("{image} @{digest}"),
+            (None, Some(digest)) => format!("{image} @{}", short_digest(digest)),
+            _ => image.clone(),
+        }
+    }
+
+    /// `text`, followed by the label of `version` if it has one.
+    fn labelled(&self, version: &str, text: &str) -> String {
+        let mut releases = self.snapshot.releases.values();
+        match releases.find(|release| belay_engine::history::tag(release) == version) {
+            Some(release) => history::Entry::of(release, [].into_iter()).labelled(text),
+            None => text.to_owned(),
+        }
+    }
+
+    fn wanted_instead(&self, container: &LiveContainer) -> Option<&str> {
+        self.status.wanted.as_ref()?.tag.as_deref().filter(|wanted| *wanted != container.tag())
+    }
+
+    /// The old and the new version of the rollout in progress. It is `None` if there is no rollout,
+    /// or if it is unclear which version is the new one.
+    pub(super) fn version_change(&self, container: &LiveContainer) -> Option<VersionChange> {
+        let progress = self.summary.progressing.as_ref()?.reason;
+        let Some(wanted) = self.wanted_instead(container) else {
+            return Some(VersionChange { from: self.tag_before(container)?, to: container.tag() });
+        };
+
+        // The operator changes the image before the status. For a moment, the status therefore
+        // still wants the Release that is being left.
+        let release = self.status.wanted.as_ref()?.release.as_ref();
+        let is_repair = matches!(
+            progress,
+            Some(ProgressingReason::ImageReverted | ProgressingReason::Restoring)
+        );
+        let is_status_behind =
+            release.is_some() && release == self.status.active.as_ref() && !is_repair;
+        if is_status_behind || self.stale_note().is_some() {
+            return None;
+        }
+        Some(VersionChange { from: container.tag(), to: wanted.to_owned() })
+    }
+
+    /// Returns the container's tag before the rollout. That is the tag of the active Release until
+    /// the operator has recorded the rollout, and of the previous Release afterwards.
+    fn tag_before(&self, container: &LiveContainer) -> Option<String> {
+        let active = self.snapshot.active_release()?;
+        if let Some(tag) = self.other_tag_in(active, container) {
+            return Some(tag);
+        }
+        self.other_tag_in(history::before(&self.releases(), active)?, container)
+    }
+
+    /// Returns the tag that a Release has for the container, unless the container runs that one.
+    fn other_tag_in(&self, release: &Release, container: &LiveContainer) -> Option<String> {
+        let name = container.name.to_string();
+        let images = &release.status.as_ref()?.images;
+        let image = images.iter().find(|image| image.container == name)?;
+
+        let source = self.live.as_ref()?.source(&self.prefix);
+        let tag = live::version(image.stored.as_deref().unwrap_or(&image.asked), source.as_ref());
+        if tag == container.tag() { None } else { Some(tag) }
+    }
+}
+
+fn owners(live: &Live, container: &LiveContainer) -> Line {
+    let mut line = Line::from("owner: ");
+    if !live.has_owners {
+        return line.append(unknown("the object has no managedFields"));
+    }
+    if container.owners.is_empty() {
+        return line.with(Paint::Warn, "nobody");
+    }
+
+    for (index, manager) in container.managers().into_iter().enumerate() {
+        if index > 0 {
+            line = line.plain(", ");
+        }
+        line = line.with(Paint::manager(manager), manager);
+    }
+    if container.is_owned_by(&live.operator) {
+        return line;
+    }
+    line.plain(format!(", not {}", live.operator))
+}

@@ -1,0 +1,28 @@
+//! What `status` reads for one target.
+
+use crate::read::Parts;
+
+/// The parts that describe the target itself. A watch reads these.
+pub(super) const BASIC: Parts = Parts {
+    releases: true,
+    rollbacks: false,
+    policies: false,
+    replica_sets: true,
+    pods: true,
+    helm: true,
+    operator: false,
+    group: true,
+    members: false,
+    surroundings: false,
+    lease: true,
+};
+
+/// All that a diagnosis may need.
+pub(crate) const FULL: Parts = Parts {
+    operator: true,
+    rollbacks: true,
+    policies: true,
+    members: true,
+    surroundings: true,
+    ..BASIC
+};

@@ -1,0 +1,215 @@
+//! The target that a verb changes: how it is read, patched, and named in suggested commands.
+
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, target::CandidateStatus};
+use belay_engine::{annotations::Source, version::VersionId};
+use kube::api::{DynamicObject, Patch};
+use serde_json::{Value, json};
+
+use super::{
+    change::{patch_params, warn_of_outages},
+    identity,
+    owners::{ServedKind, discover},
+};
+use crate::{
+    Cluster, Error, Session,
+    cli::change::DryRun,
+    facts::{explanation::Explanation, history::find_digest, live::Live},
+    print::{Line, Paint},
+    read::{Fact, Parts, Snapshot},
+};
+
+/// A target to change, with its workload.
+pub(super) struct Target {
+    pub(super) cluster: Cluster,
+    pub(super) snapshot: Snapshot,
+    pub(super) prefix: AnnotationPrefix,
+    pub(super) workload: DynamicObject,
+    pub(super) live: Live,
+    kind: ServedKind,
+}
+
+impl Target {
+    /// Reads a target, by default in the session's namespace. It fails if the target is missing or
+    /// its workload is unreadable.
+    pub(super) async fn read(
+        name: &str,
+        namespace: Option<&str>,
+        parts: Parts,
+        session: &mut Session<'_>,
+    ) -> Result<Self, Error> {
+        let cluster = session.cluster()?;
+        let namespace = namespace.unwrap_or(&cluster.namespace);
+        let snapshot = cluster.snapshot(namespace, name, parts).await;
+        snapshot.required_target()?;
+        Self::from_snapshot(cluster, snapshot, session).await
+    }
+
+    /// Takes the target from a snapshot. It fails if the workload is missing or unreadable.
+    pub(super) async fn from_snapshot(
+        cluster: Cluster,
+        snapshot: Snapshot,
+        session: &Session<'_>,
+    ) -> Result<Self, Error> {
+        let workload = match &snapshot.workload {
+            Fact::Known(Some(workload)) => workload.clone(),
+            Fact::Known(None) => {
+                return Err(Error::other(format!("the workload of {} is gone", snapshot.name)));
+            }
+            Fact::Unknown(why) => {
+                return Err(Error::other(format!(
+                    "the workload of {} cannot be read: {}",
+                    snapshot.name,
+                    why.describe()
+                )));
+            }
+        };
+
+        let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
+        let kind_name = workload.types.as_ref().map(|types| types.kind.to_ascii_lowercase());
+        let kind = discover(&cluster, &kind_name.unwrap_or_default()).await?;
+        let live = Live::of(&workload, &prefix);
+        Ok(Self { cluster, snapshot, prefix, workload, live, kind })
+    }
+
+    /// Returns the version that the user means by `text`. A tag stands for itself, but the digest
+    /// of a fixed tag can also be named by its start or by its label.
+    pub(super) fn resolve_version(&self, text: &str) -> Result<String, Error> {
+        let source = self.live.source(&self.prefix);
+        let Some(fixed) = source.as_ref().and_then(Source::fixed_tag) else {
+            return Ok(text.to_owned());
+        };
+
+        let release = find_digest(self.snapshot.releases.values(), text).map_err(Error::usage)?;
+        if let Some(release) = release {
+            return Ok(belay_engine::history::tag(release).to_owned());
+        }
+
+        let mut tags = candidates(&self.snapshot).map(|candidate| candidate.tag.as_str());
+        if let Some(tag) = tags.find(|tag| VersionId::from(*tag).is_called(text)) {
+            return Ok(tag.to_owned());
+        }
+
+        let name = &self.snapshot.name;
+        let message = format!("{name} follows the tag {fixed}, and {text} is none of its digests");
+        let hint = format!("kubectl release history {}", self.command_args());
+        Err(Error::usage(message).hint(hint))
+    }
+
+    pub(super) fn to_ref(&self) -> TargetRef<'_> {
+        TargetRef { cluster: &self.cluster, snapshot: &self.snapshot }
+    }
+
+    pub(super) fn command_args(&self) -> String {
+        self.to_ref().command_args()
+    }
+
+    pub(super) fn why_command(&self) -> String {
+        format!("kubectl release why {}", self.command_args())
+    }
+
+    pub(super) fn watch_command(&self) -> String {
+        self.to_ref().watch_command()
+    }
+
+    pub(super) fn heading(&self, action: &str) -> Line {
+        self.to_ref().heading(action)
+    }
+
+    /// Names the other members of its group, if there are any.
+    pub(super) fn other_members(&self) -> Option<String> {
+        self.snapshot.group.as_ref()?.others(&self.snapshot.name)
+    }
+
+    pub(super) fn annotation(&self, annotation: AnnotationKey) -> Option<&str> {
+        self.live.annotations.get(&self.prefix.key(annotation)).map(String::as_str)
+    }
+
+    /// Sets annotations on the workload, or removes those that are `None`. The pod template does
+    /// not change.
+    pub(super) async fn annotate(
+        &self,
+        changes: &[(AnnotationKey, Option<&str>)],
+        dry_run: DryRun,
+    ) -> Result<DynamicObject, Error> {
+        let annotations: Value =
+            changes.iter().map(|(key, value)| (self.prefix.key(*key), *value)).collect();
+        self.patch(&Patch::Merge(json!({ "metadata": { "annotations": annotations } })), dry_run)
+            .await
+    }
+
+    /// Sets `hold`, and records the user and the reason beside it.
+    pub(super) async fn hold(
+        &self,
+        value: &str,
+        reason: Option<&str>,
+        dry_run: DryRun,
+        session: &Session<'_>,
+    ) -> Result<DynamicObject, Error> {
+        let record = identity::hold_record(value, reason, &self.cluster, session).await;
+        let changes = [(AnnotationKey::Hold, Some(value)), (AnnotationKey::HeldBy, Some(&*record))];
+        self.annotate(&changes, dry_run).await
+    }
+
+    /// Warns that the change will wait, if no operator runs. The snapshot needs [`Parts::lease`].
+    pub(super) fn warn_of_outage(&self, session: &mut Session<'_>) -> Result<(), Error> {
+        warn_of_outages(self.snapshot.outage(), session)
+    }
+
+    /// Patches the workload. A client-side dry run returns it unchanged.
+    pub(super) async fn patch(
+        &self,
+        patch: &Patch<Value>,
+        dry_run: DryRun,
+    ) -> Result<DynamicObject, Error> {
+        if dry_run == DryRun::Client {
+            return Ok(self.workload.clone());
+        }
+
+        let api = self.cluster.api(&self.kind.resource, Some(&self.snapshot.namespace));
+        let params = patch_params(dry_run);
+        let attempt = format!("patch {}", self.live.resource);
+        self.cluster.within(&attempt, api.patch(&self.live.name, &params, patch)).await
+    }
+}
+
+/// A target that need not have a workload, because a pipeline may deploy it.
+#[derive(Clone, Copy)]
+pub(super) struct TargetRef<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) snapshot: &'a Snapshot,
+}
+
+impl TargetRef<'_> {
+    /// Formats the target for a suggested command: `web -n shop`, or `web` in the context's
+    /// namespace.
+    pub(super) fn command_args(self) -> String {
+        match self.namespace_flag() {
+            Some(namespace) => format!("{} -n {namespace}", self.snapshot.name),
+            None => self.snapshot.name.clone(),
+        }
+    }
+
+    pub(super) fn watch_command(self) -> String {
+        format!("kubectl release status {} -w", self.command_args())
+    }
+
+    /// The next steps of a reason, as commands for this target.
+    pub(super) fn commands(self, explanation: Explanation) -> Vec<String> {
+        explanation.commands(&self.snapshot.name, self.namespace_flag())
+    }
+
+    fn namespace_flag(&self) -> Option<&str> {
+        self.cluster.flag_for_namespace(&self.snapshot.namespace)
+    }
+
+    /// Formats the heading of a prompt: `Roll back shop/web in context prod-eu`.
+    pub(super) fn heading(self, action: &str) -> Line {
+        let cluster = self.cluster.describe();
+        let Snapshot { namespace, name, .. } = self.snapshot;
+        Line::styled(Paint::Bold, format!("{action} {namespace}/{name} in {cluster}"))
+    }
+}
+
+pub(super) fn candidates(member: &Snapshot) -> impl Iterator<Item = &CandidateStatus> {
+    member.status().into_iter().flat_map(|status| &status.candidates)
+}
