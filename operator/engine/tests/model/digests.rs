@@ -181,6 +181,16 @@ impl World {
                 let cached = self.cached.as_deref().map(digest_of);
                 format!("{image}@{}", cached.as_ref().unwrap_or(&pin.digest))
             }
+            _ => self.resolve(image),
+        }
+    }
+
+    /// Adds the digest that the tag `latest` points to now. Any other image stays as it is.
+    pub(crate) fn resolve(&self, image: &str) -> String {
+        match &self.latest {
+            Some(version) if image.ends_with(":latest") => {
+                format!("{image}@{}", digest_of(version))
+            }
             _ => image.to_owned(),
         }
     }

@@ -7,6 +7,7 @@ use belay_engine::{history::tag, workload::WorkloadKind};
 use rstest::rstest;
 
 use crate::{
+    kubelet::Outage,
     namespace::Namespace as Group,
     promises::{FOREIGN, WINDOW, is_open},
     scenarios::{ready, world},
@@ -472,6 +473,58 @@ fn no_member_starts_while_the_write_of_any_would_be_refused(
     group.work(400).unwrap();
     group.migrate(true).unwrap();
     assert_eq!(group.versions(), ["1.1.0"; 3]);
+}
+
+/// Each case lists the members that admission refuses a version to.
+#[rstest]
+#[case::a_deployment(&[(WEB, "1.2.0")], "1.1.0")]
+#[case::the_cron_job(&[(REPORT, "1.2.0")], "1.1.0")]
+#[case::all(&[(WEB, "1.2.0"), (JOBS, "1.2.0"), (REPORT, "1.2.0")], "1.1.0")]
+#[case::two_versions(&[(JOBS, "1.2.0"), (WEB, "1.1.0")], "1.0.1")]
+#[case::every_version(&[(JOBS, "1.2.0"), (WEB, "1.1.0"), (REPORT, "1.0.1")], "1.0.0")]
+fn a_group_takes_the_highest_version_that_admission_accepts_for_all(
+    #[case] unsigned: &[(usize, &str)],
+    #[case] expected: &str,
+    #[values(false, true)] migrates: bool,
+) {
+    let mut group = if migrates { Group::migrating() } else { Group::new() };
+    group.annotate("range", Some("^1"));
+    for (index, version) in unsigned {
+        group.members[*index].unsigned.insert(image(version));
+    }
+    for version in ["1.0.1", "1.1.0", "1.2.0"] {
+        group.publish(version);
+    }
+
+    group.work(10).unwrap();
+    group.end_jobs(true);
+    group.work(10).unwrap();
+    assert_eq!(group.versions(), [expected, expected, "1.0.0"]);
+    group.work(3_600).unwrap();
+    assert_eq!(group.versions(), [expected; 3]);
+    assert_eq!(group.jobs.started.len(), usize::from(migrates && expected != "1.0.0"));
+
+    group.lift_refusals();
+    group.work(400).unwrap();
+    group.migrate(true).unwrap();
+    assert_eq!(group.versions(), ["1.2.0"; 3]);
+}
+
+#[test]
+fn an_outage_alone_does_not_leave_a_group_two_versions_back() {
+    let mut group = Group::new();
+    group.publish("1.1.0");
+    group.work(3_600).unwrap();
+
+    group.members.iter_mut().for_each(|member| member.outage = Some(Outage::Crash));
+    group.work(600).unwrap();
+    group.publish("1.2.0");
+    group.have_outage(Outage::Crash, 1_500).unwrap();
+    group.work(600).unwrap();
+    assert_eq!(group.versions(), ["1.1.0"; 3]);
+
+    group.work(3 * 3_600).unwrap();
+    assert_eq!(group.versions(), ["1.2.0"; 3]);
 }
 
 #[test]

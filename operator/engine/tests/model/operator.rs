@@ -166,7 +166,7 @@ impl World {
         if self.registry_is_down {
             return Fact::Unknown { why: "connection refused".to_owned(), read };
         }
-        if let Some(answer) = self.answer_for_digest(image, is_head) {
+        if let Some(answer) = self.answer_for_digest(&self.resolve(image), is_head) {
             return Fact::known(answer, read);
         }
         if !self.registry.contains(&origin(image)) {
@@ -193,6 +193,7 @@ impl World {
         self.observed.scaler = None;
         self.observed.automation.migration.answer = None;
         self.observed.automation.dry_runs.clear();
+        self.observed.automation.denied.clear();
         self.watches_pods = false;
     }
 
@@ -316,15 +317,9 @@ impl World {
             return true;
         };
 
-        let old = self.observed.refused.as_ref();
-        self.observed.refused = Some(Refused {
-            release: intent.release.clone(),
-            attempt: intent.attempt,
-            times: old.map_or(1, |refused| refused.times + 1),
-            generation: self.deployment.generation,
-            at: at(self.now),
-            cause,
-        });
+        let last = self.observed.refused.as_ref();
+        let denied = &mut self.observed.automation.denied;
+        self.observed.refused = Some(Refused::record(last, denied, intent, cause, at(self.now)));
         false
     }
 
@@ -333,6 +328,7 @@ impl World {
             self.observed
                 .refused
                 .take_if(|refused| !matches!(refused.cause, Refusal::Conflict { .. }));
+            self.observed.automation.denied.retain(|denied| denied.release != intent.release);
             let dry_run = DryRun { intent: intent.clone(), at: at(self.now) };
             self.observed.automation.dry_runs.insert(self.name().to_owned(), dry_run.into());
         }
@@ -370,6 +366,7 @@ impl World {
         self.deployment.release_by = [US.to_owned()].into();
         self.deployment.released_at = self.now;
         self.observed.refused = None;
+        self.observed.automation.denied.clear();
         self.by_person = None;
         self.touch(true);
         true

@@ -9,7 +9,7 @@ use belay_api::{
 };
 use belay_engine::{
     block::Block,
-    history::is_group_rollback,
+    history::{is_group_rollback, was_crashing},
     plan::{Intent, Plan, Reason, Step},
     version::{Rank, TagPattern, Version, VersionId},
     workload::WorkloadKind,
@@ -77,7 +77,12 @@ impl World {
                 let is_rebuild = version_in(&intended.image)
                     .is_some_and(|version| Some(version) == version_in(&known.asked))
                     && (self.cleanup.drops_old_digests || !self.was_deleted.is_empty());
+                let has_run_as_latest = known.asked.ends_with(":latest")
+                    && version_in(&intended.image).is_some_and(|version| {
+                        self.latest.as_ref().is_some_and(|latest| *latest != version)
+                    });
                 known.asked == intended.image
+                    || has_run_as_latest
                     || pinned.as_ref() == Some(&intended.image)
                     || is_rebuild
             })
@@ -136,7 +141,7 @@ impl World {
         Ok(())
     }
 
-    /// Checks an apply that is not container of a Rollback.
+    /// Checks an apply that is not part of a Rollback.
     fn check_forward(&self, intent: &Intent, release: &Release) -> Result<(), String> {
         let violation = |what: &str| Err(format!("{what}: {intent:?}"));
         let deployment = &self.deployment;
@@ -337,7 +342,10 @@ impl World {
             }
         }
 
-        if old.to_release_ref.is_some() && new.to_release_ref != old.to_release_ref {
+        // The one exception is a crashing Release that Belay has skipped, if an outage was the cause.
+        let to = new.to_release_ref.as_ref().and_then(|to| self.release(&to.name));
+        let may_change = is_system && to.is_some_and(was_crashing);
+        if old.to_release_ref.is_some() && new.to_release_ref != old.to_release_ref && !may_change {
             return Err("a Rollback changed its aim".to_owned());
         }
         Ok(())

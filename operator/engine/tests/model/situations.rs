@@ -8,7 +8,7 @@ use rstest::rstest;
 
 use self::{
     Blocked::{AsksPerson, Ended, Lasts, Never},
-    Serves::{New, Old},
+    Serves::{Between, New, Old},
 };
 use crate::{
     kubelet::{Application, LocalFault, Outage, WRONG_SETTING},
@@ -16,10 +16,11 @@ use crate::{
     rules::block,
     scenarios::world,
     strategy::Strategy::{self, Recreate, RollingUpdate},
-    world::{World, at, image},
+    world::{World, at, image, number_of, value_mut},
 };
 
 const OLD: &str = "1.0.0";
+const BETWEEN: &str = "1.0.1";
 const NEW: &str = "1.1.0";
 const BAKE: i64 = 120;
 
@@ -32,6 +33,7 @@ const EITHER: &[bool] = &[true, false];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Serves {
     Old,
+    Between,
     New,
 }
 
@@ -250,6 +252,35 @@ struct End(Serves, Blocked, usize);
     End(New, Never, 1),
     End(Old, Lasts, 1)
 )]
+// An outage alone does not leave the workload on a version before the previous one.
+#[case::release_in_outage(
+    release_in_outage,
+    RollingUpdate,
+    ANY_SIZE,
+    PROBE,
+    End(New, Ended, 1),
+    End(Between, Lasts, 1)
+)]
+#[case::release_in_outage(
+    release_in_outage,
+    RollingUpdate,
+    ANY_SIZE,
+    NO_PROBE,
+    End(New, Ended, 1),
+    End(Between, Lasts, 2)
+)]
+#[case::release_in_outage(
+    release_in_outage,
+    Recreate,
+    ANY_SIZE,
+    EITHER,
+    End(Between, AsksPerson, 1),
+    End(Between, AsksPerson, 1)
+)]
+// A rollback goes to the image that ran, although its tag points to the release by now.
+#[case::latest(latest, RollingUpdate, ANY_SIZE, PROBE, End(New, Never, 0), End(Old, Lasts, 0))]
+#[case::latest(latest, RollingUpdate, ANY_SIZE, NO_PROBE, End(New, Never, 0), End(Old, Lasts, 1))]
+#[case::latest(latest, Recreate, ANY_SIZE, EITHER, End(New, Never, 1), End(Old, Lasts, 1))]
 // A failure of a small minority of pods does not decide the verdict.
 #[case::busy_node(busy_node, RollingUpdate, &[10], PROBE, End(New, Never, 0), End(Old, Lasts, 1))]
 #[case::busy_node(busy_node, Recreate, &[10], PROBE, End(New, Never, 1), End(Old, Lasts, 1))]
@@ -444,11 +475,41 @@ fn sidecar(play: &mut Play) {
 /// A version in between has passed its bake and then begun to crash. The release is meant to fix
 /// it.
 fn previous_crashes(play: &mut Play) {
-    play.shop.publish("1.0.1");
+    play.shop.publish(BETWEEN);
     play.wait(BAKE + 30);
-    play.web().local_faults.push(LocalFault::Image(image("1.0.1"), Outage::Crash));
+    play.web().local_faults.push(LocalFault::Image(image(BETWEEN), Outage::Crash));
     play.wait(240);
     play.release();
+}
+
+/// A version in between is healthy until its database fails. The release comes during that outage.
+fn release_in_outage(play: &mut Play) {
+    play.shop.publish(BETWEEN);
+    play.wait(HOUR);
+    play.web().deployment.rollouts.losses = 0;
+
+    play.web().outage = Some(Outage::Crash);
+    play.wait(600);
+    play.release();
+    play.outage(Outage::Crash, 1_800);
+}
+
+/// The chart names `latest`. The release was pushed under that tag too before Belay came.
+fn latest(play: &mut Play) {
+    let web = play.web();
+    web.latest = Some(OLD.to_owned());
+    web.annotate("hold", Some("true"));
+    web.annotate("range", Some("^1"));
+    web.recreate_workload();
+    web.write_image("helm", &image("latest"));
+    web.deployment.pods.clear();
+    value_mut(&mut web.observed.releases).clear();
+    web.settle();
+    play.publish();
+    play.wait(HOUR);
+
+    play.web().deployment.rollouts.losses = 0;
+    play.web().annotate("hold", None);
 }
 
 /// One pod is unready for 40 seconds of the bake. A bad release fails afterwards.
@@ -569,7 +630,11 @@ impl Play {
     fn end(mut self) -> Option<End> {
         self.wait(48 * HOUR);
         let web = self.web();
-        let serves = if web.runs(NEW) { New } else { Old };
+        let serves = match number_of(&web.deployment.pods.first()?.pulled[0])?.as_str() {
+            NEW => New,
+            BETWEEN => Between,
+            _ => Old,
+        };
         let blocked = match block(web.release_of(NEW)?) {
             None => Never,
             Some(block) if !block.counts_at(at(web.now)) => Ended,

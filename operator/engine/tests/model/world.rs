@@ -105,6 +105,8 @@ pub(crate) struct World {
     pub(crate) registry: BTreeSet<String>,
     /// The digest that the fixed tag points to, if the workload follows one.
     pub(crate) fixed_tag: Option<Pin>,
+    /// The version that the tag `latest` points to, if the chart names that tag.
+    pub(crate) latest: Option<String>,
     pub(crate) cleanup: RegistryCleanup,
     /// When each version was first published.
     pub(crate) pushed: BTreeMap<String, i64>,
@@ -208,6 +210,7 @@ impl World {
             github: Vec::new(),
             registry: BTreeSet::new(),
             fixed_tag: None,
+            latest: None,
             cleanup: RegistryCleanup::default(),
             pushed: BTreeMap::new(),
             was_deleted: BTreeSet::new(),
@@ -310,6 +313,9 @@ impl World {
         });
 
         self.pushed.insert(version.to_owned(), self.now);
+        if let Some(latest) = &mut self.latest {
+            version.clone_into(latest);
+        }
         if has_image {
             self.registry.insert(format!("{REPOSITORY}:{version}"));
         }

@@ -11,7 +11,7 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{breaker, failure::failed_rollback, foreign_rollout, select};
+use super::{breaker, denied, failure::failed_rollback, foreign_rollout, select};
 use crate::{
     image::ImageRef,
     judge::RolloutState,
@@ -70,10 +70,10 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
     }
 
     let Some(selected) = selection.selected() else { return Updates { cleared: None, waiting } };
-    let selected = pass_over_denied(target, &selection, selected, findings);
+    let selected = denied::pass_over(target, &selection, selected, findings);
     let candidate = selected.candidate();
     if foreign_rollout.is_some() {
-        keep_refusal(target, candidate, findings);
+        denied::keep_refusal(target, candidate, findings);
     }
 
     let gate = match own_move.or(foreign_rollout) {
@@ -85,48 +85,6 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
         return Updates { cleared: None, waiting };
     }
     Updates { cleared: Some(Box::new(Cleared(selected))), waiting }
-}
-
-/// Keeps showing that the API server has refused a candidate, although this plan does not try it
-/// again.
-fn keep_refusal(target: &Target<'_>, candidate: &Candidate, findings: &mut Findings) {
-    if let Some((stall, message)) = target.refusal(&target.release_name(&candidate.tag)) {
-        findings.stall(stall, message);
-    }
-}
-
-/// While a version that admission has denied waits for its retry, the next lower one may start.
-/// This does not apply in a group, whose members must choose alike but do not see each other's
-/// refusals.
-fn pass_over_denied(
-    target: &Target<'_>,
-    selection: &Selection,
-    best: Selected,
-    findings: &mut Findings,
-) -> Selected {
-    if !target.peers.is_empty() {
-        return best;
-    }
-    let Some(retry) = pending_retry(target, best.candidate()) else { return best };
-    findings.wake(retry);
-
-    for lower in selection.fallbacks() {
-        if let Some(retry) = pending_retry(target, lower.candidate()) {
-            findings.wake(retry);
-            continue;
-        }
-        keep_refusal(target, best.candidate(), findings);
-        return lower;
-    }
-    best
-}
-
-/// When a candidate that admission has denied is tried again, unless that time has come.
-fn pending_retry(target: &Target<'_>, candidate: &Candidate) -> Option<Timestamp> {
-    let name = target.release_name(&candidate.tag);
-    let denied = target.observed.automation.denied.iter().find(|denied| denied.release == name)?;
-    let retry = denied.retry_time();
-    (target.now < retry).then_some(retry)
 }
 
 /// Stalls the target if no update will come until a person changes a setting.

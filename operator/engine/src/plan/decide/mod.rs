@@ -5,6 +5,8 @@ mod bare_tag;
 mod baseline;
 mod breaker;
 mod changed_image;
+mod crashing;
+mod denied;
 mod failure;
 mod foreign_rollout;
 mod meaning;

@@ -10,19 +10,18 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Rule, advance, select, write};
+use super::{Decision, Rule, advance, crashing, select, write};
 use crate::{
     history::{
         attempts, from_release, has_started, is_group_rollback, is_proven, is_system,
         last_activation, named_destination, rollback_name, succeeded_time, tag, to_release,
-        verdict, was_crashing,
+        verdict,
     },
     judge::RolloutState,
     plan::{
         Lookup, Step,
         common::rollback_status::RollbackEnd,
         findings::{Findings, Progress},
-        group,
         rollout::Rollout,
         source::registry::{Recheck, avoids_gone_images, recheck},
         target::Target,
@@ -90,32 +89,44 @@ fn start<'a>(
     // Go to the nearest Release whose images the registry still has.
     let mut destinations = target.destinations(from);
     if is_system(rollback) {
-        put_crashing_last(target, &mut destinations);
+        crashing::put_crashing_last(target, &mut destinations);
     }
     for to in destinations {
-        match recheck(target, rollback, to) {
-            Recheck::Gone => {}
-            Recheck::Ask(image) => {
-                findings.look_up(Lookup::Image(image));
-                return Ok(Break(Decision::Undecided));
-            }
-            Recheck::Deployable(_) => {
-                return Ok(write(target.history.begin_rollback(rollback, from, to, findings)));
-            }
+        if let Some(decision) = go_to(target, rollback, from, to, findings) {
+            return Ok(Break(decision));
         }
     }
     Err(nowhere())
 }
 
-/// Moves the Releases that were crashing when they were replaced behind the others. It stops at the
-/// first Release with a migration, because earlier ones never ran on its schema.
-fn put_crashing_last(target: &Target<'_>, destinations: &mut [&Release]) {
-    let has_migrated =
-        |release: &&Release| group::migrates(target) || target.migration(release).is_some();
-    let barrier = destinations.iter().position(has_migrated);
-    let reachable = barrier.map_or(destinations.len(), |barrier| barrier + 1);
-    if let Some(reachable) = destinations.get_mut(..reachable) {
-        reachable.sort_by_key(|release| was_crashing(release));
+/// Sends a Rollback to the Release that it skipped because of an outage, if that image still exists.
+fn return_to_skipped<'a>(
+    target: &Target<'a>,
+    rollback: &Rollback,
+    findings: &mut Findings,
+) -> Option<Decision<'a>> {
+    let from = target.history.release(from_release(rollback)?)?;
+    let skipped = crashing::skipped_in_outage(target, rollback, from)?;
+    go_to(target, rollback, from, skipped, findings)
+}
+
+/// Stores a Rollback's destination, after asking the registry. Returns `None` if its image is gone.
+fn go_to<'a>(
+    target: &Target<'a>,
+    rollback: &Rollback,
+    from: &Release,
+    to: &Release,
+    findings: &mut Findings,
+) -> Option<Decision<'a>> {
+    match recheck(target, rollback, to) {
+        Recheck::Gone => None,
+        Recheck::Ask(image) => {
+            findings.look_up(Lookup::Image(image));
+            Some(Decision::Undecided)
+        }
+        Recheck::Deployable(_) => {
+            Some(Decision::Write(target.history.begin_rollback(rollback, from, to, findings)))
+        }
     }
 }
 
@@ -131,6 +142,9 @@ fn follow<'a>(
     let to = to_release(rollback).and_then(|name| history.release(name));
     let to = to.ok_or_else(|| RollbackEnd::failed("the Release to go to is gone"))?;
     let is_applied = history.is_active(to);
+    if is_applied && let Some(decision) = return_to_skipped(target, rollback, findings) {
+        return Ok(Break(decision));
+    }
     if is_applied && let Some(end) = outcome(rollout, to) {
         return Err(end);
     }

@@ -3,7 +3,11 @@
 //! A member that moved alone would leave the group on two versions. So no member starts an update
 //! until all of them could take it.
 
-use belay_api::{annotations::Mode, limits, target::Gate};
+use belay_api::{
+    annotations::Mode,
+    limits,
+    target::{Gate, StalledReason},
+};
 
 use super::{Member, migration};
 use crate::{
@@ -123,6 +127,23 @@ pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
     }
     let peer = target.peers.iter().find(|peer| !peer.is_cron_job() && !peer.is_done(tag))?;
     Some(format!("a CronJob moves last, and {} is not healthy on {tag} yet", peer.name))
+}
+
+/// Whether another member is in the middle of the group's update to a candidate.
+pub(crate) fn is_rolling_out(target: &Target<'_>, candidate: &Candidate) -> bool {
+    let tag = candidate.tag.as_str();
+    target.group.begun.contains_key(tag)
+        && target.peers.iter().any(|peer| peer.runs(tag) && !peer.is_done(tag))
+        && obstacle(target, candidate).is_none()
+}
+
+/// Whether admission denies another member a higher version, so that it wants or runs this one.
+pub(crate) fn has_fallen_back_to(target: &Target<'_>, candidate: &Candidate) -> bool {
+    target.peers.iter().any(|peer| {
+        let stall = peer.conditions.stall.and_then(|stall| stall.reason);
+        stall == Some(StalledReason::ApplyRefused)
+            && (peer.wants(&candidate.tag) || peer.runs(&candidate.tag))
+    })
 }
 
 /// Whether any member is on hold.

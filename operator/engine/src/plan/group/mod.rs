@@ -14,7 +14,8 @@ use jiff::SignedDuration;
 
 pub(super) use self::{
     advance::{
-        blocks, explain_refusals, is_held, is_refused, obstacle, running_versions, unready_member,
+        blocks, explain_refusals, has_fallen_back_to, is_held, is_refused, is_rolling_out,
+        obstacle, running_versions, unready_member,
     },
     copy::ReleaseCopy,
     migration::{is_schema_ready, migrated, migrates, migration_template, releases},

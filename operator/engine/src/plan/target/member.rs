@@ -225,7 +225,7 @@ impl<'a> Member<'a> {
 
     /// Whether its status names the Release of `tag` as wanted, which it does only after it has
     /// checked the image.
-    fn wants(&self, tag: &str) -> bool {
+    pub(crate) fn wants(&self, tag: &str) -> bool {
         let wanted = self.wanted().and_then(|wanted| wanted.release.as_deref());
         self.release(tag).is_some_and(|release| wanted == Some(name(release)))
     }

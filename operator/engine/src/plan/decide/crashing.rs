@@ -1,0 +1,54 @@
+//! Keeps an automatic rollback away from a version that was crashing when it was replaced.
+//!
+//! Say that 1.1.0 begins to crash after its bake, and that its fix 1.1.1 fails too. A rollback to
+//! 1.1.0 would help nobody, so Belay goes to 1.0.0. But an outage makes pods crash as well, and only
+//! the pods of 1.0.0 can show the difference. If they fail too, nothing speaks against 1.1.0, and
+//! the same Rollback goes there after all.
+
+use belay_api::{Release, Rollback, conditions::AT_FAULT, reasons::AtFaultReason};
+
+use crate::{
+    history::{
+        end_time, is_proven, is_system, last_activation, name, named_destination, reason,
+        to_release, was_crashing,
+    },
+    plan::{group, target::Target},
+};
+
+/// Moves the Releases that were crashing when they were replaced behind the others. It stops at the
+/// first Release with a migration, because earlier ones never ran on its schema.
+pub(super) fn put_crashing_last(target: &Target<'_>, destinations: &mut [&Release]) {
+    let barrier = destinations
+        .iter()
+        .position(|release| group::migrates(target) || target.migration(release).is_some());
+    let reachable = barrier.map_or(destinations.len(), |barrier| barrier + 1);
+    if let Some(reachable) = destinations.get_mut(..reachable) {
+        reachable.sort_by_key(|release| was_crashing(release));
+    }
+}
+
+/// The crashing Release that a Rollback has skipped, once the Rollback's own pods have failed too.
+pub(super) fn skipped_in_outage<'a>(
+    target: &Target<'a>,
+    rollback: &Rollback,
+    from: &Release,
+) -> Option<&'a Release> {
+    let has_belay_chosen = is_system(rollback) && named_destination(rollback).is_none();
+    if !has_belay_chosen || reason(from, AT_FAULT) != Some(AtFaultReason::PreviousFailedToo) {
+        return None;
+    }
+
+    let replaced_at = last_activation(from)?.start_time.0;
+    let predecessor = target.releases().find(|release| {
+        last_activation(release)
+            .is_some_and(|run| run.start_time.0 < replaced_at && end_time(run) >= Some(replaced_at))
+    })?;
+
+    let was_skipped = to_release(rollback) != Some(name(predecessor));
+    let has_own_block = target.block(predecessor).is_some_and(|block| block.counts_at(target.now));
+    if was_skipped && was_crashing(predecessor) && is_proven(predecessor) && !has_own_block {
+        Some(predecessor)
+    } else {
+        None
+    }
+}

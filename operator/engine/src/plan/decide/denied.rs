@@ -1,0 +1,79 @@
+//! Lets a lower version deploy while admission denies a higher one.
+//!
+//! Say that a policy demands signed images, and 1.2.0 has no signature. That must not keep the fix
+//! 1.1.1 away. So between its retries of 1.2.0, Belay tries the next lower version.
+//!
+//! The members of a group must choose alike, but each knows only its own denials. So they follow
+//! the member that has gone furthest down.
+
+use jiff::Timestamp;
+
+use crate::{
+    plan::{findings::Findings, group, target::Target},
+    selection::{Candidate, Selected, Selection},
+};
+
+/// Returns `best`, or the lower version to try in its place.
+pub(super) fn pass_over(
+    target: &Target<'_>,
+    selection: &Selection,
+    best: Selected,
+    findings: &mut Findings,
+) -> Selected {
+    if target.peers.is_empty() && target.observed.automation.denied.is_empty() {
+        return best;
+    }
+
+    // An update that other members have begun is completed first, or the group would stay split.
+    let begun =
+        selection.fallbacks().find(|lower| group::is_rolling_out(target, lower.candidate()));
+    if let Some(begun) = begun {
+        return begun;
+    }
+
+    // If admission has denied every version, the status shows why `best` waits.
+    let mut versions: Vec<_> = selection.selected().into_iter().collect();
+    versions.extend(selection.fallbacks());
+    let Some(position) = first_to_try(target, &versions, findings) else { return best };
+
+    for higher in &versions[..position] {
+        keep_refusal(target, higher.candidate(), findings);
+    }
+    versions.swap_remove(position)
+}
+
+/// The position of the first version whose retry is due, or that no member has passed over.
+fn first_to_try(
+    target: &Target<'_>,
+    versions: &[Selected],
+    findings: &mut Findings,
+) -> Option<usize> {
+    let furthest_of_peers = versions
+        .iter()
+        .rposition(|version| group::has_fallen_back_to(target, version.candidate()))
+        .unwrap_or(0);
+
+    for (position, version) in versions.iter().enumerate() {
+        match retry_time(target, version.candidate()) {
+            Some(retry) if target.now < retry => findings.wake(retry),
+            None if position < furthest_of_peers => {}
+            Some(_) | None => return Some(position),
+        }
+    }
+    None
+}
+
+/// Keeps showing that the API server has refused a candidate, although this plan does not try it
+/// again.
+pub(super) fn keep_refusal(target: &Target<'_>, candidate: &Candidate, findings: &mut Findings) {
+    if let Some((stall, message)) = target.refusal(&target.release_name(&candidate.tag)) {
+        findings.stall(stall, message);
+    }
+}
+
+/// When a candidate is tried again, if admission has denied it.
+fn retry_time(target: &Target<'_>, candidate: &Candidate) -> Option<Timestamp> {
+    let name = target.release_name(&candidate.tag);
+    let denied = target.observed.automation.denied.iter().find(|denied| denied.release == name)?;
+    Some(denied.retry_time())
+}
