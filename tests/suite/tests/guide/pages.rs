@@ -8,7 +8,10 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use belay_suite::{guide::SMOKE, helms::Major};
-use belay_testkit::{Cluster, cluster::Options, keda::Keda};
+use belay_testkit::{
+    cluster::{Options, PrivateCluster},
+    keda::Keda,
+};
 use rstest::rstest;
 
 use super::{
@@ -52,16 +55,16 @@ async fn the_commands_of_a_page_do_what_it_shows(#[case] page: &str) -> Result<(
 /// The tutorial installs Belay, so it needs a cluster of its own.
 #[tokio::test]
 async fn the_tutorial_leads_to_an_update_a_chat_message_and_a_rollback() -> Result<()> {
-    let cluster: &'static Cluster = Box::leak(Box::new(Cluster::start(Options::default()).await?));
-    Bed::with_private_images_of("tutorial", cluster).await?.play("tutorial").await
+    let private = PrivateCluster::start(Options::default()).await?;
+    Bed::with_private_images_of("tutorial", private.cluster).await?.play("tutorial").await
 }
 
 #[tokio::test]
 async fn needs_keda_from_the_installation_to_its_end() -> Result<()> {
-    let cluster: &'static Cluster = Box::leak(Box::new(Cluster::start(Options::default()).await?));
-    let bed = Bed::empty(cluster).await?;
+    let private = PrivateCluster::start(Options::default()).await?;
+    let bed = Bed::empty(private.cluster).await?;
     // One page covers KEDA. The others run with it present.
-    let _keda = Keda::start(cluster).await?;
+    let _keda = Keda::start(private.cluster).await?;
     let text = read_page("install")?;
     let (install, uninstall) = text.split_once("## Uninstall").context("find the last section")?;
     let failed = || format!("docs/guide/install.md\n{}", bed.trouble());

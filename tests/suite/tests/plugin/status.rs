@@ -1,7 +1,7 @@
 //! `status NAME`: what it prints for real objects.
 
 use anyhow::Result;
-use belay_testkit::{Cluster, cluster::Options};
+use belay_testkit::cluster::{Options, PrivateCluster};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use kubectl_release::Exit;
 use serde_json::json;
@@ -70,7 +70,8 @@ async fn a_healthy_target_is_five_lines_and_its_last_change() -> Result<()> {
 #[tokio::test]
 async fn an_autoscaler_is_shown_while_it_wants_more_than_its_maximum() -> Result<()> {
     // A controller would overwrite the autoscalers' status.
-    let cluster = &*Box::leak(Box::new(Cluster::start(Options::server_alone()).await?));
+    let private = PrivateCluster::start(Options::server_alone()).await?;
+    let cluster = private.cluster;
     cluster.apply_crds(&belay_api::crd::all(&belay_api::AnnotationPrefix::default())).await?;
     for (kind, name, desired, limited, reason, is_shown) in [
         ("Deployment", "web", 6, "True", "TooManyReplicas", true),

@@ -129,6 +129,24 @@ pub struct Cluster {
     run: Arc<Run>,
 }
 
+/// A control plane for one test whose helpers need a `&'static Cluster`. Dropping this stops it.
+#[derive(Debug)]
+pub struct PrivateCluster {
+    pub cluster: &'static Cluster,
+}
+
+impl PrivateCluster {
+    pub async fn start(options: Options) -> Result<Self, TestbedError> {
+        Ok(Self { cluster: Box::leak(Box::new(Cluster::start(options).await?)) })
+    }
+}
+
+impl Drop for PrivateCluster {
+    fn drop(&mut self) {
+        self.cluster.stop();
+    }
+}
+
 impl Cluster {
     /// The control plane that all tests of this process share, started on first use with
     /// [`Options::default`]. It ends with the process, however that ends.
