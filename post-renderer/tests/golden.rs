@@ -6,7 +6,7 @@ use std::{error::Error, fs, path::Path};
 
 use belay_post_renderer::{
     scan::{self, Manifest},
-    splice::{self, Action, Edit, Outcome},
+    splice::{self, Action, Edit, EditOutcome},
     split, verify,
 };
 use serde::Deserialize;
@@ -101,7 +101,7 @@ fn run(input: &[u8], case: &Case) -> Result<Vec<u8>, String> {
     let spliced = splice::apply(&manifest, &edits).map_err(|error| chain(&error))?;
     verify::check(&manifest, &edits, &spliced).map_err(|error| chain(&error))?;
     for (outcome, expected) in spliced.outcomes.iter().zip(instead) {
-        let is_instead = matches!(outcome, Outcome::PreservedInstead(_));
+        let is_instead = matches!(outcome, EditOutcome::PreservedInstead(_));
         equal("preserved instead", &is_instead, &(expected == Some("preserved instead")))?;
     }
     Ok(spliced.bytes.into_owned())

@@ -2,7 +2,7 @@
 
 use belay_post_renderer::{
     fuzzing, scan,
-    splice::{self, Action, Edit, Outcome},
+    splice::{self, Action, Edit, EditOutcome},
     split, verify,
 };
 use proptest::prelude::*;
@@ -182,7 +182,7 @@ proptest! {
         verify::check(&read, &edits, &spliced).unwrap();
         prop_assert_eq!(
             spliced.outcomes[0],
-            if strip { Outcome::Stripped } else { Outcome::Preserved }
+            if strip { EditOutcome::Stripped } else { EditOutcome::Preserved }
         );
 
         let mut expected = read_again(input).unwrap();

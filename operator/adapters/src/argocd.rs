@@ -4,8 +4,8 @@ use std::{path::PathBuf, time::Duration};
 
 use belay_connect::error_chain;
 use belay_engine::driver::{
-    Answer, Request,
-    argocd::{Action, Deployment},
+    DriverAnswer, DriverRequest,
+    argocd::{ApplicationSync, SyncAction},
 };
 use http::{Method, header::CONTENT_TYPE};
 use serde_json::Value;
@@ -41,7 +41,11 @@ pub struct ArgoCd {
 
 impl ArgoCd {
     /// Takes the next step of a request and reports its state.
-    pub async fn deploy(&self, deployment: &Deployment, request: &Request) -> Answer {
+    pub async fn deploy(
+        &self,
+        deployment: &ApplicationSync,
+        request: &DriverRequest,
+    ) -> DriverAnswer {
         let mut answer = match self.step(deployment, request).await {
             Ok(answer) | Err(answer) => answer,
         };
@@ -51,7 +55,7 @@ impl ArgoCd {
     }
 
     /// Returns the address of the Application in Argo CD's web interface.
-    fn web_page(&self, deployment: &Deployment) -> String {
+    fn web_page(&self, deployment: &ApplicationSync) -> String {
         let page = format!("{}/{}", deployment.namespace, deployment.application);
         // The namespace may be empty.
         format!("{}/applications/{}", self.url, page.trim_start_matches('/'))
@@ -59,7 +63,11 @@ impl ArgoCd {
 
     /// Reads the Application, and makes at most one write. An error is the answer to report for a
     /// request that failed.
-    async fn step(&self, deployment: &Deployment, request: &Request) -> Result<Answer, Answer> {
+    async fn step(
+        &self,
+        deployment: &ApplicationSync,
+        request: &DriverRequest,
+    ) -> Result<DriverAnswer, DriverAnswer> {
         let path = format!("/api/v1/applications/{}", deployment.application);
         let query = format!("?appNamespace={}", deployment.namespace);
         let application = self
@@ -68,8 +76,8 @@ impl ArgoCd {
             .map_err(|answer| request.read_failed(answer))?;
 
         match deployment.next(&application, request) {
-            Action::Report(answer) => Ok(answer),
-            Action::Patch(patch, answer_if_patched) => {
+            SyncAction::Report(answer) => Ok(answer),
+            SyncAction::Patch(patch, answer_if_patched) => {
                 if !request.withdraw
                     && let Some(windows) = self.sync_windows(&path, &query).await
                     && let Some(wait) = deployment.wait_for_window(&windows)
@@ -80,7 +88,7 @@ impl ArgoCd {
                 self.request_application(Method::PATCH, &path, Some(&patch)).await?;
                 Ok(answer_if_patched)
             }
-            Action::Sync(sync, answer_if_started) => {
+            SyncAction::Sync(sync, answer_if_started) => {
                 self.request_application(Method::POST, &format!("{path}/sync"), Some(&sync))
                     .await?;
                 Ok(answer_if_started)
@@ -104,7 +112,7 @@ impl ArgoCd {
         method: Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<Value, Answer> {
+    ) -> Result<Value, DriverAnswer> {
         let operation = format!("{method} {path} on Argo CD");
         let is_write = body.is_some();
         let response = self
@@ -115,9 +123,11 @@ impl ArgoCd {
         match response.status {
             200 if response.body["spec"].is_object() => Ok(response.body),
             200 => Err(retry_later(&format!("{operation}: the answer is no Application"))),
-            status if is_write => Err(Deployment::write_failed(&operation, status, &response.body)),
+            status if is_write => {
+                Err(ApplicationSync::write_failed(&operation, status, &response.body))
+            }
             403 | 404 => Ok(Value::Null),
-            status => Err(Answer::of_status(&operation, status, &response.body)),
+            status => Err(DriverAnswer::of_status(&operation, status, &response.body)),
         }
     }
 

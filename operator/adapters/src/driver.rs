@@ -1,6 +1,6 @@
 //! What the clients of the two Rollback drivers, `github` and `argocd`, have in common.
 
-use belay_engine::driver::{Answer, State};
+use belay_engine::driver::{DeployState, DriverAnswer};
 use serde_json::Value;
 
 /// The status and the body of a response.
@@ -17,6 +17,6 @@ impl JsonResponse {
 }
 
 /// The answer after a temporary failure. It keeps the Rollback pending.
-pub(crate) fn retry_later(why: &str) -> Answer {
-    Answer::new(State::Pending, format!("{why}; Belay tries again"))
+pub(crate) fn retry_later(why: &str) -> DriverAnswer {
+    DriverAnswer::new(DeployState::Pending, format!("{why}; Belay tries again"))
 }

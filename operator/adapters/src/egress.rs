@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use belay_connect::{Trust, matches_no_proxy};
+use belay_connect::{CertificateVerifier, matches_no_proxy};
 use reqwest::{ClientBuilder, Url};
 use rustls::{ClientConfig, crypto::aws_lc_rs, pki_types::CertificateDer};
 use rustls_platform_verifier::Verifier;
@@ -81,7 +81,7 @@ fn tls_config(ca: &[CertificateDer<'static>]) -> Result<ClientConfig, rustls::Er
     let mut tls = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Trust::new(
+        .with_custom_certificate_verifier(Arc::new(CertificateVerifier::new(
             ca.to_vec(),
             Arc::new(chain_verifier),
         )))

@@ -11,10 +11,10 @@ use std::{
 
 use belay_adapters::{
     egress::Proxy,
-    notify::{Notifier, Outcome, Settings, Timing},
-    registry::{HostPolicy, Lookup},
+    notify::{DeliveryOutcome, Notifier, NotifierSettings, Timing},
+    registry::{DnsLookup, HostPolicy},
 };
-use belay_engine::notification::{Event, Format, Kind, Subscription};
+use belay_engine::notification::{Event, EventKind, Format, Subscription};
 use belay_testkit::{
     cluster::pki::Authority,
     proxy::{EgressProxy, LOGIN},
@@ -43,7 +43,7 @@ static LOG: LazyLock<NamedTempFile> = LazyLock::new(|| {
 
 fn event(target: &str) -> Event {
     Event {
-        kind: Kind::Succeeded,
+        kind: EventKind::Succeeded,
         timestamp: jiff::Timestamp::now(),
         namespace: "shop".to_owned(),
         target: target.to_owned(),
@@ -63,8 +63,8 @@ struct Scene {
     folders: Vec<TempDir>,
     /// The host of the first webhook.
     host: String,
-    settings: Settings,
-    counts: Arc<Mutex<Vec<(String, Outcome, usize)>>>,
+    settings: NotifierSettings,
+    counts: Arc<Mutex<Vec<(String, DeliveryOutcome, usize)>>>,
 }
 
 impl Scene {
@@ -76,15 +76,18 @@ impl Scene {
             write_secret(folder.path(), origin).unwrap();
         }
         let hosts = HostPolicy::new(origins.iter().map(|origin| origin.parse().unwrap()));
-        let settings = Settings {
-            lookup: Lookup::of(|_| async { Ok(vec![Ipv4Addr::LOCALHOST.into()]) }),
+        let settings = NotifierSettings {
+            lookup: DnsLookup::of(|_| async { Ok(vec![Ipv4Addr::LOCALHOST.into()]) }),
             timing: Timing {
                 gather: SHORT,
                 interval: SHORT,
                 retry: SHORT,
                 timeout: wait::SOON * 2,
             },
-            ..Settings::new(folders.iter().map(|folder| folder.path().to_owned()).collect(), hosts)
+            ..NotifierSettings::new(
+                folders.iter().map(|folder| folder.path().to_owned()).collect(),
+                hosts,
+            )
         };
         let host = origins[0].split(['/', ':']).nth(3).unwrap().to_owned();
         Self { folders, host, settings, counts: Arc::default() }
@@ -106,7 +109,7 @@ impl Scene {
         self.folders[webhook].path().file_name().unwrap().to_str().unwrap()
     }
 
-    async fn counted(&self, webhook: usize, outcome: Outcome, expected: usize) {
+    async fn counted(&self, webhook: usize, outcome: DeliveryOutcome, expected: usize) {
         let sum = || {
             let counts = self.counts.lock().unwrap();
             counts
@@ -134,16 +137,16 @@ impl Scene {
 }
 
 #[rstest]
-#[case::throttled(&[429], 2, Outcome::Delivered)]
-#[case::recovers(&[500, 503, 408], 4, Outcome::Delivered)]
-#[case::stays_broken(&[500; 9], 5, Outcome::Dropped)]
-#[case::revoked(&[404], 1, Outcome::Dropped)]
-#[case::redirects(&[307], 1, Outcome::Dropped)]
+#[case::throttled(&[429], 2, DeliveryOutcome::Delivered)]
+#[case::recovers(&[500, 503, 408], 4, DeliveryOutcome::Delivered)]
+#[case::stays_broken(&[500; 9], 5, DeliveryOutcome::Dropped)]
+#[case::revoked(&[404], 1, DeliveryOutcome::Dropped)]
+#[case::redirects(&[307], 1, DeliveryOutcome::Dropped)]
 #[tokio::test]
 async fn retries_are_bounded_and_keep_the_id(
     #[case] statuses: &[u16],
     #[case] attempts: usize,
-    #[case] outcome: Outcome,
+    #[case] outcome: DeliveryOutcome,
 ) {
     let receiver = Receiver::start(None, statuses).unwrap();
     let scene = Scene::new(&[&receiver.origin()]);
@@ -164,7 +167,7 @@ async fn a_release_to_300_targets_is_three_spaced_messages() {
     let mut scene = Scene::new(&[&receiver.origin()]);
     scene.settings.timing.interval = Duration::from_millis(200);
     let _notifier = scene.send(300);
-    scene.counted(0, Outcome::Delivered, 300).await;
+    scene.counted(0, DeliveryOutcome::Delivered, 300).await;
     let requests = receiver.requests();
     assert_eq!((requests.len(), receiver.events().len()), (3, 300));
     for pair in requests.windows(2) {
@@ -180,13 +183,13 @@ async fn a_receiver_that_never_answers_delays_no_other_and_times_out() {
     let receiver = Receiver::start(None, &[]).unwrap();
     let scene = Scene::new(&[&silent_origin, &receiver.origin()]);
     let _notifier = scene.send(1_200);
-    scene.counted(1, Outcome::Delivered, 1_000).await;
-    scene.counted(0, Outcome::Dropped, 200).await;
+    scene.counted(1, DeliveryOutcome::Delivered, 1_000).await;
+    scene.counted(0, DeliveryOutcome::Dropped, 200).await;
 
     let mut scene = Scene::new(&[&silent_origin]);
     scene.settings.timing.timeout = Duration::from_millis(50);
     let _notifier = scene.send(1);
-    scene.counted(0, Outcome::Dropped, 1).await;
+    scene.counted(0, DeliveryOutcome::Dropped, 1).await;
     scene.logged("timed out").await;
 }
 
@@ -210,7 +213,7 @@ async fn a_half_written_secret_sends_nothing_until_it_is_whole(
     let _notifier = scene.send(1);
     scene.logged(words).await;
     write_secret(scene.folders[0].path(), &receiver.origin()).unwrap();
-    scene.counted(0, Outcome::Delivered, 1).await;
+    scene.counted(0, DeliveryOutcome::Delivered, 1).await;
     assert_eq!(receiver.requests().len(), 1);
 }
 
@@ -229,7 +232,7 @@ async fn the_egress_rules_apply(#[case] host: &str, #[case] is_allowed: bool, #[
         scene.settings.hosts = HostPolicy::default();
     }
     let _notifier = scene.send(1);
-    scene.counted(0, Outcome::Dropped, 1).await;
+    scene.counted(0, DeliveryOutcome::Dropped, 1).await;
     scene.logged(words).await;
     assert_eq!(receiver.requests().len(), 0);
 }
@@ -246,7 +249,7 @@ async fn the_proxy_carries_a_message_over_tls() {
     scene.settings.proxy =
         Some(Proxy::new(&proxy.url.parse().unwrap(), &[], LOGIN.split_once(':')));
     let _notifier = scene.send(1);
-    scene.counted(0, Outcome::Delivered, 1).await;
+    scene.counted(0, DeliveryOutcome::Delivered, 1).await;
     assert_eq!(proxy.asked(), ["chat.example:443"]);
     assert_eq!(receiver.events().len(), 1);
 }
@@ -263,15 +266,18 @@ async fn each_webhook_gets_what_it_has_subscribed_to_in_its_format() {
         .map(|receiver| format!("http://chat.example:{}", receiver.server.port));
     let mut scene = Scene::new(&[&origins[0], &origins[1]]);
     let own = Subscription { namespaces: vec!["pay".to_owned()], ..Subscription::default() };
-    let short =
-        Subscription { types: vec![Kind::Failed], format: Format::Text, namespaces: Vec::new() };
+    let short = Subscription {
+        types: vec![EventKind::Failed],
+        format: Format::Text,
+        namespaces: Vec::new(),
+    };
     scene.settings.subscriptions =
         [(scene.name(0).to_owned(), own), (scene.name(1).to_owned(), short)].into();
     let notifier = scene.send(1);
-    notifier.send(&Event { kind: Kind::Failed, ..event("api") });
+    notifier.send(&Event { kind: EventKind::Failed, ..event("api") });
     notifier.send(&Event { namespace: "pay".to_owned(), ..event("ledger") });
     for webhook in [0, 1] {
-        scene.counted(webhook, Outcome::Delivered, 1).await;
+        scene.counted(webhook, DeliveryOutcome::Delivered, 1).await;
     }
     let [own, short] = receivers.map(|receiver| receiver.requests()[0].body.clone());
     assert_eq!(own["events"][0]["target"], "ledger");

@@ -6,7 +6,7 @@
 #[path = "registry/fake.rs"]
 mod fake;
 
-use belay_adapters::registry::{Head, Image, PullCredential, Registry};
+use belay_adapters::registry::{Image, ImagePresence, PullCredential, Registry};
 use belay_components::{Binary, Component, Components};
 use belay_testkit::{process::Run, registry};
 
@@ -50,7 +50,7 @@ async fn what_was_pushed_is_found_under_its_digest_and_for_its_platform() {
     assert_eq!(digest, pushed);
     for missing in ["acme/web:v2", "acme/nothing:v1"] {
         let head = world.client.head(&world.image(missing), None).await;
-        assert!(matches!(head, Ok(Head::Missing)), "{head:?}");
+        assert!(matches!(head, Ok(ImagePresence::Missing)), "{head:?}");
     }
 }
 
@@ -75,7 +75,7 @@ async fn an_index_is_found_as_an_index() {
     assert_eq!(put.send().await.unwrap().status(), 201);
     let image = world.image("acme/web:multi");
     let head = world.client.head(&image, None).await.unwrap();
-    let Head::Found { digest, access } = head else { panic!("{head:?}") };
+    let ImagePresence::Found { digest, access } = head else { panic!("{head:?}") };
     let content = world.client.content(&image, &digest, &access, true).await.unwrap();
     let platforms: Vec<_> = platforms_of(&content);
     assert_eq!(platforms, ["linux/amd64", "linux/arm64"]);

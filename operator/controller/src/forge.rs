@@ -1,7 +1,7 @@
 //! Converts what the GitHub poller has read, which all targets share, into what one target is
 //! allowed to see.
 
-use belay_adapters::forge::{Unknown, View};
+use belay_adapters::forge::{LastPoll, ReadFailure};
 use belay_engine::{
     observed::{Fact, SourceAnswer},
     selection::ReleaseQuery,
@@ -19,7 +19,7 @@ pub(crate) struct RepoAccess {
 /// Returns the source's answer for one target. It is `None` until the poller has read everything
 /// that the query asks for.
 pub(crate) fn source_fact(
-    view: &View,
+    view: &LastPoll,
     query: &ReleaseQuery,
     access: RepoAccess,
 ) -> Option<Fact<SourceAnswer>> {
@@ -42,19 +42,21 @@ pub(crate) fn source_fact(
         Ok(answer) => answer,
         // Answer as for a private repository that is not allowed. Otherwise a tenant could find out
         // which private repositories exist.
-        Err(Unknown::Hidden) if !access.may_be_private => SourceAnswer::NotAllowed,
-        Err(Unknown::Hidden) => SourceAnswer::NotFound,
-        Err(Unknown::Throttled { until }) => SourceAnswer::Throttled { until: *until },
-        Err(Unknown::Denied { status: status @ (401 | 403 | 404) }) => {
+        Err(ReadFailure::Hidden) if !access.may_be_private => SourceAnswer::NotAllowed,
+        Err(ReadFailure::Hidden) => SourceAnswer::NotFound,
+        Err(ReadFailure::Throttled { until }) => SourceAnswer::Throttled { until: *until },
+        Err(ReadFailure::Denied { status: status @ (401 | 403 | 404) }) => {
             SourceAnswer::Denied { is_anonymous: access.is_anonymous, status: *status }
         }
         // Any other status comes from something between Belay and GitHub, such as a proxy, and may
         // be temporary.
-        Err(Unknown::Denied { status }) => {
+        Err(ReadFailure::Denied { status }) => {
             let why = format!("GitHub refuses the request for {} ({status})", query.repo);
             return Some(Fact::Unknown { why, read });
         }
-        Err(Unknown::Failed { why, .. }) => return Some(Fact::Unknown { why: why.clone(), read }),
+        Err(ReadFailure::Failed { why, .. }) => {
+            return Some(Fact::Unknown { why: why.clone(), read });
+        }
     };
     Some(Fact::known(answer, read))
 }

@@ -1,7 +1,7 @@
 //! Connects the HTTP servers with the operator.
 //!
 //! The servers answer probes from the start, but the [`Operator`] exists only while this replica
-//! leads. They therefore hold a [`Handle`], into which the leader puts the operator.
+//! leads. They therefore hold a [`OperatorHandle`], into which the leader puts the operator.
 
 use std::{
     fmt,
@@ -20,7 +20,7 @@ use crate::{
 
 /// Gives the health, metrics, debug and webhook endpoints access to the operator.
 #[derive(Clone)]
-pub struct Handle(Arc<HandleState>);
+pub struct OperatorHandle(Arc<HandleState>);
 
 struct HandleState {
     /// `None` unless this replica leads.
@@ -30,7 +30,7 @@ struct HandleState {
     heartbeat: Heartbeat,
 }
 
-impl Default for Handle {
+impl Default for OperatorHandle {
     fn default() -> Self {
         Self(Arc::new(HandleState {
             operator: Mutex::new(None),
@@ -40,7 +40,7 @@ impl Default for Handle {
     }
 }
 
-impl Handle {
+impl OperatorHandle {
     pub(crate) fn heartbeat(&self) -> &Heartbeat {
         &self.0.heartbeat
     }
@@ -96,13 +96,13 @@ impl Handle {
     }
 }
 
-impl fmt::Debug for Handle {
+impl fmt::Debug for OperatorHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Handle").field("ready", &self.ready()).finish_non_exhaustive()
     }
 }
 
-impl Inspect for Handle {
+impl Inspect for OperatorHandle {
     fn alive(&self) -> Result<(), String> {
         self.0.heartbeat.check()
     }

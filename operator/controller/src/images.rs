@@ -11,8 +11,8 @@ use std::{
 use belay_adapters::{
     cluster::{ServerClock, keyring},
     registry::{
-        Access, Content, Credentials, Head, Image, Member, Platform, Refusal, Registry,
-        RegistryError,
+        Access, Content, HostRefusal, Image, ImagePresence, IndexMember, Platform, Registry,
+        RegistryError, WorkloadCredentials,
     },
 };
 use belay_api::limits::{ITEM_MESSAGE, clip};
@@ -20,7 +20,7 @@ use belay_connect::error_chain;
 use belay_engine::observed::{Fact, ImageAnswer, ImageDetails};
 
 use crate::{
-    config::{Allow, RegistryConfig},
+    config::{AllowRules, RegistryConfig},
     stores::Workload,
 };
 
@@ -33,7 +33,7 @@ pub(crate) struct ImageChecker {
     pub(crate) registry: Registry,
     pub(crate) config: RegistryConfig,
     /// The limits on what tenants can request.
-    pub(crate) allow: Allow,
+    pub(crate) allow: AllowRules,
     /// See [`ImageChecker::lock_for`].
     pub(crate) locks: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
 }
@@ -70,9 +70,12 @@ impl PullIdentity {
 
 /// Logs why a host was refused. The reason is kept out of the status, because it would tell a
 /// tenant about the operator's network.
-pub(crate) fn log_refused_host(host: &str, why: &Refusal) {
-    let option =
-        if matches!(why, Refusal::Notifications { .. }) { "registry.allow" } else { "allowHosts" };
+pub(crate) fn log_refused_host(host: &str, why: &HostRefusal) {
+    let option = if matches!(why, HostRefusal::Notifications { .. }) {
+        "registry.allow"
+    } else {
+        "allowHosts"
+    };
     let is_local = matches!(host.split(':').next(), Some("localhost" | "127.0.0.1"));
     let mirror_hint = if is_local {
         "; a registry that has this name only on the nodes, as in kind, needs registry.mirrors"
@@ -124,7 +127,7 @@ impl ImageChecker {
         &self,
         identity: &PullIdentity,
         contacted: &Image,
-    ) -> Result<Credentials, String> {
+    ) -> Result<WorkloadCredentials, String> {
         let PullIdentity { namespace, pull_secrets, service_account } = identity;
         let pod = if self.config.read_pull_secrets {
             let keyring = keyring(&self.client, namespace, pull_secrets, service_account).await;
@@ -132,7 +135,10 @@ impl ImageChecker {
         } else {
             Vec::new()
         };
-        Ok(Credentials { pod, as_operator: self.allow.shares_credentials(namespace, contacted) })
+        Ok(WorkloadCredentials {
+            pod,
+            as_operator: self.allow.shares_credentials(namespace, contacted),
+        })
     }
 
     async fn query_registry(&self, check: &ImageCheck) -> Result<ImageAnswer, String> {
@@ -150,10 +156,10 @@ impl ImageChecker {
             self.credentials(&PullIdentity::from_workload(&check.workload), &contacted).await?;
         let checked = self.registry.check_with(&contacted, credentials).await?;
         let answer = match checked.head {
-            Ok(Head::Found { digest, access, .. }) => {
+            Ok(ImagePresence::Found { digest, access, .. }) => {
                 self.describe(check, &contacted, digest, &access).await
             }
-            Ok(Head::Missing) => Ok(ImageAnswer::Missing),
+            Ok(ImagePresence::Missing) => Ok(ImageAnswer::Missing),
             Err(RegistryError::Denied { .. }) => Ok(ImageAnswer::Denied { secret: checked.secret }),
             Err(error) => Err(error),
         };
@@ -259,7 +265,7 @@ fn unsupported_platforms(
     unsupported.map(|(os, architecture)| format!("{os}/{architecture}")).collect()
 }
 
-fn runs_on(member: &Member, node: &NodePlatform) -> bool {
+fn runs_on(member: &IndexMember, node: &NodePlatform) -> bool {
     member.platform.as_ref().is_none_or(|platform| is_platform_of(platform, node))
 }
 

@@ -14,11 +14,11 @@ use belay_api::{Release, Rollback, target::TargetStatus};
 use belay_engine::{
     Timestamp,
     analysis::{TemplateQuery, Templates},
-    driver::{Answer, Request},
-    migration::{Found, Query, RefusedJob},
-    observed::{DryRun, Fact, ImageAnswer, PauseRefused, Refusal, Refused, Scaler},
+    driver::{DriverAnswer, DriverRequest},
+    migration::{MigrationObjects, MigrationQuery, RefusedJob},
+    observed::{DryRun, Fact, ImageAnswer, PauseRefused, RefusalCause, RefusedApply, Scaler},
     placement::Placement,
-    plan::{Intent, Notice},
+    plan::{Intent, PlannedEvent},
     selection::ReleaseQuery,
 };
 use tokio::time::Instant;
@@ -42,7 +42,7 @@ pub(crate) struct KeyState {
     pub(crate) templates: Lookups<Vec<TemplateQuery>, Result<Templates, TemplatesUnknown>>,
     pub(crate) analysis_error: Option<AnalysisError>,
     /// The answer is `None` if the operator lost its Lease during the call.
-    pub(crate) driver_calls: Lookups<DriverCall, Option<(Request, Answer, Timestamp)>>,
+    pub(crate) driver_calls: Lookups<DriverCall, Option<(DriverRequest, DriverAnswer, Timestamp)>>,
     pub(crate) unreported: UnreportedWrites,
 
     /// The workload that the remaining fields are about.
@@ -57,7 +57,7 @@ pub(crate) struct KeyState {
     pub(crate) digest_checks: Lookups<String, Fact<ImageAnswer>>,
     /// The reads of the workload's ScaledObject, by its name.
     pub(crate) scaler_reads: Lookups<String, ScalerRead>,
-    pub(crate) migration: Lookups<Query, Fact<Found>>,
+    pub(crate) migration: Lookups<MigrationQuery, Fact<MigrationObjects>>,
     /// The last write of a migration's Job, if it was refused.
     pub(crate) job_refused: Option<Box<RefusedJob>>,
     /// What `image_checks` were checked with.
@@ -67,9 +67,9 @@ pub(crate) struct KeyState {
     /// The last dry run, if it was accepted and no apply has followed.
     pub(crate) dry_run: Option<Arc<DryRun>>,
     /// The last apply or dry run, if it was refused.
-    pub(crate) refused: Option<Refused>,
+    pub(crate) refused: Option<RefusedApply>,
     /// The updates that admission has denied since the last accepted apply.
-    pub(crate) denied: Vec<Refused>,
+    pub(crate) denied: Vec<RefusedApply>,
     /// The last write of a pause, if it was refused.
     pub(crate) pause_refused: Option<PauseRefused>,
     /// The open watch of the pods.
@@ -83,7 +83,7 @@ pub(crate) struct KeyState {
     /// its write. The next reconcile then need not list the target's Releases again.
     pub(crate) continues_warm_up: bool,
     /// The notices of the last reconcile, so that each is sent once.
-    pub(crate) last_notices: Vec<Notice>,
+    pub(crate) last_notices: Vec<PlannedEvent>,
     backoff: Option<Backoff>,
     /// The last status that the API server stored differently from how it was sent. Sending the
     /// same status again would have the same result, so it is skipped.
@@ -259,8 +259,14 @@ impl KeyState {
     }
 
     /// Stores a refused apply, and counts how often in a row it was refused in that way.
-    pub(crate) fn record_refused_apply(&mut self, intent: &Intent, cause: Refusal, now: Timestamp) {
-        let refused = Refused::record(self.refused.as_ref(), &mut self.denied, intent, cause, now);
+    pub(crate) fn record_refused_apply(
+        &mut self,
+        intent: &Intent,
+        cause: RefusalCause,
+        now: Timestamp,
+    ) {
+        let refused =
+            RefusedApply::record(self.refused.as_ref(), &mut self.denied, intent, cause, now);
         self.refused = Some(refused);
         self.dry_run = None;
     }
@@ -269,7 +275,7 @@ impl KeyState {
     /// the apply only if it knows of that conflict.
     pub(crate) fn record_accepted_dry_run(&mut self, intent: Intent, now: Timestamp) {
         self.refused.take_if(|refused| {
-            refused.attempt.is_none() && !matches!(refused.cause, Refusal::Conflict { .. })
+            refused.attempt.is_none() && !matches!(refused.cause, RefusalCause::Conflict { .. })
         });
         self.denied.retain(|denied| denied.release != intent.release);
         self.dry_run = Some(Arc::new(DryRun { intent, at: now }));
@@ -287,7 +293,7 @@ impl KeyState {
     }
 
     /// Remembers the notices of this reconcile, and returns those that the last one did not have.
-    pub(crate) fn replace_notices(&mut self, notices: Vec<Notice>) -> Vec<Notice> {
+    pub(crate) fn replace_notices(&mut self, notices: Vec<PlannedEvent>) -> Vec<PlannedEvent> {
         let new_events =
             notices.iter().filter(|notice| !self.last_notices.contains(notice)).cloned().collect();
         self.last_notices = notices;

@@ -7,7 +7,9 @@ use std::{
 
 use belay_adapters::{
     argocd::ArgoCd,
-    cluster::{Events, Leadership, LeaseObserver, PauseKeys, Reader, Scalers, ServerClock, Writer},
+    cluster::{
+        Events, Leadership, LeaseObserver, PauseKeys, Reader, ScalerReader, ServerClock, Writer,
+    },
     forge::Poller,
     notify::Notifier,
 };
@@ -16,7 +18,7 @@ use tokio::{sync::Semaphore, task::JoinSet};
 use tracing::Instrument as _;
 
 use crate::{
-    config::{Allow, AnalysisConfig},
+    config::{AllowRules, AnalysisConfig},
     images::ImageChecker,
     key::Key,
     lookups::{Lookups, Ticket},
@@ -46,11 +48,11 @@ pub(crate) struct Operator {
     pub(crate) image_checker: Arc<ImageChecker>,
     pub(crate) reader: Reader,
     pub(crate) writer: Writer,
-    pub(crate) scalers: Scalers,
+    pub(crate) scalers: ScalerReader,
     pub(crate) pause_keys: PauseKeys,
     pub(crate) events: Events,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) allow: Allow,
+    pub(crate) allow: AllowRules,
     pub(crate) analysis: Option<AnalysisConfig>,
     pub(crate) argocd: Option<ArgoCd>,
     pub(crate) notifier: Option<Notifier>,

@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, io::Write, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
 use belay_adapters::cluster::{
-    Class, Found, Place, Scalers, ServerClock, Stopper, WriteError, Writer, WriterSettings,
+    ClaimedScaledObject, ErrorClass, OperatorStopper, RequestError, ScalerReader, ServerClock,
+    WriteScope, Writer, WriterSettings,
 };
 use belay_connect::error_chain;
 use belay_engine::{
@@ -48,11 +49,11 @@ pub(crate) async fn release_pauses(
 ) -> Result<()> {
     let deadline = Instant::now() + options.timeout;
     if let Some((namespace, name)) = &options.stop {
-        let stopper = Stopper::new(client.clone(), clock.clock());
+        let stopper = OperatorStopper::new(client.clone(), clock.clock());
         stop(&stopper, namespace, name, deadline).await?;
     }
 
-    let scalers = Scalers::new(client.clone(), clock.clock(), options.writer.pause.clone());
+    let scalers = ScalerReader::new(client.clone(), clock.clock(), options.writer.pause.clone());
     let writer = Writer::new(client, clock.clock(), options.writer.clone());
 
     loop {
@@ -96,8 +97,8 @@ struct Round {
 }
 
 impl Round {
-    fn note_throttling(&mut self, error: &WriteError) {
-        if let Class::Throttled { until } = error.class() {
+    fn note_throttling(&mut self, error: &RequestError) {
+        if let ErrorClass::Throttled { until } = error.class() {
             self.throttled_until = self.throttled_until.max(Some(until));
         }
     }
@@ -105,7 +106,7 @@ impl Round {
 
 /// Lists the pauses once, and tries to remove each.
 async fn release_all(
-    scalers: &Scalers,
+    scalers: &ScalerReader,
     writer: &Writer,
     options: &ReleaseOptions,
     out: &mut (dyn Write + Send),
@@ -138,9 +139,9 @@ async fn release_all(
 
 /// Removes one part of a pause per call: first the fields that Belay's field manager owns, then an
 /// earlier operator's marks, then Belay's annotations that another manager owns.
-async fn release(writer: &Writer, pause: &Found) -> Result<(), WriteError> {
+async fn release(writer: &Writer, pause: &ClaimedScaledObject) -> Result<(), RequestError> {
     let claim = &pause.claim;
-    let destination = Place { namespace: &pause.namespace, target: "", workload: None };
+    let destination = WriteScope { namespace: &pause.namespace, target: "", workload: None };
     let scaled_object = claim.scaled_object.clone();
     let from =
         Precondition { uid: claim.uid.clone(), resource_version: claim.resource_version.clone() };
@@ -156,7 +157,7 @@ async fn release(writer: &Writer, pause: &Found) -> Result<(), WriteError> {
     Ok(())
 }
 
-fn describe(pause: &Found) -> String {
+fn describe(pause: &ClaimedScaledObject) -> String {
     if !pause.is_owned {
         return if pause.claim.marks.is_empty() {
             "removed what was left of a claim".to_owned()
@@ -198,7 +199,12 @@ fn failure(round: &Round) -> anyhow::Error {
 }
 
 /// Scales an operator to zero, and waits until it has stopped.
-async fn stop(stopper: &Stopper, namespace: &str, name: &str, deadline: Instant) -> Result<()> {
+async fn stop(
+    stopper: &OperatorStopper,
+    namespace: &str,
+    name: &str,
+    deadline: Instant,
+) -> Result<()> {
     let pods = loop {
         match stopper.scale_to_zero(namespace, name).await {
             Ok(pods) => break pods,

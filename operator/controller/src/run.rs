@@ -10,7 +10,7 @@ use anyhow::{Context as _, anyhow};
 use belay_adapters::{
     cluster::{
         AnalysisRun, Election, Events, Leadership, LeaseObserver, LeaseSettings, PauseKeys, Reader,
-        Role, ScaledObject, Scalers, ServerClock, Writer, WriterSettings, check_crds,
+        Role, ScaledObject, ScalerReader, ServerClock, Writer, WriterSettings, check_crds,
     },
     forge::{Forge, Poller, PollerSettings},
     notify::Notifier,
@@ -31,9 +31,9 @@ use tokio::{
     task::JoinSet,
 };
 
-pub use crate::handle::Handle;
+pub use crate::handle::OperatorHandle;
 use crate::{
-    config::Options,
+    config::OperatorOptions,
     images::ImageChecker,
     key::{Key, TargetId},
     memory::Memory,
@@ -54,7 +54,7 @@ const SCHEMA_POLL_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_LISTS: usize = 8;
 
 /// The operator's clients and configuration.
-pub struct Parts {
+pub struct OperatorParts {
     pub client: kube::Client,
     /// The API server's time.
     pub clock: ServerClock,
@@ -63,7 +63,7 @@ pub struct Parts {
     pub registry: Registry,
     /// The settings that decisions depend on.
     pub settings: Settings,
-    pub options: Options,
+    pub options: OperatorOptions,
     pub metrics: Arc<Metrics>,
 }
 
@@ -74,8 +74,8 @@ pub struct Parts {
 /// # Errors
 /// When another replica has taken the lead, or a task that must never end has ended.
 pub async fn operate(
-    parts: Parts,
-    handle: Handle,
+    parts: OperatorParts,
+    handle: OperatorHandle,
     stop: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
     let mut stop = std::pin::pin!(stop);
@@ -121,7 +121,7 @@ async fn lost_leadership(leadership: &Leadership, instance: &str) -> anyhow::Err
     }
 }
 
-fn lease_settings(parts: &Parts) -> LeaseSettings {
+fn lease_settings(parts: &OperatorParts) -> LeaseSettings {
     let (namespace, name) = parts.settings.instance.split_once('/').unwrap_or_default();
     let interval = belay_api::Duration::from_secs(parts.poll.interval.as_secs().max(1));
     let annotations = [
@@ -140,7 +140,7 @@ fn lease_settings(parts: &Parts) -> LeaseSettings {
 
 /// Waits until this replica leads. A standby watches and polls nothing, but reports that it is
 /// ready, because otherwise a rolling update of the operator would never complete.
-async fn stand_by(leadership: &Leadership, handle: &Handle) -> Option<Role> {
+async fn stand_by(leadership: &Leadership, handle: &OperatorHandle) -> Option<Role> {
     let role = leadership.until(|role| *role != Role::Unknown).await?;
     if role == Role::Standby {
         tracing::info!("another replica leads; standing by");
@@ -152,9 +152,9 @@ async fn stand_by(leadership: &Leadership, handle: &Handle) -> Option<Role> {
 /// Does the leader's work until `stop`: it builds the [`Operator`], starts the watches and the
 /// pollers, and reconciles.
 async fn run_as_leader(
-    mut parts: Parts,
+    mut parts: OperatorParts,
     leadership: Leadership,
-    handle: &Handle,
+    handle: &OperatorHandle,
     mut stop: impl Future<Output = ()> + Unpin,
 ) -> anyhow::Result<()> {
     let namespace = parts.options.only.take();
@@ -217,12 +217,12 @@ async fn run_as_leader(
 
 /// Builds the operator, and the future that sends its Kubernetes events. The caller must poll it.
 fn build_operator(
-    parts: Parts,
+    parts: OperatorParts,
     leadership: Leadership,
     queue: queue::Queue,
     background: Weak<Mutex<JoinSet<()>>>,
 ) -> anyhow::Result<(Arc<Operator>, impl Future<Output = ()>)> {
-    let Parts { client, clock, forge, poll, registry, settings, options, metrics } = parts;
+    let OperatorParts { client, clock, forge, poll, registry, settings, options, metrics } = parts;
     let client = leadership.fence(client);
     let stores = build_stores(&settings, &queue);
 
@@ -260,7 +260,7 @@ fn build_operator(
         leases: LeaseObserver::new(client.clone()).at_least(options.absence),
         leadership,
         reader: Reader::new(client.clone(), clock.clock()),
-        scalers: Scalers::new(client.clone(), clock.clock(), PauseKeys::of(&settings)),
+        scalers: ScalerReader::new(client.clone(), clock.clock(), PauseKeys::of(&settings)),
         pause_keys: PauseKeys::of(&settings),
         settings,
         clock,
@@ -327,7 +327,7 @@ fn build_stores(settings: &Settings, queue: &queue::Queue) -> Arc<Stores> {
 
 /// Waits until the CRDs in the cluster are at least as new as this operator. Nothing is written
 /// before that.
-async fn wait_for_crds(client: &kube::Client, settings: &Settings, handle: &Handle) {
+async fn wait_for_crds(client: &kube::Client, settings: &Settings, handle: &OperatorHandle) {
     let mut logged: Option<String> = None;
     let mut ticks = tokio::time::interval(SCHEMA_POLL_INTERVAL);
     loop {
@@ -399,10 +399,10 @@ mod tests {
     };
 
     use super::*;
-    use crate::admin::{Bounds, serve_health};
+    use crate::admin::{ConnectionLimits, serve_health};
 
     /// Runs `work` for six minutes of virtual time, and then asks for `/healthz`.
-    async fn health_after(work: impl Future<Output = ()>, handle: &Handle) -> String {
+    async fn health_after(work: impl Future<Output = ()>, handle: &OperatorHandle) -> String {
         time::pause();
         time::timeout(Duration::from_mins(6), work).await.unwrap_err();
         time::resume();
@@ -415,13 +415,14 @@ mod tests {
             client.read_to_string(&mut answer).await.unwrap();
         };
         let metrics = Arc::new(Metrics::new());
-        serve_health(listener, Arc::new(handle.clone()), metrics, Bounds::default(), ask).await;
+        serve_health(listener, Arc::new(handle.clone()), metrics, ConnectionLimits::default(), ask)
+            .await;
         format!("{} {}", answer.split(' ').nth(1).unwrap(), answer.lines().last().unwrap())
     }
 
     #[tokio::test]
     async fn the_operator_is_alive_unless_its_work_hangs() {
-        let handle = Handle::default();
+        let handle = OperatorHandle::default();
         assert_eq!(health_after(pending(), &handle).await, "200 ok", "a standby has no loop");
 
         let (queue, requests) = queue::channel();

@@ -8,7 +8,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use belay_engine::plan::{Demand, Slot};
+use belay_engine::plan::{SharedLimitDemand, Slot};
 
 use crate::key::TargetId;
 
@@ -36,7 +36,7 @@ impl RolloutSlots {
 
     /// Records whether the target's plan holds or waits for a slot. Returns the waiting target to
     /// wake, if a slot may have become free for it.
-    pub(crate) fn update(&self, target: &TargetId, demand: Demand) -> Option<TargetId> {
+    pub(crate) fn update(&self, target: &TargetId, demand: SharedLimitDemand) -> Option<TargetId> {
         let mut state = self.state();
         let held_before = state.starting.remove(target);
         let holds_now = match demand.slot {
@@ -88,7 +88,8 @@ mod tests {
     fn a_slot_is_held_until_it_is_freed() {
         let slots = RolloutSlots::default();
         for (slot, held) in [(Slot::Keep, 0), (Slot::Hold, 1), (Slot::Keep, 1), (Slot::Free, 0)] {
-            slots.update(&target("web"), Demand { slot, ..Demand::default() });
+            slots
+                .update(&target("web"), SharedLimitDemand { slot, ..SharedLimitDemand::default() });
             assert_eq!(slots.starting(), vec![target("web"); held], "{slot:?}");
         }
     }
@@ -96,17 +97,17 @@ mod tests {
     #[test]
     fn waiting_targets_are_woken_one_by_one_in_order() {
         let slots = RolloutSlots::default();
-        let idle = Demand::default();
-        let waits = Demand { waits_for_slot: true, ..idle };
+        let idle = SharedLimitDemand::default();
+        let waits = SharedLimitDemand { waits_for_slot: true, ..idle };
         for (name, demand, woken, after_a_rollout) in [
             ("c", waits, None, &["c"][..]),
             ("b", waits, None, &["c"]),
             ("a", waits, None, &["c"]),
             ("c", waits, None, &["c"]),
             ("other", idle, None, &["c"]),
-            ("c", Demand { slot: Slot::Hold, ..idle }, Some("b"), &["b"]),
+            ("c", SharedLimitDemand { slot: Slot::Hold, ..idle }, Some("b"), &["b"]),
             ("c", idle, Some("b"), &["b"]),
-            ("b", Demand { waits_for_success: true, ..idle }, Some("a"), &["a", "b"]),
+            ("b", SharedLimitDemand { waits_for_success: true, ..idle }, Some("a"), &["a", "b"]),
             ("a", idle, None, &["b"]),
             ("b", idle, None, &[]),
         ] {

@@ -12,13 +12,13 @@ use futures::future::OptionFuture;
 use tokio::{net::TcpListener, sync::watch};
 
 use crate::{
-    admin::{Bounds, serve_admin, serve_health, serve_webhook},
+    admin::{ConnectionLimits, serve_admin, serve_health, serve_webhook},
     cli::ReleasePauses,
     config::Config,
     listen::listen,
     metrics::Metrics,
     release_pauses::{self, ReleaseOptions},
-    run::{Handle, Parts, operate},
+    run::{OperatorHandle, OperatorParts, operate},
 };
 
 /// Runs the operator until `stop` completes, or until a fatal error.
@@ -35,7 +35,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     );
 
     let metrics = Arc::new(Metrics::new());
-    let handle = Handle::default();
+    let handle = OperatorHandle::default();
     let sampled = handle.clone();
     metrics.sample_with(move || sampled.sample());
 
@@ -55,10 +55,16 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
         health,
         inspect.clone(),
         metrics,
-        Bounds::default(),
+        ConnectionLimits::default(),
         when_stopped(stopped.clone()),
     );
-    let admin = serve_admin(admin, inspect, admin_access, Bounds::default(), when_stopped(stopped));
+    let admin = serve_admin(
+        admin,
+        inspect,
+        admin_access,
+        ConnectionLimits::default(),
+        when_stopped(stopped),
+    );
 
     let operator = async move {
         let outcome = operate(parts, handle, stop).await;
@@ -112,14 +118,14 @@ async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> 
     bound.with_context(|| format!("listen on {address}; another address is set with {option}"))
 }
 
-fn build_parts(config: Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
+fn build_parts(config: Config, metrics: Arc<Metrics>) -> anyhow::Result<OperatorParts> {
     let clock = ServerClock::new();
     let client = connect(&clock)?;
     let forge = config.forge.client(clock.clock())?;
     let registry = config.options.registry.client(clock.clock())?;
     let seed = u64::from(std::process::id());
 
-    Ok(Parts {
+    Ok(OperatorParts {
         client,
         forge: Forge::new(forge),
         poll: PollerSettings {

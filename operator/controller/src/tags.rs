@@ -13,7 +13,7 @@ use std::{
 
 use belay_adapters::{
     cluster::ServerClock,
-    registry::{Credentials, Image, RegistryError, Tried},
+    registry::{CredentialResult, Image, RegistryError, WorkloadCredentials},
 };
 use belay_api::limits::{ITEM_MESSAGE, clip};
 use belay_connect::error_chain;
@@ -209,13 +209,13 @@ impl TagPoller {
         &self,
         image: &Image,
         requests: Vec<TagRequest>,
-    ) -> Vec<(Credentials, Vec<TagRequest>)> {
+    ) -> Vec<(WorkloadCredentials, Vec<TagRequest>)> {
         let mut by_identity: HashMap<PullIdentity, Vec<TagRequest>> = HashMap::new();
         for request in requests {
             by_identity.entry(request.identity.clone()).or_default().push(request);
         }
 
-        let mut groups: Vec<(Credentials, Vec<TagRequest>)> = Vec::new();
+        let mut groups: Vec<(WorkloadCredentials, Vec<TagRequest>)> = Vec::new();
         for (identity, requests) in by_identity {
             let credentials = match self.image_checker.credentials(&identity, image).await {
                 Ok(credentials) => credentials,
@@ -233,7 +233,12 @@ impl TagPoller {
         groups
     }
 
-    async fn poll_list(&self, image: &Image, credentials: Credentials, requests: &[TagRequest]) {
+    async fn poll_list(
+        &self,
+        image: &Image,
+        credentials: WorkloadCredentials,
+        requests: &[TagRequest],
+    ) {
         let mut filters = Vec::new();
         for TagRequest { query, .. } in requests {
             if !filters.contains(&query.filter) {
@@ -259,7 +264,7 @@ impl TagPoller {
         &self,
         repository: &Image,
         tag: &str,
-        credentials: Credentials,
+        credentials: WorkloadCredentials,
         requests: &[TagRequest],
     ) {
         let image = repository.with_tag(tag);
@@ -313,8 +318,8 @@ impl TagPoller {
 /// Returns what the registry found, or else the answer for all targets that share the request. That
 /// answer never names a Secret, because the same credential may have another name in another
 /// namespace.
-fn value_or_answer<T>(tried: Result<Tried<T>, String>) -> Result<T, PollAnswer> {
-    let Tried { found, secret } = tried.map_err(PollAnswer::Unknown)?;
+fn value_or_answer<T>(tried: Result<CredentialResult<T>, String>) -> Result<T, PollAnswer> {
+    let CredentialResult { found, secret } = tried.map_err(PollAnswer::Unknown)?;
     let answer = match found {
         Ok(Some(value)) => return Ok(value),
         Ok(None) => SourceAnswer::NotFound,

@@ -2,7 +2,7 @@
 
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
-use belay_adapters::cluster::watch::{Cache, Names, Recovery, watch};
+use belay_adapters::cluster::watch::{Cache, ObjectNames, Recovery, watch};
 use belay_connect::error_chain;
 use k8s_openapi::NamespaceResourceScope;
 use kube::{
@@ -103,7 +103,7 @@ impl StoreFeeder {
         if code == 404 {
             // Its objects went with its CRD, so treat this as an empty list.
             Cache::<K>::list_started(self);
-            Cache::<K>::retain(self, &Names::new());
+            Cache::<K>::retain(self, &ObjectNames::new());
         }
 
         self.stop_delaying_startup();
@@ -130,7 +130,7 @@ impl<K: CachedKind> Cache<K> for StoreFeeder {
         K::remove(&self.stores, &NamespacedName::from_metadata(object.meta()));
     }
 
-    fn retain(&mut self, listed: &Names) {
+    fn retain(&mut self, listed: &ObjectNames) {
         for id in std::mem::take(&mut self.before_list) {
             if !listed.contains(&(id.namespace.to_string(), id.name.to_string())) {
                 K::remove(&self.stores, &id);

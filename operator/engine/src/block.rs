@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     annotations::annotation,
     history::{activations, end_time, last_activation, tag},
-    migration::Record,
+    migration::MigrationRecord,
     selection::Versions,
     version::{Rank, TagPattern, VersionId},
 };
@@ -120,7 +120,7 @@ impl Block {
         });
 
         let left = if block.ordinal == MIGRATION {
-            Record::of(release, prefix).and_then(Result::ok).map(|record| record.since)
+            MigrationRecord::of(release, prefix).and_then(Result::ok).map(|record| record.since)
         } else {
             let activation = activations(release).iter().find(|run| run.ordinal == block.ordinal);
             activation.and_then(end_time)
@@ -194,7 +194,7 @@ impl Block {
         rank.versions(&last_patch).is_some_and(|(own, last)| {
             own.is_same_minor_as(last)
                 && own > last
-                && !own.is_sibling_of(last)
+                && !own.has_same_numbers_or_is_commit(last)
                 && !own.is_prerelease()
         })
     }

@@ -25,7 +25,7 @@ impl Precondition {
 /// Why Belay writes an image. There is no other reason.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Reason {
+pub enum ApplyReason {
     /// The version has passed every gate.
     #[default]
     Update,
@@ -55,7 +55,7 @@ pub struct Intent {
     /// Whether to take the fields from their other managers.
     pub force: bool,
     #[serde(default)]
-    pub reason: Reason,
+    pub reason: ApplyReason,
     /// The number of the Rollback's attempt. It is `None` if the apply is not for a Rollback.
     #[serde(default)]
     pub attempt: Option<i32>,

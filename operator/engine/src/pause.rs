@@ -12,7 +12,7 @@ const MAX_LENGTH: usize = 2048;
 /// The annotation's value, which is a stored format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Claim {
+pub struct PauseClaim {
     /// The operator's Lease, as `NAMESPACE/NAME`.
     pub instance: String,
     pub target: String,
@@ -27,7 +27,7 @@ pub struct Claim {
 #[error("read the annotation of a paused ScaledObject")]
 pub struct InvalidClaim(#[source] Option<serde_json::Error>);
 
-impl Claim {
+impl PauseClaim {
     /// Parses the annotation.
     pub fn parse(text: &str) -> Result<Self, InvalidClaim> {
         if text.len() > MAX_LENGTH {

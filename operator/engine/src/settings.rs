@@ -43,7 +43,7 @@ pub struct Settings {
     pub revert_window: Duration,
     /// Limit on concurrent rollouts.
     pub max_concurrent_rollouts: u32,
-    pub windows: Windows,
+    pub windows: Timings,
 }
 
 fn only_deployments() -> BTreeSet<WorkloadKind> {
@@ -57,7 +57,7 @@ fn default_pause_field_manager() -> String {
 /// Delays and timeouts. Tests use shorter ones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Windows {
+pub struct Timings {
     /// How long a pod must keep failing before the rollout fails early.
     pub fast_failure: Duration,
     /// The initial delay before reapplying an image that was reverted. It doubles each time.
@@ -90,7 +90,7 @@ fn default_pause_proof() -> Duration {
     Duration::from_secs(30)
 }
 
-impl Default for Windows {
+impl Default for Timings {
     fn default() -> Self {
         Self {
             fast_failure: Duration::from_secs(30),
@@ -122,7 +122,7 @@ impl Default for Settings {
             delete_stuck_pods: false,
             revert_window: Duration::from_secs(3600),
             max_concurrent_rollouts: 10,
-            windows: Windows::default(),
+            windows: Timings::default(),
         }
     }
 }

@@ -7,11 +7,15 @@ use std::collections::BTreeMap;
 use belay_api::{AnnotationPrefix, gates::WaitReason, reasons::BlockedReason, target::Gate};
 use belay_engine::{
     Timestamp,
-    annotations::{LiveContainer, ParsedAnnotations, Subject, Support, TargetSettings, read},
+    annotations::{
+        AnnotatedWorkload, EnabledFeatures, LiveContainer, ParsedAnnotations, TargetSettings, read,
+    },
     block::{Block, Mark},
-    selection::{Context, ListedVersion, Missing, Running, Selection, Versions, select},
+    selection::{
+        ListedVersion, MissingImage, RunningImage, Selection, SelectionContext, Versions, select,
+    },
 };
-use belay_workload::Applied;
+use belay_workload::AppliedContainers;
 use rstest::rstest;
 
 const HOUR: i64 = 3600;
@@ -29,15 +33,15 @@ fn settings(annotations: &[(&str, &str)]) -> TargetSettings {
         .collect();
     let containers =
         [LiveContainer { name: "app".parse().unwrap(), image: "ghcr.io/acme/web:1".to_owned() }];
-    let subject = Subject {
+    let subject = AnnotatedWorkload {
         kind: "Deployment",
         name: "web",
         annotations: &annotations,
         containers: &containers,
-        applied: &Applied::default(),
+        applied: &AppliedContainers::default(),
         progress_deadline: None,
     };
-    match read(&AnnotationPrefix::default(), subject, Support::default()) {
+    match read(&AnnotationPrefix::default(), subject, EnabledFeatures::default()) {
         ParsedAnnotations::Followed { settings, .. } => *settings,
         other => panic!("{other}"),
     }
@@ -73,10 +77,10 @@ fn releases(words: &str) -> Versions {
 struct Case<'a> {
     annotations: &'a [(&'a str, &'a str)],
     releases: &'a str,
-    running: Running<'a>,
+    running: RunningImage<'a>,
     blocks: Vec<Block>,
     allowed: Option<&'a str>,
-    missing: BTreeMap<String, Missing>,
+    missing: BTreeMap<String, MissingImage>,
 }
 
 impl<'a> Case<'a> {
@@ -84,7 +88,7 @@ impl<'a> Case<'a> {
         Self {
             annotations,
             releases,
-            running: Running { release_tag: None, image_tag: Some(image_tag) },
+            running: RunningImage { release_tag: None, image_tag: Some(image_tag) },
             blocks: Vec::new(),
             allowed: None,
             missing: BTreeMap::new(),
@@ -94,7 +98,7 @@ impl<'a> Case<'a> {
     fn select(&self) -> Selection {
         select(
             &settings(self.annotations),
-            &Context {
+            &SelectionContext {
                 prefix: &AnnotationPrefix::default(),
                 namespace: Some("shop"),
                 releases: &releases(self.releases),
@@ -394,7 +398,7 @@ fn a_missing_image_yields_after_an_hour(
 ) {
     let annotations = [("range", "^1")];
     let mut case = Case::new(&annotations, "v1.2.0 v1.1.0", "1.0.0");
-    case.missing.insert("v1.2.0".to_owned(), Missing { since: at(NOW - age) });
+    case.missing.insert("v1.2.0".to_owned(), MissingImage { since: at(NOW - age) });
     assert_eq!(case.chosen().as_deref(), expected);
     assert_eq!(case.select().overdue, overdue);
 }
@@ -403,14 +407,14 @@ fn a_missing_image_yields_after_an_hour(
 fn a_missing_image_yields_to_nothing_that_is_lower() {
     let annotations = [("range", "^1")];
     let mut case = Case::new(&annotations, "v1.2.0 v1.0.0", "1.0.0");
-    case.missing.insert("v1.2.0".to_owned(), Missing { since: at(NOW - HOUR) });
+    case.missing.insert("v1.2.0".to_owned(), MissingImage { since: at(NOW - HOUR) });
     assert_eq!(case.chosen(), None);
 }
 
 #[test]
 fn without_a_range_a_missing_image_is_waited_for() {
     let mut case = Case::new(&[], "v1.2.0 v1.1.0", "1.0.0");
-    case.missing.insert("v1.2.0".to_owned(), Missing { since: at(NOW - 99 * HOUR) });
+    case.missing.insert("v1.2.0".to_owned(), MissingImage { since: at(NOW - 99 * HOUR) });
     assert_eq!(case.chosen().as_deref(), Some("v1.2.0"));
 }
 
@@ -444,7 +448,7 @@ fn the_running_version_is_that_of_the_release(
     #[case] expected: Option<&str>,
 ) {
     let mut case = Case::new(&[], "v1.8.0", "");
-    case.running = Running { release_tag, image_tag };
+    case.running = RunningImage { release_tag, image_tag };
     assert_eq!(case.chosen().as_deref(), expected);
 }
 

@@ -12,7 +12,7 @@ use kube::core::Status;
 use crate::exit::Exit;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Class {
+pub enum ErrorClass {
     /// The arguments are invalid, or a required confirmation was not given.
     Usage,
     /// The object or its kind does not exist.
@@ -30,7 +30,7 @@ pub enum Class {
     Other,
 }
 
-impl Class {
+impl ErrorClass {
     pub const fn exit(self) -> Exit {
         match self {
             Self::Usage => Exit::Usage,
@@ -55,7 +55,7 @@ pub struct Error(Box<ErrorDetails>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ErrorDetails {
-    pub class: Class,
+    pub class: ErrorClass,
     /// The API server's reason, such as `NotFound`. It is `None` for errors from elsewhere.
     pub reason: Option<String>,
     /// Whether the API server named the object that its answer is about.
@@ -73,7 +73,7 @@ pub struct ErrorDetails {
 impl Error {
     /// Creates an error. If the message quotes a denial by RBAC, a hint says how to get the
     /// missing permission.
-    pub fn new(class: Class, message: impl Into<String>) -> Self {
+    pub fn new(class: ErrorClass, message: impl Into<String>) -> Self {
         let message = message.into();
         Self(Box::new(ErrorDetails {
             class,
@@ -87,22 +87,22 @@ impl Error {
     }
 
     pub fn usage(message: impl Into<String>) -> Self {
-        Self::new(Class::Usage, message)
+        Self::new(ErrorClass::Usage, message)
     }
 
     pub fn other(message: impl Into<String>) -> Self {
-        Self::new(Class::Other, message)
+        Self::new(ErrorClass::Other, message)
     }
 
     /// Converts an error response of the API server. `attempt` names the request, such as
     /// `get deployments.apps "web"`.
     pub fn of_status(attempt: &str, status: &Status) -> Self {
         let class = match (status.code, status.reason.as_str()) {
-            (404, _) => Class::NotFound,
-            (401 | 403, _) => Class::Forbidden,
-            (409, "Conflict") => Class::Conflict,
-            (504, _) => Class::Unreachable,
-            _ => Class::Other,
+            (404, _) => ErrorClass::NotFound,
+            (401 | 403, _) => ErrorClass::Forbidden,
+            (409, "Conflict") => ErrorClass::Conflict,
+            (504, _) => ErrorClass::Unreachable,
+            _ => ErrorClass::Other,
         };
 
         let message = if status.message.is_empty() {
@@ -120,9 +120,10 @@ impl Error {
     }
 
     /// Converts a kube error. `attempt` names the request.
-    pub fn of_kube(attempt: &str, error: &kube::Error) -> Self {
+    pub fn from_kube(attempt: &str, error: &kube::Error) -> Self {
         if let Some(proxy) = ProxyError::within(error) {
-            return Self::new(Class::Unreachable, format!("{attempt}: {proxy}")).hint(&proxy.hint);
+            return Self::new(ErrorClass::Unreachable, format!("{attempt}: {proxy}"))
+                .hint(&proxy.hint);
         }
 
         match error {
@@ -139,7 +140,7 @@ impl Error {
                     Some(why) => format!("cannot connect: {why}"),
                     None => chain.to_owned(),
                 };
-                Self::new(Class::Unreachable, format!("{attempt}: {why}"))
+                Self::new(ErrorClass::Unreachable, format!("{attempt}: {why}"))
             }
             _ => Self::other(format!("{attempt}: {}", error_chain(error))),
         }
@@ -176,7 +177,7 @@ impl Error {
 
     /// Returns the lines to print on standard error.
     pub fn lines(&self, verbosity: Verbosity) -> Vec<String> {
-        if self.class == Class::ClosedPipe {
+        if self.class == ErrorClass::ClosedPipe {
             return Vec::new();
         }
 
@@ -258,7 +259,7 @@ impl From<io::Error> for Error {
     /// Treats any I/O error as a failure to write the output.
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {
-            return Self::new(Class::ClosedPipe, "nobody reads the output");
+            return Self::new(ErrorClass::ClosedPipe, "nobody reads the output");
         }
         Self::other(format!("write the output: {error}"))
     }
@@ -271,15 +272,15 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case(404, "NotFound", Class::NotFound, 1)]
-    #[case(403, "Forbidden", Class::Forbidden, 1)]
-    #[case(409, "Conflict", Class::Conflict, 4)]
-    #[case(409, "AlreadyExists", Class::Other, 1)]
-    #[case(500, "InternalError", Class::Other, 1)]
+    #[case(404, "NotFound", ErrorClass::NotFound, 1)]
+    #[case(403, "Forbidden", ErrorClass::Forbidden, 1)]
+    #[case(409, "Conflict", ErrorClass::Conflict, 4)]
+    #[case(409, "AlreadyExists", ErrorClass::Other, 1)]
+    #[case(500, "InternalError", ErrorClass::Other, 1)]
     fn the_servers_answer_gives_class_and_exit_code(
         #[case] code: u16,
         #[case] reason: &str,
-        #[case] class: Class,
+        #[case] class: ErrorClass,
         #[case] exit: u8,
     ) {
         let status = Status::failure("no", reason).with_code(code);

@@ -3,7 +3,7 @@
 //!
 //! [`read`] queries the API server and makes no decisions. [`facts`] derives results and does no
 //! I/O. [`verbs`] combine the two, and [`print`](mod@print) formats the output. All output goes
-//! through one [`Out`], so that a test can run a verb with a fixed clock and terminal.
+//! through one [`Console`], so that a test can run a verb with a fixed clock and terminal.
 //!
 //! This crate is internal. Its items may change in any version.
 
@@ -22,9 +22,9 @@ mod run;
 
 pub use crate::{
     connect::Cluster,
-    error::{Class, Error},
+    error::{Error, ErrorClass},
     exit::Exit,
-    out::Out,
+    out::Console,
     run::{main, run},
     session::Session,
 };

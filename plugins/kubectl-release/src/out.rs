@@ -34,7 +34,7 @@ pub struct ScreenSize {
 const DEFAULT_SIZE: ScreenSize = ScreenSize { columns: 80, rows: 24 };
 
 /// All of the plugin's input and output goes through this.
-pub struct Out {
+pub struct Console {
     stdin: Box<dyn BufRead + Send>,
     stdout: Box<dyn Write + Send>,
     stderr: Box<dyn Write + Send>,
@@ -49,7 +49,7 @@ pub struct Out {
     pub error_style: Style,
 }
 
-impl fmt::Debug for Out {
+impl fmt::Debug for Console {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Out").field("terminal", &self.terminal).finish_non_exhaustive()
     }
@@ -85,7 +85,7 @@ impl Write for Stream {
     }
 }
 
-impl Out {
+impl Console {
     /// Uses the process's own streams, environment and clock.
     pub fn real() -> Self {
         let size = terminal_size::terminal_size();

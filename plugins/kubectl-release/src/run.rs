@@ -11,7 +11,7 @@ use crate::{
     cli::{Cli, Verb, command_with_help},
     error::{Error, Verbosity},
     exit::Exit,
-    out::Out,
+    out::Console,
     session::Session,
     verbs,
 };
@@ -24,7 +24,7 @@ pub fn main() -> ExitCode {
     clap_complete::CompleteEnv::with_factory(Cli::command).complete();
 
     let arguments = expand_shim(std::env::args_os().collect());
-    let mut out = Out::real();
+    let mut out = Console::real();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let exit = match runtime {
         Ok(runtime) => {
@@ -58,7 +58,7 @@ fn program_name(arguments: &[OsString]) -> &'static str {
 }
 
 /// Runs a command line. The first argument is the program's name.
-pub async fn run(arguments: Vec<OsString>, out: &mut Out) -> Exit {
+pub async fn run(arguments: Vec<OsString>, out: &mut Console) -> Exit {
     let command = command_with_help(program_name(&arguments));
     let parsed = command
         .try_get_matches_from(&arguments)
@@ -127,7 +127,7 @@ async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Er
 }
 
 /// Prints clap's message. Requested help goes to standard output and counts as success.
-fn print_usage(error: &clap::Error, out: &mut Out) -> Exit {
+fn print_usage(error: &clap::Error, out: &mut Console) -> Exit {
     let is_requested = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
     let mut text = error.render().to_string();
     // `kubectl rollout` has a verb `pause`, but in Belay that word means pausing KEDA.
@@ -143,7 +143,7 @@ fn print_usage(error: &clap::Error, out: &mut Out) -> Exit {
     }
 }
 
-fn report(error: &Error, verbosity: Verbosity, out: &mut Out) -> Exit {
+fn report(error: &Error, verbosity: Verbosity, out: &mut Console) -> Exit {
     // If standard error is closed, there is nowhere to report to.
     let _ = out.notes(error.lines(verbosity));
     error.exit()

@@ -4,7 +4,7 @@ use crate::{
     cli::global::GlobalArgs,
     connect::{self, Cluster},
     error::Error,
-    out::Out,
+    out::Console,
     print::{
         Style,
         style::{ColorChoice, is_utf8},
@@ -14,7 +14,7 @@ use crate::{
 #[derive(Debug)]
 pub struct Session<'a> {
     pub global: GlobalArgs,
-    pub out: &'a mut Out,
+    pub out: &'a mut Console,
     /// Set if the person answers on the dashboard instead of a terminal.
     pub review: Option<Review>,
     cluster: Option<Cluster>,
@@ -39,7 +39,7 @@ impl Review {
 
 impl<'a> Session<'a> {
     /// Starts a session, and sets the output style from the flags and the environment.
-    pub fn new(global: GlobalArgs, out: &'a mut Out) -> Self {
+    pub fn new(global: GlobalArgs, out: &'a mut Console) -> Self {
         let style = &global.style;
         let choice = if style.no_color { ColorChoice::Never } else { style.color };
         let ascii = style.ascii || !is_utf8(|name| out.variable(name));
@@ -54,7 +54,7 @@ impl<'a> Session<'a> {
     /// Starts a session for one action on the dashboard, which has a client already.
     pub fn for_dashboard(
         global: GlobalArgs,
-        out: &'a mut Out,
+        out: &'a mut Console,
         cluster: Cluster,
         review: Review,
     ) -> Self {

@@ -4,7 +4,7 @@ use belay_ownership::FieldPath;
 
 use crate::{
     scan::{self, Field, Form, Manifest},
-    splice::{self, Action, Edit, Outcome},
+    splice::{self, Action, Edit, EditOutcome},
     split,
     verify::{self, VerifyError},
 };
@@ -125,11 +125,11 @@ fn check_verified(manifest: &Manifest<'_>, edits: &[Edit], spliced: &splice::Spl
         let Field { document, path, layout, .. } = &edit.field;
         let after = rescanned.field(*document, path.clone(), String::new()).layout;
         match outcome {
-            Outcome::Stripped => assert!(!after.is_present()),
-            Outcome::Preserved | Outcome::PreservedInstead(_) => {
+            EditOutcome::Stripped => assert!(!after.is_present()),
+            EditOutcome::Preserved | EditOutcome::PreservedInstead(_) => {
                 assert_eq!(after.text(), edit.action.value().as_str());
             }
-            Outcome::Unchanged => {
+            EditOutcome::Unchanged => {
                 assert!(layout.obstacle.is_some() || after.text() == layout.text());
             }
         }

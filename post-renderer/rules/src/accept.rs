@@ -10,8 +10,8 @@ use std::cmp::Ordering;
 use belay_api::shell::quote;
 
 use super::{
-    Decision, Question, Settings, Verdict,
-    history::Change,
+    ImageDecision, ImageQuestion, ImageVerdict, Settings,
+    history::ChartChange,
     kept::{Following, compare, is_pinned},
     parse_image,
 };
@@ -53,19 +53,19 @@ pub(crate) fn option_for(workload: &str) -> String {
 ///
 /// Returns a hint if the option skips an image that its user may have meant.
 pub fn decide(
-    question: &Question<'_>,
-    verdict: &mut Verdict,
+    question: &ImageQuestion<'_>,
+    verdict: &mut ImageVerdict,
     following: Following,
-    change: &Change,
+    change: &ChartChange,
     settings: &Settings,
 ) -> Option<String> {
-    let Question { kind, namespace, name, .. } = question;
+    let ImageQuestion { kind, namespace, name, .. } = question;
     let chart = question.chart_image?.trim();
     // A placeholder that is not an image reference was never meant to run.
     parse_image(chart)?;
 
     let running = match &verdict.decision {
-        Decision::Pass { .. } if following != Following::No => question.live_image()?,
+        ImageDecision::Pass { .. } if following != Following::No => question.live_image()?,
         decision => decision.image()?,
     };
 
@@ -81,7 +81,7 @@ pub fn decide(
         AcceptImage::Of(_) => {}
         AcceptImage::Yes => {
             let is_higher = compare(chart, running) == Some(Ordering::Greater);
-            if settings.has_several_images && !is_higher && *change != Change::Yes {
+            if settings.has_several_images && !is_higher && *change != ChartChange::Yes {
                 let kept = verdict.decision.image()?;
                 return Some(format!(
                     "{kind} {namespace}/{name} stays on {kept}, because this upgrade does not \
@@ -93,7 +93,10 @@ pub fn decide(
     }
 
     let reason = format!("--accept-image lets it replace {running}");
-    *verdict = Verdict { is_accepted: true, ..Verdict::new(question, Decision::PASS, &reason) };
+    *verdict = ImageVerdict {
+        is_accepted: true,
+        ..ImageVerdict::new(question, ImageDecision::PASS, &reason)
+    };
     None
 }
 
@@ -102,7 +105,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::{Live, Role};
+    use crate::{LiveState, Role};
 
     fn of(value: &str) -> AcceptImage {
         AcceptImage::Of(vec![value.to_owned()])
@@ -110,25 +113,25 @@ mod tests {
 
     /// The Deployment `till` runs 4.2.0.
     #[rstest]
-    #[case::the_only_image("4.1.0", Change::No, false, AcceptImage::Yes, true)]
-    #[case::higher("4.3.0", Change::No, true, AcceptImage::Yes, true)]
-    #[case::lowered_now("4.1.0", Change::Yes, true, AcceptImage::Yes, true)]
-    #[case::merely_behind("4.1.0", Change::No, true, AcceptImage::Yes, false)]
-    #[case::without_an_order("9be01fa", Change::No, true, AcceptImage::Yes, false)]
-    #[case::in_doubt("4.1.0", Change::Unknown(String::new()), true, AcceptImage::Yes, false)]
-    #[case::named("4.1.0", Change::No, true, of("till"), true)]
-    #[case::named_with_its_kind("4.1.0", Change::No, true, of("deployment/till"), true)]
-    #[case::another_kind_is_named("4.3.0", Change::Yes, true, of("statefulset/till"), false)]
-    #[case::another_workload_is_named("4.3.0", Change::Yes, true, of("scale"), false)]
+    #[case::the_only_image("4.1.0", ChartChange::No, false, AcceptImage::Yes, true)]
+    #[case::higher("4.3.0", ChartChange::No, true, AcceptImage::Yes, true)]
+    #[case::lowered_now("4.1.0", ChartChange::Yes, true, AcceptImage::Yes, true)]
+    #[case::merely_behind("4.1.0", ChartChange::No, true, AcceptImage::Yes, false)]
+    #[case::without_an_order("9be01fa", ChartChange::No, true, AcceptImage::Yes, false)]
+    #[case::in_doubt("4.1.0", ChartChange::Unknown(String::new()), true, AcceptImage::Yes, false)]
+    #[case::named("4.1.0", ChartChange::No, true, of("till"), true)]
+    #[case::named_with_its_kind("4.1.0", ChartChange::No, true, of("deployment/till"), true)]
+    #[case::another_kind_is_named("4.3.0", ChartChange::Yes, true, of("statefulset/till"), false)]
+    #[case::another_workload_is_named("4.3.0", ChartChange::Yes, true, of("scale"), false)]
     fn an_image_is_lowered_only_on_purpose(
         #[case] tag: &str,
-        #[case] change: Change,
+        #[case] change: ChartChange,
         #[case] has_several_images: bool,
         #[case] accept_image: AcceptImage,
         #[case] is_accepted: bool,
     ) {
         let chart = format!("till:{tag}");
-        let question = Question {
+        let question = ImageQuestion {
             kind: "Deployment",
             namespace: "shop",
             name: "till",
@@ -137,10 +140,10 @@ mod tests {
             chart_image: Some(&chart),
             has_image: true,
             chart_annotation: None,
-            live: Live::NotFound,
+            live: LiveState::NotFound,
         };
-        let kept = Decision::Preserve { image: "till:4.2.0".to_owned() };
-        let mut verdict = Verdict::new(&question, kept, "followed by Belay");
+        let kept = ImageDecision::Preserve { image: "till:4.2.0".to_owned() };
+        let mut verdict = ImageVerdict::new(&question, kept, "followed by Belay");
         let settings = Settings { accept_image, has_several_images, ..Settings::default() };
 
         let hint = decide(&question, &mut verdict, Following::ByImage, &change, &settings);

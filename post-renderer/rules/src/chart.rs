@@ -9,13 +9,13 @@ use belay_api::{
 };
 use belay_ownership::FieldPath;
 use belay_workload::{
-    Applied, ContainerChoice, ContainerName, LiveContainer, WorkloadKind, is_setting,
+    AppliedContainers, ContainerChoice, ContainerName, LiveContainer, WorkloadKind, is_setting,
     version::Version,
 };
 use serde_json::Value;
 
 use super::{
-    history::Previous,
+    history::PreviousObject,
     hooks, jobs,
     kept::KeptImage,
     object::{items, kind_and_name, namespace_or, put},
@@ -37,7 +37,7 @@ pub enum Runs {
 
 /// An object with a pod template, as the chart renders it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Workload {
+pub struct ChartWorkload {
     pub kind: String,
     pub namespace: String,
     pub name: String,
@@ -49,7 +49,7 @@ pub struct Workload {
     pub arguments: Vec<String>,
 }
 
-impl Workload {
+impl ChartWorkload {
     /// `namespace` is the default for an object that does not set one.
     pub fn of(object: &Value, namespace: &str, prefix: &AnnotationPrefix) -> Option<Self> {
         let template_path = jobs::pod_spec_path(object)?.strip_suffix("spec")?;
@@ -84,7 +84,7 @@ impl Workload {
     /// image. `belay`'s comment holds only the digest of a long image, so such an image is looked
     /// for in `next`, the same object in the new revision.
     pub fn of_revision(
-        previous: Previous<'_>,
+        previous: PreviousObject<'_>,
         next: Option<&Self>,
         prefix: &AnnotationPrefix,
     ) -> Option<Self> {
@@ -147,7 +147,7 @@ impl Workload {
 
         let names = self
             .container_choice()
-            .followed(&self.containers, &Applied::default())
+            .followed(&self.containers, &AppliedContainers::default())
             .unwrap_or_default();
         names
             .iter()
@@ -232,7 +232,7 @@ fn images_in_arguments(object: &Value) -> Vec<String> {
 }
 
 /// For example `Deployment shop/web`.
-impl fmt::Display for Workload {
+impl fmt::Display for ChartWorkload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}/{}", self.kind, self.namespace, self.name)
     }
@@ -241,7 +241,7 @@ impl fmt::Display for Workload {
 /// The workloads of one Helm release.
 #[derive(Debug, Clone, Copy)]
 pub struct Chart<'a> {
-    pub workloads: &'a [Workload],
+    pub workloads: &'a [ChartWorkload],
     pub prefix: &'a AnnotationPrefix,
     /// The name of the Helm release, which serves as the name of a new group.
     pub release: Option<&'a str>,
@@ -249,7 +249,7 @@ pub struct Chart<'a> {
 
 impl<'a> Chart<'a> {
     /// The template of the migration that runs before the updates of a workload or its group.
-    pub fn migration(self, workload: &'a Workload) -> Option<&'a str> {
+    pub fn migration(self, workload: &'a ChartWorkload) -> Option<&'a str> {
         let members = self.workloads.iter().filter(|other| workload.is_in_group_with(other));
         [workload]
             .into_iter()
@@ -270,7 +270,7 @@ impl<'a> Chart<'a> {
     }
 
     /// Advice for a workload whose versions need more than a new image: let Helm deploy them.
-    pub(crate) fn how_to_deploy_with_helm(self, workload: &Workload) -> String {
+    pub(crate) fn how_to_deploy_with_helm(self, workload: &ChartWorkload) -> String {
         let advice = format!("deploy minor and major versions with Helm and {ACCEPT_OPTION}");
         if matches!(workload.setting(AnnotationKey::Approval), Some("minor" | "all")) {
             return format!("{advice}, instead of approving them");
@@ -296,13 +296,13 @@ pub(crate) mod tests {
     /// containers as `NAME=IMAGE`, and an argument of the first container as `--image=IMAGE`.
     /// `FOLLOW` stands for settings that follow `r.example/till`, and an image that starts with `:`
     /// is a tag of that repository.
-    pub(crate) fn workloads(chart: &str) -> Vec<Workload> {
+    pub(crate) fn workloads(chart: &str) -> Vec<ChartWorkload> {
         let chart = chart.replace("FOLLOW", "@repo=oci://r.example/till @range=^4");
         let chart = chart.replace("=:", "=r.example/till:");
         chart.split("; ").map(workload).collect()
     }
 
-    fn workload(text: &str) -> Workload {
+    fn workload(text: &str) -> ChartWorkload {
         let words: Vec<_> = text.split(' ').collect();
         let mut annotations = Map::new();
         let mut pod = json!({ "containers": [], "initContainers": [] });
@@ -331,6 +331,6 @@ pub(crate) mod tests {
         let metadata = json!({ "name": words[1], "annotations": annotations });
         let object =
             json!({ "apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec });
-        Workload::of(&object, "shop", &AnnotationPrefix::default()).unwrap()
+        ChartWorkload::of(&object, "shop", &AnnotationPrefix::default()).unwrap()
     }
 }

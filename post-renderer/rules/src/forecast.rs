@@ -9,9 +9,9 @@ use belay_ownership::{FieldPath, Identity, conflict::ReportedConflict};
 use serde_json::Value;
 
 use super::{
-    Apply, Comparison, Settings,
+    ApplyMode, Comparison, Settings,
     comparison::{decode_ownership, leaves},
-    history::{CurrentField, Previous},
+    history::{CurrentField, PreviousObject},
     object::{api_group, enclosing_items, is_image_field, is_subset, put},
 };
 
@@ -52,8 +52,8 @@ impl Drift {
     /// Whether the chart changed the field between these two revisions.
     pub fn is_changed_since(
         &self,
-        older: Previous<'_>,
-        newest: Previous<'_>,
+        older: PreviousObject<'_>,
+        newest: PreviousObject<'_>,
         settings: &Settings,
     ) -> bool {
         let path = &self.path;
@@ -74,8 +74,8 @@ impl Comparison {
     /// Undoes `belay`'s edits, as far as its comments recorded the chart's values. Returns the
     /// drift that a dry run cannot show, because only a digest was recorded or the chart has no
     /// value.
-    pub fn restore(&mut self, previous: Previous<'_>, settings: &Settings) -> Vec<Drift> {
-        let server_side = settings.apply == Apply::ServerSide;
+    pub fn restore(&mut self, previous: PreviousObject<'_>, settings: &Settings) -> Vec<Drift> {
+        let server_side = settings.apply == ApplyMode::ServerSide;
         let has_pods =
             matches!(previous.object()["apiVersion"].as_str(), Some("apps/v1" | "batch/v1"));
 
@@ -121,7 +121,7 @@ impl Comparison {
             let Some(chart) = path.value_in(&self.body) else { continue };
             let drift = self.field_drift(path, chart.clone(), settings);
             put(&mut self.body, path.elements(), drift.live.clone());
-            let conflicts = settings.apply == Apply::ServerSide;
+            let conflicts = settings.apply == ApplyMode::ServerSide;
             refused.push(Drift { conflicts, is_refused: true, ..drift });
         }
         refused
@@ -137,7 +137,7 @@ impl Comparison {
     /// Whether a dry run could find anything.
     pub fn may_drift(&self, settings: &Settings) -> bool {
         let is_changed = !is_subset(&self.body, &self.live);
-        if settings.apply != Apply::ServerSide {
+        if settings.apply != ApplyMode::ServerSide {
             // For a custom resource, Helm diffs its old and new manifests and ignores the live
             // object.
             return is_changed && (is_built_in(&self.body) || self.is_restored);
@@ -162,7 +162,7 @@ impl Comparison {
         applied: &Value,
         settings: &Settings,
     ) -> Result<Vec<Drift>, String> {
-        let server_side = settings.apply == Apply::ServerSide;
+        let server_side = settings.apply == ApplyMode::ServerSide;
         let ownership = decode_ownership(applied)?;
         let rendered = ownership.entry(&Identity::applier(&settings.helm)).map(leaves);
 

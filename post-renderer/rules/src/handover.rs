@@ -15,7 +15,7 @@ use super::Settings;
 
 /// A part of a workload that gets another owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Part {
+pub enum HandedPart {
     /// Helm gets a container that the chart has dropped.
     Container(ContainerName),
     /// Helm gets an image that is accepted.
@@ -27,7 +27,7 @@ pub enum Part {
     Mark(String),
 }
 
-impl Part {
+impl HandedPart {
     /// The keys that lead to it in `fieldsV1`.
     fn keys(&self, kind: WorkloadKind) -> Vec<String> {
         let container = match self {
@@ -47,7 +47,7 @@ impl Part {
     }
 }
 
-impl fmt::Display for Part {
+impl fmt::Display for HandedPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Container(name) => write!(f, "Helm can remove the container {name}"),
@@ -60,7 +60,12 @@ impl fmt::Display for Part {
 
 /// Returns the operations of a JSON patch that hands the parts over. There are none if nothing
 /// needs to change. The patch fails if the entries have changed their order in the meantime.
-pub fn patch(live: &Value, kind: WorkloadKind, parts: &[Part], settings: &Settings) -> Vec<Value> {
+pub fn patch(
+    live: &Value,
+    kind: WorkloadKind,
+    parts: &[HandedPart],
+    settings: &Settings,
+) -> Vec<Value> {
     let Some(entries) = live["metadata"]["managedFields"].as_array() else { return Vec::new() };
 
     // Start at the end, because removing an entry moves those after it.
@@ -76,7 +81,7 @@ fn patch_entry(
     index: usize,
     entry: &Value,
     kind: WorkloadKind,
-    parts: &[Part],
+    parts: &[HandedPart],
     settings: &Settings,
 ) -> Vec<PatchOperation> {
     let manager = entry["manager"].as_str().unwrap_or_default();
@@ -93,7 +98,7 @@ fn patch_entry(
     let mut changes = Vec::new();
     for part in parts {
         let keys = part.keys(kind);
-        if is_operator && matches!(part, Part::Mark(_)) {
+        if is_operator && matches!(part, HandedPart::Mark(_)) {
             let path = fields_path.concat(&PointerBuf::from_tokens(&keys));
             changes.push(PatchOperation::Add(AddOperation { path, value: json!({}) }));
         } else if let Some(removed) = remove(&mut fields, &keys) {
@@ -152,7 +157,7 @@ mod tests {
             [entry("belay-operator", &both), entry("helm", &both), entry("kubectl-set", &image)];
         let live = json!({ "metadata": { "managedFields": entries } });
         let [app, copy] = ["app", "init:copy"].map(|name| name.parse().unwrap());
-        let parts = [Part::Image(app), Part::Container(copy)];
+        let parts = [HandedPart::Image(app), HandedPart::Container(copy)];
         let pod = "/metadata/managedFields/0/fieldsV1/f:spec/f:template/f:spec";
 
         let test = |index: u8, manager: &str| {
@@ -178,7 +183,7 @@ mod tests {
         let fields = json!({ "f:metadata": { "f:annotations": { "f:other": {} } } });
         let entry = json!({ "manager": "belay-operator", "fieldsV1": fields });
         let live = json!({ "metadata": { "managedFields": [entry] } });
-        let parts = [Part::Mark("a.dev/b".to_owned())];
+        let parts = [HandedPart::Mark("a.dev/b".to_owned())];
 
         let operations = patch(&live, WorkloadKind::Deployment, &parts, &Settings::default());
 

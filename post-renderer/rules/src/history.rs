@@ -11,7 +11,7 @@ use belay_ownership::{Element, FieldPath, Identity, Operation};
 use serde_json::Value;
 
 use super::{
-    Apply, Mode, Settings,
+    ApplyMode, Mode, Settings,
     chart_value::{ChartValue, MARK},
     comparison::move_string_data,
     object::{api_group, kind_and_name, namespace_or},
@@ -101,7 +101,7 @@ struct StoredObject {
 
 /// An object as it is stored in a revision.
 #[derive(Debug, Clone, Copy)]
-pub struct Previous<'h> {
+pub struct PreviousObject<'h> {
     revision: &'h Revision,
     stored: &'h StoredObject,
 }
@@ -128,7 +128,7 @@ pub enum UnknownPrevious {
 
 /// Whether the chart has changed an image since a revision.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Change {
+pub enum ChartChange {
     #[default]
     No,
     Yes,
@@ -136,7 +136,7 @@ pub enum Change {
     Unknown(String),
 }
 
-impl Change {
+impl ChartChange {
     fn unless(is_same: bool) -> Self {
         if is_same { Self::No } else { Self::Yes }
     }
@@ -163,25 +163,25 @@ impl History {
     }
 
     /// Looks an object up in the first record that contains it.
-    pub fn of(&self, object: &Value) -> Result<Previous<'_>, UnknownPrevious> {
+    pub fn of(&self, object: &Value) -> Result<PreviousObject<'_>, UnknownPrevious> {
         self.each(object).next().ok_or_else(|| {
             UnknownPrevious::NoRecord("the release's record lacks this object".to_owned())
         })
     }
 
     /// Looks an object up in every record.
-    pub fn each(&self, object: &Value) -> impl Iterator<Item = Previous<'_>> + use<'_> {
+    pub fn each(&self, object: &Value) -> impl Iterator<Item = PreviousObject<'_>> + use<'_> {
         let key = ObjectKey::new(object, &self.namespace);
         self.revisions.iter().filter_map(move |revision| {
-            Some(Previous { revision, stored: revision.objects.get(&key)? })
+            Some(PreviousObject { revision, stored: revision.objects.get(&key)? })
         })
     }
 
     /// The objects of the first record. Helm deletes those that the next manifest lacks.
-    pub fn current(&self) -> impl Iterator<Item = Previous<'_>> {
+    pub fn current(&self) -> impl Iterator<Item = PreviousObject<'_>> {
         let first = self.revisions.iter().take(1);
         first.flat_map(|revision| {
-            revision.objects.values().map(move |stored| Previous { revision, stored })
+            revision.objects.values().map(move |stored| PreviousObject { revision, stored })
         })
     }
 
@@ -192,7 +192,7 @@ impl History {
     }
 }
 
-impl<'h> Previous<'h> {
+impl<'h> PreviousObject<'h> {
     /// The whole object, with `belay`'s edits.
     pub fn object(self) -> &'h Value {
         &self.stored.object
@@ -277,24 +277,24 @@ impl<'h> Previous<'h> {
     /// Older versions of `belay` replaced images without leaving a comment. For such a revision,
     /// this searches the record's templates and values for the stored tag and then for the new one.
     /// If it finds neither, the answer is unknown.
-    pub fn change_of(self, path: &FieldPath, image: &str) -> Change {
+    pub fn change_of(self, path: &FieldPath, image: &str) -> ChartChange {
         let record = self.record();
         if let Some(chart_value) = self.chart_values().get(path) {
-            return Change::unless(chart_value.is(&image.into()));
+            return ChartChange::unless(chart_value.is(&image.into()));
         }
         if self.stored.has_damaged_chart_value {
-            return Change::Unknown(UnknownPrevious::Damaged(record.revision).to_string());
+            return ChartChange::Unknown(UnknownPrevious::Damaged(record.revision).to_string());
         }
 
         let stored = self.stored(path);
         let is_from_chart =
             stored.as_str().is_some_and(|stored| record.has_probably_rendered(stored));
         if self.revision.is_signed || record.revision == 1 || is_from_chart {
-            Change::unless(stored == image)
+            ChartChange::unless(stored == image)
         } else if record.has_probably_rendered(image) {
-            Change::No
+            ChartChange::No
         } else {
-            Change::Unknown(format!("revision {} has no comment on it", record.revision))
+            ChartChange::Unknown(format!("revision {} has no comment on it", record.revision))
         }
     }
 
@@ -312,7 +312,7 @@ impl<'h> Previous<'h> {
             return false;
         }
 
-        let server_side = record.apply == Apply::ServerSide;
+        let server_side = record.apply == ApplyMode::ServerSide;
         if self.stored(field.path).is_null() {
             // Only under server-side apply did `belay` strip fields.
             server_side
@@ -408,7 +408,7 @@ mod tests {
         let change =
             history.of(&object).unwrap().change_of(&FieldPath::of_fields(["image"]), chart);
 
-        let is_known = !matches!(change, Change::Unknown(_));
-        assert_eq!(is_known.then_some(change == Change::Yes), expected);
+        let is_known = !matches!(change, ChartChange::Unknown(_));
+        assert_eq!(is_known.then_some(change == ChartChange::Yes), expected);
     }
 }

@@ -11,12 +11,12 @@
 use belay_workload::{image::is_writable, is_helm};
 
 use super::{
-    Apply, Decision, Followed, Live, LiveContainer, LiveObject, Mode, Owner, Question, Role,
-    Settings, Verdict, parse_image,
+    ApplyMode, Followed, ImageDecision, ImageQuestion, ImageVerdict, LiveContainer, LiveObject,
+    LiveState, Mode, Owner, Role, Settings, parse_image,
 };
 
 /// Decides what to do with one container's image.
-pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
+pub fn decide(question: &ImageQuestion<'_>, settings: &Settings) -> ImageVerdict {
     if question.role == Role::Hook {
         return pass(question, "a Helm hook");
     }
@@ -25,14 +25,14 @@ pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
     }
 
     let object = match &question.live {
-        Live::Unknown { why } => {
+        LiveState::Unknown { why } => {
             return fail(question, &format!("the live object could not be read: {why}"));
         }
-        Live::NotFound => return pass(question, "not found: first install"),
-        Live::Unnamed => {
+        LiveState::NotFound => return pass(question, "not found: first install"),
+        LiveState::Unnamed => {
             return pass_with_warning(question, Vec::new(), "the manifest gives no name");
         }
-        Live::Found(object) => object,
+        LiveState::Found(object) => object,
     };
 
     // An object of another Helm release matters only if there is an image to keep. Otherwise Helm
@@ -54,17 +54,21 @@ pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
     }
 }
 
-fn pass(question: &Question<'_>, why: &str) -> Verdict {
-    Verdict::new(question, Decision::PASS, why)
+fn pass(question: &ImageQuestion<'_>, why: &str) -> ImageVerdict {
+    ImageVerdict::new(question, ImageDecision::PASS, why)
 }
 
-fn pass_with_warning(question: &Question<'_>, mut warnings: Vec<String>, why: &str) -> Verdict {
+fn pass_with_warning(
+    question: &ImageQuestion<'_>,
+    mut warnings: Vec<String>,
+    why: &str,
+) -> ImageVerdict {
     warnings.push(why.to_owned());
-    Verdict::new(question, Decision::Pass { warning: Some(warnings.join("; ")) }, why)
+    ImageVerdict::new(question, ImageDecision::Pass { warning: Some(warnings.join("; ")) }, why)
 }
 
-fn fail(question: &Question<'_>, why: &str) -> Verdict {
-    Verdict::new(question, Decision::Fail { why: why.to_owned() }, why)
+fn fail(question: &ImageQuestion<'_>, why: &str) -> ImageVerdict {
+    ImageVerdict::new(question, ImageDecision::Fail { why: why.to_owned() }, why)
 }
 
 /// Returns a message if the object belongs to another Helm release.
@@ -94,11 +98,11 @@ fn release_name(namespace: Option<&str>, name: Option<&str>) -> String {
 }
 
 fn decide_for_object(
-    question: &Question<'_>,
+    question: &ImageQuestion<'_>,
     settings: &Settings,
     object: &LiveObject,
     warnings: Vec<String>,
-) -> Verdict {
+) -> ImageVerdict {
     let is_followed = object.followed == Followed::Yes;
     let Some(container) = &object.container else {
         if is_followed {
@@ -112,7 +116,7 @@ fn decide_for_object(
         match repository_change(question, settings, object, container) {
             Some(RepositoryChange::Accepted(warning)) => {
                 let verdict = pass_with_warning(question, warnings, &warning);
-                return Verdict { is_accepted: true, ..verdict };
+                return ImageVerdict { is_accepted: true, ..verdict };
             }
             Some(RepositoryChange::Refused(why)) => return fail(question, &why),
             None => {}
@@ -149,13 +153,13 @@ impl<'o> ImageOwners<'o> {
 
 /// A decision and its reason, before [`to_verdict`] has checked that it can be carried out.
 struct Choice {
-    decision: Decision,
+    decision: ImageDecision,
     reason: String,
 }
 
 impl Choice {
     fn preserve(image: &str, reason: String) -> Self {
-        Self { decision: Decision::Preserve { image: image.to_owned() }, reason }
+        Self { decision: ImageDecision::Preserve { image: image.to_owned() }, reason }
     }
 
     /// Strips an image that `owner` holds if that is safe, and otherwise preserves it.
@@ -163,7 +167,10 @@ impl Choice {
         if !settings.may_strip() {
             return Self::preserve(image, owner.to_string());
         }
-        Self { decision: Decision::Strip { image: image.to_owned() }, reason: owner.to_string() }
+        Self {
+            decision: ImageDecision::Strip { image: image.to_owned() },
+            reason: owner.to_string(),
+        }
     }
 
     fn pass(reason: &str, owner: Option<&Owner>, warning: Option<&str>) -> Self {
@@ -171,17 +178,17 @@ impl Choice {
             Some(owner) => format!("{reason}: {owner}"),
             None => reason.to_owned(),
         };
-        Self { decision: Decision::Pass { warning: warning.map(str::to_owned) }, reason }
+        Self { decision: ImageDecision::Pass { warning: warning.map(str::to_owned) }, reason }
     }
 
     fn fail(why: &str) -> Self {
-        Self { decision: Decision::Fail { why: why.to_owned() }, reason: why.to_owned() }
+        Self { decision: ImageDecision::Fail { why: why.to_owned() }, reason: why.to_owned() }
     }
 }
 
 /// Keeps the image if Belay follows the container, or if a manager that `--owner` lists owns it.
 fn choose(
-    question: &Question<'_>,
+    question: &ImageQuestion<'_>,
     settings: &Settings,
     followed: Followed,
     container: &LiveContainer,
@@ -210,7 +217,7 @@ fn choose(
 
     let warning = if !differs {
         None
-    } else if settings.apply == Apply::ServerSide {
+    } else if settings.apply == ApplyMode::ServerSide {
         Some("Helm will conflict with it, and should")
     } else {
         Some("Helm may take the image from it")
@@ -223,14 +230,14 @@ fn forced_by_mode(settings: &Settings, owner: &Owner, image: &str) -> Option<Cho
     match (settings.mode, settings.apply) {
         (Mode::Auto, _) => None,
         (Mode::Preserve, _) => Some(Choice::preserve(image, owner.to_string())),
-        (Mode::Strip, Apply::ServerSide) if !settings.force => {
+        (Mode::Strip, ApplyMode::ServerSide) if !settings.force => {
             Some(Choice::keep(image, owner, settings))
         }
-        (Mode::Strip, Apply::ClientSide | Apply::ServerSide) => Some(Choice::fail(
+        (Mode::Strip, ApplyMode::ClientSide | ApplyMode::ServerSide) => Some(Choice::fail(
             "--mode strip is refused: Helm applies on the client side or by replacement, which \
              deletes a stripped image (422 Required value)",
         )),
-        (Mode::Strip, Apply::Unknown) => Some(Choice::fail(
+        (Mode::Strip, ApplyMode::Unknown) => Some(Choice::fail(
             "--mode strip is refused: it is unknown how Helm applies; add --server-side true if \
              it applies on the server side",
         )),
@@ -239,12 +246,12 @@ fn forced_by_mode(settings: &Settings, owner: &Owner, image: &str) -> Option<Cho
 
 /// Builds the verdict, and overrides a choice that cannot be carried out.
 fn to_verdict(
-    question: &Question<'_>,
+    question: &ImageQuestion<'_>,
     settings: &Settings,
     container: &LiveContainer,
     Choice { decision, reason }: Choice,
     mut warnings: Vec<String>,
-) -> Verdict {
+) -> ImageVerdict {
     if decision.image().is_some() {
         if container.image.is_empty() {
             return pass_with_warning(question, warnings, "the live container has no image");
@@ -254,23 +261,23 @@ fn to_verdict(
         }
         if !question.has_image {
             // Under server-side apply, an absent image is the same as a stripped one.
-            if matches!(decision, Decision::Strip { .. }) && warnings.is_empty() {
+            if matches!(decision, ImageDecision::Strip { .. }) && warnings.is_empty() {
                 return pass(question, "the chart sets no image");
             }
             let why = "the chart sets no image, and an absent one is never added";
             return pass_with_warning(question, warnings, why);
         }
-        if settings.force && settings.apply == Apply::ServerSide {
+        if settings.force && settings.apply == ApplyMode::ServerSide {
             warnings.push("Helm refuses to replace by force under server-side apply".to_owned());
         }
     }
 
-    let Decision::Pass { warning } = decision else {
-        return Verdict { notes: warnings, ..Verdict::new(question, decision, &reason) };
+    let ImageDecision::Pass { warning } = decision else {
+        return ImageVerdict { notes: warnings, ..ImageVerdict::new(question, decision, &reason) };
     };
     warnings.extend(warning);
     let warning = if warnings.is_empty() { None } else { Some(warnings.join("; ")) };
-    Verdict::new(question, Decision::Pass { warning }, &reason)
+    ImageVerdict::new(question, ImageDecision::Pass { warning }, &reason)
 }
 
 /// The chart moves an image to another repository. Each variant holds the message for the user.
@@ -281,7 +288,7 @@ enum RepositoryChange {
 
 /// Detects a chart whose repository differs from both the live image and the annotations.
 fn repository_change(
-    question: &Question<'_>,
+    question: &ImageQuestion<'_>,
     settings: &Settings,
     object: &LiveObject,
     container: &LiveContainer,

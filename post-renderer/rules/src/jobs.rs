@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::{
     FetchError, FieldDecision, FieldVerdict,
     chart_value::ChartValue,
-    history::{Change, Previous},
+    history::{ChartChange, PreviousObject},
     hooks::is_hook,
     kept::{ACCEPT_ADVICE, KeptImage, compare, is_pinned, leader, without_needless_digest},
     object::{items, kind_and_name},
@@ -81,7 +81,7 @@ pub struct Follower<'a> {
     pub object: &'a Value,
     pub namespace: &'a str,
     /// The object in the deployed revision, and then in a failed one after it.
-    pub revisions: &'a [Previous<'a>],
+    pub revisions: &'a [PreviousObject<'a>],
     pub kept: &'a [KeptImage],
 }
 
@@ -188,19 +188,19 @@ impl<'a> Follower<'a> {
         let change = self.revisions.first().map(|deployed| deployed.change_of(path, image));
         // A revision in which the chart said the same as now has given the Job its image.
         let is_unchanged = self.revisions.iter().any(|revision| {
-            revision.stored(path) == live && revision.change_of(path, image) == Change::No
+            revision.stored(path) == live && revision.change_of(path, image) == ChartChange::No
         });
 
         let stays = if live == image {
             has_leader
         } else {
-            is_unchanged || change.is_none() || (has_leader && change != Some(Change::Yes))
+            is_unchanged || change.is_none() || (has_leader && change != Some(ChartChange::Yes))
         };
         if !stays {
             return None;
         }
 
-        let is_in_doubt = live != image && !is_unchanged && change != Some(Change::No);
+        let is_in_doubt = live != image && !is_unchanged && change != Some(ChartChange::No);
         let is_behind_chart = compare(live, image) == Some(Ordering::Less);
         let mut warning = None;
         if is_in_doubt || is_behind_chart {
@@ -233,7 +233,7 @@ impl<'a> Follower<'a> {
         // would count as done for the new one.
         let may_be_newer = match compare(image, live) {
             Some(order) => order.is_gt(),
-            None => !is_same && *change == Change::Yes,
+            None => !is_same && *change == ChartChange::Yes,
         };
         if may_be_newer && is_immutable(self.object) && is_named_after(self.object, image, live) {
             let warning = format!(
@@ -253,7 +253,7 @@ impl<'a> Follower<'a> {
         }
 
         let mut warning = None;
-        if !is_same && *change != Change::No {
+        if !is_same && *change != ChartChange::No {
             warning = Some(format!(
                 "gets {} instead of the chart's {image}; each upgrade gives it the image that \
                  {workload} runs",
@@ -264,11 +264,11 @@ impl<'a> Follower<'a> {
     }
 
     /// Whether the chart has changed this object's image, if its own history can tell.
-    fn own_change(self, path: &FieldPath, image: &str) -> Option<Change> {
+    fn own_change(self, path: &FieldPath, image: &str) -> Option<ChartChange> {
         let revision = self.revisions.first()?;
         let change = revision.change_of(path, image);
         // If only a failed upgrade had the object, the retry must decide as that upgrade did.
-        if change == Change::No && revision.record().has_failed() {
+        if change == ChartChange::No && revision.record().has_failed() {
             return None;
         }
         Some(change)
@@ -412,7 +412,7 @@ mod tests {
         #[case] expected: (&str, bool),
     ) {
         let [before, now] = chart.map(|tag| format!("till:{tag}"));
-        let change = if before == now { Change::No } else { Change::Yes };
+        let change = if before == now { ChartChange::No } else { ChartChange::Yes };
         let rendered = object(kind, chart[1]);
         let stored = own.map(|tag| object(kind, tag));
         let chart_value =
@@ -449,7 +449,7 @@ mod tests {
         let kept = &[KeptImage {
             chart: format!("till:{chart}"),
             live: format!("till:{runs}"),
-            change: Change::Yes,
+            change: ChartChange::Yes,
             ..KeptImage::default()
         }];
         let chart_value =

@@ -17,7 +17,10 @@ use belay_workload::{
 pub use self::versions::compare;
 use self::versions::version_of;
 pub(crate) use self::versions::{is_pinned, is_same_version, without_needless_digest};
-use super::{Decision, Question, Settings, Verdict, accept, history::Change, parse_image, tag_of};
+use super::{
+    ImageDecision, ImageQuestion, ImageVerdict, Settings, accept, history::ChartChange,
+    parse_image, tag_of,
+};
 
 /// A workload's live image that is kept instead of the chart's.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -33,7 +36,7 @@ pub struct KeptImage {
     /// The group that it is in after this upgrade.
     pub group: Option<String>,
     /// Whether the chart has changed the image since the deployed revision.
-    pub change: Change,
+    pub change: ChartChange,
 }
 
 /// Tells the user how to have the chart's images applied.
@@ -55,9 +58,9 @@ impl KeptImage {
     /// `unapproved` are the target's versions that wait for an approval.
     pub(crate) fn warning(&self, unapproved: &[String], settings: &Settings) -> Option<String> {
         let doubt = match &self.change {
-            Change::No => return None,
-            Change::Yes => String::new(),
-            Change::Unknown(why) => format!(" (the chart's earlier image is unknown: {why})"),
+            ChartChange::No => return None,
+            ChartChange::Yes => String::new(),
+            ChartChange::Unknown(why) => format!(" (the chart's earlier image is unknown: {why})"),
         };
         let chart = parse_image(&self.chart)?;
         let wanted = self.chart.trim();
@@ -154,7 +157,11 @@ pub fn leader<'k>(
 ///
 /// A member that this upgrade adds starts on the leader's image, because the group's migrations
 /// have run. From then on it keeps what it runs, and the operator moves it.
-pub fn joining(question: &Question<'_>, is_new: bool, leader: &KeptImage) -> Option<Verdict> {
+pub fn joining(
+    question: &ImageQuestion<'_>,
+    is_new: bool,
+    leader: &KeptImage,
+) -> Option<ImageVerdict> {
     if leader.live == leader.chart {
         return None;
     }
@@ -168,8 +175,8 @@ pub fn joining(question: &Question<'_>, is_new: bool, leader: &KeptImage) -> Opt
         return None;
     }
 
-    let decision = Decision::Preserve { image: image.to_owned() };
-    Some(Verdict::new(question, decision, &format!("{reason} {}", leader.workload())))
+    let decision = ImageDecision::Preserve { image: image.to_owned() };
+    Some(ImageVerdict::new(question, decision, &format!("{reason} {}", leader.workload())))
 }
 
 /// Whether Belay follows a container after this upgrade, and why.
@@ -185,11 +192,11 @@ pub enum Following {
 /// Decides whether a container that would get the chart's image gets `leader` instead, which the
 /// rest of its pod keeps. The container may be new, renamed, or left behind by an earlier update.
 pub fn beside(
-    question: &Question<'_>,
+    question: &ImageQuestion<'_>,
     following: Following,
     is_init: bool,
     leader: &str,
-) -> Option<Verdict> {
+) -> Option<ImageVerdict> {
     let chart = question.chart_image?;
     let is_ahead = compare(chart, leader) == Some(Ordering::Greater);
     let joins = match following {
@@ -203,19 +210,19 @@ pub fn beside(
         return None;
     }
 
-    let decision = Decision::Preserve { image: leader.to_owned() };
-    Some(Verdict::new(question, decision, "as the rest of its pod"))
+    let decision = ImageDecision::Preserve { image: leader.to_owned() };
+    Some(ImageVerdict::new(question, decision, "as the rest of its pod"))
 }
 
 /// Formats the message about an accepted image that replaces `running`. `migration` is the CronJob
 /// that the workload, or a member of its group, names in the annotation `before`.
 pub fn acceptance(
-    question: &Question<'_>,
+    question: &ImageQuestion<'_>,
     running: &str,
     migration: Option<&str>,
     settings: &Settings,
 ) -> String {
-    let Question { kind, namespace, name, .. } = question;
+    let ImageQuestion { kind, namespace, name, .. } = question;
     let chart = question.chart_image.unwrap_or_default().trim();
     let repository = |image| parse_image(image).map(|image| image.repository().clone());
 
@@ -261,20 +268,20 @@ mod tests {
 
     /// `#` starts a digest. `expected` says whether the warning, if any, offers a rollback.
     #[rstest]
-    #[case::lower("4.1.0", "4.2.0", Change::Yes, Some(true))]
-    #[case::higher("4.10.0", "4.2.0", Change::Yes, Some(false))]
-    #[case::a_commit("9be01fa", "07c3d1e", Change::Yes, Some(true))]
-    #[case::another_digest("main#1", "main#2", Change::Yes, Some(true))]
-    #[case::the_bare_tag("main", "main#2", Change::Yes, Some(true))]
-    #[case::in_doubt("4.1.0", "4.2.0", Change::Unknown("no record".into()), Some(true))]
-    #[case::unchanged("4.10.0", "4.2.0", Change::No, None)]
-    #[case::what_runs("4.2.0", "4.2.0", Change::Yes, None)]
-    #[case::what_runs_with_a_digest("4.2.0", "4.2.0#1", Change::Yes, None)]
-    #[case::a_placeholder("TO BE SET", "4.2.0", Change::Yes, None)]
+    #[case::lower("4.1.0", "4.2.0", ChartChange::Yes, Some(true))]
+    #[case::higher("4.10.0", "4.2.0", ChartChange::Yes, Some(false))]
+    #[case::a_commit("9be01fa", "07c3d1e", ChartChange::Yes, Some(true))]
+    #[case::another_digest("main#1", "main#2", ChartChange::Yes, Some(true))]
+    #[case::the_bare_tag("main", "main#2", ChartChange::Yes, Some(true))]
+    #[case::in_doubt("4.1.0", "4.2.0", ChartChange::Unknown("no record".into()), Some(true))]
+    #[case::unchanged("4.10.0", "4.2.0", ChartChange::No, None)]
+    #[case::what_runs("4.2.0", "4.2.0", ChartChange::Yes, None)]
+    #[case::what_runs_with_a_digest("4.2.0", "4.2.0#1", ChartChange::Yes, None)]
+    #[case::a_placeholder("TO BE SET", "4.2.0", ChartChange::Yes, None)]
     fn a_change_that_is_not_applied_gets_a_warning(
         #[case] chart: &str,
         #[case] live: &str,
-        #[case] change: Change,
+        #[case] change: ChartChange,
         #[case] expected: Option<bool>,
     ) {
         let kept = KeptImage {
@@ -308,7 +315,7 @@ mod tests {
             chart: "new.example/acme/till:4.0.0".to_owned(),
             live: "old.example/acme/till:4.2.0".to_owned(),
             target: Some("till".to_owned()),
-            change: Change::Yes,
+            change: ChartChange::Yes,
             ..KeptImage::default()
         };
 

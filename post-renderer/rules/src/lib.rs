@@ -48,9 +48,9 @@ pub use self::{
     image::decide,
     object::item_index,
     owned::SharedFields,
-    question::{Followed, Live, LiveContainer, LiveObject, Owner, Question, Role},
-    report::{Decision, Verdict, one_line},
-    settings::{Apply, Mode, Settings},
+    question::{Followed, ImageQuestion, LiveContainer, LiveObject, LiveState, Owner, Role},
+    report::{ImageDecision, ImageVerdict, one_line},
+    settings::{ApplyMode, Mode, Settings},
 };
 
 /// Parses an image as a chart renders it. Returns `None` for a placeholder such as `TO BE SET`.

@@ -12,11 +12,11 @@ use belay_ownership::{Element, Entry, FieldPath, conflict::ReportedConflict};
 use serde_json::Value;
 
 use super::{
-    Apply, Comparison, FieldDecision, FieldVerdict, Settings,
+    ApplyMode, Comparison, FieldDecision, FieldVerdict, Settings,
     chart_value::ChartValue,
     comparison::leaves,
     forecast::is_built_in,
-    history::{CurrentField, Previous, UnknownPrevious},
+    history::{CurrentField, PreviousObject, UnknownPrevious},
     jobs,
     object::{is_image_field, is_subset, kind_and_name, put},
     owners::KeepField,
@@ -101,7 +101,7 @@ impl Comparison {
         &self,
         shared: &SharedFields,
         reported: Option<&[ReportedConflict]>,
-        previous: impl Fn() -> Result<Previous<'h>, UnknownPrevious>,
+        previous: impl Fn() -> Result<PreviousObject<'h>, UnknownPrevious>,
         settings: &Settings,
     ) -> Vec<FieldVerdict> {
         let mut verdicts = Vec::new();
@@ -117,13 +117,13 @@ impl Comparison {
             // Server-side apply ignores a null map, but a client-side patch empties it.
             let empties = field.chart.is_null()
                 && field.live.is_object()
-                && settings.apply == Apply::ClientSide;
+                && settings.apply == ApplyMode::ClientSide;
 
             if field.chart != field.live && (conflicts || empties) {
                 let verdict = self.decide_field(path.clone(), field, previous(), settings);
                 verdicts.push(self.in_rendered_form(verdict));
             } else if field.chart == field.live
-                && settings.apply == Apply::ClientSide
+                && settings.apply == ApplyMode::ClientSide
                 && self.is_atomic(path)
             {
                 // Without a comment, the next upgrade could mistake the value for a preserved one.
@@ -145,7 +145,7 @@ impl Comparison {
         &self,
         path: FieldPath,
         field: &SharedField,
-        previous: Result<Previous<'_>, UnknownPrevious>,
+        previous: Result<PreviousObject<'_>, UnknownPrevious>,
         settings: &Settings,
     ) -> FieldVerdict {
         if self.is_workload_image(&path) {
@@ -225,7 +225,7 @@ impl Comparison {
         &self,
         path: &FieldPath,
         field: &SharedField,
-        previous: Previous<'_>,
+        previous: PreviousObject<'_>,
         settings: &Settings,
     ) -> Result<bool, UnknownPrevious> {
         let current = CurrentField { path, chart: &field.chart, owners: &self.owners(path) };
@@ -261,7 +261,7 @@ impl Comparison {
 
     /// Whether applying `object` would leave the live object unchanged, in which case the result is
     /// certainly valid.
-    pub fn stays_as_it_is(&self, object: &Value, previous: Previous<'_>) -> bool {
+    pub fn stays_as_it_is(&self, object: &Value, previous: PreviousObject<'_>) -> bool {
         is_subset(object, &self.live) && is_subset(previous.object(), object)
     }
 
@@ -272,10 +272,10 @@ impl Comparison {
         &self,
         path: &FieldPath,
         field: &SharedField,
-        previous: Option<Previous<'_>>,
+        previous: Option<PreviousObject<'_>>,
         settings: &Settings,
     ) -> Value {
-        if settings.apply != Apply::ClientSide || settings.force {
+        if settings.apply != ApplyMode::ClientSide || settings.force {
             return field.live.clone();
         }
 

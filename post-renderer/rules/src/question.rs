@@ -6,7 +6,7 @@ use belay_ownership::{Identity, Operation};
 
 /// A container in the manifest, and its live state.
 #[derive(Debug, Clone)]
-pub struct Question<'a> {
+pub struct ImageQuestion<'a> {
     pub kind: &'a str,
     /// The namespace that Helm applies the object to.
     pub namespace: &'a str,
@@ -19,13 +19,13 @@ pub struct Question<'a> {
     pub has_image: bool,
     /// The manifest's `<prefix>/image` annotation.
     pub chart_annotation: Option<&'a str>,
-    pub live: Live,
+    pub live: LiveState,
 }
 
-impl Question<'_> {
+impl ImageQuestion<'_> {
     /// The image that the container runs, if it exists.
     pub fn live_image(&self) -> Option<&str> {
-        let Live::Found(object) = &self.live else { return None };
+        let LiveState::Found(object) = &self.live else { return None };
         Some(&object.container.as_ref()?.image)
     }
 }
@@ -38,7 +38,7 @@ pub enum Role {
 
 /// The result of reading the live object. A failed read is `Unknown`, never `NotFound`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Live {
+pub enum LiveState {
     /// The API server confirmed that the object does not exist.
     NotFound,
     Found(LiveObject),

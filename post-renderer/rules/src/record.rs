@@ -6,7 +6,7 @@ use k8s_openapi::ByteString;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::Apply;
+use super::ApplyMode;
 
 /// How a template calls the `belay-image` library chart.
 const BELAY_IMAGE: &str = "\"belay-image.image\"";
@@ -33,7 +33,7 @@ pub struct Record {
     pub status: String,
     pub method: ApplyMethod,
     /// How Helm 4 will apply the next revision by default.
-    pub apply: Apply,
+    pub apply: ApplyMode,
     /// The chart's name.
     pub chart: String,
     /// The chart's version.
@@ -207,9 +207,9 @@ impl From<RawRecord> for Record {
                 _ => ApplyMethod::Unspecified,
             },
             apply: match raw.apply_method.as_deref() {
-                Some("ssa") => Apply::ServerSide,
-                None | Some("" | "csa") => Apply::ClientSide,
-                Some(_) => Apply::Unknown,
+                Some("ssa") => ApplyMode::ServerSide,
+                None | Some("" | "csa") => ApplyMode::ClientSide,
+                Some(_) => ApplyMode::Unknown,
             },
             chart: metadata.name,
             version: metadata.version,
@@ -271,13 +271,13 @@ mod tests {
     }
 
     #[rstest]
-    #[case(json!("ssa"), (ApplyMethod::ServerSide, Apply::ServerSide))]
-    #[case(json!("csa"), (ApplyMethod::ClientSide, Apply::ClientSide))]
-    #[case(json!(null), (ApplyMethod::Unspecified, Apply::ClientSide))]
-    #[case(json!("later"), (ApplyMethod::Unspecified, Apply::Unknown))]
+    #[case(json!("ssa"), (ApplyMethod::ServerSide, ApplyMode::ServerSide))]
+    #[case(json!("csa"), (ApplyMethod::ClientSide, ApplyMode::ClientSide))]
+    #[case(json!(null), (ApplyMethod::Unspecified, ApplyMode::ClientSide))]
+    #[case(json!("later"), (ApplyMethod::Unspecified, ApplyMode::Unknown))]
     fn a_record_has_its_revision_status_chart_and_apply_method(
         #[case] method: Value,
-        #[case] expected: (ApplyMethod, Apply),
+        #[case] expected: (ApplyMethod, ApplyMode),
     ) {
         let read = Record::deserialize(record(&method)).unwrap();
         assert_eq!((read.revision, (read.method, read.apply)), (7, expected));

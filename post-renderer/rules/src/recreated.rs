@@ -16,15 +16,15 @@ use belay_api::{
 };
 use belay_workload::image::is_writable;
 
-use super::{Decision, Question, Verdict, kept::compare, parse_image};
+use super::{ImageDecision, ImageQuestion, ImageVerdict, kept::compare, parse_image};
 
 /// Returns the verdict for a followed container of a workload that does not exist. `releases` are
 /// those of its target.
 pub fn decide(
-    question: &Question<'_>,
+    question: &ImageQuestion<'_>,
     releases: &[Release],
     prefix: &AnnotationPrefix,
-) -> Option<Verdict> {
+) -> Option<ImageVerdict> {
     let chart_image = question.chart_image?;
     // The Release that ran last. Of two that started at the same time, one that still runs wins.
     let last = releases.iter().max_by_key(|release| {
@@ -42,8 +42,8 @@ pub fn decide(
     let mut images = status.images.iter().map(|image| &image.asked);
     let image = images.find(|image| is_newer_version(image, chart_image))?;
 
-    let decision = Decision::Preserve { image: image.clone() };
-    Some(Verdict::new(question, decision, "it ran before the workload was deleted"))
+    let decision = ImageDecision::Preserve { image: image.clone() };
+    Some(ImageVerdict::new(question, decision, "it ran before the workload was deleted"))
 }
 
 /// Whether `image` is a higher version of the chart's, in the same repository and variant.
@@ -78,7 +78,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::{Live, Role};
+    use crate::{LiveState, Role};
 
     /// `state` is the verdict of the only run, `Blocked`, or the reason of a run without a verdict.
     fn release(image: &str, minute: u8, state: &str) -> Release {
@@ -122,7 +122,7 @@ mod tests {
         #[case] state: &str,
         #[case] is_started: bool,
     ) {
-        let question = Question {
+        let question = ImageQuestion {
             kind: "Deployment",
             namespace: "shop",
             name: "till",
@@ -131,7 +131,7 @@ mod tests {
             chart_image: Some("till:4.1.0"),
             has_image: true,
             chart_annotation: None,
-            live: Live::NotFound,
+            live: LiveState::NotFound,
         };
         let releases = [release(last_image, 30, state), release("till:4.1.5", 10, "Healthy")];
 

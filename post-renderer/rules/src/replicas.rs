@@ -12,9 +12,9 @@ use belay_ownership::{FieldPath, Identity};
 use serde_json::{Value, json};
 
 use super::{
-    Apply, FetchError, FieldDecision, FieldVerdict, Settings,
+    ApplyMode, FetchError, FieldDecision, FieldVerdict, Settings,
     chart_value::ChartValue,
-    history::{CurrentField, History, Previous, UnknownPrevious},
+    history::{CurrentField, History, PreviousObject, UnknownPrevious},
     owners::is_controller,
     way_back::survives,
 };
@@ -44,7 +44,7 @@ pub struct Autoscaler {
 }
 
 /// The result of looking for a workload's autoscalers.
-pub type Search = Result<Option<Autoscaler>, FetchError>;
+pub type AutoscalerSearch = Result<Option<Autoscaler>, FetchError>;
 
 /// A workload's rendered and live replica counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,7 +88,7 @@ impl Replicas {
     fn starts_or_stops(
         &self,
         autoscaler: &Autoscaler,
-        previous: &Result<Vec<Previous<'_>>, UnknownPrevious>,
+        previous: &Result<Vec<PreviousObject<'_>>, UnknownPrevious>,
         settings: &Settings,
     ) -> Result<bool, UnknownPrevious> {
         let field = CurrentField { path: &path(), chart: &self.chart, owners: &self.owners };
@@ -149,7 +149,7 @@ impl Replicas {
 
 /// Whether an HPA or KEDA set the replicas and no autoscaler remains. The chart's count then
 /// applies again, even if `--keep-owner` selects that owner.
-pub fn is_left_over(owners: &[Identity], autoscaler: &Search) -> bool {
+pub fn is_left_over(owners: &[Identity], autoscaler: &AutoscalerSearch) -> bool {
     *autoscaler == Ok(None)
         && owners.iter().any(|owner| AUTOSCALER_MANAGERS.contains(&owner.manager()))
 }
@@ -235,7 +235,7 @@ pub fn is_outgoing<'h>(
 
 /// Combines two searches. An autoscaler found by either counts. The result is "none" only if both
 /// succeeded.
-pub fn either(left: Search, right: Search) -> Search {
+pub fn either(left: AutoscalerSearch, right: AutoscalerSearch) -> AutoscalerSearch {
     match (left, right) {
         (Ok(Some(autoscaler)), _) | (_, Ok(Some(autoscaler))) => Ok(Some(autoscaler)),
         (Err(FetchError::Forbidden(left)), Err(FetchError::Forbidden(right))) => {
@@ -267,8 +267,8 @@ pub(crate) fn how_to_start(
 pub fn decide<'h>(
     (kind, namespace, name): (&str, &str, &str),
     replicas: &Replicas,
-    autoscaler: &Search,
-    previous: impl Fn() -> Result<Vec<Previous<'h>>, UnknownPrevious>,
+    autoscaler: &AutoscalerSearch,
+    previous: impl Fn() -> Result<Vec<PreviousObject<'h>>, UnknownPrevious>,
     settings: &Settings,
 ) -> Option<FieldVerdict> {
     let live = replicas.live;
@@ -285,7 +285,7 @@ pub fn decide<'h>(
         Ok(Some(Autoscaler { names, .. })) if chart_wins == Ok(true) => {
             // A client-side patch does not touch a field that neither manifest has.
             let is_untouched = sets_none
-                && settings.apply == Apply::ClientSide
+                && settings.apply == ApplyMode::ClientSide
                 && deployed().is_some_and(|deployed| deployed.stored(&path()).is_null());
             if is_untouched {
                 let start = how_to_start((kind, namespace, name), &replicas.chart, settings);
@@ -344,7 +344,7 @@ fn decide_after_failed_search(replicas: &Replicas, error: &FetchError) -> FieldV
 }
 
 /// Whether `belay` wrote a count into this revision although the chart rendered none.
-fn has_count_added_by_belay(revision: Previous<'_>) -> bool {
+fn has_count_added_by_belay(revision: PreviousObject<'_>) -> bool {
     revision.chart_values().get(&path()).is_some_and(|chart_value| chart_value.is(&Value::Null))
 }
 

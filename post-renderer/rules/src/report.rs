@@ -1,10 +1,10 @@
 //! Decisions about an image, and their lines in the report.
 
-use super::{Question, object::display_name};
+use super::{ImageQuestion, object::display_name};
 
 /// What to do with one container's image.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Decision {
+pub enum ImageDecision {
     /// Write the live image into the manifest.
     Preserve { image: String },
     /// Remove the image from the manifest.
@@ -18,7 +18,7 @@ pub enum Decision {
     Fail { why: String },
 }
 
-impl Decision {
+impl ImageDecision {
     pub const PASS: Self = Self::Pass { warning: None };
 
     /// The live image, if it is kept.
@@ -41,8 +41,8 @@ impl Decision {
 
 /// A decision with its messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Verdict {
-    pub decision: Decision,
+pub struct ImageVerdict {
+    pub decision: ImageDecision,
     /// The container's line in the report, such as `preserve Deployment shop/web app
     /// ghcr.io/acme/web:1.0.0 -> ghcr.io/acme/web:1.4.2 (belay-operator, Apply)`.
     pub sentence: String,
@@ -52,9 +52,9 @@ pub struct Verdict {
     pub is_accepted: bool,
 }
 
-impl Verdict {
-    pub(crate) fn new(question: &Question<'_>, decision: Decision, reason: &str) -> Self {
-        let Question { kind, namespace, name, container, .. } = question;
+impl ImageVerdict {
+    pub(crate) fn new(question: &ImageQuestion<'_>, decision: ImageDecision, reason: &str) -> Self {
+        let ImageQuestion { kind, namespace, name, container, .. } = question;
         let chart = question.chart_image.map_or("(no image)", str::trim);
         let arrow = match decision.image() {
             Some(image) => format!(" -> {image}"),
@@ -64,7 +64,7 @@ impl Verdict {
         // The namespace may be unknown in an offline run.
         let workload = display_name(kind, namespace, name);
         let warning = match &decision {
-            Decision::Pass { warning: Some(warning) } if warning != reason => {
+            ImageDecision::Pass { warning: Some(warning) } if warning != reason => {
                 format!("; warning: {warning}")
             }
             _ => String::new(),

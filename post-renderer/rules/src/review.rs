@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::annotations::AnnotationKey;
 use belay_workload::{
-    Applied, WorkloadKind,
-    annotations::{self, ParsedAnnotations, Subject, Support},
+    AppliedContainers, WorkloadKind,
+    annotations::{self, AnnotatedWorkload, EnabledFeatures, ParsedAnnotations},
     image::ImageRef,
     version::Version,
 };
@@ -20,7 +20,7 @@ use belay_workload::{
 pub(crate) use self::application::Application;
 pub use self::overrides::Override;
 use super::{
-    chart::{Chart, Runs, Workload},
+    chart::{Chart, ChartWorkload, Runs},
     kept::KeptImage,
     parse_image,
     skew::{self, Advice},
@@ -66,7 +66,7 @@ struct HintCause<'h> {
 }
 
 impl Hint {
-    fn new(topic: Topic, workload: &Workload, problem: String, fix: String) -> Self {
+    fn new(topic: Topic, workload: &ChartWorkload, problem: String, fix: String) -> Self {
         Self { topic, workload: workload.to_string(), problem, fix, is_note: false }
     }
 
@@ -159,7 +159,7 @@ impl<'a> Chart<'a> {
         self,
         kept: &[KeptImage],
         overrides: Vec<Override<'_>>,
-        earlier: impl FnOnce() -> Vec<Workload>,
+        earlier: impl FnOnce() -> Vec<ChartWorkload>,
     ) -> Vec<Advice> {
         let (hints, applications) = self.review();
         let earlier_hints = if hints.is_empty() {
@@ -210,7 +210,7 @@ impl<'a> Chart<'a> {
         messages.by_leader.into_values().collect()
     }
 
-    fn missing_repo(self, workload: &Workload) -> Option<Hint> {
+    fn missing_repo(self, workload: &ChartWorkload) -> Option<Hint> {
         workload.setting(AnnotationKey::Range)?;
         let range = self.prefix.key(AnnotationKey::Range);
         let repo = self.prefix.key(AnnotationKey::Repo);
@@ -218,30 +218,30 @@ impl<'a> Chart<'a> {
         Some(Hint::new(Topic::InvalidSetting, workload, problem, format!("Add {repo}")))
     }
 
-    fn never_followed(self, workload: &Workload) -> Option<Hint> {
+    fn never_followed(self, workload: &ChartWorkload) -> Option<Hint> {
         let problem = kind_limit(&workload.kind)?;
         let repo = self.prefix.key(AnnotationKey::Repo);
         let fix = format!("It gets only the chart's image, so remove {repo} from it");
         Some(Hint::new(Topic::Kind, workload, problem, fix))
     }
 
-    fn invalid_settings(self, workload: &Workload) -> Vec<Hint> {
+    fn invalid_settings(self, workload: &ChartWorkload) -> Vec<Hint> {
         let annotations = workload
             .settings
             .iter()
             .map(|(name, value)| (format!("{}/{name}", self.prefix), value.clone()))
             .collect();
-        let subject = Subject {
+        let subject = AnnotatedWorkload {
             kind: &workload.kind,
             name: &workload.name,
             annotations: &annotations,
             containers: &workload.containers,
-            applied: &Applied::default(),
+            applied: &AppliedContainers::default(),
             progress_deadline: None,
         };
 
         // Only the operator knows which of its features are enabled.
-        let support = Support { scaled_objects: true, image_check_skip: true };
+        let support = EnabledFeatures { scaled_objects: true, image_check_skip: true };
         let (problems, unknown) = match annotations::read(self.prefix, subject, support) {
             ParsedAnnotations::NotFollowed => return Vec::new(),
             ParsedAnnotations::Problems(problems) => (problems, Vec::new()),
@@ -297,7 +297,7 @@ impl<'a> Chart<'a> {
     /// happens when a chart gives the same annotations to an application and to its database.
     fn other_product(
         self,
-        workload: &Workload,
+        workload: &ChartWorkload,
         source_images: &BTreeMap<&str, ImageRef>,
     ) -> Option<Hint> {
         let repo = workload.setting(AnnotationKey::Repo)?;
@@ -336,14 +336,15 @@ impl<'a> Chart<'a> {
 
     /// Finds the hooks that Belay's updates would skip. Returns `None` if no hook has an image that
     /// the workload or its group follows, or if they have a migration.
-    pub fn skipped_hook(self, workload: &'a Workload) -> Option<Hint> {
+    pub fn skipped_hook(self, workload: &'a ChartWorkload) -> Option<Hint> {
         let members = self.workloads.iter().filter(|other| workload.is_in_group_with(other));
-        let followed: Vec<_> = members.chain([workload]).flat_map(Workload::followed).collect();
+        let followed: Vec<_> =
+            members.chain([workload]).flat_map(ChartWorkload::followed).collect();
         let hooks = self.workloads.iter().filter(|hook| {
             hook.runs == Runs::AtUpgrades
                 && followed.iter().any(|container| hook.runs_a_version_of(&container.image))
         });
-        let hooks: Vec<_> = hooks.map(Workload::short_name).collect();
+        let hooks: Vec<_> = hooks.map(ChartWorkload::short_name).collect();
         if hooks.is_empty() || self.migration(workload).is_some() {
             return None;
         }
@@ -374,7 +375,7 @@ fn capitalized(text: &str) -> String {
     text
 }
 
-fn followed_image(workload: &Workload) -> Option<ImageRef> {
+fn followed_image(workload: &ChartWorkload) -> Option<ImageRef> {
     let followed = workload.followed();
     parse_image(&followed.first()?.image)
 }
@@ -394,7 +395,7 @@ fn is_named_like(repo: &str, image: &ImageRef) -> bool {
 
 /// Suggests a value for the annotation `container`. It picks the image that is named like the
 /// source, or else the first one, and lists the containers of that image and of its siblings.
-fn likely_containers(workload: &Workload) -> Option<String> {
+fn likely_containers(workload: &ChartWorkload) -> Option<String> {
     let repo = workload.setting(AnnotationKey::Repo)?;
     let likely = workload.containers.iter().min_by_key(|container| {
         let is_named =
@@ -494,7 +495,7 @@ mod tests {
     }
 
     /// Adds the annotations of a message to the workloads that it names.
-    fn paste(message: &str, workloads: &mut [Workload]) {
+    fn paste(message: &str, workloads: &mut [ChartWorkload]) {
         let (_, additions) = message.split_once("add these annotations to ").unwrap();
         let additions = additions.split("`. ").next().unwrap();
         for addition in additions.split("; to ") {
@@ -547,7 +548,7 @@ mod tests {
             |hint: &Hint| advice.sentence.contains(hint.problem.split(", and ").next().unwrap());
         assert!(hints.iter().all(was_mentioned), "{}\n{hints:#?}", advice.sentence);
         assert!(hints.iter().all(|hint| matches!(hint.topic, Topic::Kind | Topic::SkippedHook)));
-        assert_eq!(workloads.iter().flat_map(Workload::followed).count(), followed);
+        assert_eq!(workloads.iter().flat_map(ChartWorkload::followed).count(), followed);
         let members = workloads.iter().filter(|workload| workload.runs == Runs::Always);
         let settings = members.map(|member| {
             [AnnotationKey::Group, AnnotationKey::Approval].map(|key| member.setting(key))

@@ -11,7 +11,7 @@ use super::{
 
 /// How Helm will apply the manifest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Apply {
+pub enum ApplyMode {
     ClientSide,
     ServerSide,
     Unknown,
@@ -32,7 +32,7 @@ pub enum Mode {
 #[derive(Debug, Clone)]
 pub struct Settings {
     pub mode: Mode,
-    pub apply: Apply,
+    pub apply: ApplyMode,
     /// Whether Helm replaces objects: `--force` in Helm 3, `--force-replace` in Helm 4.
     pub force: bool,
     /// Helm 4's `--force-conflicts`.
@@ -69,7 +69,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             mode: Mode::Auto,
-            apply: Apply::Unknown,
+            apply: ApplyMode::Unknown,
             force: false,
             force_conflicts: false,
             may_vanish: false,
@@ -102,12 +102,12 @@ impl Settings {
 
     /// Whether Helm may fail on a field that another manager owns.
     pub(crate) fn may_conflict(&self) -> bool {
-        self.apply != Apply::ClientSide && !self.force_conflicts
+        self.apply != ApplyMode::ClientSide && !self.force_conflicts
     }
 
     /// Whether a field that another manager owns would survive being stripped.
     pub(crate) fn may_strip(&self) -> bool {
-        self.apply == Apply::ServerSide && !self.force && !self.may_vanish
+        self.apply == ApplyMode::ServerSide && !self.force && !self.may_vanish
     }
 
     pub(crate) fn is_helm(&self, owner: &Identity) -> bool {

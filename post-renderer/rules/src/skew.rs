@@ -8,8 +8,8 @@ use std::cmp::Ordering;
 use belay_workload::WorkloadKind;
 
 use super::{
-    chart::Workload,
-    history::Change,
+    chart::ChartWorkload,
+    history::ChartChange,
     kept::{ACCEPT_ADVICE, KeptImage, compare, is_same_version, leader, without_needless_digest},
     parse_image,
     review::Application,
@@ -27,7 +27,7 @@ pub struct Advice {
 struct ImageUse<'a> {
     /// What the message calls it.
     name: String,
-    workload: &'a Workload,
+    workload: &'a ChartWorkload,
     is_argument: bool,
     /// Its image in the chart.
     chart: &'a str,
@@ -59,7 +59,7 @@ pub(crate) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Opt
     let chart_image = &leaders_image.or(followed.first())?.chart;
     let running = leader(chart_image, &application.leader.namespace, followed.iter().copied())?;
     let leading = application.workload_of(running)?;
-    let may_have_changed = running.change != Change::No;
+    let may_have_changed = running.change != ChartChange::No;
 
     let mut uses = unfollowed_uses(application, leading, running, kept);
     uses.retain(|other| {
@@ -87,7 +87,7 @@ pub(crate) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Opt
 /// The containers and arguments that the operator does not keep on the version of `leading`.
 fn unfollowed_uses<'a>(
     application: &Application<'a>,
-    leading: &Workload,
+    leading: &ChartWorkload,
     running: &KeptImage,
     kept: &'a [KeptImage],
 ) -> Vec<ImageUse<'a>> {
@@ -160,13 +160,13 @@ fn without_repository(image: &str) -> &str {
 /// If this very upgrade raises the chart's version, [`Chart::overrides`] names the hook instead.
 ///
 /// [`Chart::overrides`]: crate::chart::Chart::overrides
-pub fn hidden_hook(hook: &Workload, kept: &[KeptImage]) -> Option<Advice> {
+pub fn hidden_hook(hook: &ChartWorkload, kept: &[KeptImage]) -> Option<Advice> {
     let kept = kept.iter().find(|kept| {
         kept.target.is_some()
             && !is_same_version(&kept.chart, &kept.live)
             && hook.runs_a_version_of(&kept.chart)
     })?;
-    if kept.is_behind_chart() && kept.change != Change::No {
+    if kept.is_behind_chart() && kept.change != ChartChange::No {
         return None;
     }
 
@@ -236,7 +236,7 @@ mod tests {
             live: "r.example/till:4.2".to_owned(),
             target: Some("web".to_owned()),
             group: None,
-            change: Change::Yes,
+            change: ChartChange::Yes,
         }];
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };

@@ -8,8 +8,8 @@ use super::*;
 
 const CHART: &str = "ghcr.io/acme/web:1.0.0";
 const LIVE: &str = "ghcr.io/acme/web:1.4.2";
-const CSA: Apply = Apply::ClientSide;
-const SSA: Apply = Apply::ServerSide;
+const CSA: ApplyMode = ApplyMode::ClientSide;
+const SSA: ApplyMode = ApplyMode::ServerSide;
 
 fn owner(manager: &str) -> Owner {
     let operation = if manager == "kubectl-edit" { Operation::Update } else { Operation::Apply };
@@ -30,8 +30,8 @@ fn live(followed: Followed, owners: &[&str]) -> LiveObject {
     }
 }
 
-fn ask(chart: &str, live: Live) -> Question<'_> {
-    Question {
+fn ask(chart: &str, live: LiveState) -> ImageQuestion<'_> {
+    ImageQuestion {
         kind: "Deployment",
         namespace: "shop",
         name: "web",
@@ -44,14 +44,14 @@ fn ask(chart: &str, live: Live) -> Question<'_> {
     }
 }
 
-fn settings(apply: Apply) -> Settings {
+fn settings(apply: ApplyMode) -> Settings {
     Settings { apply, release: Some("web".to_owned()), ..Settings::default() }
 }
 
 /// Summarizes a verdict as `preserve`, `strip`, `pass`, `pass+warn` or `fail`.
-fn summary(verdict: &Verdict) -> &'static str {
+fn summary(verdict: &ImageVerdict) -> &'static str {
     match &verdict.decision {
-        Decision::Pass { warning: Some(_) } => "pass+warn",
+        ImageDecision::Pass { warning: Some(_) } => "pass+warn",
         decision => decision.word(),
     }
 }
@@ -77,20 +77,21 @@ fn the_owners_of_an_image_decide_whether_it_is_kept(
     #[case] owners: &[&str],
     #[case] expected: [&str; 3],
 ) {
-    for (apply, expected) in [CSA, SSA, Apply::Unknown].into_iter().zip(expected) {
-        let question = ask(CHART, Live::Found(live(followed, owners)));
+    for (apply, expected) in [CSA, SSA, ApplyMode::Unknown].into_iter().zip(expected) {
+        let question = ask(CHART, LiveState::Found(live(followed, owners)));
         let verdict = decide(&question, &settings(apply));
         assert_eq!(summary(&verdict), expected, "{apply:?}: {verdict:?}");
-        if let Decision::Preserve { image } | Decision::Strip { image } = verdict.decision {
+        if let ImageDecision::Preserve { image } | ImageDecision::Strip { image } = verdict.decision
+        {
             assert_eq!(image, LIVE);
         }
     }
 }
 
 #[rstest]
-fn a_first_install_passes(#[values(CSA, SSA, Apply::Unknown)] apply: Apply) {
-    let verdict = decide(&ask(CHART, Live::NotFound), &settings(apply));
-    assert_eq!(verdict.decision, Decision::PASS);
+fn a_first_install_passes(#[values(CSA, SSA, ApplyMode::Unknown)] apply: ApplyMode) {
+    let verdict = decide(&ask(CHART, LiveState::NotFound), &settings(apply));
+    assert_eq!(verdict.decision, ImageDecision::PASS);
     assert_eq!(
         verdict.sentence,
         "pass Deployment shop/web app ghcr.io/acme/web:1.0.0 (not found: first install)"
@@ -99,38 +100,41 @@ fn a_first_install_passes(#[values(CSA, SSA, Apply::Unknown)] apply: Apply) {
 
 #[rstest]
 fn an_unreadable_workload_fails(
-    #[values(CSA, SSA, Apply::Unknown)] apply: Apply,
+    #[values(CSA, SSA, ApplyMode::Unknown)] apply: ApplyMode,
     #[values("401 Unauthorized", "403 Forbidden", "timeout", "503", "no JSON")] why: &str,
 ) {
-    let verdict = decide(&ask(CHART, Live::Unknown { why: why.to_owned() }), &settings(apply));
+    let verdict = decide(&ask(CHART, LiveState::Unknown { why: why.to_owned() }), &settings(apply));
     assert_eq!(summary(&verdict), "fail");
     assert!(verdict.sentence.contains(why), "{}", verdict.sentence);
 }
 
 #[rstest]
 fn offline_passes_everything(
-    #[values(CSA, SSA)] apply: Apply,
+    #[values(CSA, SSA)] apply: ApplyMode,
     #[values(Mode::Auto, Mode::Preserve, Mode::Strip)] mode: Mode,
 ) {
     let settings = Settings { offline: true, mode, ..settings(apply) };
-    let question = ask(CHART, Live::Unknown { why: "not asked".to_owned() });
-    let question = Question { namespace: "", ..question };
+    let question = ask(CHART, LiveState::Unknown { why: "not asked".to_owned() });
+    let question = ImageQuestion { namespace: "", ..question };
     let verdict = decide(&question, &settings);
-    assert_eq!(verdict.decision, Decision::PASS);
+    assert_eq!(verdict.decision, ImageDecision::PASS);
     assert!(verdict.sentence.starts_with("pass Deployment web app "), "{}", verdict.sentence);
 }
 
 #[rstest]
-fn hooks_pass(#[values(CSA, SSA)] apply: Apply) {
-    let object = Live::Found(live(Followed::Yes, &["belay-operator"]));
-    let question = Question { role: Role::Hook, ..ask(CHART, object) };
-    assert_eq!(decide(&question, &settings(apply)).decision, Decision::PASS);
+fn hooks_pass(#[values(CSA, SSA)] apply: ApplyMode) {
+    let object = LiveState::Found(live(Followed::Yes, &["belay-operator"]));
+    let question = ImageQuestion { role: Role::Hook, ..ask(CHART, object) };
+    assert_eq!(decide(&question, &settings(apply)).decision, ImageDecision::PASS);
 }
 
 #[rstest]
-fn a_new_container_passes_with_a_warning(#[values(CSA, SSA)] apply: Apply) {
+fn a_new_container_passes_with_a_warning(#[values(CSA, SSA)] apply: ApplyMode) {
     let object = LiveObject { container: None, ..live(Followed::Yes, &[]) };
-    assert_eq!(summary(&decide(&ask(CHART, Live::Found(object)), &settings(apply))), "pass+warn");
+    assert_eq!(
+        summary(&decide(&ask(CHART, LiveState::Found(object)), &settings(apply))),
+        "pass+warn"
+    );
 }
 
 #[rstest]
@@ -142,12 +146,12 @@ fn a_workload_of_another_release_fails_unless_it_is_taken_over(
     #[case] release: Option<&str>,
     #[case] take_ownership: bool,
     #[case] expected: &str,
-    #[values(CSA, Apply::Unknown)] apply: Apply,
+    #[values(CSA, ApplyMode::Unknown)] apply: ApplyMode,
 ) {
     let object = live(Followed::Yes, &["belay-operator"]);
     let object = LiveObject { release_name: release.map(str::to_owned), ..object };
     let settings = Settings { take_ownership, ..settings(apply) };
-    let verdict = decide(&ask(CHART, Live::Found(object)), &settings);
+    let verdict = decide(&ask(CHART, LiveState::Found(object)), &settings);
     assert_eq!(summary(&verdict), expected, "{verdict:?}");
     assert_eq!(verdict.notes.iter().any(|note| note.contains("shop")), take_ownership);
 }
@@ -162,7 +166,7 @@ fn a_release_of_the_same_name_in_another_namespace_is_another_release(
 ) {
     let release_namespace = namespace.map(str::to_owned);
     let settings = Settings { release_namespace, ..settings(CSA) };
-    let object = Live::Found(live(Followed::Yes, &["belay-operator"]));
+    let object = LiveState::Found(live(Followed::Yes, &["belay-operator"]));
     let verdict = decide(&ask(CHART, object), &settings);
     assert_eq!(summary(&verdict), expected, "{verdict:?}");
     if expected == "fail" {
@@ -171,8 +175,8 @@ fn a_release_of_the_same_name_in_another_namespace_is_another_release(
 }
 
 #[rstest]
-fn a_document_without_a_name_passes_with_a_warning(#[values(CSA, SSA)] apply: Apply) {
-    let verdict = decide(&ask(CHART, Live::Unnamed), &settings(apply));
+fn a_document_without_a_name_passes_with_a_warning(#[values(CSA, SSA)] apply: ApplyMode) {
+    let verdict = decide(&ask(CHART, LiveState::Unnamed), &settings(apply));
     assert_eq!(summary(&verdict), "pass+warn", "{verdict:?}");
 }
 
@@ -193,11 +197,12 @@ fn another_repository_fails(
     #[case] in_manifest: Option<&str>,
     #[case] in_live: Option<&str>,
     #[case] fails: bool,
-    #[values(CSA, SSA, Apply::Unknown)] apply: Apply,
+    #[values(CSA, SSA, ApplyMode::Unknown)] apply: ApplyMode,
 ) {
     let object = live(Followed::Yes, &["belay-operator"]);
     let object = LiveObject { image_annotation: in_live.map(str::to_owned), ..object };
-    let question = Question { chart_annotation: in_manifest, ..ask(chart, Live::Found(object)) };
+    let question =
+        ImageQuestion { chart_annotation: in_manifest, ..ask(chart, LiveState::Found(object)) };
     let verdict = decide(&question, &settings(apply));
     assert_eq!(summary(&verdict) == "fail", fails, "{verdict:?}");
     assert_eq!(verdict.sentence.contains("--accept-repository"), fails);
@@ -209,7 +214,7 @@ fn another_repository_fails(
 
 #[test]
 fn another_repository_is_ignored_if_belay_does_not_follow_the_workload() {
-    let object = Live::Found(live(Followed::No, &["belay-operator"]));
+    let object = LiveState::Found(live(Followed::No, &["belay-operator"]));
     assert_eq!(summary(&decide(&ask("docker.io/acme/web:1", object), &settings(CSA))), "preserve");
 }
 
@@ -222,10 +227,10 @@ fn force_preserves_what_would_be_kept(
     #[case] followed: Followed,
     #[case] owners: &[&str],
     #[case] expected: &str,
-    #[values(CSA, SSA, Apply::Unknown)] apply: Apply,
+    #[values(CSA, SSA, ApplyMode::Unknown)] apply: ApplyMode,
 ) {
     let settings = Settings { force: true, ..settings(apply) };
-    let verdict = decide(&ask(CHART, Live::Found(live(followed, owners))), &settings);
+    let verdict = decide(&ask(CHART, LiveState::Found(live(followed, owners))), &settings);
     assert_eq!(summary(&verdict), expected, "{verdict:?}");
     let refused = verdict.notes.iter().any(|note| note.contains("Helm refuses"));
     assert_eq!(refused, apply == SSA && expected == "preserve");
@@ -250,9 +255,9 @@ fn a_mode_applies_only_to_an_image_that_an_operator_owns(
     #[case] owners: &[&str],
     #[case] expected: [&str; 3],
 ) {
-    for (apply, expected) in [CSA, SSA, Apply::Unknown].into_iter().zip(expected) {
+    for (apply, expected) in [CSA, SSA, ApplyMode::Unknown].into_iter().zip(expected) {
         let settings = Settings { mode, ..settings(apply) };
-        let verdict = decide(&ask(CHART, Live::Found(live(followed, owners))), &settings);
+        let verdict = decide(&ask(CHART, LiveState::Found(live(followed, owners))), &settings);
         assert_eq!(summary(&verdict), expected, "{apply:?}: {verdict:?}");
     }
 }
@@ -264,12 +269,12 @@ fn a_mode_applies_only_to_an_image_that_an_operator_owns(
 fn a_live_value_that_is_no_image_is_never_written(
     #[case] image: &str,
     #[case] expected: &str,
-    #[values(CSA, SSA)] apply: Apply,
+    #[values(CSA, SSA)] apply: ApplyMode,
 ) {
     let mut object = live(Followed::No, &["belay-operator"]);
     let owners = vec![owner("belay-operator")];
     object.container = Some(LiveContainer { image: image.to_owned(), owners });
-    let verdict = decide(&ask(CHART, Live::Found(object)), &settings(apply));
+    let verdict = decide(&ask(CHART, LiveState::Found(object)), &settings(apply));
     assert_eq!(summary(&verdict), expected, "{verdict:?}");
     assert!(!verdict.sentence.contains(char::is_control), "{:?}", verdict.sentence);
 }
@@ -277,16 +282,16 @@ fn a_live_value_that_is_no_image_is_never_written(
 #[rstest]
 #[case(CSA, "pass+warn")]
 #[case(SSA, "pass")]
-fn an_absent_image_is_never_added(#[case] apply: Apply, #[case] expected: &str) {
-    let object = Live::Found(live(Followed::Yes, &["belay-operator"]));
-    let question = Question { chart_image: None, has_image: false, ..ask(CHART, object) };
+fn an_absent_image_is_never_added(#[case] apply: ApplyMode, #[case] expected: &str) {
+    let object = LiveState::Found(live(Followed::Yes, &["belay-operator"]));
+    let question = ImageQuestion { chart_image: None, has_image: false, ..ask(CHART, object) };
     assert_eq!(summary(&decide(&question, &settings(apply))), expected);
 }
 
 #[test]
 fn an_image_that_is_empty_in_the_chart_gets_the_live_one() {
-    let object = Live::Found(live(Followed::Yes, &["belay-operator"]));
-    let question = Question { chart_image: None, ..ask(CHART, object) };
+    let object = LiveState::Found(live(Followed::Yes, &["belay-operator"]));
+    let question = ImageQuestion { chart_image: None, ..ask(CHART, object) };
     assert_eq!(summary(&decide(&question, &settings(CSA))), "preserve");
 }
 
@@ -320,12 +325,12 @@ fn an_image_that_is_empty_in_the_chart_gets_the_live_one() {
      kubectl-edit, Update; warning: Helm will conflict with it, and should)"
 )]
 fn a_verdict_is_reported_in_one_line(
-    #[case] apply: Apply,
+    #[case] apply: ApplyMode,
     #[case] followed: Followed,
     #[case] owners: &[&str],
     #[case] expected: &str,
 ) {
-    let question = ask(CHART, Live::Found(live(followed, owners)));
+    let question = ask(CHART, LiveState::Found(live(followed, owners)));
     assert_eq!(decide(&question, &settings(apply)).sentence, expected);
 }
 
@@ -344,7 +349,7 @@ fn a_mirror_counts_as_the_same_repository(
     let mut object = live(Followed::Yes, &["belay-operator"]);
     object.image_annotation = None;
     image.clone_into(&mut object.container.as_mut().unwrap().image);
-    let question = ask(chart, Live::Found(object));
+    let question = ask(chart, LiveState::Found(object));
     assert_eq!(summary(&decide(&question, &settings(CSA))), expected);
     let accepted = decide(&question, &Settings { accept_repository: true, ..settings(CSA) });
     assert!(accepted.sentence.contains(&format!("Helm installs {chart}")), "{accepted:?}");
@@ -355,7 +360,10 @@ fn an_image_that_only_helm_owns_is_not_stripped_under_any_of_its_names() {
     for manager in ["helm", "Go-http-client", "terraform-provider-helm_v3.0.2_x5", "deployer"] {
         let settings = Settings { helm: "deployer".to_owned(), ..settings(SSA) };
         assert_eq!(
-            summary(&decide(&ask(CHART, Live::Found(live(Followed::Yes, &[manager]))), &settings)),
+            summary(&decide(
+                &ask(CHART, LiveState::Found(live(Followed::Yes, &[manager]))),
+                &settings
+            )),
             "preserve"
         );
     }

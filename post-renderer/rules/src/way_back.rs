@@ -10,9 +10,9 @@ use json_patch::jsonptr::PointerBuf;
 use serde_json::{Value, json};
 
 use super::{
-    Apply, Comparison, FetchError, Settings,
+    ApplyMode, Comparison, FetchError, Settings,
     chart_value::ChartValue,
-    history::Previous,
+    history::PreviousObject,
     item_index,
     object::{enclosing_items, is_image_field, items, kind_and_name, put},
     record::Record,
@@ -29,7 +29,7 @@ pub(crate) fn survives(live: &Value) -> bool {
 }
 
 /// The fields that `belay` stripped from an object.
-pub fn stripped(previous: Previous<'_>) -> Vec<FieldPath> {
+pub fn stripped(previous: PreviousObject<'_>) -> Vec<FieldPath> {
     let mut paths: Vec<_> = stripped_with_comment(previous).cloned().collect();
 
     // Older versions of `belay` wrote no comment when they stripped an image.
@@ -55,7 +55,7 @@ pub fn stripped(previous: Previous<'_>) -> Vec<FieldPath> {
 }
 
 /// The fields that the revision lacks although, by `belay`'s comments, the chart rendered them.
-fn stripped_with_comment(previous: Previous<'_>) -> impl Iterator<Item = &FieldPath> {
+fn stripped_with_comment(previous: PreviousObject<'_>) -> impl Iterator<Item = &FieldPath> {
     let chart_values = previous.chart_values().iter();
     chart_values
         .filter(move |(path, chart_value)| {
@@ -87,7 +87,7 @@ pub struct LeftBehind {
 /// The upgrade of one object.
 #[derive(Debug, Clone, Copy)]
 pub struct Upgrade<'a> {
-    pub previous: Previous<'a>,
+    pub previous: PreviousObject<'a>,
     pub live: Result<Option<&'a Value>, &'a FetchError>,
     /// The object in the manifests that Helm is about to apply.
     pub next: Option<&'a Value>,
@@ -206,7 +206,7 @@ impl Upgrade<'_> {
         // The field goes with a list's item that this upgrade drops, unless another manager owns
         // the item. But a client-side patch removes an item whoever owns it, and a container with a
         // kept image is handed over to Helm.
-        let owners_count = settings.apply != Apply::ClientSide && !is_image_field(path);
+        let owners_count = settings.apply != ApplyMode::ClientSide && !is_image_field(path);
         enclosing_items(path)
             .filter(|item| item.value_in(&comparison.body).is_none())
             .any(|item| !(owners_count && comparison.has_other_owner(&item, settings)))

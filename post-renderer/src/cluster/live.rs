@@ -5,10 +5,10 @@ use std::{collections::BTreeMap, fmt};
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_ownership::{FieldPath, Ownership};
 use belay_render_rules::{
-    FetchError, Followed, Live, LiveContainer, LiveObject, Owner,
+    FetchError, Followed, LiveContainer, LiveObject, LiveState, Owner,
     replicas::{self, Replicas},
 };
-use belay_workload::{Applied, ContainerChoice, ContainerName, Spec};
+use belay_workload::{AppliedContainers, ContainerChoice, ContainerName, Spec};
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Deserialize;
@@ -221,9 +221,9 @@ impl LiveWorkload {
     }
 
     /// Which images the operator has applied.
-    pub(crate) fn applied(&self) -> Applied {
+    pub(crate) fn applied(&self) -> AppliedContainers {
         let release = self.prefix.key(AnnotationKey::Release);
-        Applied::of(self.kind, &self.containers, &self.ownership, &release)
+        AppliedContainers::of(self.kind, &self.containers, &self.ownership, &release)
     }
 
     /// The containers that Belay may be following.
@@ -251,7 +251,7 @@ impl LiveWorkload {
         name: &ContainerName,
         after_upgrade: AfterUpgrade,
         was_kept: impl Fn(&str) -> bool,
-    ) -> Live {
+    ) -> LiveState {
         let image = self.image(name);
         let owners = self.image_owners(name);
         let has = |key| self.annotation(key).is_some();
@@ -277,7 +277,7 @@ impl LiveWorkload {
             }
         };
 
-        Live::Found(LiveObject {
+        LiveState::Found(LiveObject {
             followed,
             release_name: self.release_name().map(str::to_owned),
             release_namespace: self.annotations.get("meta.helm.sh/release-namespace").cloned(),

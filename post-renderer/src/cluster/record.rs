@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use belay_connect::helm_record::{self, Driver};
+use belay_connect::helm_record::{self, StorageDriver};
 use belay_render_rules::{FetchError, record::Record};
 use bytes::Bytes;
 use http::StatusCode;
@@ -59,7 +59,7 @@ impl Cluster {
     /// Reads a release's records, with one LIST of their metadata and one GET for each record.
     pub(crate) async fn records(
         &self,
-        driver: Driver,
+        driver: StorageDriver,
         namespace: &str,
         release: &str,
     ) -> Result<Records, FetchError> {
@@ -103,12 +103,12 @@ impl Cluster {
     }
 }
 
-fn decode(driver: Driver, object: &[u8]) -> Result<Record, String> {
+fn decode(driver: StorageDriver, object: &[u8]) -> Result<Record, String> {
     let object: Value = serde_json::from_slice(object).map_err(|error| error.to_string())?;
     let release = object["data"]["release"].as_str().ok_or("it has no key `release`")?;
     let release = match driver {
-        Driver::Secret => BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?,
-        Driver::ConfigMap => release.into(),
+        StorageDriver::Secret => BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?,
+        StorageDriver::ConfigMap => release.into(),
     };
 
     let mut record: Record = helm_record::decode(&release)?;
@@ -137,6 +137,6 @@ mod tests {
     #[case::no_name(secret(r#"{"apply_method":"ssa"}"#), false)]
     #[case::no_record(secret("[]"), false)]
     fn only_a_complete_record_is_decoded(#[case] secret: Vec<u8>, #[case] expected: bool) {
-        assert_eq!(decode(Driver::Secret, &secret).is_ok(), expected);
+        assert_eq!(decode(StorageDriver::Secret, &secret).is_ok(), expected);
     }
 }

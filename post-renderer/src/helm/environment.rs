@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use belay_connect::helm_record::Driver;
+use belay_connect::helm_record::StorageDriver;
 
 use super::{KubeFlags, Secret, parse_bool};
 
@@ -14,7 +14,7 @@ pub struct Environment {
     /// also ours.
     pub kube: KubeFlags,
     /// `HELM_DRIVER`, or the reason why that driver's records cannot be read.
-    pub driver: Result<Driver, &'static str>,
+    pub driver: Result<StorageDriver, &'static str>,
     /// `HELM_PLUGIN_NAME`. Helm 4 sets it for a post-renderer. Under Helm 3 it is set only if a
     /// plugin started Helm.
     pub plugin_name: Option<String>,
@@ -45,7 +45,7 @@ pub fn read(variable: &dyn Fn(&str) -> Option<String>) -> Environment {
     };
     Environment {
         kube,
-        driver: Driver::of(non_empty("HELM_DRIVER").as_deref()),
+        driver: StorageDriver::of(non_empty("HELM_DRIVER").as_deref()),
         plugin_name: non_empty("HELM_PLUGIN_NAME"),
     }
 }
@@ -78,7 +78,7 @@ mod tests {
                 kube_tls_server_name: Some("kube.example.com".into()),
                 kube_insecure_skip_tls_verify: true,
             },
-            driver: Ok(Driver::ConfigMap),
+            driver: Ok(StorageDriver::ConfigMap),
             plugin_name: Some("belay".into()),
         };
         let environment = read_from(&[
@@ -102,7 +102,7 @@ mod tests {
     fn an_empty_variable_counts_as_unset() {
         let empty = read(&|_| Some(String::new()));
         assert_eq!(empty, read(&|_| None));
-        assert_eq!(empty.driver, Ok(Driver::Secret));
+        assert_eq!(empty.driver, Ok(StorageDriver::Secret));
     }
 
     #[rstest]
@@ -130,11 +130,11 @@ mod tests {
     }
 
     #[rstest]
-    #[case("secrets", Some(Driver::Secret))]
-    #[case("configmaps", Some(Driver::ConfigMap))]
+    #[case("secrets", Some(StorageDriver::Secret))]
+    #[case("configmaps", Some(StorageDriver::ConfigMap))]
     #[case("sql", None)]
     #[case("Secret", None)]
-    fn drivers_have_helms_names(#[case] variable: &str, #[case] driver: Option<Driver>) {
+    fn drivers_have_helms_names(#[case] variable: &str, #[case] driver: Option<StorageDriver>) {
         assert_eq!(read_from(&[("HELM_DRIVER", variable)]).driver.ok(), driver);
     }
 }

@@ -5,7 +5,7 @@
 pub mod file;
 mod text;
 
-use belay_render_rules::{Decision, FieldDecision};
+use belay_render_rules::{FieldDecision, ImageDecision};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
@@ -220,13 +220,13 @@ impl Default for Report {
     }
 }
 
-impl From<&Decision> for Word {
-    fn from(decision: &Decision) -> Self {
+impl From<&ImageDecision> for Word {
+    fn from(decision: &ImageDecision) -> Self {
         match decision {
-            Decision::Preserve { .. } => Self::Preserve,
-            Decision::Strip { .. } => Self::Strip,
-            Decision::Pass { .. } => Self::Pass,
-            Decision::Fail { .. } => Self::Fail,
+            ImageDecision::Preserve { .. } => Self::Preserve,
+            ImageDecision::Strip { .. } => Self::Strip,
+            ImageDecision::Pass { .. } => Self::Pass,
+            ImageDecision::Fail { .. } => Self::Fail,
         }
     }
 }

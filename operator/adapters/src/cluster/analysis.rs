@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use belay_api::AnnotationPrefix;
-use belay_engine::analysis::{Run, RunResult, activation_label};
+use belay_engine::analysis::{AnalysisRunFacts, RunResult, activation_label};
 use k8s_openapi::NamespaceResourceScope;
 use kube::{Resource, ResourceExt as _, api::ObjectMeta};
 use serde::Deserialize;
@@ -36,13 +36,13 @@ struct AnalysisRunStatus {
 impl AnalysisRun {
     /// Returns the name of the target whose Release owns this run, and the facts that the engine
     /// needs. Returns `None` for a run that Belay did not create.
-    pub fn facts(&self, prefix: &AnnotationPrefix) -> Option<(&str, Run)> {
+    pub fn facts(&self, prefix: &AnnotationPrefix) -> Option<(&str, AnalysisRunFacts)> {
         let owner = self.owner_references().iter().find(|owner| owner.kind == "Release")?;
         let ordinal = self.labels().get(&activation_label(prefix))?.parse().ok()?;
 
         let AnalysisRunStatus { phase, message } = &self.status;
         let message = if message.is_empty() { phase } else { message };
-        let run = Run {
+        let run = AnalysisRunFacts {
             name: self.name_any(),
             release: owner.uid.clone(),
             ordinal,

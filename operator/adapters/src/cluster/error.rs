@@ -7,7 +7,7 @@ use kube::core::Status;
 
 /// The retry class of an error. It alone decides whether and when a reconcile is retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Class {
+pub enum ErrorClass {
     /// The object changed after it was read. Read it again.
     Conflict,
     /// The API server asked for a delay.
@@ -27,30 +27,30 @@ pub enum Class {
 /// A failed request. The message names the operation and the object, and the source is the cause.
 #[derive(Debug, thiserror::Error)]
 #[error("{operation}")]
-pub struct WriteError {
+pub struct RequestError {
     operation: String,
-    class: Class,
+    class: ErrorClass,
     #[source]
     cause: Cause,
 }
 
-impl WriteError {
-    pub(super) fn new(operation: impl Into<String>, class: Class, cause: Cause) -> Self {
+impl RequestError {
+    pub(super) fn new(operation: impl Into<String>, class: ErrorClass, cause: Cause) -> Self {
         Self { operation: operation.into(), class, cause }
     }
 
     /// The error of a request that could not be built.
     pub(super) fn unsendable(operation: &str, why: impl Display) -> Self {
-        Self::new(operation, Class::Bug, Cause::Unsendable(why.to_string()))
+        Self::new(operation, ErrorClass::Bug, Cause::Unsendable(why.to_string()))
     }
 
     /// Reclassifies the error, for a caller who knows that the object has changed although the
     /// response does not show it.
     pub(super) fn into_conflict(self) -> Self {
-        Self { class: Class::Conflict, ..self }
+        Self { class: ErrorClass::Conflict, ..self }
     }
 
-    pub fn class(&self) -> Class {
+    pub fn class(&self) -> ErrorClass {
         self.class
     }
 
@@ -60,13 +60,13 @@ impl WriteError {
             (Cause::Deadline(_), _) => "deadline",
             (Cause::Transport(_), _) => "transport",
             (Cause::Unreadable(_), _) => "unreadable",
-            (_, Class::Conflict) => "conflict",
-            (_, Class::Throttled { .. }) => "throttled",
-            (_, Class::Transient) => "unavailable",
-            (_, Class::Denied) => "denied",
-            (_, Class::Invalid) => "invalid",
-            (_, Class::Gone) => "gone",
-            (_, Class::Bug) => "bug",
+            (_, ErrorClass::Conflict) => "conflict",
+            (_, ErrorClass::Throttled { .. }) => "throttled",
+            (_, ErrorClass::Transient) => "unavailable",
+            (_, ErrorClass::Denied) => "denied",
+            (_, ErrorClass::Invalid) => "invalid",
+            (_, ErrorClass::Gone) => "gone",
+            (_, ErrorClass::Bug) => "bug",
         }
     }
 

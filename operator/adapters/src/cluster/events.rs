@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belay_api::{limits, names::Signature};
-use belay_engine::{observed::WorkloadFacts, plan::Notice};
+use belay_engine::{observed::WorkloadFacts, plan::PlannedEvent};
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{
     Client,
@@ -27,7 +27,7 @@ pub struct Events(mpsc::Sender<Batch>);
 /// The events of one reconcile, and the object that they are about.
 struct Batch {
     regarding: ObjectReference,
-    notices: Vec<Notice>,
+    notices: Vec<PlannedEvent>,
 }
 
 impl Events {
@@ -55,7 +55,7 @@ impl Events {
 
     /// Queues events without waiting. A notice that repeats within six minutes raises the count of
     /// the first event.
-    pub fn queue(&self, regarding: ObjectReference, notices: Vec<Notice>) {
+    pub fn queue(&self, regarding: ObjectReference, notices: Vec<PlannedEvent>) {
         if notices.is_empty() {
             return;
         }
@@ -81,7 +81,7 @@ pub fn regarding(namespace: &str, workload: &WorkloadFacts) -> ObjectReference {
     }
 }
 
-async fn publish(recorder: &Recorder, regarding: &ObjectReference, notice: &Notice) {
+async fn publish(recorder: &Recorder, regarding: &ObjectReference, notice: &PlannedEvent) {
     let event = to_event(notice);
     let published = recorder.publish(&event, regarding);
     let why = match tokio::time::timeout(REQUEST_TIMEOUT, published).await {
@@ -92,7 +92,7 @@ async fn publish(recorder: &Recorder, regarding: &ObjectReference, notice: &Noti
     log_dropped_event(regarding, notice, &why);
 }
 
-fn log_dropped_event(regarding: &ObjectReference, notice: &Notice, why: &str) {
+fn log_dropped_event(regarding: &ObjectReference, notice: &PlannedEvent, why: &str) {
     tracing::warn!(
         namespace = regarding.namespace,
         kind = regarding.kind,
@@ -103,7 +103,7 @@ fn log_dropped_event(regarding: &ObjectReference, notice: &Notice, why: &str) {
     );
 }
 
-fn to_event(notice: &Notice) -> Event {
+fn to_event(notice: &PlannedEvent) -> Event {
     // The recorder merges events that have the same action, and keeps the first one's note. A hash
     // of the message in the action keeps different messages apart.
     let message_hash = Signature::of(&notice.message, []);
@@ -135,8 +135,8 @@ mod tests {
     use super::*;
     use crate::cluster::fake::{Scripted, Server};
 
-    fn notice(message: &str) -> Notice {
-        Notice::of(EventReason::Failed, message)
+    fn notice(message: &str) -> PlannedEvent {
+        PlannedEvent::of(EventReason::Failed, message)
     }
 
     fn workload() -> WorkloadFacts {
@@ -145,7 +145,7 @@ mod tests {
         WorkloadFacts::of(&deployment, "belay.dev/release")
     }
 
-    async fn send(server: &Server, notices: Vec<Notice>) {
+    async fn send(server: &Server, notices: Vec<PlannedEvent>) {
         let (events, publish) = Events::new(server.client(), "belay-operator", "pod-1");
         events.queue(regarding("shop", &workload()), notices);
         drop(events);

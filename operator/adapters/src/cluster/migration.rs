@@ -3,7 +3,10 @@
 use belay_api::AnnotationPrefix;
 use belay_connect::error_chain;
 use belay_engine::{
-    migration::{EarlierPod, Found, JOB_LABEL, Job, JobState, Query, Template},
+    migration::{
+        EarlierPod, JOB_LABEL, JobFacts, JobState, MigrationObjects, MigrationQuery,
+        MigrationTemplate,
+    },
     slim::{self, Pod},
 };
 use k8s_openapi::api::events::v1::Event;
@@ -14,7 +17,7 @@ use kube::{
 };
 
 use super::{
-    WriteError,
+    RequestError,
     send::{ApiSender, REQUEST_TIMEOUT, request_builder},
 };
 use crate::Clock;
@@ -31,9 +34,9 @@ const PAGE_SIZE: u32 = 250;
 pub async fn read_migration(
     client: &Client,
     namespace: &str,
-    query: &Query,
+    query: &MigrationQuery,
     prefix: &AnnotationPrefix,
-) -> Result<Found, String> {
+) -> Result<MigrationObjects, String> {
     let sender = ApiSender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
     let reader = MigrationReader { sender, namespace, prefix };
     reader.read(query).await.map_err(|error| error_chain(&error))
@@ -46,13 +49,13 @@ struct MigrationReader<'a> {
 }
 
 impl MigrationReader<'_> {
-    async fn read(&self, query: &Query) -> Result<Found, WriteError> {
+    async fn read(&self, query: &MigrationQuery) -> Result<MigrationObjects, RequestError> {
         let Some(object) = self.sender.get_opt::<slim::Job>(self.namespace, &query.job).await?
         else {
             return self.read_template(query).await;
         };
 
-        let mut job = Job::of(&object);
+        let mut job = JobFacts::of(&object);
         let mut earlier = None;
         match job.state {
             JobState::New => earlier = self.earlier_pod(&query.job).await?,
@@ -62,25 +65,28 @@ impl MigrationReader<'_> {
             }
             JobState::Suspended | JobState::Queued(_) | JobState::Succeeded => {}
         }
-        Ok(Found { job: Some(job), template: None, earlier })
+        Ok(MigrationObjects { job: Some(job), template: None, earlier })
     }
 
     /// Reads what is needed to create a Job that does not exist yet.
-    async fn read_template(&self, query: &Query) -> Result<Found, WriteError> {
-        let Some(name) = &query.template else { return Ok(Found::default()) };
+    async fn read_template(
+        &self,
+        query: &MigrationQuery,
+    ) -> Result<MigrationObjects, RequestError> {
+        let Some(name) = &query.template else { return Ok(MigrationObjects::default()) };
         let cron_job = self.sender.get_opt::<slim::CronJob>(self.namespace, name).await?;
-        let template = cron_job.map(|cron_job| Template::of(&cron_job, self.prefix));
+        let template = cron_job.map(|cron_job| MigrationTemplate::of(&cron_job, self.prefix));
         let earlier = self.earlier_pod(&query.job).await?;
-        Ok(Found { job: None, template, earlier })
+        Ok(MigrationObjects { job: None, template, earlier })
     }
 
     /// Adds what the Job's pods show and, if no pod is active, what its events show.
-    async fn with_details(&self, object: &slim::Job, uid: &str) -> Result<Job, WriteError> {
+    async fn with_details(&self, object: &slim::Job, uid: &str) -> Result<JobFacts, RequestError> {
         let selector = format!("batch.kubernetes.io/controller-uid={uid}");
         let params = ListParams::default().labels(&selector).limit(MAX_PODS);
         let request = request_builder::<Pod>(self.namespace).list(&params);
         let pods: ObjectList<Pod> = self.sender.send("list a Job's pods", request).await?;
-        let job = Job::with_pods(object, &pods.items, self.prefix);
+        let job = JobFacts::with_pods(object, &pods.items, self.prefix);
         if object.status.active > 0 {
             return Ok(job);
         }
@@ -94,7 +100,7 @@ impl MigrationReader<'_> {
     }
 
     /// Looks for an unfinished pod of an earlier migration, which must not run beside `job`.
-    async fn earlier_pod(&self, job: &str) -> Result<Option<EarlierPod>, WriteError> {
+    async fn earlier_pod(&self, job: &str) -> Result<Option<EarlierPod>, RequestError> {
         let unfinished = "status.phase!=Succeeded,status.phase!=Failed";
         let mut params =
             ListParams::default().labels(JOB_LABEL).fields(unfinished).limit(PAGE_SIZE);

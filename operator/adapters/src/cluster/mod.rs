@@ -2,14 +2,14 @@
 //!
 //! - [`client()`] builds the client, and [`ServerClock`] tracks the server's time.
 //! - [`Writer`] carries out one [`Step`](belay_engine::plan::Step) and writes the ReleaseTarget.
-//!   The [`Class`] of a [`WriteError`] says whether to retry.
+//!   The [`ErrorClass`] of a [`RequestError`] says whether to retry.
 //! - [`Reader`] reads workloads, Releases and Rollbacks from the API server, not from the caches.
-//! - [`Scalers`] reads a ScaledObject and its HPA, and [`PauseKeys`] tells who owns its pause.
+//! - [`ScalerReader`] reads a ScaledObject and its HPA, and [`PauseKeys`] tells who owns its pause.
 //! - [`PodWatch`] watches the pods of one workload during a rollout.
 //! - [`keyring`] reads pull secrets, and [`check_crds`] checks the version of the CRDs.
 //! - [`Election`] elects this operator's leader, and [`LeaseObserver`] observes the Leases of other
 //!   installations.
-//! - [`Stopper`] stops another operator.
+//! - [`OperatorStopper`] stops another operator.
 //! - [`Events`] publishes events.
 //!
 //! This module makes no decisions. It retries only lists and watches, and never skips a request
@@ -42,15 +42,15 @@ pub use self::{
     analysis_templates::{TemplatesUnknown, analysis_templates},
     client::{client, over, transport},
     clock::{JumpGuard, ServerClock},
-    error::{Class, WriteError},
+    error::{ErrorClass, RequestError},
     events::{Events, regarding},
     lease::{Election, LEASE_RETRY, Leadership, LeaseObserver, LeaseSettings, LeaseState, Role},
     migration::read_migration,
     pods::{NoSelector, PodSelector, PodWatch},
     read::Reader,
-    scaler::{Found, PauseKeys, ScaledObject, Scalers},
+    scaler::{ClaimedScaledObject, PauseKeys, ScaledObject, ScalerReader},
     schema::{SchemaProblem, check_crds},
     secrets::{SecretsError, keyring},
-    stop::Stopper,
-    write::{Done, Place, Writer, WriterSettings},
+    stop::OperatorStopper,
+    write::{WriteResult, WriteScope, Writer, WriterSettings},
 };

@@ -9,7 +9,7 @@ use kube::{
 };
 
 use super::{
-    WriteError,
+    RequestError,
     send::{ApiSender, REQUEST_TIMEOUT, workload_request_builder},
 };
 use crate::Clock;
@@ -31,7 +31,7 @@ impl Reader {
         kind: WorkloadKind,
         namespace: &str,
         name: &str,
-    ) -> Result<Option<WorkloadObject>, WriteError> {
+    ) -> Result<Option<WorkloadObject>, RequestError> {
         let request = workload_request_builder(kind, namespace).get(name, &GetParams::default());
         self.sender.send_opt(&format!("read {kind} {namespace}/{name}"), request).await
     }
@@ -42,7 +42,7 @@ impl Reader {
         kind: WorkloadKind,
         namespace: &str,
         page: &ListParams,
-    ) -> Result<ObjectList<WorkloadObject>, WriteError> {
+    ) -> Result<ObjectList<WorkloadObject>, RequestError> {
         let operation = format!("list {} in {namespace}", kind.plural());
         let request = workload_request_builder(kind, namespace).list(page);
         let mut list: ObjectList<WorkloadObject> = self.sender.send(&operation, request).await?;
@@ -59,7 +59,7 @@ impl Reader {
         &self,
         namespace: &str,
         name: &str,
-    ) -> Result<Option<Release>, WriteError> {
+    ) -> Result<Option<Release>, RequestError> {
         // The operator may list Releases, but not get them.
         let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
         let mut list = self.sender.list(namespace, &by_name).await?;
@@ -71,7 +71,7 @@ impl Reader {
         &self,
         namespace: &str,
         target: &str,
-    ) -> Result<Vec<Rollback>, WriteError> {
+    ) -> Result<Vec<Rollback>, RequestError> {
         let by_target = ListParams::default().fields(&format!("spec.toReleaseRef.target={target}"));
         Ok(self.sender.list(namespace, &by_target).await?.items)
     }

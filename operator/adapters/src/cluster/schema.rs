@@ -12,7 +12,7 @@ use kube::{
 };
 
 use super::{
-    WriteError,
+    RequestError,
     send::{ApiSender, REQUEST_TIMEOUT},
 };
 use crate::clock::Clock;
@@ -34,7 +34,7 @@ pub enum SchemaProblem {
         found: Option<u32>,
     },
     #[error("read the CustomResourceDefinition {name}")]
-    Unread { name: String, source: WriteError },
+    Unread { name: String, source: RequestError },
 }
 
 const ADVICE: &str = "run `helm upgrade` with the chart of this operator's version";

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::{LocalObjectReference, PodSpec, Secret, ServiceA
 use kube::Client;
 
 use super::{
-    Class,
+    ErrorClass,
     send::{ApiSender, Namespaced, REQUEST_TIMEOUT},
 };
 use crate::{
@@ -85,7 +85,7 @@ async fn get<K: Namespaced>(
     sender.get_opt(namespace, name).await.map_err(|error| SecretsError::Unread {
         attempt: error.to_string(),
         why: match error.class() {
-            Class::Denied => NO_PERMISSION,
+            ErrorClass::Denied => NO_PERMISSION,
             _ => error.category(),
         },
     })

@@ -19,7 +19,7 @@ use kube::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::error::{Cause, Class, WriteError};
+use super::error::{Cause, ErrorClass, RequestError};
 use crate::{
     clock::{self, Clock},
     retry_after,
@@ -59,8 +59,8 @@ pub(super) fn workload_request_builder(kind: WorkloadKind, namespace: &str) -> r
     request::Request::new(format!("/apis/{version}/namespaces/{namespace}/{}", kind.plural()))
 }
 
-pub(super) fn json_body(operation: &str, object: &impl Serialize) -> Result<Vec<u8>, WriteError> {
-    serde_json::to_vec(object).map_err(|error| WriteError::unsendable(operation, error))
+pub(super) fn json_body(operation: &str, object: &impl Serialize) -> Result<Vec<u8>, RequestError> {
+    serde_json::to_vec(object).map_err(|error| RequestError::unsendable(operation, error))
 }
 
 /// Sends requests with a timeout.
@@ -87,14 +87,16 @@ impl ApiSender {
         &self,
         operation: &str,
         request: BuiltRequest,
-    ) -> Result<T, WriteError> {
-        let request = request.map_err(|error| WriteError::unsendable(operation, error))?;
+    ) -> Result<T, RequestError> {
+        let request = request.map_err(|error| RequestError::unsendable(operation, error))?;
         let response = self.send_and_parse(operation, request.map(Body::from));
         match tokio::time::timeout(self.timeout, response).await {
             Ok(result) => result,
-            Err(_) => {
-                Err(WriteError::new(operation, Class::Transient, Cause::Deadline(self.timeout)))
-            }
+            Err(_) => Err(RequestError::new(
+                operation,
+                ErrorClass::Transient,
+                Cause::Deadline(self.timeout),
+            )),
         }
     }
 
@@ -103,7 +105,7 @@ impl ApiSender {
         &self,
         operation: &str,
         request: BuiltRequest,
-    ) -> Result<Option<T>, WriteError> {
+    ) -> Result<Option<T>, RequestError> {
         match self.send(operation, request).await {
             Err(error) if error.is_not_found() => Ok(None),
             result => result.map(Some),
@@ -115,7 +117,7 @@ impl ApiSender {
         &self,
         namespace: &str,
         name: &str,
-    ) -> Result<Option<K>, WriteError> {
+    ) -> Result<Option<K>, RequestError> {
         let request = request_builder::<K>(namespace).get(name, &GetParams::default());
         self.send_opt(&describe_operation::<K>("read", namespace, name), request).await
     }
@@ -125,7 +127,7 @@ impl ApiSender {
         &self,
         namespace: &str,
         params: &ListParams,
-    ) -> Result<ObjectList<K>, WriteError> {
+    ) -> Result<ObjectList<K>, RequestError> {
         let operation = format!("list {} in {namespace}", K::plural(&()));
         self.send(&operation, request_builder::<K>(namespace).list(params)).await
     }
@@ -134,9 +136,9 @@ impl ApiSender {
         &self,
         operation: &str,
         request: Request<Body>,
-    ) -> Result<T, WriteError> {
+    ) -> Result<T, RequestError> {
         let transport_error =
-            |error| WriteError::new(operation, Class::Transient, Cause::Transport(error));
+            |error| RequestError::new(operation, ErrorClass::Transient, Cause::Transport(error));
         let response = self.client.send(request).await.map_err(transport_error)?;
         let (head, body) = response.into_parts();
         let body = body.collect().await.map_err(transport_error)?.to_bytes();
@@ -149,11 +151,13 @@ impl ApiSender {
         str::from_utf8(&body)
             .map_err(serde::de::Error::custom)
             .and_then(serde_json::from_str)
-            .map_err(|error| WriteError::new(operation, Class::Bug, Cause::Unreadable(error)))
+            .map_err(|error| {
+                RequestError::new(operation, ErrorClass::Bug, Cause::Unreadable(error))
+            })
     }
 
     /// Turns an error response into an error of the right class.
-    fn classify_response(&self, operation: &str, head: &Parts, body: &[u8]) -> WriteError {
+    fn classify_response(&self, operation: &str, head: &Parts, body: &[u8]) -> RequestError {
         let now = retry_after::date(&head.headers).unwrap_or_else(|| self.clock.now());
         let mut status = parse_status(body);
         status.code = head.status.as_u16();
@@ -162,7 +166,7 @@ impl ApiSender {
             retry_after::in_headers(&head.headers, now).or_else(|| wait_in_body(&status));
 
         let class = class_of(&status, requested_wait, now);
-        WriteError::new(operation, class, Cause::Refused(Box::new(status)))
+        RequestError::new(operation, class, Cause::Refused(Box::new(status)))
     }
 }
 
@@ -180,23 +184,23 @@ fn wait_in_body(status: &Status) -> Option<Duration> {
 }
 
 /// Classifies an error response. `requested_wait` is the delay that the API server asked for.
-fn class_of(status: &Status, requested_wait: Option<Duration>, now: Timestamp) -> Class {
-    let throttled_for = |wait| Class::Throttled { until: clock::after(now, wait) };
+fn class_of(status: &Status, requested_wait: Option<Duration>, now: Timestamp) -> ErrorClass {
+    let throttled_for = |wait| ErrorClass::Throttled { until: clock::after(now, wait) };
     match (status.code, requested_wait) {
         (429, wait) => throttled_for(wait.unwrap_or(DEFAULT_RETRY_AFTER)),
         (500.., Some(wait)) => throttled_for(wait),
         // A 401 can mean that the token is being rotated. It is reloaded once a minute.
-        (401 | 408 | 500.., _) => Class::Transient,
-        _ if namespace_is_gone(status) => Class::Gone,
+        (401 | 408 | 500.., _) => ErrorClass::Transient,
+        _ if namespace_is_gone(status) => ErrorClass::Gone,
         // The CRD is missing, which may be temporary.
-        (404, _) if !names_an_object(status) => Class::Transient,
-        (404 | 409 | 410, _) => Class::Conflict,
+        (404, _) if !names_an_object(status) => ErrorClass::Transient,
+        (404 | 409 | 410, _) => ErrorClass::Conflict,
         // The object was deleted and recreated under the same name.
         (422, _) if causes(status).iter().any(|cause| cause.field == "metadata.uid") => {
-            Class::Conflict
+            ErrorClass::Conflict
         }
-        (403, _) => Class::Denied,
-        _ => Class::Invalid,
+        (403, _) => ErrorClass::Denied,
+        _ => ErrorClass::Invalid,
     }
 }
 
@@ -249,48 +253,48 @@ mod tests {
         NOW.parse().unwrap()
     }
 
-    async fn send(answer: Scripted) -> Result<Value, WriteError> {
+    async fn send(answer: Scripted) -> Result<Value, RequestError> {
         let server = Server::answering([answer]);
         let sender = ApiSender::new(server.client(), Clock::of(now), Duration::from_secs(40));
         let request = request::Request::new("/a").get("b", &GetParams::default());
         sender.send("read b", request).await
     }
 
-    fn throttled(seconds: i64) -> Class {
-        Class::Throttled { until: now() + jiff::SignedDuration::from_secs(seconds) }
+    fn throttled(seconds: i64) -> ErrorClass {
+        ErrorClass::Throttled { until: now() + jiff::SignedDuration::from_secs(seconds) }
     }
 
     #[rstest]
-    #[case::stale(409, "Conflict", json!({ "name": "b" }), Class::Conflict, "conflict")]
-    #[case::exists(409, "AlreadyExists", json!({ "name": "b" }), Class::Conflict, "conflict")]
+    #[case::stale(409, "Conflict", json!({ "name": "b" }), ErrorClass::Conflict, "conflict")]
+    #[case::exists(409, "AlreadyExists", json!({ "name": "b" }), ErrorClass::Conflict, "conflict")]
     #[case::missing(
-        404, "NotFound", json!({ "name": "b", "kind": "releases" }), Class::Conflict, "conflict"
+        404, "NotFound", json!({ "name": "b", "kind": "releases" }), ErrorClass::Conflict, "conflict"
     )]
     #[case::recreated(
         422, "Invalid",
         json!({ "causes": [{ "field": "metadata.uid", "reason": "FieldValueInvalid" }] }),
-        Class::Conflict, "conflict"
+        ErrorClass::Conflict, "conflict"
     )]
     #[case::no_namespace(
-        404, "NotFound", json!({ "name": "shop", "kind": "namespaces" }), Class::Gone, "gone"
+        404, "NotFound", json!({ "name": "shop", "kind": "namespaces" }), ErrorClass::Gone, "gone"
     )]
     #[case::terminating_namespace(
         403, "Forbidden",
         json!({ "causes": [{ "reason": "NamespaceTerminating", "field": "metadata.namespace" }] }),
-        Class::Gone, "gone"
+        ErrorClass::Gone, "gone"
     )]
-    #[case::no_crd(404, "NotFound", json!({}), Class::Transient, "unavailable")]
-    #[case::no_permission(403, "Forbidden", json!({ "name": "b" }), Class::Denied, "denied")]
+    #[case::no_crd(404, "NotFound", json!({}), ErrorClass::Transient, "unavailable")]
+    #[case::no_permission(403, "Forbidden", json!({ "name": "b" }), ErrorClass::Denied, "denied")]
     #[case::a_bad_body(
         422, "Invalid",
         json!({ "causes": [{ "field": "status.hold", "reason": "FieldValueInvalid" }] }),
-        Class::Invalid, "invalid"
+        ErrorClass::Invalid, "invalid"
     )]
-    #[case::an_unknown_field(400, "BadRequest", json!({}), Class::Invalid, "invalid")]
-    #[case::too_large(413, "RequestEntityTooLarge", json!({}), Class::Invalid, "invalid")]
-    #[case::a_token_in_renewal(401, "Unauthorized", json!({}), Class::Transient, "unavailable")]
-    #[case::an_error(500, "InternalError", json!({}), Class::Transient, "unavailable")]
-    #[case::a_late_answer(504, "Timeout", json!({}), Class::Transient, "unavailable")]
+    #[case::an_unknown_field(400, "BadRequest", json!({}), ErrorClass::Invalid, "invalid")]
+    #[case::too_large(413, "RequestEntityTooLarge", json!({}), ErrorClass::Invalid, "invalid")]
+    #[case::a_token_in_renewal(401, "Unauthorized", json!({}), ErrorClass::Transient, "unavailable")]
+    #[case::an_error(500, "InternalError", json!({}), ErrorClass::Transient, "unavailable")]
+    #[case::a_late_answer(504, "Timeout", json!({}), ErrorClass::Transient, "unavailable")]
     #[case::a_server_that_asks_for_time(
         500, "ServerTimeout", json!({ "retryAfterSeconds": 3 }), throttled(3), "throttled"
     )]
@@ -303,7 +307,7 @@ mod tests {
         #[case] code: u16,
         #[case] reason: &str,
         #[case] details: Value,
-        #[case] class: Class,
+        #[case] class: ErrorClass,
         #[case] category: &str,
     ) {
         let error = send(Scripted::refusal(code, reason, "says why", details)).await.unwrap_err();
@@ -321,7 +325,7 @@ mod tests {
         #[case] text: &str,
         #[case] code: u16,
         #[case] wait: &str,
-        #[case] class: Class,
+        #[case] class: ErrorClass,
     ) {
         let answer =
             Scripted::Response(code, Vec::new(), text.to_owned()).with_header("retry-after", wait);
@@ -336,13 +340,13 @@ mod tests {
             Scripted::refusal(429, "TooManyRequests", "", json!({ "retryAfterSeconds": 10 }))
                 .with_header("date", "Sun, 01 Mar 2026 13:00:00 GMT");
         let until = "2026-03-01T13:00:10Z".parse().unwrap();
-        assert_eq!(send(answer).await.unwrap_err().class(), Class::Throttled { until });
+        assert_eq!(send(answer).await.unwrap_err().class(), ErrorClass::Throttled { until });
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_call_without_an_answer_ends_at_its_deadline() {
         let error = send(Scripted::Silence).await.unwrap_err();
-        assert_eq!((error.class(), error.category()), (Class::Transient, "deadline"));
+        assert_eq!((error.class(), error.category()), (ErrorClass::Transient, "deadline"));
         assert_eq!(error.source().unwrap().to_string(), "no whole answer within 40 s");
     }
 
@@ -357,13 +361,13 @@ mod tests {
         let sender = ApiSender::new(client, Clock::of(now), Duration::from_secs(40));
         let request = request::Request::new("/a").get("b", &GetParams::default());
         let error = sender.send::<Value>("read b", request).await.unwrap_err();
-        assert_eq!((error.class(), error.category()), (Class::Transient, "transport"));
+        assert_eq!((error.class(), error.category()), (ErrorClass::Transient, "transport"));
     }
 
     #[tokio::test]
     async fn a_response_that_is_not_json_is_a_bug() {
         let error = send(Scripted::Response(200, Vec::new(), "no".to_owned())).await.unwrap_err();
-        assert_eq!((error.class(), error.category()), (Class::Bug, "unreadable"));
+        assert_eq!((error.class(), error.category()), (ErrorClass::Bug, "unreadable"));
     }
 
     #[tokio::test]
@@ -372,7 +376,7 @@ mod tests {
         let sender = ApiSender::new(server.client(), Clock::of(now), Duration::from_secs(40));
         let request = request::Request::new("/a").get("", &GetParams::default());
         let error = sender.send::<Value>("read nothing", request).await.unwrap_err();
-        assert_eq!((error.class(), error.category()), (Class::Bug, "bug"));
+        assert_eq!((error.class(), error.category()), (ErrorClass::Bug, "bug"));
         assert!(server.lines().is_empty());
     }
 

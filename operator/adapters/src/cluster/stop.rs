@@ -10,7 +10,7 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    WriteError,
+    RequestError,
     lease::fields::holder,
     send::{ApiSender, request_builder},
 };
@@ -20,17 +20,17 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Stops an operator that runs as a Deployment with a Lease of the same name.
 #[derive(Debug, Clone)]
-pub struct Stopper {
+pub struct OperatorStopper {
     sender: ApiSender,
 }
 
-impl Stopper {
+impl OperatorStopper {
     pub fn new(client: Client, clock: Clock) -> Self {
         Self { sender: ApiSender::new(client, clock, REQUEST_TIMEOUT) }
     }
 
     /// Scales the operator's Deployment to zero, and returns how many pods it still has.
-    pub async fn scale_to_zero(&self, namespace: &str, name: &str) -> Result<u64, WriteError> {
+    pub async fn scale_to_zero(&self, namespace: &str, name: &str) -> Result<u64, RequestError> {
         let operation = format!("scale Deployment {namespace}/{name} to none");
         let patch = Patch::Merge(json!({ "spec": { "replicas": 0 } }));
         let deployments = request_builder::<Deployment>(namespace);
@@ -44,7 +44,7 @@ impl Stopper {
 
     /// Whether the operator's Lease has a holder. Releasing it is the last thing that the operator
     /// does.
-    pub async fn is_held(&self, namespace: &str, name: &str) -> Result<bool, WriteError> {
+    pub async fn is_held(&self, namespace: &str, name: &str) -> Result<bool, RequestError> {
         let lease: Option<Lease> = self.sender.get_opt(namespace, name).await?;
         Ok(lease.is_some_and(|lease| holder(&lease).is_some()))
     }

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 const WATCH_SECONDS: u32 = 45;
 
 /// A set of `(namespace, name)` pairs.
-pub type Names = HashSet<(String, String)>;
+pub type ObjectNames = HashSet<(String, String)>;
 
 /// A store that a watch keeps up to date.
 pub trait Cache<K> {
@@ -29,7 +29,7 @@ pub trait Cache<K> {
     fn list_started(&mut self) {}
     /// Called when a list is complete. Objects that are not in `listed` were deleted while no watch
     /// was running.
-    fn retain(&mut self, listed: &Names);
+    fn retain(&mut self, listed: &ObjectNames);
     /// Called when a request fails. The watch continues after the future completes.
     fn failed(&mut self, error: Error) -> impl Future<Output = Recovery> + Send;
 }
@@ -53,7 +53,7 @@ where
     let mut backoff = DefaultBackoff::default();
     loop {
         let mut events = pin!(watcher(api.clone(), config.clone()));
-        let mut listed = Names::new();
+        let mut listed = ObjectNames::new();
         while let Some(event) = events.next().await {
             if matches!(event, Ok(Event::Apply(_) | Event::Delete(_))) {
                 backoff.reset();
@@ -104,12 +104,12 @@ mod tests {
         over,
     };
 
-    impl Cache<ConfigMap> for &mut Names {
+    impl Cache<ConfigMap> for &mut ObjectNames {
         fn put(&mut self, _: ConfigMap) {}
 
         fn remove(&mut self, _: &ConfigMap) {}
 
-        fn retain(&mut self, listed: &Names) {
+        fn retain(&mut self, listed: &ObjectNames) {
             self.clone_from(listed);
         }
 
@@ -140,7 +140,7 @@ mod tests {
         let config = kube::Config::new("https://api.example".parse().unwrap());
         let api = Api::<ConfigMap>::all(over(&config, &ServerClock::new(), send));
 
-        let mut listed = Names::new();
+        let mut listed = ObjectNames::new();
         let watching = watch(api, watcher::Config::default(), &mut listed);
         tokio::time::timeout(Duration::from_secs(seconds), watching).await.unwrap_err();
 

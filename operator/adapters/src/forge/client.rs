@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use super::{
-    Answer, Budget, ForgeError, Page, Settings, Unknown,
+    Budget, ForgeError, ForgeResponse, ForgeSettings, Page, ReadFailure,
     etags::{CachedPage, EtagCache, Validator},
     response::{has_next_page, redirected_repository_id},
     session::Session,
@@ -23,8 +23,8 @@ use super::{
 use crate::driver::JsonResponse;
 
 /// A GitHub client for one credential.
-pub struct Client {
-    pub(super) settings: Settings,
+pub struct ForgeClient {
+    pub(super) settings: ForgeSettings,
     base: http::Uri,
     session: tokio::sync::Mutex<Option<Arc<Session>>>,
     /// Limits the number of concurrent requests.
@@ -33,12 +33,12 @@ pub struct Client {
     etags: Mutex<EtagCache>,
 }
 
-impl Client {
+impl ForgeClient {
     /// Builds the client without sending a request.
     ///
     /// # Errors
     /// [`ForgeError::Transport`] if the base URL is invalid.
-    pub fn new(settings: Settings) -> Result<Self, ForgeError> {
+    pub fn new(settings: ForgeSettings) -> Result<Self, ForgeError> {
         let base = http::Uri::try_from(settings.base.as_str().trim_end_matches('/'))
             .map_err(|error| connection_error(settings.base.as_str(), error))?;
         Ok(Self {
@@ -66,7 +66,7 @@ impl Client {
 
     /// Gets `path`, which starts with `/` and is relative to the base URL. The request is
     /// conditional if a response is cached.
-    pub async fn get<T>(&self, path: &str) -> Result<Answer<T>, ForgeError>
+    pub async fn get<T>(&self, path: &str) -> Result<ForgeResponse<T>, ForgeError>
     where
         T: DeserializeOwned + Send + Sync + 'static,
     {
@@ -74,10 +74,10 @@ impl Client {
         // `acquire` fails only on a closed semaphore, and this one is never closed.
         let slot = self.slots.acquire().await;
         if let Some(until) = self.budget().throttled_until(self.now()) {
-            return Ok(Answer::not_sent(Unknown::Throttled { until }));
+            return Ok(ForgeResponse::not_sent(ReadFailure::Throttled { until }));
         }
         if self.budget().is_rejected(self.now()) {
-            return Ok(Answer::not_sent(Unknown::Denied { status: 401 }));
+            return Ok(ForgeResponse::not_sent(ReadFailure::Denied { status: 401 }));
         }
 
         let cached = lock(&self.etags).get::<T>(session.serial, path);
@@ -100,7 +100,7 @@ impl Client {
         let body = body.collect().await.map_err(|error| connection_error(path, error))?.to_bytes();
 
         if let Some(until) = self.update_budget(head.status, &head.headers, &body) {
-            return Ok(Answer::throttled(until));
+            return Ok(ForgeResponse::throttled(until));
         }
 
         let status = head.status.as_u16();
@@ -109,7 +109,7 @@ impl Client {
                 let value = Arc::new(parse_body(path, &body)?);
                 let page = Page { value, more: has_next_page(&head.headers) };
                 self.cache_page(&session, path, &head.headers, &page);
-                Answer::Found { page, fresh: true }
+                ForgeResponse::Found { page, fresh: true }
             }
             304 => match cached {
                 Some(cached) if cached.validator.is_contradicted(&head.headers) => {
@@ -118,17 +118,17 @@ impl Client {
                     drop(slot);
                     return Box::pin(self.get(path)).await;
                 }
-                Some(CachedPage { page, .. }) => Answer::Found { page, fresh: false },
-                None => Answer::from_status(status),
+                Some(CachedPage { page, .. }) => ForgeResponse::Found { page, fresh: false },
+                None => ForgeResponse::from_status(status),
             },
             404 => {
                 lock(&self.etags).forget(session.serial, path);
-                Answer::Missing
+                ForgeResponse::Missing
             }
             301 | 302 | 307 | 308 => {
-                Answer::Moved(redirected_repository_id(&head.headers, &self.settings.base))
+                ForgeResponse::Moved(redirected_repository_id(&head.headers, &self.settings.base))
             }
-            _ => Answer::from_status(status),
+            _ => ForgeResponse::from_status(status),
         })
     }
 
@@ -208,13 +208,13 @@ impl Client {
         Ok(session)
     }
 
-    /// Classifies a request that got no response. The result is an [`Answer`] only if GitHub
+    /// Classifies a request that got no response. The result is an [`ForgeResponse`] only if GitHub
     /// refused the installation token that the request needed.
     fn classify_error<T>(
         &self,
         path: &str,
         error: octocrab::Error,
-    ) -> Result<Answer<T>, ForgeError> {
+    ) -> Result<ForgeResponse<T>, ForgeError> {
         let path = path.to_owned();
         let octocrab::Error::Service { source, .. } = error else {
             // This includes a malformed token response. Drop octocrab's error, which may quote it.
@@ -245,15 +245,15 @@ impl Client {
 
                 // A 404 here means that the installation is gone, not that the resource is missing.
                 Ok(match wait {
-                    Some(until) => Answer::throttled(until),
-                    None => Answer::from_status(status.as_u16()),
+                    Some(until) => ForgeResponse::throttled(until),
+                    None => ForgeResponse::from_status(status.as_u16()),
                 })
             }
         }
     }
 }
 
-impl fmt::Debug for Client {
+impl fmt::Debug for ForgeClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client").field("settings", &self.settings).finish_non_exhaustive()
     }
@@ -280,9 +280,9 @@ fn rate_limited(until: Timestamp) -> JsonResponse {
 }
 
 /// The response to report for a request that got no installation token.
-fn token_failure(refusal: &Answer<()>) -> JsonResponse {
+fn token_failure(refusal: &ForgeResponse<()>) -> JsonResponse {
     match *refusal {
-        Answer::Unknown { why: Unknown::Denied { status }, .. } => {
+        ForgeResponse::Unknown { why: ReadFailure::Denied { status }, .. } => {
             JsonResponse { status, body: Value::Null }
         }
         _ => JsonResponse { status: 503, body: json!({ "message": "no installation token" }) },

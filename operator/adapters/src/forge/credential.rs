@@ -18,7 +18,7 @@ const MAX_FILE_BYTES: usize = 64 << 10;
 /// How Belay authenticates to GitHub. Files are read before each use, because a mounted Secret can
 /// be rotated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Credential {
+pub enum ForgeCredential {
     /// GitHub allows 60 anonymous requests per hour for each IP address.
     Anonymous,
     TokenFile(PathBuf),
@@ -47,7 +47,7 @@ pub(crate) enum LoadedSecret {
     Key { app: u64, installation: Option<u64>, key: EncodingKey },
 }
 
-impl Credential {
+impl ForgeCredential {
     pub fn is_anonymous(&self) -> bool {
         *self == Self::Anonymous
     }

@@ -4,13 +4,13 @@
 use belay_connect::error_chain;
 use belay_engine::{
     annotations::RepoSlug,
-    driver::{Answer, Request, State, github::Deployment},
+    driver::{DeployState, DriverAnswer, DriverRequest, github::GithubDeployment},
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Client, Forge};
+use super::{Forge, ForgeClient};
 use crate::driver::retry_later;
 
 /// Why a step of a deployment ended early.
@@ -18,11 +18,11 @@ enum Interruption {
     /// The repository was renamed.
     Renamed,
     /// There is nothing more to do than to report this answer.
-    Report(Box<Answer>),
+    Report(Box<DriverAnswer>),
 }
 
-impl From<Answer> for Interruption {
-    fn from(answer: Answer) -> Self {
+impl From<DriverAnswer> for Interruption {
+    fn from(answer: DriverAnswer) -> Self {
         Self::Report(Box::new(answer))
     }
 }
@@ -32,10 +32,10 @@ impl Forge {
     /// `may_deploy` must allow its new name.
     pub async fn deploy(
         &self,
-        deployment: &Deployment,
-        request: &Request,
+        deployment: &GithubDeployment,
+        request: &DriverRequest,
         may_deploy: impl Fn(&str) -> bool,
-    ) -> Answer {
+    ) -> DriverAnswer {
         match self.step(deployment, request, None).await {
             Ok(answer) => return answer,
             Err(Interruption::Report(answer)) => return *answer,
@@ -52,10 +52,10 @@ impl Forge {
             let why = format!(
                 "{old_name} is now {new_name}; add that name to the chart's allowDeployments"
             );
-            Some(Answer::new(State::Refused, why))
+            Some(DriverAnswer::new(DeployState::Refused, why))
         };
 
-        let renamed = Deployment { repo: new_name, ..deployment.clone() };
+        let renamed = GithubDeployment { repo: new_name, ..deployment.clone() };
         match self.step(&renamed, request, refusal).await {
             Ok(answer) => answer,
             Err(Interruption::Report(answer)) => *answer,
@@ -67,10 +67,10 @@ impl Forge {
     /// instead of creating a deployment.
     async fn step(
         &self,
-        deployment: &Deployment,
-        request: &Request,
-        refusal: Option<Answer>,
-    ) -> Result<Answer, Interruption> {
+        deployment: &GithubDeployment,
+        request: &DriverRequest,
+        refusal: Option<DriverAnswer>,
+    ) -> Result<DriverAnswer, Interruption> {
         let repo = &deployment.repo;
         let Ok(client) = self.client_for(owner(repo)).await else {
             let why = format!("no installation of the operator's GitHub App is known for {repo}");
@@ -86,7 +86,9 @@ impl Forge {
         match list(&client, &format!("{path}/{id}/statuses?per_page=100"), request).await {
             Ok(statuses) => Ok(deployment.answer(id, &statuses)),
             // Keep the id, because the list may not show the new deployment yet.
-            Err(Interruption::Report(answer)) => Ok(Answer { id: Some(id.to_string()), ..*answer }),
+            Err(Interruption::Report(answer)) => {
+                Ok(DriverAnswer { id: Some(id.to_string()), ..*answer })
+            }
             Err(Interruption::Renamed) => Err(Interruption::Renamed),
         }
     }
@@ -106,11 +108,11 @@ impl Forge {
 /// Returns the id of the deployment, and creates it if it does not exist. If it must not be
 /// created, the error holds the answer to report instead.
 async fn find_or_create(
-    client: &Client,
+    client: &ForgeClient,
     path: &str,
-    deployment: &Deployment,
-    request: &Request,
-    refusal: Option<Answer>,
+    deployment: &GithubDeployment,
+    request: &DriverRequest,
+    refusal: Option<DriverAnswer>,
 ) -> Result<u64, Interruption> {
     // List first, because the response to an earlier POST may have been lost.
     let git_ref = deployment.body["ref"].as_str().unwrap_or_default();
@@ -127,7 +129,11 @@ async fn find_or_create(
     created["id"].as_u64().ok_or_else(|| unreadable(path))
 }
 
-async fn list(client: &Client, path: &str, request: &Request) -> Result<Vec<Value>, Interruption> {
+async fn list(
+    client: &ForgeClient,
+    path: &str,
+    request: &DriverRequest,
+) -> Result<Vec<Value>, Interruption> {
     match send(client, path, None).await {
         Err(Interruption::Report(answer)) => Err(request.read_failed(*answer).into()),
         result => result,
@@ -136,7 +142,7 @@ async fn list(client: &Client, path: &str, request: &Request) -> Result<Vec<Valu
 
 /// Sends a GET, or a POST if there is a body, and parses the response.
 async fn send<T: DeserializeOwned>(
-    client: &Client,
+    client: &ForgeClient,
     path: &str,
     body: Option<&Value>,
 ) -> Result<T, Interruption> {
@@ -151,7 +157,7 @@ async fn send<T: DeserializeOwned>(
         status => {
             let method = if body.is_some() { "POST" } else { "GET" };
             let operation = format!("{method} {path} on GitHub");
-            Err(Answer::of_status(&operation, status, &response.body).into())
+            Err(DriverAnswer::of_status(&operation, status, &response.body).into())
         }
     }
 }
@@ -160,7 +166,7 @@ fn owner(repo: &str) -> &str {
     repo.split('/').next().unwrap_or_default()
 }
 
-fn new_name_unknown(old_name: &str) -> Answer {
+fn new_name_unknown(old_name: &str) -> DriverAnswer {
     retry_later(&format!("{old_name} was renamed, and its new name cannot be read"))
 }
 

@@ -9,7 +9,7 @@ use std::{
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use super::{Answer, AppKey, Client, Credential, Settings, Unknown};
+use super::{AppKey, ForgeClient, ForgeCredential, ForgeResponse, ForgeSettings, ReadFailure};
 use crate::clock::between;
 
 /// How long the list is cached. Reading an unchanged list costs no rate limit.
@@ -48,7 +48,7 @@ impl Installation {
 #[derive(Debug)]
 struct InstallationClient {
     installation: Installation,
-    client: Arc<Client>,
+    client: Arc<ForgeClient>,
 }
 
 #[derive(Debug, Default)]
@@ -63,7 +63,7 @@ pub(super) struct Installations {
 impl Installations {
     /// Returns the client of the owner's installation. If there is none, it returns any active one,
     /// which can still read public repositories.
-    pub(super) fn client_for(&self, owner: &str) -> Option<Arc<Client>> {
+    pub(super) fn client_for(&self, owner: &str) -> Option<Arc<ForgeClient>> {
         let known = self.known();
         let chosen = known.iter().find(|entry| entry.installation.is_of(owner)).or_else(|| {
             known.iter().find(|entry| entry.installation.can_read_public_repositories())
@@ -71,12 +71,12 @@ impl Installations {
         Some(chosen.client.clone())
     }
 
-    pub(super) fn clients(&self) -> Vec<Arc<Client>> {
+    pub(super) fn clients(&self) -> Vec<Arc<ForgeClient>> {
         self.known().iter().map(|entry| entry.client.clone()).collect()
     }
 
     /// Reloads the list if it is stale or empty. After a failure, the previous list stays.
-    pub(super) async fn refresh(&self, app: &Client, key: &AppKey) -> Result<(), Unknown> {
+    pub(super) async fn refresh(&self, app: &ForgeClient, key: &AppKey) -> Result<(), ReadFailure> {
         let mut listed_at = self.listed_at.lock().await;
         let now = app.now();
         // A time in the future means that the clock has been set back.
@@ -108,20 +108,27 @@ impl Installations {
     }
 }
 
-fn new_client(app: &Client, key: &AppKey, installation: u64) -> Result<Arc<Client>, Unknown> {
-    let credential = Credential::App(AppKey { installation: Some(installation), ..key.clone() });
-    let client = Client::new(Settings { credential, ..app.settings.clone() });
-    client.map(Arc::new).map_err(|error| Unknown::from(&error))
+fn new_client(
+    app: &ForgeClient,
+    key: &AppKey,
+    installation: u64,
+) -> Result<Arc<ForgeClient>, ReadFailure> {
+    let credential =
+        ForgeCredential::App(AppKey { installation: Some(installation), ..key.clone() });
+    let client = ForgeClient::new(ForgeSettings { credential, ..app.settings.clone() });
+    client.map(Arc::new).map_err(|error| ReadFailure::from(&error))
 }
 
-async fn list(app: &Client) -> Result<Vec<Installation>, Unknown> {
+async fn list(app: &ForgeClient) -> Result<Vec<Installation>, ReadFailure> {
     let mut installations = Vec::new();
     for number in 1..=MAX_PAGES {
         let path = format!("/app/installations?per_page=100&page={number}");
         let page = match app.get::<Vec<Installation>>(&path).await.into() {
-            Answer::Found { page, .. } => page,
-            Answer::Unknown { why, .. } => return Err(why),
-            Answer::Missing | Answer::Moved(_) => return Err(Unknown::Denied { status: 404 }),
+            ForgeResponse::Found { page, .. } => page,
+            ForgeResponse::Unknown { why, .. } => return Err(why),
+            ForgeResponse::Missing | ForgeResponse::Moved(_) => {
+                return Err(ReadFailure::Denied { status: 404 });
+            }
         };
         installations.extend(page.value.iter().cloned());
         if !page.more {

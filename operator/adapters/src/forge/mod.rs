@@ -1,13 +1,13 @@
 //! Reads a GitHub repository's releases and identity.
 //!
-//! - [`Client`] sends one conditional request with one credential, within its [`Budget`], and
-//!   returns an [`Answer`]. It never retries.
+//! - [`ForgeClient`] sends one conditional request with one credential, within its [`Budget`], and
+//!   returns an [`ForgeResponse`]. It never retries.
 //! - [`Forge`] reads one repository: its identity, its latest release and its list of releases. It
 //!   follows a rename by the numeric id.
 //! - [`Poller`] polls each repository once for all its followers, at the time that [`next_poll`]
 //!   computes.
 //!
-//! Anything that could not be read is an [`Unknown`] with the reason, never an empty value.
+//! Anything that could not be read is an [`ReadFailure`] with the reason, never an empty value.
 
 mod bodies;
 mod budget;
@@ -31,20 +31,20 @@ mod versions;
 
 pub use belay_engine::{
     annotations::RepoSlug,
-    selection::{ReleaseQuery, Wants},
+    selection::{ReleaseQuery, WantedReleases},
 };
 
 pub use self::{
     bodies::ReleaseBody,
     budget::{Budget, Quota},
-    client::Client,
-    credential::{AppKey, Credential},
+    client::ForgeClient,
+    credential::{AppKey, ForgeCredential},
     error::ForgeError,
-    poll_result::{Identity, PollResult, Requests, Unknown},
+    poll_result::{PollResult, ReadFailure, RepoIdentity, RequestCounts},
     poller::{Poller, PollerSettings},
-    poller_state::{Totals, View},
+    poller_state::{LastPoll, PollTotals},
     repository::Forge,
-    response::{Answer, Page},
-    schedule::{Outcome, Pace, next_poll},
-    settings::Settings,
+    response::{ForgeResponse, Page},
+    schedule::{PollOutcome, PollPace, next_poll},
+    settings::ForgeSettings,
 };

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use belay_engine::selection::{ListedVersion, Versions, Wants};
+use belay_engine::selection::{ListedVersion, Versions, WantedReleases};
 use jiff::Timestamp;
 
 use super::ForgeError;
 
 /// The repository that a name currently refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Identity {
+pub struct RepoIdentity {
     /// The numeric id. It survives a rename, and differs for a new repository with the same name.
     pub id: u64,
     /// The current `owner/name`.
@@ -21,7 +21,7 @@ pub struct Identity {
 
 /// Why something could not be read. None of the variants means that it does not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Unknown {
+pub enum ReadFailure {
     /// The repository is missing or private. GitHub does not distinguish the two, so Belay cannot.
     Hidden,
     /// GitHub asked for no more requests before `until`.
@@ -37,14 +37,14 @@ pub enum Unknown {
     },
 }
 
-impl Unknown {
+impl ReadFailure {
     /// GitHub's response is well-formed, but Belay cannot use it.
     pub(super) fn unexpected(why: &str) -> Self {
         Self::Failed { why: why.to_owned(), category: "unexpected" }
     }
 }
 
-impl From<&ForgeError> for Unknown {
+impl From<&ForgeError> for ReadFailure {
     fn from(error: &ForgeError) -> Self {
         let why = belay_connect::error_chain(error);
         Self::Failed {
@@ -61,25 +61,25 @@ pub struct PollResult {
     /// When the read began.
     pub at: Timestamp,
     /// The repository that the other parts belong to.
-    pub identity: Result<Identity, Unknown>,
+    pub identity: Result<RepoIdentity, ReadFailure>,
     /// GitHub's latest release, or `Ok(None)` if the repository has none.
-    pub latest: Option<Result<Option<ListedVersion>, Unknown>>,
+    pub latest: Option<Result<Option<ListedVersion>, ReadFailure>>,
     /// The list of releases, up to the page limit.
-    pub list: Option<Result<Versions, Unknown>>,
+    pub list: Option<Result<Versions, ReadFailure>>,
     /// The first page of releases.
-    pub recent: Option<Result<Vec<ListedVersion>, Unknown>>,
+    pub recent: Option<Result<Vec<ListedVersion>, ReadFailure>>,
     /// The first page of releases if the latest one is a backport, and otherwise empty.
-    pub backport: Option<Result<Vec<ListedVersion>, Unknown>>,
+    pub backport: Option<Result<Vec<ListedVersion>, ReadFailure>>,
     /// The commits of the releases that were read, by tag.
-    pub commits: Option<Result<BTreeMap<String, String>, Unknown>>,
+    pub commits: Option<Result<BTreeMap<String, String>, ReadFailure>>,
     /// The release of each requested tag, or `None` if it has none.
-    pub tags: BTreeMap<String, Result<Option<ListedVersion>, Unknown>>,
-    pub requests: Requests,
+    pub tags: BTreeMap<String, Result<Option<ListedVersion>, ReadFailure>>,
+    pub requests: RequestCounts,
 }
 
 /// Request counts, for metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Requests {
+pub struct RequestCounts {
     pub all: u32,
     /// Requests that got a 304.
     pub not_modified: u32,
@@ -87,8 +87,8 @@ pub struct Requests {
 
 impl PollResult {
     /// Returns a result in which every requested part failed for the same reason.
-    pub(crate) fn unknown(at: Timestamp, wants: &Wants, why: &Unknown) -> Self {
-        fn failed_if<T>(is_wanted: bool, why: &Unknown) -> Option<Result<T, Unknown>> {
+    pub(crate) fn unknown(at: Timestamp, wants: &WantedReleases, why: &ReadFailure) -> Self {
+        fn failed_if<T>(is_wanted: bool, why: &ReadFailure) -> Option<Result<T, ReadFailure>> {
             if is_wanted { Some(Err(why.clone())) } else { None }
         }
 
@@ -101,13 +101,13 @@ impl PollResult {
             backport: failed_if(wants.backport, why),
             commits: failed_if(wants.commits, why),
             tags: wants.tags.iter().map(|tag| (tag.clone(), Err(why.clone()))).collect(),
-            requests: Requests::default(),
+            requests: RequestCounts::default(),
         }
     }
 
     /// Returns the first reason why a part is unknown.
-    pub fn problem(&self) -> Option<&Unknown> {
-        fn error<T>(part: Option<&Result<T, Unknown>>) -> Option<&Unknown> {
+    pub fn problem(&self) -> Option<&ReadFailure> {
+        fn error<T>(part: Option<&Result<T, ReadFailure>>) -> Option<&ReadFailure> {
             part?.as_ref().err()
         }
 
@@ -123,7 +123,7 @@ impl PollResult {
     /// Whether two results are the same for a follower with these wants. The time and the request
     /// counts are ignored. So are the tags that only other followers want, because they change with
     /// every update.
-    pub fn has_same_content(&self, other: &Self, wants: &Wants) -> bool {
+    pub fn has_same_content(&self, other: &Self, wants: &WantedReleases) -> bool {
         let Self { at: _, identity, latest, list, recent, backport, commits, tags, requests: _ } =
             self;
 

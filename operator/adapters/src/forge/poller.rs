@@ -15,8 +15,8 @@ use jiff::Timestamp;
 use tokio::sync::Notify;
 
 use super::{
-    Forge, Pace, PollResult, ReleaseQuery, RepoSlug, Wants, next_poll,
-    poller_state::{DuePolls, PollerState, Totals, View},
+    Forge, PollPace, PollResult, ReleaseQuery, RepoSlug, WantedReleases, next_poll,
+    poller_state::{DuePolls, LastPoll, PollTotals, PollerState},
 };
 use crate::clock::between;
 
@@ -118,7 +118,7 @@ impl Poller {
     }
 
     /// Returns the result of a repository's last poll, if there was one.
-    pub fn view(&self, repo: &RepoSlug) -> Option<Arc<View>> {
+    pub fn view(&self, repo: &RepoSlug) -> Option<Arc<LastPoll>> {
         self.state().repositories.get(repo)?.view.clone()
     }
 
@@ -127,7 +127,7 @@ impl Poller {
         self.state().repositories.get(repo)?.last_read
     }
 
-    pub fn totals(&self) -> Totals {
+    pub fn totals(&self) -> PollTotals {
         self.state().totals
     }
 
@@ -186,7 +186,7 @@ impl Poller {
 
     /// Stores the result of a poll, schedules the next one, and tells the followers for whom
     /// something has changed.
-    fn record(&self, repo: &RepoSlug, wants: &Wants, result: PollResult) {
+    fn record(&self, repo: &RepoSlug, wants: &WantedReleases, result: PollResult) {
         let now = self.now();
         let is_anonymous = self.forge.client().is_anonymous();
         let budget = self.forge.budget(repo);
@@ -194,7 +194,7 @@ impl Poller {
 
         let mut state = self.state();
         state.totals.add(&result);
-        let pace = Pace {
+        let pace = PollPace {
             interval: self.settings.interval,
             anonymous: is_anonymous,
             repositories: state.count_polled(is_anonymous),
@@ -213,7 +213,7 @@ impl Poller {
         let regular_poll = next_poll(now, outcome, &pace, seed);
         let next = entry.schedule(regular_poll, result.at, now);
 
-        let new = Arc::new(View { reading: result, next, is_low });
+        let new = Arc::new(LastPoll { reading: result, next, is_low });
         let old = entry.view.replace(new.clone());
         let followers = state.followers_of(repo, |wants| {
             let Some(old) = &old else { return true };

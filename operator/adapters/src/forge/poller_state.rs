@@ -4,7 +4,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 
-use super::{Outcome, PollResult, ReleaseQuery, RepoSlug, Requests, Unknown, Wants};
+use super::{
+    PollOutcome, PollResult, ReadFailure, ReleaseQuery, RepoSlug, RequestCounts, WantedReleases,
+};
 use crate::clock::{after, between};
 
 /// If the last poll seems to lie this far in the future, the clock has been set back.
@@ -18,7 +20,7 @@ const MIN_HINT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The result of a repository's last poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct View {
+pub struct LastPoll {
     pub reading: PollResult,
     /// When the next poll is due.
     pub next: Timestamp,
@@ -28,7 +30,7 @@ pub struct View {
 
 /// Counters since the start, for metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Totals {
+pub struct PollTotals {
     pub readings: u64,
     /// Requests that were sent.
     pub requests: u64,
@@ -38,9 +40,9 @@ pub struct Totals {
     pub last_success: Option<Timestamp>,
 }
 
-impl Totals {
+impl PollTotals {
     pub(super) fn add(&mut self, result: &PollResult) {
-        let Requests { all, not_modified } = result.requests;
+        let RequestCounts { all, not_modified } = result.requests;
         self.readings += 1;
         self.requests += u64::from(all);
         self.not_modified += u64::from(not_modified);
@@ -54,12 +56,12 @@ impl Totals {
 pub(super) struct PollerState {
     pub(super) followers: BTreeMap<String, ReleaseQuery>,
     pub(super) repositories: BTreeMap<RepoSlug, FollowedRepo>,
-    pub(super) totals: Totals,
+    pub(super) totals: PollTotals,
 }
 
 /// The polls to start now.
 pub(super) struct DuePolls {
-    pub(super) polls: Vec<(RepoSlug, Wants)>,
+    pub(super) polls: Vec<(RepoSlug, WantedReleases)>,
     /// When the first of the remaining repositories is due.
     pub(super) next_due: Option<Timestamp>,
 }
@@ -69,7 +71,7 @@ impl PollerState {
     pub(super) fn followers_of(
         &self,
         repo: &RepoSlug,
-        is_affected: impl Fn(&Wants) -> bool,
+        is_affected: impl Fn(&WantedReleases) -> bool,
     ) -> Vec<String> {
         self.followers
             .iter()
@@ -88,7 +90,7 @@ impl PollerState {
     /// Updates a repository's entry to what its followers want. Returns the repository if it has no
     /// followers left.
     pub(super) fn update_wants(&mut self, repo: RepoSlug, now: Timestamp) -> Option<RepoSlug> {
-        let mut wants: Option<Wants> = None;
+        let mut wants: Option<WantedReleases> = None;
         for query in self.followers.values().filter(|query| query.repo == repo) {
             wants.get_or_insert_default().join(&query.wants);
         }
@@ -135,7 +137,7 @@ impl PollerState {
                 && view.reading.problem().is_none()
             {
                 let why = "GitHub is so slow that the poll is five minutes late".to_owned();
-                let why = Unknown::Failed { why, category: "deadline" };
+                let why = ReadFailure::Failed { why, category: "deadline" };
                 Arc::make_mut(view).reading = PollResult::unknown(now, &entry.wants, &why);
                 overdue.push(repo.clone());
             }
@@ -148,7 +150,7 @@ impl PollerState {
 #[derive(Default)]
 pub(super) struct FollowedRepo {
     /// Everything that its followers want.
-    wants: Wants,
+    wants: WantedReleases,
     /// When the next poll is due. It is `None` while a poll is in flight.
     due: Option<Timestamp>,
     /// The followers want more than the poll in flight will return, so another must follow it.
@@ -160,7 +162,7 @@ pub(super) struct FollowedRepo {
     pub(super) poll_count: u64,
     /// When it was last read without an error, and whether it was private.
     pub(super) last_read: Option<(Timestamp, bool)>,
-    pub(super) view: Option<Arc<View>>,
+    pub(super) view: Option<Arc<LastPoll>>,
 }
 
 impl FollowedRepo {
@@ -170,7 +172,7 @@ impl FollowedRepo {
 
     /// Replaces the wants. Anything that has not been read yet is polled as soon as possible. This
     /// cannot exceed a rate limit, because the client enforces that, and reports it in the result.
-    fn set_wants(&mut self, wants: Wants, now: Timestamp) {
+    fn set_wants(&mut self, wants: WantedReleases, now: Timestamp) {
         let mut joined = self.wants.clone();
         joined.join(&wants);
         let wants_more = joined != self.wants;
@@ -230,7 +232,7 @@ impl FollowedRepo {
     }
 
     /// Counts a finished poll, and classifies its result.
-    pub(super) fn record_poll(&mut self, result: &PollResult) -> Outcome {
+    pub(super) fn record_poll(&mut self, result: &PollResult) -> PollOutcome {
         self.poll_count += 1;
         if let Ok(identity) = &result.identity
             && result.problem().is_none()
@@ -240,14 +242,14 @@ impl FollowedRepo {
 
         match result.problem() {
             // After a 401 the client backs off by itself, and a new token should be tried at once.
-            None | Some(Unknown::Denied { status: 401 }) => {
+            None | Some(ReadFailure::Denied { status: 401 }) => {
                 self.failures = 0;
-                Outcome::Read
+                PollOutcome::Read
             }
-            Some(Unknown::Throttled { until }) => Outcome::Throttled { until: *until },
-            Some(Unknown::Hidden | Unknown::Denied { .. } | Unknown::Failed { .. }) => {
+            Some(ReadFailure::Throttled { until }) => PollOutcome::Throttled { until: *until },
+            Some(ReadFailure::Hidden | ReadFailure::Denied { .. } | ReadFailure::Failed { .. }) => {
                 self.failures = self.failures.saturating_add(1);
-                Outcome::Failed { in_a_row: self.failures }
+                PollOutcome::Failed { in_a_row: self.failures }
             }
         }
     }

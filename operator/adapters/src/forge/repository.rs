@@ -8,7 +8,8 @@ use std::{
 use jiff::Timestamp;
 
 use super::{
-    AppKey, Budget, Client, Credential, PollResult, Quota, RepoSlug, Unknown, Wants,
+    AppKey, Budget, ForgeClient, ForgeCredential, PollResult, Quota, ReadFailure, RepoSlug,
+    WantedReleases,
     installations::Installations,
     reader::{RepoCache, RepoReader},
 };
@@ -20,13 +21,13 @@ const MAX_ATTEMPTS: u32 = 3;
 /// Reads repositories with one credential, and remembers renames.
 #[derive(Debug)]
 pub struct Forge {
-    client: Arc<Client>,
+    client: Arc<ForgeClient>,
     installations: Installations,
     caches: Mutex<HashMap<RepoSlug, RepoCache>>,
 }
 
 impl Forge {
-    pub fn new(client: Client) -> Self {
+    pub fn new(client: ForgeClient) -> Self {
         Self {
             client: Arc::new(client),
             installations: Installations::default(),
@@ -34,14 +35,14 @@ impl Forge {
         }
     }
 
-    pub fn client(&self) -> &Client {
+    pub fn client(&self) -> &ForgeClient {
         &self.client
     }
 
     /// Returns the client for an owner's repositories. Only a GitHub App without a configured
     /// installation has more than one.
-    pub(super) async fn client_for(&self, owner: &str) -> Result<Arc<Client>, Unknown> {
-        let Credential::App(key @ AppKey { installation: None, .. }) =
+    pub(super) async fn client_for(&self, owner: &str) -> Result<Arc<ForgeClient>, ReadFailure> {
+        let ForgeCredential::App(key @ AppKey { installation: None, .. }) =
             &self.client.settings.credential
         else {
             return Ok(self.client.clone());
@@ -54,7 +55,7 @@ impl Forge {
         }
 
         refreshed?;
-        Err(Unknown::unexpected(
+        Err(ReadFailure::unexpected(
             "the operator's GitHub App is installed nowhere; install it for the repository's owner",
         ))
     }
@@ -77,7 +78,7 @@ impl Forge {
 
     /// Reads the requested parts of a repository. Failures are reported in the result, part by
     /// part.
-    pub async fn read(&self, repo: &RepoSlug, wants: &Wants) -> PollResult {
+    pub async fn read(&self, repo: &RepoSlug, wants: &WantedReleases) -> PollResult {
         let client = match self.client_for(repo.owner()).await {
             Ok(client) => client,
             Err(why) => return PollResult::unknown(self.client.now(), wants, &why),
@@ -92,7 +93,7 @@ impl Forge {
             }
         }
 
-        let why = Unknown::unexpected("GitHub redirects the repository again and again");
+        let why = ReadFailure::unexpected("GitHub redirects the repository again and again");
         let result = PollResult::unknown(self.client.now(), wants, &why);
         PollResult { requests: reader.requests, ..result }
     }

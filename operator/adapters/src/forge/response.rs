@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http::{HeaderMap, header};
 use jiff::Timestamp;
 
-use super::{ForgeError, Unknown};
+use super::{ForgeError, ReadFailure};
 
 /// One page of a response.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub struct Page<T> {
 
 /// GitHub's response. A failed connection or a malformed response is a [`ForgeError`] instead.
 #[derive(Debug)]
-pub enum Answer<T> {
+pub enum ForgeResponse<T> {
     /// 200, or 304 with the cached value.
     Found {
         page: Page<T>,
@@ -31,20 +31,20 @@ pub enum Answer<T> {
     Moved(Option<u64>),
     /// A rate limit, a denial or a failure.
     Unknown {
-        why: Unknown,
+        why: ReadFailure,
         /// Whether a request was sent. None is sent while a rate limit lasts.
         asked: bool,
     },
 }
 
-impl<T> Answer<T> {
+impl<T> ForgeResponse<T> {
     /// GitHub responded with a rate limit.
     pub(super) fn throttled(until: Timestamp) -> Self {
-        Self::Unknown { why: Unknown::Throttled { until }, asked: true }
+        Self::Unknown { why: ReadFailure::Throttled { until }, asked: true }
     }
 
     /// No request was sent, because of an earlier response.
-    pub(super) fn not_sent(why: Unknown) -> Self {
+    pub(super) fn not_sent(why: ReadFailure) -> Self {
         Self::Unknown { why, asked: false }
     }
 
@@ -52,7 +52,7 @@ impl<T> Answer<T> {
     /// required single sign-on. Any other status is a failure of GitHub.
     pub(super) fn from_status(status: u16) -> Self {
         let why = match status {
-            400..=499 => Unknown::Denied { status },
+            400..=499 => ReadFailure::Denied { status },
             _ => server_failure(status),
         };
         Self::Unknown { why, asked: true }
@@ -73,13 +73,13 @@ impl<T> Answer<T> {
     }
 }
 
-fn server_failure(status: u16) -> Unknown {
-    Unknown::Failed { why: format!("GitHub answered {status}"), category: "upstream" }
+fn server_failure(status: u16) -> ReadFailure {
+    ReadFailure::Failed { why: format!("GitHub answered {status}"), category: "upstream" }
 }
 
-impl<T> From<Result<Self, ForgeError>> for Answer<T> {
+impl<T> From<Result<Self, ForgeError>> for ForgeResponse<T> {
     fn from(result: Result<Self, ForgeError>) -> Self {
-        result.unwrap_or_else(|error| Self::Unknown { why: Unknown::from(&error), asked: true })
+        result.unwrap_or_else(|error| Self::Unknown { why: ReadFailure::from(&error), asked: true })
     }
 }
 

@@ -21,7 +21,7 @@ const MAX_BACKOFF: Duration = Duration::from_mins(10);
 
 /// The outcome of the last poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum PollOutcome {
     /// Everything was read.
     Read,
     /// The poll failed.
@@ -35,7 +35,7 @@ pub enum Outcome {
 
 /// The inputs of the polling interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Pace {
+pub struct PollPace {
     /// The configured minimum interval.
     pub interval: Duration,
     pub anonymous: bool,
@@ -55,21 +55,21 @@ pub struct Pace {
 /// minutes. Jitter shortens it by up to a tenth, but never shortens a delay that GitHub asked for.
 ///
 /// `seed` should differ between repositories and between polls.
-pub fn next_poll(now: Timestamp, outcome: Outcome, pace: &Pace, seed: u64) -> Timestamp {
+pub fn next_poll(now: Timestamp, outcome: PollOutcome, pace: &PollPace, seed: u64) -> Timestamp {
     let mut interval = interval_within_quota(now, pace);
-    if let Outcome::Failed { in_a_row } = outcome {
+    if let PollOutcome::Failed { in_a_row } = outcome {
         let factor = 2_u32.saturating_pow(in_a_row.saturating_sub(1));
         let backoff = interval.saturating_mul(factor).min(MAX_BACKOFF);
         interval = interval.max(backoff);
     }
 
     match outcome {
-        Outcome::Throttled { until } => {
+        PollOutcome::Throttled { until } => {
             // Add jitter after the deadline, so that polls neither bunch up nor come early.
             let spread = scaled(interval, random_fraction(seed));
             after(until.max(now), spread.min(MAX_BACKOFF))
         }
-        Outcome::Read | Outcome::Failed { .. } => {
+        PollOutcome::Read | PollOutcome::Failed { .. } => {
             let jitter = scaled(interval / 10, random_fraction(seed));
             after(now, interval.saturating_sub(jitter))
         }
@@ -77,7 +77,7 @@ pub fn next_poll(now: Timestamp, outcome: Outcome, pace: &Pace, seed: u64) -> Ti
 }
 
 /// Stretches the configured interval so that a round over all repositories fits the rate limit.
-fn interval_within_quota(now: Timestamp, pace: &Pace) -> Duration {
+fn interval_within_quota(now: Timestamp, pace: &PollPace) -> Duration {
     let requests_per_round = pace.repositories.max(1).saturating_mul(pace.requests.max(1));
     let spacing = if pace.anonymous { ANONYMOUS_SPACING } else { SPACING };
     let interval = pace.interval.max(spacing.saturating_mul(requests_per_round));
@@ -116,7 +116,7 @@ mod tests {
         after(now(), Duration::from_secs(seconds))
     }
 
-    const PACE: Pace = Pace {
+    const PACE: PollPace = PollPace {
         interval: Duration::from_mins(1),
         anonymous: false,
         repositories: 1,
@@ -130,24 +130,27 @@ mod tests {
 
     #[rstest]
     #[case::plain(PACE, 60)]
-    #[case::hundred(Pace { repositories: 100, ..PACE }, 60)]
-    #[case::thousand_of_two(Pace { repositories: 1_000, requests: 2, ..PACE }, 200)]
-    #[case::anonymous(Pace { anonymous: true, ..PACE }, 75)]
-    #[case::anonymous_ten(Pace { anonymous: true, repositories: 10, ..PACE }, 750)]
+    #[case::hundred(PollPace { repositories: 100, ..PACE }, 60)]
+    #[case::thousand_of_two(PollPace { repositories: 1_000, requests: 2, ..PACE }, 200)]
+    #[case::anonymous(PollPace { anonymous: true, ..PACE }, 75)]
+    #[case::anonymous_ten(PollPace { anonymous: true, repositories: 10, ..PACE }, 750)]
     #[case::slower_by_choice(
-        Pace { interval: Duration::from_mins(5), anonymous: true, repositories: 2, ..PACE },
+        PollPace { interval: Duration::from_mins(5), anonymous: true, repositories: 2, ..PACE },
         300
     )]
-    #[case::plenty(Pace { quota: Some(quota(5_000, 500, 3_000)), ..PACE }, 60)]
-    #[case::little(Pace { repositories: 10, quota: Some(quota(5_000, 100, 3_000)), ..PACE }, 300)]
+    #[case::plenty(PollPace { quota: Some(quota(5_000, 500, 3_000)), ..PACE }, 60)]
+    #[case::little(PollPace { repositories: 10, quota: Some(quota(5_000, 100, 3_000)), ..PACE }, 300)]
     #[case::almost_nothing(
-        Pace { repositories: 10, quota: Some(quota(5_000, 1, 3_000)), ..PACE }, 3_000
+        PollPace { repositories: 10, quota: Some(quota(5_000, 1, 3_000)), ..PACE }, 3_000
     )]
-    #[case::none_but_soon(Pace { quota: Some(quota(5_000, 0, 10)), ..PACE }, 60)]
-    fn the_interval_is_stretched_to_fit_the_rate_limit(#[case] pace: Pace, #[case] seconds: u64) {
+    #[case::none_but_soon(PollPace { quota: Some(quota(5_000, 0, 10)), ..PACE }, 60)]
+    fn the_interval_is_stretched_to_fit_the_rate_limit(
+        #[case] pace: PollPace,
+        #[case] seconds: u64,
+    ) {
         let full = Duration::from_secs(seconds);
         for seed in 0..50 {
-            let wait = between(now(), next_poll(now(), Outcome::Read, &pace, seed));
+            let wait = between(now(), next_poll(now(), PollOutcome::Read, &pace, seed));
             assert!(wait <= full && wait >= full * 9 / 10, "{wait:?}");
         }
     }
@@ -162,7 +165,7 @@ mod tests {
         #[case] in_a_row: u32,
         #[case] seconds: u64,
     ) {
-        let next = next_poll(now(), Outcome::Failed { in_a_row }, &PACE, 7);
+        let next = next_poll(now(), PollOutcome::Failed { in_a_row }, &PACE, 7);
         let wait = between(now(), next).as_secs_f64();
         let full = Duration::from_secs(seconds).as_secs_f64();
         assert!(wait <= full && wait >= full * 0.9, "{wait}");
@@ -171,7 +174,7 @@ mod tests {
     #[test]
     fn seeds_spread_the_times() {
         let times: std::collections::BTreeSet<_> =
-            (0..100).map(|seed| next_poll(now(), Outcome::Read, &PACE, seed)).collect();
+            (0..100).map(|seed| next_poll(now(), PollOutcome::Read, &PACE, seed)).collect();
         assert!(times.len() > 90, "{}", times.len());
     }
 
@@ -183,9 +186,9 @@ mod tests {
             repositories in 0_u32..10_000,
             anonymous: bool,
         ) {
-            let pace = Pace { anonymous, repositories, ..PACE };
+            let pace = PollPace { anonymous, repositories, ..PACE };
             let until = at(wait);
-            let next = next_poll(now(), Outcome::Throttled { until }, &pace, seed);
+            let next = next_poll(now(), PollOutcome::Throttled { until }, &pace, seed);
             prop_assert!(next >= until);
             prop_assert!(between(until, next) <= MAX_BACKOFF);
         }
@@ -202,8 +205,8 @@ mod tests {
         ) {
             let quota = Some(Quota { limit, remaining, reset: Timestamp::MAX });
             let interval = Duration::from_secs(interval);
-            let pace = Pace { interval, anonymous: false, repositories, requests, quota };
-            let next = next_poll(now(), Outcome::Failed { in_a_row }, &pace, seed);
+            let pace = PollPace { interval, anonymous: false, repositories, requests, quota };
+            let next = next_poll(now(), PollOutcome::Failed { in_a_row }, &pace, seed);
             prop_assert!(next >= now());
         }
     }

@@ -14,7 +14,7 @@ use octocrab::{
 use tokio::sync::Mutex;
 
 use super::{
-    Settings,
+    ForgeSettings,
     credential::{LoadedCredential, LoadedSecret},
     transport::{AppSigner, LimitedTransport},
 };
@@ -34,7 +34,7 @@ pub(crate) struct Session {
 impl Session {
     /// Must be called inside a Tokio runtime.
     pub(crate) fn new(
-        settings: &Settings,
+        settings: &ForgeSettings,
         base: &http::Uri,
         loaded: LoadedCredential,
         serial: u64,
@@ -72,7 +72,7 @@ impl Session {
 }
 
 fn build(
-    settings: &Settings,
+    settings: &ForgeSettings,
     base: &http::Uri,
     auth: AuthState,
     signer: Option<AppSigner>,

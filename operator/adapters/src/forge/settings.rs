@@ -2,14 +2,14 @@
 
 use std::{fmt, time::Duration};
 
-use super::Credential;
+use super::ForgeCredential;
 use crate::clock::Clock;
 
 #[derive(Clone)]
-pub struct Settings {
+pub struct ForgeSettings {
     /// The API's base URL: `https://api.github.com` or `https://HOST/api/v3`.
     pub base: reqwest::Url,
-    pub credential: Credential,
+    pub credential: ForgeCredential,
     /// The timeout of one request, including the response body.
     pub timeout: Duration,
     /// The size limit of a response, in bytes.
@@ -23,9 +23,9 @@ pub struct Settings {
     pub clock: Clock,
 }
 
-impl Settings {
+impl ForgeSettings {
     /// The default settings, for this server and credential.
-    pub fn new(base: reqwest::Url, credential: Credential, http: reqwest::Client) -> Self {
+    pub fn new(base: reqwest::Url, credential: ForgeCredential, http: reqwest::Client) -> Self {
         Self {
             base,
             credential,
@@ -39,7 +39,7 @@ impl Settings {
     }
 }
 
-impl fmt::Debug for Settings {
+impl fmt::Debug for ForgeSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Settings")
             .field("base", &self.base.as_str())

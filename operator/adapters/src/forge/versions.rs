@@ -2,15 +2,15 @@
 
 use std::collections::HashSet;
 
-use belay_engine::selection::{ListedVersion, Versions, Wants};
+use belay_engine::selection::{ListedVersion, Versions, WantedReleases};
 
-use super::{PollResult, Unknown};
+use super::{PollResult, ReadFailure};
 
 /// Why a poll's result does not have everything that a follower wants.
 enum Incomplete<'a> {
     /// The poll did not ask for that part.
     NotRead,
-    Unknown(&'a Unknown),
+    Unknown(&'a ReadFailure),
 }
 
 impl PollResult {
@@ -23,7 +23,7 @@ impl PollResult {
     }
 
     /// Returns the versions that one follower wants, or `None` if the poll did not read them all.
-    pub fn versions(&self, wants: &Wants) -> Option<Result<Versions, &Unknown>> {
+    pub fn versions(&self, wants: &WantedReleases) -> Option<Result<Versions, &ReadFailure>> {
         match self.collect_versions(wants) {
             Ok(versions) => Some(Ok(versions)),
             Err(Incomplete::Unknown(why)) => Some(Err(why)),
@@ -31,10 +31,10 @@ impl PollResult {
         }
     }
 
-    fn collect_versions(&self, wants: &Wants) -> Result<Versions, Incomplete<'_>> {
+    fn collect_versions(&self, wants: &WantedReleases) -> Result<Versions, Incomplete<'_>> {
         // A rate limit delays this follower's next poll even if it hit a part that it does not
         // need.
-        if let Some(throttled @ Unknown::Throttled { .. }) = self.problem() {
+        if let Some(throttled @ ReadFailure::Throttled { .. }) = self.problem() {
             return Err(Incomplete::Unknown(throttled));
         }
 
@@ -74,6 +74,6 @@ impl PollResult {
     }
 }
 
-fn require<T>(part: Option<&Result<T, Unknown>>) -> Result<&T, Incomplete<'_>> {
+fn require<T>(part: Option<&Result<T, ReadFailure>>) -> Result<&T, Incomplete<'_>> {
     part.ok_or(Incomplete::NotRead)?.as_ref().map_err(Incomplete::Unknown)
 }

@@ -13,7 +13,9 @@ use std::{
     time::Duration,
 };
 
-use belay_engine::notification::{Backlog, Event, Format, GithubSite, Message, Subscription};
+use belay_engine::notification::{
+    Backlog, Event, Format, GithubSite, NotificationBody, Subscription,
+};
 use data_encoding::HEXLOWER;
 use rustls::pki_types::CertificateDer;
 use sha2::{Digest as _, Sha256};
@@ -22,14 +24,14 @@ use tokio::{sync::Notify, task::JoinSet};
 use self::webhook::Webhook;
 use crate::{
     egress::{Proxy, SetupError},
-    registry::{HostPolicy, Lookup, checked_client_builder},
+    registry::{DnsLookup, HostPolicy, checked_client_builder},
 };
 
 /// How many times a message is sent before it is dropped.
 const MAX_ATTEMPTS: u32 = 5;
 
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct NotifierSettings {
     /// One folder for each webhook, with the files `url` and `key`. Logs and metrics use its name.
     pub folders: Vec<PathBuf>,
     /// What each webhook gets, by its name. A webhook without an entry gets everything.
@@ -41,7 +43,7 @@ pub struct Settings {
     pub hosts: HostPolicy,
     pub ca: Vec<CertificateDer<'static>>,
     pub proxy: Option<Proxy>,
-    pub lookup: Lookup,
+    pub lookup: DnsLookup,
     pub timing: Timing,
 }
 
@@ -67,7 +69,7 @@ impl Default for Timing {
     }
 }
 
-impl Settings {
+impl NotifierSettings {
     pub fn new(folders: Vec<PathBuf>, hosts: HostPolicy) -> Self {
         Self {
             folders,
@@ -77,7 +79,7 @@ impl Settings {
             hosts,
             ca: Vec::new(),
             proxy: None,
-            lookup: Lookup::system(),
+            lookup: DnsLookup::system(),
             timing: Timing::default(),
         }
     }
@@ -97,13 +99,13 @@ impl Settings {
 
 /// What became of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum DeliveryOutcome {
     Delivered,
     /// The queue was full, or the receiver did not accept the message.
     Dropped,
 }
 
-impl Outcome {
+impl DeliveryOutcome {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Delivered => "delivered",
@@ -113,7 +115,7 @@ impl Outcome {
 }
 
 /// Called with the name of a webhook, an outcome, and the number of events that had it.
-type OnOutcome = dyn Fn(&str, Outcome, usize) + Send + Sync;
+type OnOutcome = dyn Fn(&str, DeliveryOutcome, usize) + Send + Sync;
 
 /// Sends events to all webhooks. Dropping it stops all deliveries.
 pub struct Notifier {
@@ -126,8 +128,8 @@ impl Notifier {
     /// Starts a task for each webhook. `on_outcome` receives the name of a webhook, an outcome and
     /// a number of events.
     pub fn start(
-        settings: &Settings,
-        on_outcome: impl Fn(&str, Outcome, usize) + Send + Sync + 'static,
+        settings: &NotifierSettings,
+        on_outcome: impl Fn(&str, DeliveryOutcome, usize) + Send + Sync + 'static,
     ) -> Result<Self, SetupError> {
         let hosts = Arc::new(settings.hosts.clone());
         let http = settings.build_client(hosts.clone())?;
@@ -178,7 +180,7 @@ struct Outbox {
 
 /// How the delivery of one message ended.
 struct Delivery {
-    outcome: Outcome,
+    outcome: DeliveryOutcome,
     /// The wait that the receiver last asked for.
     retry_after: Duration,
 }
@@ -193,7 +195,7 @@ impl Outbox {
         let dropped = self.backlog().push(event);
         if let Some(Event { namespace, target, .. }) = dropped {
             tracing::warn!(webhook, namespace, target, "notification dropped: the queue is full");
-            (self.on_outcome)(webhook, Outcome::Dropped, 1);
+            (self.on_outcome)(webhook, DeliveryOutcome::Dropped, 1);
         }
         self.event_added.notify_one();
     }
@@ -201,7 +203,7 @@ impl Outbox {
     async fn run(self: Arc<Self>) {
         let webhook = &self.webhook.name;
         // The counters start at 0, because an alert on a counter's increase misses its first value.
-        for outcome in [Outcome::Delivered, Outcome::Dropped] {
+        for outcome in [DeliveryOutcome::Delivered, DeliveryOutcome::Dropped] {
             (self.on_outcome)(webhook, outcome, 0);
         }
         if let Err(error) = self.webhook.read_secret().await {
@@ -223,7 +225,7 @@ impl Outbox {
     }
 
     fn body(&self, format: Format, events: &[Event]) -> String {
-        let message = Message::new(format, self.cluster.as_deref(), events);
+        let message = NotificationBody::new(format, self.cluster.as_deref(), events);
         // A message consists of strings, so it always has a JSON form.
         serde_json::to_string(&message).unwrap_or_default()
     }
@@ -240,7 +242,10 @@ impl Outbox {
         let mut backoff = self.timing.retry;
         loop {
             let Err(failure) = self.webhook.post(&id, &body).await else {
-                return Delivery { outcome: Outcome::Delivered, retry_after: Duration::ZERO };
+                return Delivery {
+                    outcome: DeliveryOutcome::Delivered,
+                    retry_after: Duration::ZERO,
+                };
             };
 
             let error = failure.cause;
@@ -252,7 +257,10 @@ impl Outbox {
                     events = events.len(),
                     "notification dropped"
                 );
-                return Delivery { outcome: Outcome::Dropped, retry_after: failure.retry_after };
+                return Delivery {
+                    outcome: DeliveryOutcome::Dropped,
+                    retry_after: failure.retry_after,
+                };
             }
 
             tracing::warn!(webhook, error, attempt, "notification failed; it will be retried");

@@ -14,7 +14,7 @@ use tracing::{Dispatch, instrument::WithSubscriber as _};
 use super::signature::SigningKeys;
 use crate::{
     credential_file,
-    registry::{HostPolicy, Refusal},
+    registry::{HostPolicy, HostRefusal},
     retry_after,
 };
 
@@ -121,18 +121,18 @@ impl Webhook {
     }
 }
 
-fn refused_url(refusal: &Refusal) -> SecretError {
+fn refused_url(refusal: &HostRefusal) -> SecretError {
     SecretError::RefusedUrl(match refusal {
-        Refusal::Plain { .. } => {
+        HostRefusal::Plain { .. } => {
             "has no TLS: use https, or name it in --allow-host as http://HOST:PORT"
         }
-        Refusal::Form => "must begin with https:// and have no user or password",
+        HostRefusal::Form => "must begin with https:// and have no user or password",
         _ => "has a private address or another port than is allowed: name it in --allow-host",
     })
 }
 
 fn describe_without_host(error: reqwest::Error, url: &Url) -> String {
-    if let Some(refusal) = Refusal::find_in(&error) {
+    if let Some(refusal) = HostRefusal::find_in(&error) {
         return refused_url(refusal).to_string();
     }
 

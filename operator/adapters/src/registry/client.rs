@@ -10,9 +10,9 @@ use std::{
 use reqwest::Url;
 
 use super::{
-    HostPolicy, Identity, Lookup, Refusal, RegistryError, Stage, cache::ContentCache,
-    identity::CloudTokens, resolver::checked_client_builder, sessions::Sessions,
-    throttles::Throttles,
+    CloudIdentity, DnsLookup, HostPolicy, HostRefusal, RegistryError, RequestKind,
+    cache::ContentCache, identity::CloudTokens, resolver::checked_client_builder,
+    sessions::Sessions, throttles::Throttles,
 };
 use crate::{
     clock::Clock,
@@ -20,7 +20,7 @@ use crate::{
 };
 
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct RegistrySettings {
     pub hosts: HostPolicy,
     /// CA certificates to trust in addition to the system's.
     pub ca: Vec<rustls::pki_types::CertificateDer<'static>>,
@@ -29,17 +29,17 @@ pub struct Settings {
     /// The size limit of a response, in bytes. A page of tags may have twice as many.
     pub limit: usize,
     /// Resolves host names.
-    pub lookup: Lookup,
+    pub lookup: DnsLookup,
     pub clock: Clock,
     /// With a proxy, `hosts` must be [closed](HostPolicy::closed).
     pub proxy: Option<Proxy>,
     /// The operator's own `dockerconfigjson` file.
     pub credentials_file: Option<PathBuf>,
     /// The operator's cloud identity.
-    pub identity: Option<Identity>,
+    pub identity: Option<CloudIdentity>,
 }
 
-impl Settings {
+impl RegistrySettings {
     /// The default settings, with this host policy.
     pub fn new(hosts: HostPolicy) -> Self {
         Self {
@@ -47,7 +47,7 @@ impl Settings {
             ca: Vec::new(),
             timeout: Duration::from_secs(30),
             limit: 4 << 20,
-            lookup: Lookup::system(),
+            lookup: DnsLookup::system(),
             clock: Clock::system(),
             proxy: None,
             credentials_file: None,
@@ -76,7 +76,7 @@ impl Registry {
     ///
     /// # Errors
     /// TLS cannot be set up.
-    pub fn new(settings: Settings) -> Result<Self, egress::SetupError> {
+    pub fn new(settings: RegistrySettings) -> Result<Self, egress::SetupError> {
         let cloud_tokens = match &settings.identity {
             Some(identity) => Some(CloudTokens::new(identity, &settings)?),
             None => None,
@@ -104,12 +104,16 @@ impl Registry {
 
     /// Returns the base URL of the registry `HOST[:PORT]`, if the host policy allows it. `stage` is
     /// only for the error: the URL must be allowed as a registry's, whatever it is needed for.
-    pub(super) fn base_url(&self, registry: &str, stage: Stage) -> Result<Url, RegistryError> {
+    pub(super) fn base_url(
+        &self,
+        registry: &str,
+        stage: RequestKind,
+    ) -> Result<Url, RegistryError> {
         let not_allowed = |why| RegistryError::NotAllowed { host: registry.to_owned(), stage, why };
 
         let url = format!("{}://{registry}", self.hosts.scheme(registry));
-        let url: Url = url.parse().map_err(|_| not_allowed(Refusal::Form))?;
-        self.hosts.check_registry_request(&url, Stage::Manifest).map_err(not_allowed)?;
+        let url: Url = url.parse().map_err(|_| not_allowed(HostRefusal::Form))?;
+        self.hosts.check_registry_request(&url, RequestKind::Manifest).map_err(not_allowed)?;
         Ok(url)
     }
 

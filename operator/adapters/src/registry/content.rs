@@ -8,10 +8,10 @@ use http::{Method, StatusCode};
 use jiff::Timestamp;
 
 use super::{
-    Access, Image, Platform, Registry, RegistryError, Stage,
+    Access, Image, Platform, Registry, RegistryError, RequestKind,
     exchange::RegistryRequest,
     head::sha256,
-    manifest::{ImageConfig, Manifest, Member},
+    manifest::{ImageConfig, IndexMember, Manifest},
     reply::Reply,
 };
 
@@ -101,7 +101,7 @@ impl Registry {
         image: &Image,
         digest: &str,
         access: &Access,
-    ) -> Result<Vec<Member>, RegistryError> {
+    ) -> Result<Vec<IndexMember>, RegistryError> {
         match self.with_timeout(image.host(), self.read_manifest(image, digest, access)).await? {
             Manifest::Index { members, .. } => Ok(members),
             Manifest::Image { .. } | Manifest::Other { .. } => Ok(Vec::new()),
@@ -113,10 +113,10 @@ impl Registry {
     pub async fn has_member(
         &self,
         image: &Image,
-        member: &Member,
+        member: &IndexMember,
         access: &Access,
     ) -> Result<bool, RegistryError> {
-        let base = self.base_url(image.host(), Stage::Manifest)?;
+        let base = self.base_url(image.host(), RequestKind::Manifest)?;
         let head = self.request_manifest(Method::HEAD, &base, image, &member.digest, access);
         let reply = self.with_timeout(image.host(), head).await?;
         match reply.status {
@@ -175,7 +175,7 @@ impl Registry {
     ) -> Result<Manifest, RegistryError> {
         let cell = self.contents.manifests.cell(image, digest);
         let manifest = cell.get_or_try_init(|| async {
-            let base = self.base_url(image.host(), Stage::Manifest)?;
+            let base = self.base_url(image.host(), RequestKind::Manifest)?;
             let reply = self.request_manifest(Method::GET, &base, image, digest, access).await?;
             let reply = require_digest(reply, digest)?;
             Manifest::parse(&reply.body).map_err(|problem| reply.unreadable(problem))
@@ -191,9 +191,9 @@ impl Registry {
     ) -> Result<ImageConfig, RegistryError> {
         let cell = self.contents.configs.cell(image, digest);
         let config = cell.get_or_try_init(|| async {
-            let base = self.base_url(image.host(), Stage::Manifest)?;
+            let base = self.base_url(image.host(), RequestKind::Manifest)?;
             let url = image.url(&base, "blobs", digest);
-            let reply = self.request(RegistryRequest::get(Stage::Blob, url, access)).await?;
+            let reply = self.request(RegistryRequest::get(RequestKind::Blob, url, access)).await?;
             let reply = require_digest(reply, digest)?;
             ImageConfig::parse(&reply.body)
                 .ok_or_else(|| reply.unreadable("the answer names no platform"))

@@ -11,7 +11,7 @@ use crate::credential_file;
 
 /// The credentials that a workload may use. Workloads with equal ones get the same responses.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Credentials {
+pub struct WorkloadCredentials {
     /// From its pull secrets, in the kubelet's order.
     pub pod: Vec<PullCredential>,
     /// Whether the operator's own are tried after them.
@@ -20,7 +20,7 @@ pub struct Credentials {
 
 /// The result of trying several credentials. A success wins over a 404, and a 404 over a denial.
 #[derive(Debug)]
-pub struct Tried<T> {
+pub struct CredentialResult<T> {
     /// `None` for 404.
     pub found: Result<Option<T>, RegistryError>,
     /// The name of the Secret whose credential gave this result. It is `None` for an anonymous
@@ -33,7 +33,7 @@ pub struct Tried<T> {
 pub(super) async fn try_each<T, F>(
     mut credentials: impl Stream<Item = PullCredential> + Unpin,
     attempt: impl Fn(Option<PullCredential>) -> F,
-) -> Tried<T>
+) -> CredentialResult<T>
 where
     F: Future<Output = Result<Option<T>, RegistryError>>,
 {
@@ -41,7 +41,7 @@ where
     let mut denied = None;
     while let Some(credential) = credentials.next().await {
         let secret = Some(credential.secret().to_owned());
-        let tried = Tried { found: attempt(Some(credential)).await, secret };
+        let tried = CredentialResult { found: attempt(Some(credential)).await, secret };
         match tried.found {
             Ok(None) => missing = Some(tried),
             Err(RegistryError::Denied { .. }) => denied = Some(tried),
@@ -51,7 +51,7 @@ where
 
     match missing.or(denied) {
         Some(tried) => tried,
-        None => Tried { found: attempt(None).await, secret: None },
+        None => CredentialResult { found: attempt(None).await, secret: None },
     }
 }
 
@@ -62,13 +62,13 @@ impl Registry {
     pub(super) async fn with_credentials<T, F>(
         &self,
         image: &Image,
-        credentials: Credentials,
+        credentials: WorkloadCredentials,
         attempt: impl Fn(Option<PullCredential>) -> F,
-    ) -> Result<Tried<T>, String>
+    ) -> Result<CredentialResult<T>, String>
     where
         F: Future<Output = Result<Option<T>, RegistryError>>,
     {
-        let Credentials { pod: mut credentials, as_operator } = credentials;
+        let WorkloadCredentials { pod: mut credentials, as_operator } = credentials;
         let mut file_problem = None;
         if as_operator {
             match self.credentials_from_file(image).await {

@@ -4,14 +4,14 @@ use std::{fmt, time::Duration};
 
 use jiff::Timestamp;
 
-use super::Refusal;
+use super::HostRefusal;
 
 /// The `problem` of an oversized response. Unlike the other problems, it may go away.
 pub(super) const TOO_LARGE: &str = "the answer is too large";
 
 /// What a request asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stage {
+pub enum RequestKind {
     Token,
     Manifest,
     /// The image's configuration.
@@ -19,7 +19,7 @@ pub enum Stage {
     Tags,
 }
 
-impl fmt::Display for Stage {
+impl fmt::Display for RequestKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Token => "a token",
@@ -38,7 +38,7 @@ pub enum RegistryError {
     #[error("ask {host} for {stage}: rate limited until {until}")]
     Throttled {
         host: String,
-        stage: Stage,
+        stage: RequestKind,
         until: Timestamp,
         /// Whether a request was sent. None is sent while an earlier delay lasts.
         asked: bool,
@@ -47,7 +47,7 @@ pub enum RegistryError {
     },
     /// The registry rejected the credential, or anonymous access.
     #[error("ask {host} for {stage}: it answered {status}")]
-    Denied { host: String, stage: Stage, status: u16 },
+    Denied { host: String, stage: RequestKind, status: u16 },
     /// The registry's token realm belongs to someone else. Nothing was sent to it.
     #[error(
         "fetch a token for {host} at {realm}: that host does not belong to the registry; to send \
@@ -62,18 +62,18 @@ pub enum RegistryError {
     #[error("ask {host} for {stage}")]
     NotAllowed {
         host: String,
-        stage: Stage,
+        stage: RequestKind,
         #[source]
-        why: Refusal,
+        why: HostRefusal,
     },
     /// Any other HTTP status.
     #[error("ask {host} for {stage}: it answered {status}")]
-    Upstream { host: String, stage: Stage, status: u16 },
+    Upstream { host: String, stage: RequestKind, status: u16 },
     /// The connection failed, or ended in the middle of the response.
     #[error("ask {host} for {stage}")]
     Transport {
         host: String,
-        stage: Stage,
+        stage: RequestKind,
         #[source]
         source: reqwest::Error,
     },
@@ -88,7 +88,7 @@ pub enum RegistryError {
     #[error("ask {host} for {stage}: {problem}")]
     Unreadable {
         host: String,
-        stage: Stage,
+        stage: RequestKind,
         /// Never contains text from the response.
         problem: &'static str,
     },

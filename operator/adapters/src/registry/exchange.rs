@@ -10,7 +10,7 @@ use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
 
 use super::{
-    Access, Refusal, Registry, RegistryError, Stage,
+    Access, HostRefusal, Registry, RegistryError, RequestKind,
     error::TOO_LARGE,
     hosts::host_name,
     pace::{FIRST_GAP, Priority},
@@ -38,26 +38,26 @@ const MANIFEST_TYPES: &str = "application/vnd.oci.image.index.v1+json, \
     application/vnd.docker.distribution.manifest.v2+json";
 
 pub(super) struct RegistryRequest<'a> {
-    pub(super) stage: Stage,
+    pub(super) stage: RequestKind,
     pub(super) method: Method,
     pub(super) url: Url,
     pub(super) access: &'a Access,
 }
 
 impl<'a> RegistryRequest<'a> {
-    pub(super) fn get(stage: Stage, url: Url, access: &'a Access) -> Self {
+    pub(super) fn get(stage: RequestKind, url: Url, access: &'a Access) -> Self {
         Self { stage, method: Method::GET, url, access }
     }
 
     fn is_list(&self) -> bool {
-        self.stage == Stage::Tags
+        self.stage == RequestKind::Tags
     }
 
     /// The kind of delay that this request must wait for, besides [`DelayScope::All`].
     fn delay_scope(&self) -> DelayScope {
         match self.stage {
-            Stage::Tags => DelayScope::Lists,
-            Stage::Manifest if self.method == Method::GET => DelayScope::Pulls,
+            RequestKind::Tags => DelayScope::Lists,
+            RequestKind::Manifest if self.method == Method::GET => DelayScope::Pulls,
             _ => DelayScope::All,
         }
     }
@@ -102,7 +102,8 @@ impl Registry {
         mut request: RegistryRequest<'_>,
     ) -> Result<Reply, RegistryError> {
         // A token must come from the realm that was checked.
-        let mut redirects_left = if request.stage == Stage::Token { 0 } else { MAX_REDIRECTS };
+        let mut redirects_left =
+            if request.stage == RequestKind::Token { 0 } else { MAX_REDIRECTS };
         loop {
             let reply = self.send_within_limit(&request).await?;
             match reply.redirect_target() {
@@ -220,11 +221,11 @@ impl Registry {
         let RegistryRequest { stage, method, url, access } = request;
         let builder = self.http.request(method.clone(), url.clone());
         let builder = match stage {
-            Stage::Manifest => builder.header(header::ACCEPT, MANIFEST_TYPES),
-            Stage::Tags => builder
+            RequestKind::Manifest => builder.header(header::ACCEPT, MANIFEST_TYPES),
+            RequestKind::Tags => builder
                 .header(header::ACCEPT, "application/json")
                 .header(header::ACCEPT_ENCODING, "gzip"),
-            Stage::Token | Stage::Blob => builder,
+            RequestKind::Token | RequestKind::Blob => builder,
         };
 
         // A redirect must not take the credential to another host, port or scheme.
@@ -239,9 +240,9 @@ impl Registry {
     }
 }
 
-fn transport_error(host: &str, stage: Stage, error: reqwest::Error) -> RegistryError {
+fn transport_error(host: &str, stage: RequestKind, error: reqwest::Error) -> RegistryError {
     let host = host.to_owned();
-    match Refusal::find_in(&error) {
+    match HostRefusal::find_in(&error) {
         Some(why) => RegistryError::NotAllowed { host, stage, why: why.clone() },
         None => RegistryError::Transport { host, stage, source: error.without_url() },
     }

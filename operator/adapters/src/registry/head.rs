@@ -9,8 +9,8 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
 use super::{
-    Access, Image, PullCredential, Registry, RegistryError, Stage,
-    credential_order::{Credentials, Tried, try_each},
+    Access, Image, PullCredential, Registry, RegistryError, RequestKind,
+    credential_order::{CredentialResult, WorkloadCredentials, try_each},
     exchange::RegistryRequest,
     paging::DEFAULT_PAGE_SIZE,
     reply::Reply,
@@ -19,7 +19,7 @@ use super::{
 
 /// Whether an image exists.
 #[derive(Debug, Clone)]
-pub enum Head {
+pub enum ImagePresence {
     Found {
         /// The `sha256:…` digest of the index, or of the manifest if there is no index.
         digest: String,
@@ -32,15 +32,15 @@ pub enum Head {
 
 /// The result of a check with all matching credentials.
 #[derive(Debug)]
-pub struct Checked {
-    pub head: Result<Head, RegistryError>,
+pub struct ImageCheck {
+    pub head: Result<ImagePresence, RegistryError>,
     /// The Secret whose credential gave this result, or `None` for an anonymous check.
     pub secret: Option<String>,
 }
 
-impl From<Tried<Head>> for Checked {
-    fn from(Tried { found, secret }: Tried<Head>) -> Self {
-        Self { head: found.map(|head| head.unwrap_or(Head::Missing)), secret }
+impl From<CredentialResult<ImagePresence>> for ImageCheck {
+    fn from(CredentialResult { found, secret }: CredentialResult<ImagePresence>) -> Self {
+        Self { head: found.map(|head| head.unwrap_or(ImagePresence::Missing)), secret }
     }
 }
 
@@ -48,7 +48,7 @@ impl Registry {
     /// Checks an image with each credential from [`Keyring::lookup`](super::Keyring::lookup) in
     /// order, or anonymously if there are none. After a denial or a 404 it tries the next one,
     /// because some registries hide images that a credential may not read.
-    pub async fn check(&self, image: &Image, credentials: &[PullCredential]) -> Checked {
+    pub async fn check(&self, image: &Image, credentials: &[PullCredential]) -> ImageCheck {
         let credentials = stream::iter(credentials.to_vec());
         try_each(credentials, |credential| self.find(image, credential)).await.into()
     }
@@ -61,11 +61,11 @@ impl Registry {
     pub async fn check_with(
         &self,
         image: &Image,
-        credentials: Credentials,
-    ) -> Result<Checked, String> {
+        credentials: WorkloadCredentials,
+    ) -> Result<ImageCheck, String> {
         self.with_credentials(image, credentials, |credential| self.find(image, credential))
             .await
-            .map(Checked::from)
+            .map(ImageCheck::from)
     }
 
     /// Returns the digest that a tag names. The token is kept for the next poll, which then needs
@@ -76,8 +76,8 @@ impl Registry {
     pub async fn poll_digest(
         &self,
         image: &Image,
-        credentials: Credentials,
-    ) -> Result<Tried<String>, String> {
+        credentials: WorkloadCredentials,
+    ) -> Result<CredentialResult<String>, String> {
         self.with_credentials(image, credentials, |credential| self.find_digest(image, credential))
             .await
     }
@@ -97,12 +97,12 @@ impl Registry {
 
         let head = self.authenticated_head(image, credential, cached_access);
         match self.with_timeout(image.host(), head).await? {
-            Head::Found { digest, access } => {
+            ImagePresence::Found { digest, access } => {
                 let session = RepositorySession { access, page_size, started };
                 self.sessions.put(image, credential, session);
                 Ok(Some(digest))
             }
-            Head::Missing => Ok(None),
+            ImagePresence::Missing => Ok(None),
         }
     }
 
@@ -111,10 +111,10 @@ impl Registry {
         &self,
         image: &Image,
         credential: Option<PullCredential>,
-    ) -> Result<Option<Head>, RegistryError> {
+    ) -> Result<Option<ImagePresence>, RegistryError> {
         match self.head(image, credential.as_ref()).await? {
-            Head::Missing => Ok(None),
-            head @ Head::Found { .. } => Ok(Some(head)),
+            ImagePresence::Missing => Ok(None),
+            head @ ImagePresence::Found { .. } => Ok(Some(head)),
         }
     }
 
@@ -125,7 +125,7 @@ impl Registry {
         &self,
         image: &Image,
         credential: Option<&PullCredential>,
-    ) -> Result<Head, RegistryError> {
+    ) -> Result<ImagePresence, RegistryError> {
         self.with_timeout(image.host(), self.authenticated_head(image, credential, None)).await
     }
 
@@ -135,8 +135,8 @@ impl Registry {
         image: &Image,
         credential: Option<&PullCredential>,
         cached_access: Option<Access>,
-    ) -> Result<Head, RegistryError> {
-        let base = self.base_url(image.host(), Stage::Manifest)?;
+    ) -> Result<ImagePresence, RegistryError> {
+        let base = self.base_url(image.host(), RequestKind::Manifest)?;
         let mut access = cached_access.unwrap_or_else(|| Access::anonymous(&base, credential));
         let mut reply = self.probe(&base, image, &access).await?;
         // Some registries refuse an expired token without a challenge.
@@ -150,7 +150,7 @@ impl Registry {
         }
 
         if reply.status == StatusCode::NOT_FOUND {
-            return Ok(Head::Missing);
+            return Ok(ImagePresence::Missing);
         }
         let reply = reply.require_ok()?;
         let digest = match digest_in_headers(&reply.headers) {
@@ -160,7 +160,7 @@ impl Registry {
         if image.digest().is_some_and(|requested| requested != digest) {
             return Err(reply.unreadable("the answer has another digest than was asked for"));
         }
-        Ok(Head::Found { digest, access })
+        Ok(ImagePresence::Found { digest, access })
     }
 
     /// Sends a HEAD, or a GET if the registry does not support HEAD.
@@ -205,7 +205,7 @@ impl Registry {
         access: &Access,
     ) -> Result<Reply, RegistryError> {
         let url = image.url(base, "manifests", version);
-        self.request(RegistryRequest { stage: Stage::Manifest, method, url, access }).await
+        self.request(RegistryRequest { stage: RequestKind::Manifest, method, url, access }).await
     }
 }
 

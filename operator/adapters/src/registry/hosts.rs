@@ -7,7 +7,7 @@ use belay_api::limits::clip;
 use reqwest::Url;
 
 use super::{
-    Stage,
+    RequestKind,
     address::{is_public, parse_address},
 };
 use crate::credential_file;
@@ -45,11 +45,11 @@ impl AllowedHost {
     }
 
     /// Whether a closed policy that lists this host allows a request to `host` and `port`.
-    fn covers(&self, host: &str, port: u16, stage: Stage) -> bool {
+    fn covers(&self, host: &str, port: u16, stage: RequestKind) -> bool {
         let is_docker_hub =
             self.host == "docker.io" && ["index.docker.io", "registry-1.docker.io"].contains(&host);
         let is_same_endpoint = (self.host == host || is_docker_hub) && self.port == port;
-        is_same_endpoint || (stage == Stage::Token && hosts_have_same_owner(&self.host, host))
+        is_same_endpoint || (stage == RequestKind::Token && hosts_have_same_owner(&self.host, host))
     }
 }
 
@@ -74,7 +74,7 @@ impl FromStr for AllowedHost {
 
 /// Why the policy forbids a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum HostRefusal {
     /// The address is not on the public internet.
     #[error("{host} is at an address that is loopback, link-local, private or reserved")]
     Address { host: String },
@@ -95,7 +95,7 @@ pub enum Refusal {
     Form,
 }
 
-impl Refusal {
+impl HostRefusal {
     /// Finds the refusal among the causes of a failed request, if the resolver refused an address.
     pub(crate) fn find_in(error: &reqwest::Error) -> Option<&Self> {
         iter::successors(error.source(), |&cause| cause.source())
@@ -156,33 +156,37 @@ impl HostPolicy {
     /// Like [`HostPolicy::check`], for a request to a registry. It also enforces the list of a
     /// closed policy. A token may come from anywhere in a listed registry's domain, because only
     /// that registry can have named the realm.
-    pub(crate) fn check_registry_request(&self, url: &Url, stage: Stage) -> Result<(), Refusal> {
+    pub(crate) fn check_registry_request(
+        &self,
+        url: &Url,
+        stage: RequestKind,
+    ) -> Result<(), HostRefusal> {
         self.check(url)?;
-        let (host, port) = host_and_port(url).ok_or(Refusal::Form)?;
+        let (host, port) = host_and_port(url).ok_or(HostRefusal::Form)?;
         if self.is_for_webhook(url) {
-            return Err(Refusal::Notifications { host });
+            return Err(HostRefusal::Notifications { host });
         }
 
         let Some(closed_to) = &self.closed_to else { return Ok(()) };
         let is_listed =
             closed_to.iter().chain(&self.allowed).any(|listed| listed.covers(&host, port, stage));
-        if is_listed { Ok(()) } else { Err(Refusal::Unnamed { host }) }
+        if is_listed { Ok(()) } else { Err(HostRefusal::Unnamed { host }) }
     }
 
     /// Checks whether a request to this URL is allowed. [`HostPolicy::check_address`] checks a
     /// name's addresses later, when it is resolved.
-    pub fn check(&self, url: &Url) -> Result<(), Refusal> {
+    pub fn check(&self, url: &Url) -> Result<(), HostRefusal> {
         if !url.username().is_empty() || url.password().is_some() {
-            return Err(Refusal::Form);
+            return Err(HostRefusal::Form);
         }
-        let (host, port) = host_and_port(url).ok_or(Refusal::Form)?;
+        let (host, port) = host_and_port(url).ok_or(HostRefusal::Form)?;
 
         let listed = self.allowed.iter().find(|allowed| allowed.is_endpoint(&host, port));
         match url.scheme() {
             "https" => {}
             "http" if listed.is_some_and(|allowed| allowed.allows_http) => {}
-            "http" => return Err(Refusal::Plain { host }),
-            _ => return Err(Refusal::Form),
+            "http" => return Err(HostRefusal::Plain { host }),
+            _ => return Err(HostRefusal::Form),
         }
 
         if listed.is_some() {
@@ -191,21 +195,21 @@ impl HostPolicy {
         if self.lists_host(&host) {
             // The resolver does not see the port, so without this check every port of the host's
             // private addresses would be open.
-            return Err(Refusal::Port { host, port });
+            return Err(HostRefusal::Port { host, port });
         }
         match parse_address(&host) {
-            Some(address) if !is_public(address) => Err(Refusal::Address { host }),
+            Some(address) if !is_public(address) => Err(HostRefusal::Address { host }),
             _ => Ok(()),
         }
     }
 
     /// Checks whether Belay may connect to an address that `host` resolved to.
-    pub fn check_address(&self, host: &str, address: IpAddr) -> Result<(), Refusal> {
+    pub fn check_address(&self, host: &str, address: IpAddr) -> Result<(), HostRefusal> {
         let host = canonical(host);
         if is_public(address) || self.lists_host(&host) {
             return Ok(());
         }
-        Err(Refusal::Address { host })
+        Err(HostRefusal::Address { host })
     }
 
     /// Whether this exact host and port are listed, which permits fetching tokens there.
@@ -278,14 +282,14 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case("index.docker.io", Stage::Manifest, true)]
-    #[case("auth.docker.io", Stage::Token, true)]
-    #[case("auth.docker.io", Stage::Manifest, false)]
-    #[case("docker.io:8443", Stage::Manifest, false)]
-    #[case("auth.example.com", Stage::Token, false)]
+    #[case("index.docker.io", RequestKind::Manifest, true)]
+    #[case("auth.docker.io", RequestKind::Token, true)]
+    #[case("auth.docker.io", RequestKind::Manifest, false)]
+    #[case("docker.io:8443", RequestKind::Manifest, false)]
+    #[case("auth.example.com", RequestKind::Token, false)]
     fn a_closed_policy_allows_its_registries_and_their_token_servers(
         #[case] host: &str,
-        #[case] stage: Stage,
+        #[case] stage: RequestKind,
         #[case] expected: bool,
     ) {
         let policy = HostPolicy::default().closed(vec!["docker.io".parse().unwrap()]);
@@ -338,12 +342,12 @@ mod tests {
     ) {
         let word = match policy(allowed).check(&url.parse().unwrap()) {
             Ok(()) => "",
-            Err(Refusal::Address { .. }) => "address",
-            Err(Refusal::Port { .. }) => "port",
-            Err(Refusal::Plain { .. }) => "plain",
-            Err(Refusal::Unnamed { .. }) => "unnamed",
-            Err(Refusal::Notifications { .. }) => "notifications",
-            Err(Refusal::Form) => "form",
+            Err(HostRefusal::Address { .. }) => "address",
+            Err(HostRefusal::Port { .. }) => "port",
+            Err(HostRefusal::Plain { .. }) => "plain",
+            Err(HostRefusal::Unnamed { .. }) => "unnamed",
+            Err(HostRefusal::Notifications { .. }) => "notifications",
+            Err(HostRefusal::Form) => "form",
         };
         assert_eq!(word, expected);
     }

@@ -26,7 +26,7 @@ const CHART: &str = "application/vnd.cncf.helm.config.v1+json";
 
 /// An image of an index.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Member {
+pub struct IndexMember {
     /// `None` if the image does not restrict the platform.
     pub platform: Option<Platform>,
     pub digest: String,
@@ -39,7 +39,7 @@ pub(super) enum Manifest {
         platforms: Vec<Platform>,
         /// The digest of the member whose date and labels stand for the whole index.
         representative: Option<String>,
-        members: Vec<Member>,
+        members: Vec<IndexMember>,
         details: ImageDetails,
     },
     Image {
@@ -170,7 +170,7 @@ fn representative_of(images: &[&ImageIndexEntry]) -> Option<String> {
 
 /// Returns all members or none, because a part of the list could make two different images look
 /// equal.
-fn members_of(images: &[&ImageIndexEntry]) -> Vec<Member> {
+fn members_of(images: &[&ImageIndexEntry]) -> Vec<IndexMember> {
     if images.len() > MAX_PLATFORMS {
         return Vec::new();
     }
@@ -178,7 +178,7 @@ fn members_of(images: &[&ImageIndexEntry]) -> Vec<Member> {
     images
         .iter()
         .filter(|image| is_sha256(&image.digest))
-        .map(|image| Member { platform: platform_of(image), digest: image.digest.clone() })
+        .map(|image| IndexMember { platform: platform_of(image), digest: image.digest.clone() })
         .collect()
 }
 

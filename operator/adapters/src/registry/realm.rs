@@ -5,7 +5,7 @@
 
 use reqwest::Url;
 
-use super::{HostPolicy, Refusal, hosts::have_same_owner};
+use super::{HostPolicy, HostRefusal, hosts::have_same_owner};
 
 /// Why no token is fetched from a realm.
 #[derive(Debug)]
@@ -13,7 +13,7 @@ pub(crate) enum RealmError {
     /// The realm does not belong to the registry, so it must not get the credential.
     OtherOwner,
     /// The host policy forbids the realm.
-    NotAllowed(Refusal),
+    NotAllowed(HostRefusal),
 }
 
 /// Checks the realm that a registry names against the host policy. To receive a credential, the

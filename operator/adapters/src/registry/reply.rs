@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::{HeaderMap, StatusCode, header};
 use reqwest::Url;
 
-use super::{RegistryError, Stage};
+use super::{RegistryError, RequestKind};
 
 /// A response with its whole body.
 #[derive(Debug)]
@@ -12,7 +12,7 @@ pub(crate) struct Reply {
     /// The final URL, after redirects.
     pub(crate) url: Url,
     pub(crate) host: String,
-    pub(crate) stage: Stage,
+    pub(crate) stage: RequestKind,
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,

@@ -21,9 +21,9 @@ type AddressesFuture = BoxFuture<'static, io::Result<Vec<IpAddr>>>;
 
 /// Resolves a name to addresses. Tests supply their own.
 #[derive(Clone)]
-pub struct Lookup(Arc<dyn Fn(String) -> AddressesFuture + Send + Sync>);
+pub struct DnsLookup(Arc<dyn Fn(String) -> AddressesFuture + Send + Sync>);
 
-impl Lookup {
+impl DnsLookup {
     /// The system's resolver.
     pub fn system() -> Self {
         Self::of(|name| async move {
@@ -40,7 +40,7 @@ impl Lookup {
     }
 }
 
-impl fmt::Debug for Lookup {
+impl fmt::Debug for DnsLookup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Lookup")
     }
@@ -50,7 +50,7 @@ impl fmt::Debug for Lookup {
 /// variables, because the addresses that a proxy resolves cannot be checked.
 pub(crate) fn checked_client_builder(
     hosts: Arc<HostPolicy>,
-    lookup: Lookup,
+    lookup: DnsLookup,
     ca: &[CertificateDer<'static>],
     proxy: Option<&Proxy>,
 ) -> Result<ClientBuilder, rustls::Error> {
@@ -68,7 +68,7 @@ struct CheckedResolver {
     hosts: Arc<HostPolicy>,
     /// The proxy's host name, which may resolve to any address.
     proxy: Option<String>,
-    lookup: Lookup,
+    lookup: DnsLookup,
 }
 
 impl Resolve for CheckedResolver {

@@ -8,8 +8,8 @@ use reqwest::Url;
 use tokio::time::{Instant, sleep_until};
 
 use super::{
-    Access, Image, PullCredential, Registry, RegistryError, Stage,
-    credential_order::{Credentials, Tried},
+    Access, Image, PullCredential, Registry, RegistryError, RequestKind,
+    credential_order::{CredentialResult, WorkloadCredentials},
     exchange::RegistryRequest,
     hosts::host_name,
     paging::{BorrowedText, DEFAULT_PAGE_SIZE, Paging, TagPage},
@@ -35,9 +35,9 @@ impl Registry {
     pub async fn tags(
         &self,
         image: &Image,
-        credentials: Credentials,
+        credentials: WorkloadCredentials,
         filters: &[TagFilter],
-    ) -> Result<Tried<Vec<Versions>>, String> {
+    ) -> Result<CredentialResult<Vec<Versions>>, String> {
         let tried = self.with_credentials(image, credentials, |credential| async move {
             let list = self.list(image, credential.as_ref(), filters);
             match tokio::time::timeout(TIMEOUT, list).await {
@@ -54,7 +54,7 @@ impl Registry {
         credential: Option<&PullCredential>,
         filters: &[TagFilter],
     ) -> Result<Option<Vec<Versions>>, RegistryError> {
-        let base = self.base_url(image.host(), Stage::Tags)?;
+        let base = self.base_url(image.host(), RequestKind::Tags)?;
         let mut session =
             self.sessions.take(image, credential).unwrap_or_else(|| RepositorySession {
                 access: Access::anonymous(&base, credential),
@@ -66,7 +66,7 @@ impl Registry {
         let mut shortlists: Vec<_> = filters.iter().map(Shortlist::new).collect();
         let incomplete = |problem| RegistryError::Unreadable {
             host: host_name(&base),
-            stage: Stage::Tags,
+            stage: RequestKind::Tags,
             problem,
         };
 
@@ -143,7 +143,7 @@ impl Registry {
     }
 
     async fn get_page(&self, url: &Url, access: &Access) -> Result<Reply, RegistryError> {
-        self.request(RegistryRequest::get(Stage::Tags, url.clone(), access)).await
+        self.request(RegistryRequest::get(RequestKind::Tags, url.clone(), access)).await
     }
 }
 

@@ -5,7 +5,7 @@ use reqwest::Url;
 use serde::Deserialize;
 
 use super::{
-    Access, Image, PullCredential, Registry, RegistryError, Stage,
+    Access, Image, PullCredential, Registry, RegistryError, RequestKind,
     challenge::{self, BearerChallenge, Challenge},
     exchange::RegistryRequest,
     hosts::{have_same_owner, host_name},
@@ -51,7 +51,7 @@ impl Registry {
         image: &Image,
         credential: Option<&PullCredential>,
     ) -> Result<RegistryAuth, RegistryError> {
-        let stage = Stage::Token;
+        let stage = RequestKind::Token;
         let host = host_name(registry);
         let Ok(mut url) = challenge.realm.parse::<Url>() else {
             let problem = "its challenge has no valid token realm";

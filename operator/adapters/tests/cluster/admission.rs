@@ -1,8 +1,8 @@
 //! Admission policies that affect an apply.
 
 use anyhow::{Result, bail, ensure};
-use belay_adapters::cluster::Done;
-use belay_engine::observed::Refusal;
+use belay_adapters::cluster::WriteResult;
+use belay_engine::observed::RefusalCause;
 use belay_testkit::{wait, webhook::Webhook};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{
@@ -59,7 +59,7 @@ async fn a_refusal_by_an_admission_policy_is_quoted() -> Result<()> {
     ] });
     with_policy(&bed, &spec).await?;
     let done = bed.apply(&NEXT, true).await?;
-    let Done::Refused(Refusal::Denied { message }) = done else { bail!("{done:?}") };
+    let WriteResult::Refused(RefusalCause::Denied { message }) = done else { bail!("{done:?}") };
     ensure!(message.contains("nothing moves on a Friday"), "{message}");
     ensure!(message.contains("ValidatingAdmissionPolicy"), "{message}");
     assert_eq!(release_of(&bed.at_rest(WEB).await?), None);

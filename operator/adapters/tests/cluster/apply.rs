@@ -1,8 +1,8 @@
 //! The apply of images and the `release` annotation.
 
 use anyhow::{Result, bail, ensure};
-use belay_adapters::cluster::{Class, Done};
-use belay_engine::{observed::Refusal, plan::Step};
+use belay_adapters::cluster::{ErrorClass, WriteResult};
+use belay_engine::{observed::RefusalCause, plan::Step};
 use belay_ownership::{Identity, Ownership};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{
@@ -97,7 +97,7 @@ async fn an_unforced_apply_names_the_conflicting_managers_and_changes_nothing() 
     let before = bed.at_rest(WEB).await?;
     let done = bed.apply(&NEXT, false).await?;
     let managers = vec!["helm".to_owned(), "kubectl-set".to_owned()];
-    assert_eq!(done, Done::Refused(Refusal::Conflict { managers }));
+    assert_eq!(done, WriteResult::Refused(RefusalCause::Conflict { managers }));
     let after = bed.at_rest(WEB).await?;
     assert_eq!(after.resource_version(), before.resource_version());
     Ok(())
@@ -128,7 +128,7 @@ async fn a_workload_that_changed_since_it_was_read_is_left_alone_even_by_force()
     for force in [false, true] {
         // Apply the live value. Any other would report a field manager conflict instead.
         let step = Step::Apply(intent(&stale, &SAME, force));
-        let error = refused(bed.writer.act(bed.place(&stale), &step).await, Class::Conflict)?;
+        let error = refused(bed.writer.act(bed.place(&stale), &step).await, ErrorClass::Conflict)?;
         assert_eq!(error.to_string(), format!("apply images to Deployment {}/web", bed.namespace));
     }
     assert_eq!(release_of(&bed.at_rest(WEB).await?), None);
@@ -152,7 +152,7 @@ async fn an_apply_does_not_write_to_a_recreated_workload() -> Result<()> {
     };
     for intent in [intent(&first, &NEXT, true), uid_of_the_first] {
         let done = bed.writer.act(bed.place(&first), &Step::Apply(intent)).await;
-        refused(done, Class::Conflict)?;
+        refused(done, ErrorClass::Conflict)?;
     }
     assert_eq!(release_of(&bed.at_rest(WEB).await?), None);
     Ok(())
@@ -167,11 +167,11 @@ async fn a_workload_that_is_gone_is_not_made_again() -> Result<()> {
     api.delete(WEB, &DeleteParams::default()).await?;
     gone(&api, WEB).await?;
     let step = Step::Apply(intent(&facts, &NEXT, true));
-    refused(bed.writer.act(bed.place(&facts), &step).await, Class::Conflict)?;
+    refused(bed.writer.act(bed.place(&facts), &step).await, ErrorClass::Conflict)?;
     // The chart does not grant the operator `create`.
     let access = bed.with_rights(&[("get,list,watch,patch", "apps/deployments")]).await?;
     let operator = writer(&client(&access)?);
-    refused(operator.act(bed.place(&facts), &step).await, Class::Conflict)?;
+    refused(operator.act(bed.place(&facts), &step).await, ErrorClass::Conflict)?;
     ensure!(api.get_opt(WEB).await?.is_none(), "the workload was made again");
     Ok(())
 }
@@ -184,7 +184,7 @@ async fn an_apply_needs_only_the_right_to_patch() -> Result<()> {
     let step = Step::Apply(intent(&facts, &NEXT, true));
     let reader = bed.with_rights(&[("get,list,watch", "apps/deployments")]).await?;
     let done = writer(&client(&reader)?).act(bed.place(&facts), &step).await?;
-    let Done::Refused(Refusal::Denied { message }) = done else { bail!("{done:?}") };
+    let WriteResult::Refused(RefusalCause::Denied { message }) = done else { bail!("{done:?}") };
     ensure!(message.contains("cannot patch resource \"deployments\""), "{message}");
 
     let operator = bed.with_rights(&[("get,list,watch,patch", "apps/deployments")]).await?;
@@ -200,7 +200,7 @@ async fn a_container_that_does_not_exist_any_more_makes_a_broken_template_and_is
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
     let done = bed.apply(&["app=r.example/web:2", "init:migrate="], true).await?;
-    let Done::Refused(Refusal::Denied { message }) = done else { bail!("{done:?}") };
+    let WriteResult::Refused(RefusalCause::Denied { message }) = done else { bail!("{done:?}") };
     ensure!(message.contains("initContainers[0].image"), "{message}");
     Ok(())
 }

@@ -5,7 +5,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use anyhow::{Context as _, Result, bail, ensure};
 use belay_adapters::{
     Clock,
-    cluster::{self, Class, Done, Place, ServerClock, WriteError, Writer, WriterSettings},
+    cluster::{
+        self, ErrorClass, RequestError, ServerClock, WriteResult, WriteScope, Writer,
+        WriterSettings,
+    },
 };
 use belay_api::{AnnotationPrefix, crd};
 use belay_engine::workload::{WorkloadKind, WorkloadObject};
@@ -103,27 +106,27 @@ impl Bed {
         Ok(facts(&self.at_rest(WEB).await?))
     }
 
-    pub(crate) fn place<'a>(&'a self, workload: &'a WorkloadFacts) -> Place<'a> {
-        Place { namespace: &self.namespace, target: WEB, workload: Some(workload) }
+    pub(crate) fn place<'a>(&'a self, workload: &'a WorkloadFacts) -> WriteScope<'a> {
+        WriteScope { namespace: &self.namespace, target: WEB, workload: Some(workload) }
     }
 
-    pub(crate) fn no_workload(&self) -> Place<'_> {
-        Place { namespace: &self.namespace, target: WEB, workload: None }
+    pub(crate) fn no_workload(&self) -> WriteScope<'_> {
+        WriteScope { namespace: &self.namespace, target: WEB, workload: None }
     }
 
     /// Executes a step that needs no workload.
-    pub(crate) async fn act(&self, step: &Step) -> Result<Done, WriteError> {
+    pub(crate) async fn act(&self, step: &Step) -> Result<WriteResult, RequestError> {
         self.writer.act(self.no_workload(), step).await
     }
 
     /// Applies images as the operator does. Retries if the Deployment controller wrote the status
     /// in between.
-    pub(crate) async fn apply(&self, images: &[&str], force: bool) -> Result<Done> {
+    pub(crate) async fn apply(&self, images: &[&str], force: bool) -> Result<WriteResult> {
         let done = wait::until("the apply to be answered", wait::SOON, || async {
             let facts = self.facts().await.map_err(|error| format!("{error:#}"))?;
             let step = Step::Apply(intent(&facts, images, force));
             match self.writer.act(self.place(&facts), &step).await {
-                Err(error) if error.class() == Class::Conflict => Err(format!("{error:?}")),
+                Err(error) if error.class() == ErrorClass::Conflict => Err(format!("{error:?}")),
                 answer => Ok(answer),
             }
         });
@@ -180,8 +183,8 @@ pub(crate) fn parsed(deployment: &Deployment) -> WorkloadObject {
 
 /// Returns the whole Deployment after an apply, with the response's metadata, and any unexpected
 /// result that the apply reported.
-pub(crate) async fn applied(bed: &Bed, done: Done) -> Result<(Deployment, Option<String>)> {
-    let Done::Applied { workload, surprise } = done else { bail!("not applied: {done:?}") };
+pub(crate) async fn applied(bed: &Bed, done: WriteResult) -> Result<(Deployment, Option<String>)> {
+    let WriteResult::Applied { workload, surprise } = done else { bail!("not applied: {done:?}") };
     let live = bed.api::<Deployment>().get(WEB).await?;
     assert_eq!(workload.containers(), parsed(&live).containers());
     Ok((Deployment { metadata: workload.metadata, ..live }, surprise))
@@ -219,7 +222,7 @@ pub(crate) fn intent(workload: &WorkloadFacts, images: &[&str], force: bool) -> 
         images: images.iter().map(image).collect(),
         release: "web-1234567".to_owned(),
         force,
-        reason: belay_engine::plan::Reason::Update,
+        reason: belay_engine::plan::ApplyReason::Update,
         attempt: None,
     }
 }
@@ -233,9 +236,9 @@ pub(crate) fn precondition(metadata: &ObjectMeta) -> Precondition {
 
 /// Fails unless the write was refused with this class.
 pub(crate) fn refused<T: std::fmt::Debug>(
-    answer: Result<T, WriteError>,
-    class: Class,
-) -> Result<WriteError> {
+    answer: Result<T, RequestError>,
+    class: ErrorClass,
+) -> Result<RequestError> {
     match answer {
         Ok(done) => bail!("it was carried out: {done:?}"),
         Err(error) => {

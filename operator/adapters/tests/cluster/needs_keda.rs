@@ -4,12 +4,14 @@
 use anyhow::{Context as _, Result, ensure};
 use belay_adapters::{
     Clock,
-    cluster::{Class, Done, PauseKeys, Place, ScaledObject, Scalers, WriterSettings},
+    cluster::{
+        ErrorClass, PauseKeys, ScaledObject, ScalerReader, WriteResult, WriteScope, WriterSettings,
+    },
 };
 use belay_api::annotations::PauseMode;
 use belay_engine::{
-    observed::{ClaimFacts, PauseKey, PauseKind, Refusal, Scaler, ScalerFacts},
-    pause::Claim,
+    observed::{ClaimFacts, PauseKey, PauseKind, RefusalCause, Scaler, ScalerFacts},
+    pause::PauseClaim,
     plan::{PauseIntent, Precondition, Step},
     settings::Settings,
 };
@@ -34,7 +36,7 @@ const MARK: &str = "old.example/paused-by";
 /// A namespace with a ScaledObject. KEDA is not running.
 struct Paused {
     bed: Bed,
-    scalers: Scalers,
+    scalers: ScalerReader,
     keys: PauseKeys,
 }
 
@@ -58,7 +60,7 @@ impl Paused {
         CRDS.get_or_try_init(|| Keda::apply_crds(bed.cluster)).await?;
         let keys =
             PauseKeys::of(&Settings { pause_marks: vec![MARK.to_owned()], ..Settings::default() });
-        let scalers = Scalers::new(bed.client.clone(), Clock::system(), keys.clone());
+        let scalers = ScalerReader::new(bed.client.clone(), Clock::system(), keys.clone());
         let paused = Self { bed, scalers, keys };
         paused.apply("helm", &scaled_object()).await?;
         Ok(paused)
@@ -87,24 +89,24 @@ impl Paused {
         }
     }
 
-    async fn act(&self, step: &Step) -> Result<Done, belay_adapters::cluster::WriteError> {
+    async fn act(&self, step: &Step) -> Result<WriteResult, belay_adapters::cluster::RequestError> {
         self.bed.writer.act(self.place(), step).await
     }
 
-    fn place(&self) -> Place<'_> {
-        Place { namespace: &self.bed.namespace, target: "web", workload: None }
+    fn place(&self) -> WriteScope<'_> {
+        WriteScope { namespace: &self.bed.namespace, target: "web", workload: None }
     }
 
     async fn claim(&self, mode: PauseMode) -> Result<ClaimFacts> {
         let done = self.act(&claim(mode, from(&self.object().await?))).await?;
-        let Done::Paused(object) = done else { anyhow::bail!("{done:?}") };
+        let WriteResult::Paused(object) = done else { anyhow::bail!("{done:?}") };
         self.keys.claim(&object.metadata).context("no claim in the answer")
     }
 
     async fn drop_pause(&self) -> Result<ScaledObject> {
         let from = from(&self.object().await?);
         match self.act(&Step::DropPause { scaled_object: NAME.to_owned(), from }).await? {
-            Done::Paused(object) => Ok(*object),
+            WriteResult::Paused(object) => Ok(*object),
             other => anyhow::bail!("{other:?}"),
         }
     }
@@ -120,7 +122,7 @@ fn claim(mode: PauseMode, from: Precondition) -> Step {
         scaled_object: NAME.to_owned(),
         from,
         mode,
-        claim: Claim {
+        claim: PauseClaim {
             instance: "belay/op".to_owned(),
             target: "web".to_owned(),
             release: "web-1234567".to_owned(),
@@ -204,7 +206,7 @@ async fn a_pause_that_a_person_patches_to_another_value_becomes_theirs() -> Resu
         "still our claim, without a pause"
     );
     let step = claim(PauseMode::ScaleIn, from(&paused.object().await?));
-    let Done::Refused(Refusal::Conflict { managers }) = paused.act(&step).await? else {
+    let WriteResult::Refused(RefusalCause::Conflict { managers }) = paused.act(&step).await? else {
         anyhow::bail!("not refused");
     };
     assert_eq!(managers, ["kubectl-annotate"]);
@@ -229,22 +231,25 @@ async fn only_the_object_that_was_seen_is_written() -> Result<()> {
     let paused = Paused::new().await?;
     let old = from(&paused.object().await?);
     paused.annotate("team", Some("billing")).await?;
-    refused(paused.act(&claim(PauseMode::ScaleIn, old.clone())).await, Class::Conflict)?;
+    refused(paused.act(&claim(PauseMode::ScaleIn, old.clone())).await, ErrorClass::Conflict)?;
 
     let api = paused.bed.api::<ScaledObject>();
     api.delete(NAME, &DeleteParams::default()).await?;
     gone(&api, NAME).await?;
-    refused(paused.act(&claim(PauseMode::ScaleIn, old.clone())).await, Class::Conflict)?;
+    refused(paused.act(&claim(PauseMode::ScaleIn, old.clone())).await, ErrorClass::Conflict)?;
     assert_eq!(paused.scalers.read(&paused.bed.namespace, NAME).await?, Scaler::Missing);
     // A recreated object with the same name is a different object, whatever its resource version.
     let new = paused.apply("helm", &scaled_object()).await?;
     let uid_of_old = Precondition { uid: old.uid, ..from(&new) };
-    refused(paused.act(&claim(PauseMode::ScaleIn, uid_of_old.clone())).await, Class::Conflict)?;
+    refused(
+        paused.act(&claim(PauseMode::ScaleIn, uid_of_old.clone())).await,
+        ErrorClass::Conflict,
+    )?;
     let drop = Step::DropPause { scaled_object: NAME.to_owned(), from: uid_of_old.clone() };
-    refused(paused.act(&drop).await, Class::Conflict)?;
+    refused(paused.act(&drop).await, ErrorClass::Conflict)?;
     let marks = vec![MARK.to_owned()];
     let remove = Step::RemovePause { scaled_object: NAME.to_owned(), from: uid_of_old, marks };
-    refused(paused.act(&remove).await, Class::Conflict)?;
+    refused(paused.act(&remove).await, ErrorClass::Conflict)?;
     assert_eq!(keys(&paused.object().await?), ["team"]);
     Ok(())
 }
@@ -301,13 +306,14 @@ async fn a_forbidden_scaled_object_is_not_reported_as_absent() -> Result<()> {
     let status = json!({ "status": { "hpaName": "keda-hpa-web-scaler" } });
     let api = paused.bed.api::<ScaledObject>();
     api.patch_status(NAME, &PatchParams::default(), &Patch::Merge(&status)).await?;
-    let scalers = Scalers::new(client.clone(), Clock::system(), paused.keys.clone());
-    let error = refused(scalers.read(&paused.bed.namespace, NAME).await, Class::Denied)?;
+    let scalers = ScalerReader::new(client.clone(), Clock::system(), paused.keys.clone());
+    let error = refused(scalers.read(&paused.bed.namespace, NAME).await, ErrorClass::Denied)?;
     ensure!(error.to_string().starts_with("read HorizontalPodAutoscaler"), "{error}");
     let writer =
         belay_adapters::cluster::Writer::new(client, Clock::system(), WriterSettings::default());
     let step = claim(PauseMode::ScaleIn, from(&paused.object().await?));
-    let Done::Refused(Refusal::Denied { message }) = writer.act(paused.place(), &step).await?
+    let WriteResult::Refused(RefusalCause::Denied { message }) =
+        writer.act(paused.place(), &step).await?
     else {
         anyhow::bail!("not refused");
     };

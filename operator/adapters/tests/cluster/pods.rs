@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, ensure};
 use belay_adapters::{
     Clock,
-    cluster::{Done, PodSelector, PodWatch},
+    cluster::{PodSelector, PodWatch, WriteResult},
 };
 use belay_engine::judge::PodFacts;
 use belay_testkit::{
@@ -91,7 +91,7 @@ fn has_failing_new_one(pods: &[PodFacts]) -> bool {
 
 async fn apply(bed: &Bed, image: &str) -> Result<()> {
     let done = bed.apply(&[&format!("app={image}")], true).await?;
-    ensure!(matches!(done, Done::Applied { .. }), "{done:?}");
+    ensure!(matches!(done, WriteResult::Applied { .. }), "{done:?}");
     Ok(())
 }
 

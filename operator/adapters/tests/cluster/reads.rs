@@ -8,7 +8,7 @@ use belay_adapters::{
     registry::{Image, PullCredential},
 };
 use belay_api::{AnnotationPrefix, target::EventReason};
-use belay_engine::plan::Notice;
+use belay_engine::plan::PlannedEvent;
 use k8s_openapi::{
     ByteString,
     api::{
@@ -86,8 +86,8 @@ async fn notices_become_events_of_the_workload() -> Result<()> {
     let workload = bed.facts().await?;
     let access = bed.with_rights(&[("create,patch", "events.k8s.io/events")]).await?;
     let (events, publish) = Events::new(client(&access)?, "belay-operator", "pod-1");
-    let moving = || Notice::of(EventReason::Applying, "to v2");
-    let notices = vec![moving(), moving(), Notice::of(EventReason::Failed, "to v3")];
+    let moving = || PlannedEvent::of(EventReason::Applying, "to v2");
+    let notices = vec![moving(), moving(), PlannedEvent::of(EventReason::Failed, "to v3")];
     events.queue(regarding(&bed.namespace, &workload), notices);
     drop(events);
     publish.await;

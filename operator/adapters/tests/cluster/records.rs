@@ -1,7 +1,7 @@
 //! Releases and Rollbacks.
 
 use anyhow::{Result, bail, ensure};
-use belay_adapters::cluster::{Class, Done};
+use belay_adapters::cluster::{ErrorClass, WriteResult};
 use belay_api::{
     Release, Rollback,
     annotations::AnnotationKey,
@@ -56,7 +56,7 @@ fn rollback(name: &str) -> Result<Rollback> {
 
 async fn created(bed: &Bed, tag: &str) -> Result<Release> {
     match bed.act(&Step::CreateRelease(Box::new(release(tag)))).await? {
-        Done::Release(release) => Ok(*release),
+        WriteResult::Release(release) => Ok(*release),
         other => bail!("{other:?}"),
     }
 }
@@ -86,7 +86,7 @@ async fn a_release_is_created_once() -> Result<()> {
     let made = created(&bed, "v1").await?;
     ensure!(made.metadata.uid.is_some(), "{made:?}");
     let again = bed.act(&Step::CreateRelease(Box::new(release("v1")))).await?;
-    assert_eq!(again, Done::Exists);
+    assert_eq!(again, WriteResult::Exists);
     assert_eq!(bed.api::<Release>().list(&ListParams::default()).await?.items.len(), 1);
     Ok(())
 }
@@ -105,7 +105,7 @@ async fn a_status_is_written_whole_and_leaves_the_rest_alone() -> Result<()> {
         ..ReleaseStatus::default()
     };
     let done = bed.act(&status_step(&made, first.clone())).await?;
-    let Done::Release(written) = done else { bail!("{done:?}") };
+    let WriteResult::Release(written) = done else { bail!("{done:?}") };
     assert_eq!(written.status, Some(first));
     assert_eq!(written.spec, made.spec);
     assert_eq!(written.metadata.generation, made.metadata.generation);
@@ -130,7 +130,7 @@ async fn a_status_is_written_whole_and_leaves_the_rest_alone() -> Result<()> {
     second.repository_id = None;
     second.conditions.retain(|condition| condition.type_ != "Healthy");
     let done = bed.act(&status_step(&seen, second.clone())).await?;
-    let Done::Release(written) = done else { bail!("{done:?}") };
+    let WriteResult::Release(written) = done else { bail!("{done:?}") };
     assert_eq!(written.status, Some(second));
     assert_eq!(kinds(&written), ["Active", "Audited"]);
     Ok(())
@@ -154,13 +154,13 @@ async fn a_write_is_refused_unless_the_object_is_the_one_that_was_seen() -> Resu
             Step::ReleaseStatus { name: name.clone(), from: from.clone(), status },
             Step::BlockRelease { name: name.clone(), from: from.clone(), value },
         ] {
-            let error = refused(bed.act(&step).await, Class::Conflict)?;
+            let error = refused(bed.act(&step).await, ErrorClass::Conflict)?;
             ensure!(error.to_string().ends_with(&format!("{}/{name}", bed.namespace)), "{error}");
         }
     }
     for from in [stale, other] {
         let step = Step::DeleteRelease { name: name.clone(), from };
-        refused(bed.act(&step).await, Class::Conflict)?;
+        refused(bed.act(&step).await, ErrorClass::Conflict)?;
     }
     let after = bed.api::<Release>().get(&name).await?;
     assert_eq!(after.resource_version(), now.resource_version());
@@ -177,7 +177,7 @@ async fn a_block_is_noted_beside_other_annotations() -> Result<()> {
     let value = r#"{"from":"v1"}"#.to_owned();
     let from = precondition(&noted.metadata);
     let done = bed.act(&Step::BlockRelease { name, from, value: value.clone() }).await?;
-    let Done::Release(blocked) = done else { bail!("{done:?}") };
+    let WriteResult::Release(blocked) = done else { bail!("{done:?}") };
     let key = belay_api::AnnotationPrefix::default().key(AnnotationKey::Blocked);
     assert_eq!(blocked.annotations().get(&key), Some(&value));
     assert_eq!(blocked.annotations().get("note").map(String::as_str), Some("mine"));
@@ -191,7 +191,7 @@ async fn a_release_is_deleted_and_may_be_gone_already() -> Result<()> {
     let from = precondition(&made.metadata);
     let step = Step::DeleteRelease { name: made.name_any(), from };
     for _ in 0..2 {
-        assert_eq!(bed.act(&step).await?, Done::Deleted);
+        assert_eq!(bed.act(&step).await?, WriteResult::Deleted);
     }
     ensure!(bed.api::<Release>().get_opt(&made.name_any()).await?.is_none(), "it is still there");
     Ok(())
@@ -202,8 +202,8 @@ async fn a_rollback_lives_from_create_to_delete() -> Result<()> {
     let bed = Bed::new().await?;
     let create = Step::CreateRollback(Box::new(rollback("back")?));
     let done = bed.act(&create).await?;
-    let Done::Rollback(made) = done else { bail!("{done:?}") };
-    assert_eq!(bed.act(&create).await?, Done::Exists);
+    let WriteResult::Rollback(made) = done else { bail!("{done:?}") };
+    assert_eq!(bed.act(&create).await?, WriteResult::Exists);
     let status =
         RollbackStatus { attempt_count: Some(1), automatic: true, ..RollbackStatus::default() };
     let step = Step::RollbackStatus {
@@ -212,15 +212,15 @@ async fn a_rollback_lives_from_create_to_delete() -> Result<()> {
         status: Box::new(status.clone()),
     };
     let done = bed.act(&step).await?;
-    let Done::Rollback(written) = done else { bail!("{done:?}") };
+    let WriteResult::Rollback(written) = done else { bail!("{done:?}") };
     assert_eq!(written.status, Some(status));
-    refused(bed.act(&step).await, Class::Conflict)?;
+    refused(bed.act(&step).await, ErrorClass::Conflict)?;
     let stale = precondition(&made.metadata);
     let step = Step::DeleteRollback { name: "back".into(), from: stale };
-    refused(bed.act(&step).await, Class::Conflict)?;
+    refused(bed.act(&step).await, ErrorClass::Conflict)?;
     let from = precondition(&written.metadata);
     let step = Step::DeleteRollback { name: "back".into(), from };
-    assert_eq!(bed.act(&step).await?, Done::Deleted);
+    assert_eq!(bed.act(&step).await?, WriteResult::Deleted);
     Ok(())
 }
 
@@ -236,9 +236,9 @@ async fn a_status_that_breaks_a_rule_is_invalid() -> Result<()> {
         ..ReleaseStatus::default()
     };
     let done = bed.act(&status_step(&made, previous("web-1111111"))).await?;
-    let Done::Release(written) = done else { bail!("{done:?}") };
+    let WriteResult::Release(written) = done else { bail!("{done:?}") };
     let step = status_step(&written, previous("web-2222222"));
-    refused(bed.act(&step).await, Class::Invalid)?;
+    refused(bed.act(&step).await, ErrorClass::Invalid)?;
     Ok(())
 }
 
@@ -256,7 +256,7 @@ async fn without_the_right_a_write_is_denied() -> Result<()> {
         Step::DeleteRelease { name, from: from() },
         Step::CreateRollback(Box::new(rollback("back")?)),
     ] {
-        refused(robot.act(bed.no_workload(), &step).await, Class::Denied)?;
+        refused(robot.act(bed.no_workload(), &step).await, ErrorClass::Denied)?;
     }
     Ok(())
 }
@@ -267,7 +267,7 @@ async fn in_a_namespace_that_is_gone_or_goes_nothing_is_written() -> Result<()> 
     let mut place = bed.no_workload();
     place.namespace = "never-there";
     let step = Step::CreateRelease(Box::new(release("v1")));
-    refused(bed.writer.act(place, &step).await, Class::Gone)?;
+    refused(bed.writer.act(place, &step).await, ErrorClass::Gone)?;
 
     // An object with a finalizer keeps the namespace in Terminating.
     let stays = json!({ "metadata": { "name": "stays", "finalizers": ["example.com/stay"] } });
@@ -280,7 +280,7 @@ async fn in_a_namespace_that_is_gone_or_goes_nothing_is_written() -> Result<()> 
         if phase.as_deref() == Some("Terminating") { Ok(()) } else { Err(format!("{phase:?}")) }
     })
     .await?;
-    refused(bed.act(&step).await, Class::Gone)?;
+    refused(bed.act(&step).await, ErrorClass::Gone)?;
     let patch = json!({ "metadata": { "finalizers": null } });
     bed.merge::<ConfigMap>("someone", "stays", &patch).await?;
     Ok(())

@@ -1,7 +1,7 @@
 //! The ReleaseTarget.
 
 use anyhow::Result;
-use belay_adapters::cluster::{Class, Done};
+use belay_adapters::cluster::{ErrorClass, WriteResult};
 use belay_api::{ReleaseTarget, target::TargetStatus};
 use belay_engine::plan::Step;
 use belay_testkit::objects::Workload;
@@ -86,7 +86,7 @@ async fn a_release_target_is_written_only_if_unchanged_since_it_was_read(
         }
     };
     let written = bed.writer.write_target(place, existing.as_deref(), &status("v3")).await;
-    refused(written, Class::Conflict)?;
+    refused(written, ErrorClass::Conflict)?;
     let after = bed.api::<ReleaseTarget>().get(WEB).await?;
     assert_eq!(after.resource_version(), now.resource_version());
     Ok(())
@@ -99,12 +99,12 @@ async fn a_release_target_is_deleted_by_its_uid() -> Result<()> {
     let workload = bed.facts().await?;
     let made = bed.writer.write_target(bed.place(&workload), None, &status("v1")).await?;
     let other = Step::DeleteTarget { uid: "not-this-one".to_owned() };
-    refused(bed.act(&other).await, Class::Conflict)?;
+    refused(bed.act(&other).await, ErrorClass::Conflict)?;
     let touched = json!({ "metadata": { "labels": { "touched": "yes" } } });
     bed.merge::<ReleaseTarget>("someone", WEB, &touched).await?;
     let this = Step::DeleteTarget { uid: made.uid().unwrap_or_default() };
     for _ in 0..2 {
-        assert_eq!(bed.act(&this).await?, Done::Deleted);
+        assert_eq!(bed.act(&this).await?, WriteResult::Deleted);
     }
     gone(&bed.api::<ReleaseTarget>(), WEB).await?;
     Ok(())

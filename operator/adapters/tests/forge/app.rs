@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use belay_adapters::forge::{AppKey, Client, Credential, Settings};
+use belay_adapters::forge::{AppKey, ForgeClient, ForgeCredential, ForgeSettings};
 use belay_testkit::github::{GitHub, LimitSettings, Matching, NewRelease, Reply, Rights, Times};
 use rstest::rstest;
 
@@ -11,7 +11,7 @@ use crate::support::{REPO, latest, settings, word};
 struct World {
     github: GitHub,
     installation: u64,
-    credential: Credential,
+    credential: ForgeCredential,
     folder: tempfile::TempDir,
 }
 
@@ -26,13 +26,16 @@ impl World {
         let folder = tempfile::tempdir().unwrap();
         let key_file = folder.path().join("key.pem");
         std::fs::write(&key_file, app.private_key.pem()).unwrap();
-        let credential =
-            Credential::App(AppKey { app: app.id, installation: Some(installation), key_file });
+        let credential = ForgeCredential::App(AppKey {
+            app: app.id,
+            installation: Some(installation),
+            key_file,
+        });
         Self { github, installation, credential, folder }
     }
 
-    fn client(&self) -> Client {
-        Client::new(settings(&self.github, self.credential.clone())).unwrap()
+    fn client(&self) -> ForgeClient {
+        ForgeClient::new(settings(&self.github, self.credential.clone())).unwrap()
     }
 
     fn tokens(&self) -> usize {
@@ -104,7 +107,7 @@ async fn an_enterprise_server_gives_tokens_below_its_path() {
     let world = World::new();
     let base = world.github.enterprise_url().parse().unwrap();
     let settings = settings(&world.github, world.credential.clone());
-    let client = Client::new(Settings { base, ..settings }).unwrap();
+    let client = ForgeClient::new(ForgeSettings { base, ..settings }).unwrap();
     assert_eq!(word(&latest(&client).await), "fresh v1.0.0");
     let log = world.github.log();
     assert!(

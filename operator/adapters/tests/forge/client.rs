@@ -1,6 +1,6 @@
 //! Single requests: what the client sends, and how it classifies each response.
 
-use belay_adapters::forge::{Answer, Client, Credential, ReleaseBody};
+use belay_adapters::forge::{ForgeClient, ForgeCredential, ForgeResponse, ReleaseBody};
 use belay_testkit::github::{Matching, NewRelease, Reply, Times};
 use rstest::rstest;
 
@@ -38,8 +38,9 @@ async fn a_request_has_one_user_agent_one_version_and_no_more_than_it_needs() {
 async fn an_enterprise_servers_path_stays_before_every_request() {
     let github = github();
     let base = github.enterprise_url().parse().unwrap();
-    let settings = settings(&github, Credential::Anonymous);
-    let client = Client::new(belay_adapters::forge::Settings { base, ..settings }).unwrap();
+    let settings = settings(&github, ForgeCredential::Anonymous);
+    let client =
+        ForgeClient::new(belay_adapters::forge::ForgeSettings { base, ..settings }).unwrap();
     assert_eq!(word(&latest(&client).await), "fresh v1.0.0");
     assert_eq!(github.log().last().unwrap().path, format!("/api/v3{LATEST}"));
     github.rename_repository(REPO, "acme/site").unwrap();
@@ -90,7 +91,7 @@ async fn a_page_tells_whether_another_follows_also_when_it_is_unchanged() {
         let mut found = Vec::new();
         for page in [1, 2] {
             let answer = client.get::<Vec<ReleaseBody>>(&path(page)).await.unwrap();
-            let Answer::Found { page, .. } = answer else { panic!("{answer:?}") };
+            let ForgeResponse::Found { page, .. } = answer else { panic!("{answer:?}") };
             found.push((page.value[0].0.tag.clone(), page.more));
         }
         assert_eq!(found, [("v1.1.0".into(), true), ("v1.0.0".into(), false)]);
@@ -101,9 +102,10 @@ async fn a_page_tells_whether_another_follows_also_when_it_is_unchanged() {
 #[tokio::test]
 async fn the_response_cache_is_bounded() {
     let github = github();
-    let settings = settings(&github, Credential::Anonymous);
+    let settings = settings(&github, ForgeCredential::Anonymous);
     let client =
-        Client::new(belay_adapters::forge::Settings { cache_size: 1, ..settings }).unwrap();
+        ForgeClient::new(belay_adapters::forge::ForgeSettings { cache_size: 1, ..settings })
+            .unwrap();
     let other = format!("/repos/{REPO}/releases/tags/v1.0.0");
     for expected in ["fresh v1.0.0", "fresh v1.0.0"] {
         assert_eq!(word(&latest(&client).await), expected);

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use belay_adapters::{
     Clock,
-    forge::{Client, Forge, PollResult, Settings, Wants},
+    forge::{Forge, ForgeClient, ForgeSettings, PollResult, WantedReleases},
 };
 use belay_testkit::github::{GitHub, MakeLatest, Matching, NewRelease, Reply, Rights, Times};
 use rstest::rstest;
@@ -25,14 +25,16 @@ impl Polled {
         github.create_repository("acme/empty").unwrap();
         let token = TokenFile::new(&github.create_token("ci", &Rights::public()).unwrap());
         let (settings, time) = (settings(&github, token.credential()), github.clone());
-        let client = Client::new(Settings { clock: Clock::of(move || time.now()), ..settings });
+        let client =
+            ForgeClient::new(ForgeSettings { clock: Clock::of(move || time.now()), ..settings });
         Self { github, forge: Forge::new(client.unwrap()), token }
     }
 
     async fn a_minute_later(&self, repo: &str, running: &str) -> PollResult {
         self.github.advance(Duration::from_mins(1));
         let tags = [running.to_owned()].into();
-        let wants = Wants { latest: true, backport: true, tags, ..Wants::default() };
+        let wants =
+            WantedReleases { latest: true, backport: true, tags, ..WantedReleases::default() };
         self.forge.read(&slug(repo), &wants).await
     }
 
@@ -71,7 +73,8 @@ async fn a_repository_at_rest_costs_at_most_two_requests_an_hour(
 #[tokio::test]
 async fn recent_releases_and_commits_cost_little_at_rest_although_assets_are_downloaded() {
     let polled = Polled::new();
-    let wants = Wants { latest: true, recent: true, commits: true, ..Wants::default() };
+    let wants =
+        WantedReleases { latest: true, recent: true, commits: true, ..WantedReleases::default() };
     let newest = async || {
         polled.github.advance(Duration::from_mins(1));
         let reading = polled.forge.read(&slug(REPO), &wants).await;
@@ -162,12 +165,17 @@ async fn a_page_that_github_gives_up_on_gets_shorter_for_an_hour() {
     let polled = Polled::new();
     polled.answer(Matching::any().query("per_page=100"), 504);
     for _ in 0..2 {
-        let reading =
-            polled.forge.read(&slug(REPO), &Wants { list: true, ..Wants::default() }).await;
+        let reading = polled
+            .forge
+            .read(&slug(REPO), &WantedReleases { list: true, ..WantedReleases::default() })
+            .await;
         assert_eq!(reading.list.unwrap().unwrap().items.len(), 2);
     }
     assert_eq!(polled.github.log().count(|request| request.status == Some(504)), 1);
     polled.github.advance(Duration::from_hours(1));
-    polled.forge.read(&slug(REPO), &Wants { list: true, ..Wants::default() }).await;
+    polled
+        .forge
+        .read(&slug(REPO), &WantedReleases { list: true, ..WantedReleases::default() })
+        .await;
     assert_eq!(polled.github.log().count(|request| request.status == Some(504)), 2);
 }

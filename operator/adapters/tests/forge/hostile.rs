@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use belay_adapters::forge::{Client, Credential, ReleaseBody, Settings};
+use belay_adapters::forge::{ForgeClient, ForgeCredential, ForgeSettings, ReleaseBody};
 use belay_testkit::github::{Matching, Reply, Times};
 use rstest::rstest;
 use tokio::{
@@ -119,12 +119,12 @@ async fn bytes_that_come_slowly_end_by_the_same_deadline() {
         }
     });
     let github = github();
-    let settings = Settings {
+    let settings = ForgeSettings {
         base: format!("http://{address}").parse().unwrap(),
         timeout: Duration::from_millis(300),
-        ..settings(&github, Credential::Anonymous)
+        ..settings(&github, ForgeCredential::Anonymous)
     };
-    let client = Client::new(settings).unwrap();
+    let client = ForgeClient::new(settings).unwrap();
     assert_eq!(word(&latest(&client).await), "deadline");
     server.await.unwrap();
 }

@@ -4,7 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use belay_adapters::{
     Clock,
-    forge::{AppKey, Client, Credential, Forge, Settings, Unknown, Wants},
+    forge::{
+        AppKey, Forge, ForgeClient, ForgeCredential, ForgeSettings, ReadFailure, WantedReleases,
+    },
 };
 use belay_testkit::{
     fault::{Calls, Fault, FaultPlan, Nth, Relay},
@@ -17,7 +19,7 @@ use crate::support::{TokenFile, settings, slug};
 
 struct World {
     github: Arc<GitHub>,
-    settings: Settings,
+    settings: ForgeSettings,
     _key: TokenFile,
 }
 
@@ -34,9 +36,9 @@ impl World {
         let (key, time) =
             (TokenFile::new(&app.private_key.pem().replace('\n', "\r\n")), github.clone());
         let credential =
-            Credential::App(AppKey { app: app.id, installation: None, key_file: key.path() });
+            ForgeCredential::App(AppKey { app: app.id, installation: None, key_file: key.path() });
         let settings =
-            Settings { clock: Clock::of(move || time.now()), ..settings(&github, credential) };
+            ForgeSettings { clock: Clock::of(move || time.now()), ..settings(&github, credential) };
         Self { github, settings, _key: key }
     }
 
@@ -47,14 +49,14 @@ impl World {
     }
 
     fn forge(&self) -> Forge {
-        Forge::new(Client::new(self.settings.clone()).unwrap())
+        Forge::new(ForgeClient::new(self.settings.clone()).unwrap())
     }
 
     /// Returns the repository's error, if any, a minute later.
-    async fn problem(&self, forge: &Forge, repo: &str) -> Option<Unknown> {
+    async fn problem(&self, forge: &Forge, repo: &str) -> Option<ReadFailure> {
         self.github.advance(Duration::from_mins(1));
         forge
-            .read(&slug(repo), &Wants { latest: true, ..Wants::default() })
+            .read(&slug(repo), &WantedReleases { latest: true, ..WantedReleases::default() })
             .await
             .problem()
             .cloned()
@@ -71,16 +73,16 @@ async fn each_owner_has_its_own_installation_and_its_own_troubles() {
     for repo in ["acme/web", "Beta/web", "other/public"] {
         assert_eq!(problem(repo).await, None, "{repo}");
     }
-    assert_eq!(problem("other/private").await, Some(Unknown::Hidden));
+    assert_eq!(problem("other/private").await, Some(ReadFailure::Hidden));
 
     world.github.suspend_installation(acme, true).unwrap();
     world.github.revoke(&format!("installation-{acme}")).unwrap();
-    assert!(matches!(problem("acme/web").await, Some(Unknown::Denied { .. })));
+    assert!(matches!(problem("acme/web").await, Some(ReadFailure::Denied { .. })));
     assert_eq!([problem("beta/web").await, problem("other/public").await], [None, None]);
 
     world.github.suspend_installation(acme, false).unwrap();
     world.github.exhaust(&format!("installation-{beta}"));
-    assert!(matches!(problem("beta/web").await, Some(Unknown::Throttled { .. })));
+    assert!(matches!(problem("beta/web").await, Some(ReadFailure::Throttled { .. })));
     assert_eq!(problem("acme/web").await, None);
 }
 
@@ -99,7 +101,7 @@ async fn no_fault_of_signing_in_hides_a_repository_or_outlasts_its_cause(
         let forge = world.forge();
         plan.inject(Calls::any().path(path), nth, fault);
         assert!(
-            world.problem(&forge, "acme/web").await.is_some_and(|why| why != Unknown::Hidden),
+            world.problem(&forge, "acme/web").await.is_some_and(|why| why != ReadFailure::Hidden),
             "{plan}"
         );
         if nth == Nth::Every {

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use belay_adapters::{
     Clock,
-    forge::{Answer, Client, Credential, Settings, Unknown},
+    forge::{ForgeClient, ForgeCredential, ForgeResponse, ForgeSettings, ReadFailure},
 };
 use belay_testkit::github::{
     self, GitHub, LimitSettings, Matching, NewRelease, Reply, Rights, Times,
@@ -17,7 +17,7 @@ use crate::support::{REPO, TokenFile, anonymous, github, latest, settings, word}
 /// A mock GitHub and a client that share a clock, which only the test advances.
 struct Timed {
     github: Arc<GitHub>,
-    client: Client,
+    client: ForgeClient,
 }
 
 impl Timed {
@@ -28,18 +28,18 @@ impl Timed {
         github.publish(REPO, NewRelease::new("v1.0.0")).unwrap();
         let github = Arc::new(github);
         let clock = github.clone();
-        let settings = Settings {
+        let settings = ForgeSettings {
             clock: Clock::of(move || clock.now()),
-            ..settings(&github, Credential::Anonymous)
+            ..settings(&github, ForgeCredential::Anonymous)
         };
-        Self { github, client: Client::new(settings).unwrap() }
+        Self { github, client: ForgeClient::new(settings).unwrap() }
     }
 
     async fn ask(&self) -> (String, Option<i64>, usize) {
         let before = self.github.log().len();
         let answer = latest(&self.client).await;
         let until = match &answer {
-            Ok(Answer::Unknown { why: Unknown::Throttled { until }, .. }) => {
+            Ok(ForgeResponse::Unknown { why: ReadFailure::Throttled { until }, .. }) => {
                 Some(until.duration_since(self.github.now()).as_secs())
             }
             _ => None,
@@ -103,7 +103,7 @@ async fn a_limit_of_one_credential_is_not_anothers() {
     let github = github();
     let token = github.create_token("ci", &Rights::public()).unwrap();
     let file = TokenFile::new(&token);
-    let named = Client::new(settings(&github, file.credential())).unwrap();
+    let named = ForgeClient::new(settings(&github, file.credential())).unwrap();
     let nobody = anonymous(&github);
     github.exhaust("anonymous");
     assert_eq!(word(&latest(&nobody).await), "throttled true");
@@ -114,8 +114,9 @@ async fn a_limit_of_one_credential_is_not_anothers() {
 async fn concurrent_requests_are_limited() {
     let github = github();
     github.script(Matching::any(), Times::Always, Reply::Hang).unwrap();
-    let settings = Settings { concurrency: 2, ..settings(&github, Credential::Anonymous) };
-    let client = Arc::new(Client::new(settings).unwrap());
+    let settings =
+        ForgeSettings { concurrency: 2, ..settings(&github, ForgeCredential::Anonymous) };
+    let client = Arc::new(ForgeClient::new(settings).unwrap());
     let asking: Vec<_> = (0..6)
         .map(|_| {
             let client = client.clone();

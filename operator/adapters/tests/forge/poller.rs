@@ -6,7 +6,7 @@ use std::{
 };
 
 use belay_adapters::forge::{
-    Forge, Poller, PollerSettings, ReleaseQuery, RepoSlug, Unknown, View, Wants,
+    Forge, LastPoll, Poller, PollerSettings, ReadFailure, ReleaseQuery, RepoSlug, WantedReleases,
 };
 use belay_testkit::{
     github::{GitHub, Matching, NewRelease, Reply, Rights, Times},
@@ -53,11 +53,16 @@ impl Running {
         Self { poller, changes, _stop: stop }
     }
 
-    fn follow(&self, follower: &str, repo: &str, wants: Wants) {
+    fn follow(&self, follower: &str, repo: &str, wants: WantedReleases) {
         self.poller.follow(follower, ReleaseQuery { repo: slug(repo), wants });
     }
 
-    async fn until(&self, what: &str, repo: &str, good: impl Fn(&View) -> bool) -> Arc<View> {
+    async fn until(
+        &self,
+        what: &str,
+        repo: &str,
+        good: impl Fn(&LastPoll) -> bool,
+    ) -> Arc<LastPoll> {
         wait::until(what, wait::SOON, || {
             std::future::ready(match self.poller.view(&slug(repo)) {
                 Some(view) if good(&view) => Ok(view),
@@ -69,15 +74,15 @@ impl Running {
     }
 }
 
-fn latest() -> Wants {
-    Wants { latest: true, ..Wants::default() }
+fn latest() -> WantedReleases {
+    WantedReleases { latest: true, ..WantedReleases::default() }
 }
 
-fn listed() -> Wants {
-    Wants { list: true, ..Wants::default() }
+fn listed() -> WantedReleases {
+    WantedReleases { list: true, ..WantedReleases::default() }
 }
 
-fn shows(tag: &str) -> impl Fn(&View) -> bool {
+fn shows(tag: &str) -> impl Fn(&LastPoll) -> bool {
     move |view| {
         let latest = view.reading.latest.as_ref().and_then(|result| result.as_ref().ok());
         latest.is_some_and(|newest| newest.as_ref().is_some_and(|release| release.tag == tag))
@@ -87,7 +92,8 @@ fn shows(tag: &str) -> impl Fn(&View) -> bool {
 fn with_token(github: &GitHub) -> (Forge, TokenFile) {
     let token = github.create_token("ci", &Rights::public()).unwrap();
     let file = TokenFile::new(&token);
-    let client = belay_adapters::forge::Client::new(settings(github, file.credential())).unwrap();
+    let client =
+        belay_adapters::forge::ForgeClient::new(settings(github, file.credential())).unwrap();
     (Forge::new(client), file)
 }
 
@@ -125,7 +131,7 @@ async fn a_tag_that_one_follower_wants_wakes_no_other() {
     let running = Running::with(forge);
     running.follow("a", REPO, latest());
     running.until("the latest", REPO, shows("v1.0.0")).await;
-    running.follow("b", REPO, Wants { tags: ["v1.0.0".to_owned()].into(), ..latest() });
+    running.follow("b", REPO, WantedReleases { tags: ["v1.0.0".to_owned()].into(), ..latest() });
     running.until("the tag", REPO, |view| !view.reading.tags.is_empty()).await;
     running.poller.unfollow("b");
     running.until("less again", REPO, |view| view.reading.tags.is_empty()).await;
@@ -163,7 +169,7 @@ async fn what_one_follower_wants_beyond_the_others_is_read_at_once() {
     let view = running.until("the latest", REPO, shows("v1.0.0")).await;
     assert_eq!(view.reading.list, None);
     running.follow("b", REPO, listed());
-    let both = |view: &View| view.reading.list.is_some() && view.reading.latest.is_some();
+    let both = |view: &LastPoll| view.reading.list.is_some() && view.reading.latest.is_some();
     running.until("both", REPO, both).await;
     running.poller.unfollow("b");
     running.until("less again", REPO, |view| view.reading.list.is_none()).await;
@@ -190,7 +196,7 @@ async fn what_is_wanted_while_a_reading_is_under_way_does_not_wait_for_the_next(
     .unwrap();
     running.follow("b", REPO, listed());
     let view = running.until("the list", REPO, |view| view.reading.list.is_some()).await;
-    let is_limited = matches!(view.reading.list, Some(Err(Unknown::Throttled { .. })));
+    let is_limited = matches!(view.reading.list, Some(Err(ReadFailure::Throttled { .. })));
     let asked = github.log().count(|request| request.path.ends_with("/releases"));
     assert_eq!((is_limited, asked == 0), (meets_a_limit, meets_a_limit));
 }
@@ -266,8 +272,10 @@ async fn a_limit_stops_all_repositories_and_is_no_answer() {
         running.follow(repo.as_str(), repo.as_str(), latest());
     }
     for repo in &repos {
-        let throttled = |view: &View| {
-            let Some(Err(Unknown::Throttled { until })) = view.reading.latest else { return false };
+        let throttled = |view: &LastPoll| {
+            let Some(Err(ReadFailure::Throttled { until })) = view.reading.latest else {
+                return false;
+            };
             view.next >= until
         };
         running.until("the limit", repo.as_str(), throttled).await;
@@ -309,7 +317,7 @@ async fn fifty_misspelt_repositories_back_off_and_do_not_slow_a_good_one() {
     for name in &names {
         running.follow(name, name, latest());
     }
-    let wait = |view: &View| view.next.duration_since(view.reading.at).as_secs();
+    let wait = |view: &LastPoll| view.next.duration_since(view.reading.at).as_secs();
     for name in &names {
         running.until("a longer wait", name, |view| wait(view) >= 1).await;
     }

@@ -1,25 +1,25 @@
 //! How a name resolves to a repository, and the repository's metadata.
 
-use belay_adapters::forge::{Forge, PollResult, Unknown, Wants};
+use belay_adapters::forge::{Forge, PollResult, ReadFailure, WantedReleases};
 use belay_testkit::github::{GitHub, Matching, NewRelease, Reply, Times};
 use rstest::rstest;
 
 use crate::support::{REPO, forge, github, slug};
 
-fn latest_and(tags: &[&str]) -> Wants {
+fn latest_and(tags: &[&str]) -> WantedReleases {
     let tags = tags.iter().map(|tag| (*tag).to_owned()).collect();
-    Wants { latest: true, tags, ..Wants::default() }
+    WantedReleases { latest: true, tags, ..WantedReleases::default() }
 }
 
-fn listed() -> Wants {
-    Wants { list: true, ..Wants::default() }
+fn listed() -> WantedReleases {
+    WantedReleases { list: true, ..WantedReleases::default() }
 }
 
 async fn read(forge: &Forge) -> PollResult {
     forge.read(&slug(REPO), &latest_and(&[])).await
 }
 
-fn latest(reading: &PollResult) -> Result<Option<String>, Unknown> {
+fn latest(reading: &PollResult) -> Result<Option<String>, ReadFailure> {
     reading.latest.clone().unwrap().map(|latest| latest.map(|release| release.tag.to_string()))
 }
 
@@ -27,7 +27,7 @@ fn latest(reading: &PollResult) -> Result<Option<String>, Unknown> {
 async fn a_reading_at_rest_is_one_request_for_each_thing() {
     let github = github();
     let forge = forge(&github);
-    let wants = Wants { list: true, ..latest_and(&["v1.0.0", "v9"]) };
+    let wants = WantedReleases { list: true, ..latest_and(&["v1.0.0", "v9"]) };
     let first = forge.read(&slug(REPO), &wants).await;
     assert_eq!(
         (first.requests.all, first.requests.not_modified),
@@ -40,7 +40,8 @@ async fn a_reading_at_rest_is_one_request_for_each_thing() {
     let identity = first.identity.clone().unwrap();
     assert_eq!(identity.id, github.repository_id(REPO).unwrap());
     assert_eq!((identity.full_name.as_str(), identity.private), (REPO, false));
-    let second = forge.read(&slug("ACME/Web"), &Wants { list: true, ..latest_and(&[]) }).await;
+    let second =
+        forge.read(&slug("ACME/Web"), &WantedReleases { list: true, ..latest_and(&[]) }).await;
     assert_eq!(second.identity, first.identity);
     let third = read(&forge).await;
     assert_eq!((third.requests.all, third.requests.not_modified), (1, 1));
@@ -144,7 +145,7 @@ async fn no_release_is_not_the_same_as_no_repository() {
     let github = GitHub::builder().start().unwrap();
     github.create_repository(REPO).unwrap();
     let forge = forge(&github);
-    let wants = Wants { list: true, ..latest_and(&["v1"]) };
+    let wants = WantedReleases { list: true, ..latest_and(&["v1"]) };
     let reading = forge.read(&slug(REPO), &wants).await;
     assert_eq!((latest(&reading), reading.problem()), (Ok(None), None));
     assert_eq!(reading.list.as_ref().unwrap().as_ref().unwrap().items, []);
@@ -153,9 +154,9 @@ async fn no_release_is_not_the_same_as_no_repository() {
     let private = forge.read(&slug("acme/secret"), &wants).await;
     let missing = forge.read(&slug("acme/nothing"), &wants).await;
     assert!(private.has_same_content(&missing, &wants), "{private:?} {missing:?}");
-    assert_eq!(latest(&private), Err(Unknown::Hidden));
-    assert_eq!(private.list, Some(Err(Unknown::Hidden)));
-    assert_eq!(private.tags["v1"], Err(Unknown::Hidden));
+    assert_eq!(latest(&private), Err(ReadFailure::Hidden));
+    assert_eq!(private.list, Some(Err(ReadFailure::Hidden)));
+    assert_eq!(private.tags["v1"], Err(ReadFailure::Hidden));
 }
 
 #[rstest]
@@ -177,7 +178,7 @@ async fn a_failed_read_is_never_reported_as_absent(
     github.script(Matching::path(path), Times::Always, reply).unwrap();
     let reading = read(&forge(&github)).await;
     let unknown = latest(&reading).unwrap_err();
-    assert_ne!(unknown, Unknown::Hidden);
+    assert_ne!(unknown, ReadFailure::Hidden);
     assert!(reading.problem().is_some());
 }
 
@@ -209,7 +210,7 @@ async fn a_redirect_that_leads_nowhere_is_unknown(#[case] to: &str) {
     let reply = Reply::Answer { status: 301, headers, body: String::new() };
     github.script(Matching::any(), Times::Always, reply).unwrap();
     let reading = read(&forge(&github)).await;
-    assert!(matches!(reading.identity, Err(Unknown::Failed { .. })), "{reading:?}");
+    assert!(matches!(reading.identity, Err(ReadFailure::Failed { .. })), "{reading:?}");
     assert!(latest(&reading).is_err());
     assert!(github.log().len() <= 5, "{}", github.log().summary());
 }

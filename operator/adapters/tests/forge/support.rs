@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use belay_adapters::forge::{
-    Answer, Client, Credential, Forge, ForgeError, ReleaseBody, RepoSlug, Settings, Unknown,
+    Forge, ForgeClient, ForgeCredential, ForgeError, ForgeResponse, ForgeSettings, ReadFailure,
+    ReleaseBody, RepoSlug,
 };
 use belay_testkit::github::{GitHub, NewRelease, Request};
 
@@ -18,23 +19,23 @@ pub(crate) fn github() -> GitHub {
     github
 }
 
-pub(crate) fn settings(github: &GitHub, credential: Credential) -> Settings {
+pub(crate) fn settings(github: &GitHub, credential: ForgeCredential) -> ForgeSettings {
     let base = github.base_url().parse().unwrap();
-    Settings::new(
+    ForgeSettings::new(
         base,
         credential,
         belay_adapters::egress::builder(&[], None).unwrap().build().unwrap(),
     )
 }
 
-pub(crate) fn anonymous(github: &GitHub) -> Client {
-    Client::new(settings(github, Credential::Anonymous)).unwrap()
+pub(crate) fn anonymous(github: &GitHub) -> ForgeClient {
+    ForgeClient::new(settings(github, ForgeCredential::Anonymous)).unwrap()
 }
 
 /// A client whose timeout is shorter than the test's.
-pub(crate) fn short_timeout_client(github: &GitHub) -> Client {
-    let settings = settings(github, Credential::Anonymous);
-    Client::new(Settings { timeout: Duration::from_millis(300), ..settings }).unwrap()
+pub(crate) fn short_timeout_client(github: &GitHub) -> ForgeClient {
+    let settings = settings(github, ForgeCredential::Anonymous);
+    ForgeClient::new(ForgeSettings { timeout: Duration::from_millis(300), ..settings }).unwrap()
 }
 
 pub(crate) fn forge(github: &GitHub) -> Forge {
@@ -65,30 +66,34 @@ impl TokenFile {
         self.folder.path().join("token")
     }
 
-    pub(crate) fn credential(&self) -> Credential {
-        Credential::TokenFile(self.path())
+    pub(crate) fn credential(&self) -> ForgeCredential {
+        ForgeCredential::TokenFile(self.path())
     }
 }
 
-pub(crate) async fn latest(client: &Client) -> Result<Answer<ReleaseBody>, ForgeError> {
+pub(crate) async fn latest(client: &ForgeClient) -> Result<ForgeResponse<ReleaseBody>, ForgeError> {
     client.get(LATEST).await
 }
 
 /// Summarizes a response as a word and a number, with the tag of its content.
-pub(crate) fn word<T: Tag>(answer: &Result<Answer<T>, ForgeError>) -> String {
+pub(crate) fn word<T: Tag>(answer: &Result<ForgeResponse<T>, ForgeError>) -> String {
     match answer {
-        Ok(Answer::Found { page, fresh: true }) => format!("fresh {}", page.value.tag()),
-        Ok(Answer::Found { page, fresh: false }) => format!("unchanged {}", page.value.tag()),
-        Ok(Answer::Missing) => "missing".to_owned(),
-        Ok(Answer::Moved(id)) => format!("moved {id:?}"),
-        Ok(Answer::Unknown { why: Unknown::Throttled { .. }, asked }) => {
+        Ok(ForgeResponse::Found { page, fresh: true }) => format!("fresh {}", page.value.tag()),
+        Ok(ForgeResponse::Found { page, fresh: false }) => {
+            format!("unchanged {}", page.value.tag())
+        }
+        Ok(ForgeResponse::Missing) => "missing".to_owned(),
+        Ok(ForgeResponse::Moved(id)) => format!("moved {id:?}"),
+        Ok(ForgeResponse::Unknown { why: ReadFailure::Throttled { .. }, asked }) => {
             format!("throttled {asked}")
         }
-        Ok(Answer::Unknown { why: Unknown::Denied { status }, .. }) => format!("denied {status}"),
-        Ok(Answer::Unknown { why: Unknown::Failed { why, category }, .. }) => {
+        Ok(ForgeResponse::Unknown { why: ReadFailure::Denied { status }, .. }) => {
+            format!("denied {status}")
+        }
+        Ok(ForgeResponse::Unknown { why: ReadFailure::Failed { why, category }, .. }) => {
             why.replace("GitHub answered", category)
         }
-        Ok(Answer::Unknown { why: Unknown::Hidden, .. }) => "hidden".to_owned(),
+        Ok(ForgeResponse::Unknown { why: ReadFailure::Hidden, .. }) => "hidden".to_owned(),
         Err(error) => error.category().to_owned(),
     }
 }

@@ -1,6 +1,6 @@
 //! Tokens from files.
 
-use belay_adapters::forge::{Client, Credential};
+use belay_adapters::forge::{ForgeClient, ForgeCredential};
 use belay_testkit::github::{Matching, Reply, Rights, Times};
 use rstest::rstest;
 
@@ -12,7 +12,7 @@ async fn a_token_that_is_rotated_is_used_from_the_next_request_on() {
     let old = github.create_token("old", &Rights::read([REPO])).unwrap();
     let new = github.create_token("new", &Rights::read([REPO])).unwrap();
     let file = TokenFile::new(&old);
-    let client = Client::new(settings(&github, file.credential())).unwrap();
+    let client = ForgeClient::new(settings(&github, file.credential())).unwrap();
     let mut answers = vec![word(&latest(&client).await), word(&latest(&client).await)];
     file.write(&format!("{new}\n"));
     github.revoke("old").unwrap();
@@ -35,7 +35,7 @@ async fn a_new_token_has_its_own_window() {
     let old = github.create_token("old", &Rights::public()).unwrap();
     let new = github.create_token("new", &Rights::public()).unwrap();
     let file = TokenFile::new(&old);
-    let client = Client::new(settings(&github, file.credential())).unwrap();
+    let client = ForgeClient::new(settings(&github, file.credential())).unwrap();
     github.exhaust("old");
     for expected in ["throttled true", "throttled false"] {
         assert_eq!(word(&latest(&client).await), expected);
@@ -50,7 +50,7 @@ async fn a_new_token_has_its_own_window() {
 async fn a_bad_token_is_denied_and_not_tried_without() {
     let github = github();
     let file = TokenFile::new("ghp_nonsense");
-    let client = Client::new(settings(&github, file.credential())).unwrap();
+    let client = ForgeClient::new(settings(&github, file.credential())).unwrap();
     assert_eq!(word(&latest(&client).await), "denied 401");
     assert_eq!(github.log().len(), 1);
 }
@@ -65,7 +65,7 @@ async fn a_bad_token_is_denied_and_not_tried_without() {
 async fn a_file_without_a_token_asks_nothing(#[case] text: &str) {
     let github = github();
     let file = TokenFile::new(text);
-    let client = Client::new(settings(&github, file.credential())).unwrap();
+    let client = ForgeClient::new(settings(&github, file.credential())).unwrap();
     assert_eq!(word(&latest(&client).await), "credential");
     assert_eq!(github.log().len(), 0);
 }
@@ -75,7 +75,7 @@ async fn a_file_that_is_gone_asks_nothing_and_is_named() {
     let github = github();
     let token = github.create_token("ci", &Rights::public()).unwrap();
     let file = TokenFile::new(&token);
-    let client = Client::new(settings(&github, file.credential())).unwrap();
+    let client = ForgeClient::new(settings(&github, file.credential())).unwrap();
     assert_eq!(word(&latest(&client).await), "fresh v1.0.0");
     std::fs::remove_file(file.path()).unwrap();
     let error = latest(&client).await.unwrap_err();
@@ -90,7 +90,7 @@ async fn a_token_is_printed_nowhere() {
     let github = github();
     let token = github.create_token("ci", &Rights::public()).unwrap();
     let file = TokenFile::new(&token);
-    let client = Client::new(settings(&github, file.credential())).unwrap();
+    let client = ForgeClient::new(settings(&github, file.credential())).unwrap();
     let mut texts = vec![format!("{client:?} {:?}", file.credential())];
     let replies = [Reply::Close, Reply::Garbage, Reply::Padded { bytes: 5 << 20 }];
     for reply in replies {
@@ -103,8 +103,8 @@ async fn a_token_is_printed_nowhere() {
     assert!(!text.contains(&token), "{text}");
     assert!(text.contains("Client"), "{text}");
     let bad = TokenFile::new("sec ret");
-    let client = Client::new(settings(&github, bad.credential())).unwrap();
+    let client = ForgeClient::new(settings(&github, bad.credential())).unwrap();
     let error = latest(&client).await.unwrap_err();
     assert!(!format!("{error} {error:?}").contains("sec ret"));
-    assert!(Credential::Anonymous.is_anonymous() && !bad.credential().is_anonymous());
+    assert!(ForgeCredential::Anonymous.is_anonymous() && !bad.credential().is_anonymous());
 }

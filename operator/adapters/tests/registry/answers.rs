@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use belay_adapters::{
     Clock,
-    registry::{Registry, RegistryError, Settings},
+    registry::{Registry, RegistryError, RegistrySettings},
 };
 use bytes::Bytes;
 use http::Response;
@@ -60,7 +60,7 @@ fn timed(fake: &Fake) -> (Registry, Timestamp, std::sync::Arc<std::sync::Mutex<T
     let now = std::sync::Arc::new(std::sync::Mutex::new(start));
     let clock = now.clone();
     let clock = Clock::of(move || *clock.lock().unwrap());
-    (Registry::new(Settings { clock, ..fake.settings() }).unwrap(), start, now)
+    (Registry::new(RegistrySettings { clock, ..fake.settings() }).unwrap(), start, now)
 }
 
 fn until(trouble: &RegistryError, start: Timestamp) -> i64 {
@@ -214,7 +214,7 @@ async fn slow_bytes_end_by_the_deadline_of_all_requests_together(#[case] drip: b
         demands(&format!(r#"Bearer realm="http://{host}/token""#))
     })
     .await;
-    let settings = Settings { timeout: Duration::from_millis(400), ..fake.settings() };
+    let settings = RegistrySettings { timeout: Duration::from_millis(400), ..fake.settings() };
     let client = Registry::new(settings).unwrap();
     assert_eq!(word(&client.head(&fake.image(), Some(&bob())).await), "deadline");
     assert_eq!(fake.lines().len(), 2);
@@ -230,7 +230,7 @@ async fn a_registry_that_is_not_there_is_a_transport_failure() {
     };
     let hosts =
         belay_adapters::registry::HostPolicy::new([format!("http://{gone}").parse().unwrap()]);
-    let client = Registry::new(Settings { hosts, ..settings }).unwrap();
+    let client = Registry::new(RegistrySettings { hosts, ..settings }).unwrap();
     let image = image.on(&gone.to_string());
     assert_eq!(word(&client.head(&image, None).await), "transport");
 }

@@ -1,6 +1,6 @@
 //! The poll of a fixed tag, and the labels of its images.
 
-use belay_adapters::registry::Credentials;
+use belay_adapters::registry::WorkloadCredentials;
 use data_encoding::HEXLOWER;
 use rstest::rstest;
 use serde_json::json;
@@ -21,7 +21,7 @@ async fn after_the_login_a_poll_is_one_head() {
     .await;
     let (client, image) = (fake.client(), fake.image());
     for _ in 0..3 {
-        let credentials = Credentials { pod: vec![bob()], as_operator: false };
+        let credentials = WorkloadCredentials { pod: vec![bob()], as_operator: false };
         let tried = client.poll_digest(&image, credentials).await.unwrap();
         assert_eq!(tried.found.unwrap().as_deref(), Some(DIGEST));
     }

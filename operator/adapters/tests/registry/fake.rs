@@ -6,8 +6,8 @@ use std::{
 };
 
 use belay_adapters::registry::{
-    Access, Content, Credentials, Head, HostPolicy, Image, Lookup, PullCredential, Registry,
-    RegistryError, Settings,
+    Access, Content, DnsLookup, HostPolicy, Image, ImagePresence, PullCredential, Registry,
+    RegistryError, RegistrySettings, WorkloadCredentials,
 };
 use belay_engine::{selection::TagFilter, version::Version};
 use belay_testkit::scripted::Scripted;
@@ -58,14 +58,14 @@ impl Fake {
         Registry::new(self.settings()).unwrap()
     }
 
-    pub(crate) fn settings(&self) -> Settings {
+    pub(crate) fn settings(&self) -> RegistrySettings {
         settings(&[&format!("http://{}", self.address)])
     }
 
     pub(crate) async fn head(
         &self,
         credential: Option<&PullCredential>,
-    ) -> Result<Head, RegistryError> {
+    ) -> Result<ImagePresence, RegistryError> {
         self.client().head(&self.image(), credential).await
     }
 }
@@ -90,15 +90,15 @@ impl Trap {
 }
 
 /// Names under `.test` resolve to this machine, as they could in an attacker's DNS zone.
-pub(crate) fn settings(allowed: &[&str]) -> Settings {
+pub(crate) fn settings(allowed: &[&str]) -> RegistrySettings {
     let hosts = HostPolicy::new(allowed.iter().map(|host| host.parse().unwrap()));
-    Settings {
-        lookup: Lookup::of(|name| async move {
+    RegistrySettings {
+        lookup: DnsLookup::of(|name| async move {
             assert_eq!(name.rsplit('.').next(), Some("test"), "{name} is resolved for real");
             Ok(vec![IpAddr::V4(Ipv4Addr::LOCALHOST)])
         }),
         timeout: Duration::from_secs(20),
-        ..Settings::new(hosts)
+        ..RegistrySettings::new(hosts)
     }
 }
 
@@ -141,10 +141,10 @@ pub(crate) fn demands(challenge: &str) -> Response<Body> {
 }
 
 /// Summarizes the result in one or two words.
-pub(crate) fn word(head: &Result<Head, RegistryError>) -> String {
+pub(crate) fn word(head: &Result<ImagePresence, RegistryError>) -> String {
     match head {
-        Ok(Head::Found { digest, .. }) => format!("found {digest}"),
-        Ok(Head::Missing) => "missing".to_owned(),
+        Ok(ImagePresence::Found { digest, .. }) => format!("found {digest}"),
+        Ok(ImagePresence::Missing) => "missing".to_owned(),
         Err(trouble) => trouble_word(trouble),
     }
 }
@@ -161,9 +161,9 @@ pub(crate) fn trouble_word(trouble: &RegistryError) -> String {
 }
 
 /// The access of an image that was found.
-pub(crate) fn access(head: Result<Head, RegistryError>) -> (String, Access) {
+pub(crate) fn access(head: Result<ImagePresence, RegistryError>) -> (String, Access) {
     match head {
-        Ok(Head::Found { digest, access, .. }) => (digest, access),
+        Ok(ImagePresence::Found { digest, access, .. }) => (digest, access),
         other => panic!("{other:?}"),
     }
 }
@@ -186,7 +186,7 @@ pub(crate) fn chain(error: &dyn std::error::Error) -> String {
 
 /// The highest version of a repository, or why it is not known.
 pub(crate) async fn highest(client: &Registry, image: &Image, pod: &[PullCredential]) -> String {
-    let credentials = Credentials { pod: pod.to_vec(), as_operator: false };
+    let credentials = WorkloadCredentials { pod: pod.to_vec(), as_operator: false };
     match client.tags(image, credentials, &[TagFilter::default()]).await.unwrap().found {
         Ok(Some(mut lists)) => {
             let tags = lists.remove(0).items.into_iter().map(|listed| listed.tag.to_string());

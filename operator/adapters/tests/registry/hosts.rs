@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use belay_adapters::registry::{Image, Lookup, Registry, Settings};
+use belay_adapters::registry::{DnsLookup, Image, Registry, RegistrySettings};
 use rstest::rstest;
 
 use crate::fake::{DIGEST, Fake, Trap, answer, basic, bob, demands, found, settings, word};
@@ -45,13 +45,13 @@ async fn a_name_is_connected_to_at_the_address_that_was_checked() {
     let (trap, lookups) = (Trap::new().await, Arc::new(AtomicUsize::new(0)));
     // DNS rebinding: the name resolves to a different address on each lookup.
     let counted = lookups.clone();
-    let lookup = Lookup::of(move |_| {
+    let lookup = DnsLookup::of(move |_| {
         let first = counted.fetch_add(1, Ordering::SeqCst) == 0;
         let public = IpAddr::V4(Ipv4Addr::new(203, 1, 113, 1));
         let local = IpAddr::V4(Ipv4Addr::LOCALHOST);
         std::future::ready(Ok(if first { vec![public, local] } else { vec![local] }))
     });
-    let client = Registry::new(Settings { lookup, ..settings(&[]) }).unwrap();
+    let client = Registry::new(RegistrySettings { lookup, ..settings(&[]) }).unwrap();
     let text = format!("rebind.test:{}/acme/web:v1", trap.address().port());
     let image = Image::parse(&text).unwrap();
     for number in 1..=3 {

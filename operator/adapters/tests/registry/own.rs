@@ -7,8 +7,8 @@ use belay_adapters::{
     Clock,
     egress::Proxy,
     registry::{
-        Cloud, Credentials, Head, HostPolicy, Identity, Image, Lookup, PullCredential, Registry,
-        Settings,
+        Cloud, CloudIdentity, DnsLookup, HostPolicy, Image, ImagePresence, PullCredential,
+        Registry, RegistrySettings, WorkloadCredentials,
     },
 };
 use belay_connect::error_chain;
@@ -56,7 +56,7 @@ struct Pod {
 }
 
 impl Pod {
-    async fn new(way: Way, change: impl FnOnce(&mut Settings)) -> Self {
+    async fn new(way: Way, change: impl FnOnce(&mut RegistrySettings)) -> Self {
         let (cloud, plan) = (Arc::new(ScriptedCloud::start(None).unwrap()), FaultPlan::new());
         let relay = Relay::start(&plan, &format!("127.0.0.1:{}", cloud.server.port)).await.unwrap();
         let host = relay.host().replace("127.0.0.1", way.host);
@@ -64,12 +64,12 @@ impl Pod {
         environment.retain(|name, _| {
             name != "AWS_WEB_IDENTITY_TOKEN_FILE" || way.endpoints == IRSA.endpoints
         });
-        let mut settings = Settings {
-            lookup: Lookup::of(|_| async { Ok(vec![Ipv4Addr::LOCALHOST.into()]) }),
+        let mut settings = RegistrySettings {
+            lookup: DnsLookup::of(|_| async { Ok(vec![Ipv4Addr::LOCALHOST.into()]) }),
             clock: Clock::of(move || time.state().now()),
-            identity: Some(Identity { cloud: way.cloud, environment }),
+            identity: Some(CloudIdentity { cloud: way.cloud, environment }),
             timeout: Duration::from_secs(6),
-            ..Settings::new(HostPolicy::new([format!("http://{host}").parse().unwrap()]))
+            ..RegistrySettings::new(HostPolicy::new([format!("http://{host}").parse().unwrap()]))
         };
         change(&mut settings);
         Self { cloud, plan, registry: Registry::new(settings).unwrap(), host, _relay: relay }
@@ -83,12 +83,15 @@ impl Pod {
             .registry
             .check_with(
                 &image,
-                Credentials { pod: vec![PullCredential::new("weak", "a", "b")], as_operator: true },
+                WorkloadCredentials {
+                    pod: vec![PullCredential::new("weak", "a", "b")],
+                    as_operator: true,
+                },
             )
             .await
         {
             Ok(checked) => match checked.head {
-                Ok(Head::Found { .. }) => "found".to_owned(),
+                Ok(ImagePresence::Found { .. }) => "found".to_owned(),
                 head => format!("{}: {}", checked.secret.unwrap(), error_chain(&head.unwrap_err())),
             },
             Err(why) => why,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use belay_adapters::registry::{Image, Registry, Settings};
+use belay_adapters::registry::{Image, Registry, RegistrySettings};
 use belay_testkit::scripted::Scripted;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -44,6 +44,6 @@ async fn a_private_authority_is_trusted_where_it_is_handed_in(
     assert_eq!(word(&client.head(&image, None).await), "transport");
     assert_eq!(server.seen().len(), 0, "nothing is sent to whom is not trusted");
     let ca = vec![authority.der().clone()];
-    let client = Registry::new(Settings { ca, ..settings }).unwrap();
+    let client = Registry::new(RegistrySettings { ca, ..settings }).unwrap();
     assert_eq!(word(&client.head(&image, None).await), format!("found {DIGEST}"));
 }

@@ -15,7 +15,7 @@ use std::{future::Future, path::PathBuf, sync::Arc};
 
 use tokio::net::TcpListener;
 
-pub use self::{access::Access, inspect::Inspect, server::Bounds, webhook::Hint};
+pub use self::{access::Access, inspect::Inspect, server::ConnectionLimits, webhook::Hint};
 use crate::metrics::Metrics;
 
 /// Serves `/healthz`, `/readyz` and `/metrics` until `stop` completes, then closes all connections.
@@ -23,7 +23,7 @@ pub async fn serve_health(
     listener: TcpListener,
     inspect: Arc<dyn Inspect>,
     metrics: Arc<Metrics>,
-    bounds: Bounds,
+    bounds: ConnectionLimits,
     stop: impl Future<Output = ()>,
 ) {
     let pages = health::HealthPages { inspect, metrics };
@@ -36,7 +36,7 @@ pub async fn serve_admin(
     listener: TcpListener,
     inspect: Arc<dyn Inspect>,
     access: Access,
-    bounds: Bounds,
+    bounds: ConnectionLimits,
     stop: impl Future<Output = ()>,
 ) {
     server::serve(listener, debug::DebugPages { inspect, access }, bounds, stop).await;
@@ -51,6 +51,6 @@ pub async fn serve_webhook(
     stop: impl Future<Output = ()>,
 ) {
     // Each connection may hold a body of 1 MiB.
-    let bounds = Bounds { connections: 16, ..Bounds::default() };
+    let bounds = ConnectionLimits { connections: 16, ..ConnectionLimits::default() };
     server::serve(listener, webhook::WebhookReceiver { secret_file, hint }, bounds, stop).await;
 }

@@ -24,7 +24,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Limits on the resources that clients can hold.
 #[derive(Debug, Clone, Copy)]
-pub struct Bounds {
+pub struct ConnectionLimits {
     /// The timeout for reading a request's head.
     pub head: Duration,
     /// The timeout of a whole connection, including the response.
@@ -34,7 +34,7 @@ pub struct Bounds {
     pub connections: usize,
 }
 
-impl Default for Bounds {
+impl Default for ConnectionLimits {
     fn default() -> Self {
         Self { head: Duration::from_secs(5), connection: Duration::from_secs(30), connections: 64 }
     }
@@ -54,7 +54,7 @@ pub(super) trait Pages: Send + Sync + 'static {
 pub(super) async fn serve<H: Handler>(
     listener: TcpListener,
     handler: H,
-    bounds: Bounds,
+    bounds: ConnectionLimits,
     stop: impl Future<Output = ()>,
 ) {
     let handler = Arc::new(handler);
@@ -90,7 +90,11 @@ pub(super) async fn serve<H: Handler>(
     }
 }
 
-async fn serve_connection<H: Handler>(stream: TcpStream, handler: Arc<H>, bounds: Bounds) {
+async fn serve_connection<H: Handler>(
+    stream: TcpStream,
+    handler: Arc<H>,
+    bounds: ConnectionLimits,
+) {
     // Turn off Nagle's algorithm, which would delay small responses.
     let _ = stream.set_nodelay(true);
 

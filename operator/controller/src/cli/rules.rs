@@ -1,5 +1,5 @@
 //! The values of the options that say which repositories and registries a namespace may use.
-//! [`crate::config::Allow`] applies them.
+//! [`crate::config::AllowRules`] applies them.
 
 use std::{fmt, str::FromStr};
 

@@ -9,7 +9,7 @@ use crate::cli::{CredentialRule, RegistryRule, RepoRule};
 
 /// Which repositories, registries and credentials each namespace may use.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Allow {
+pub struct AllowRules {
     /// Whether a private repository needs a matching rule.
     private_repos_need_rule: bool,
     repos: Vec<RepoRule>,
@@ -19,7 +19,7 @@ pub struct Allow {
     credentials: Option<Vec<CredentialRule>>,
 }
 
-impl Allow {
+impl AllowRules {
     /// `shared_credential` says whether several tenants share one GitHub credential, which can see
     /// more than each of them should. In that case, and whenever `repos` is not empty, a private
     /// repository can be followed only if a rule allows it.
@@ -152,7 +152,7 @@ mod tests {
         #[case] private: bool,
         #[case] expected: bool,
     ) {
-        let allow = Allow::new(shared, rules(listed), Vec::new());
+        let allow = AllowRules::new(shared, rules(listed), Vec::new());
         assert_eq!(allow.may_follow(namespace, repo, private), expected);
     }
 
@@ -179,7 +179,7 @@ mod tests {
         #[case] live: &[&str],
         #[case] expected: bool,
     ) {
-        let allow = Allow::new(true, Vec::new(), rules(listed));
+        let allow = AllowRules::new(true, Vec::new(), rules(listed));
         let image = Image::parse(image).unwrap();
         let live = live.iter().copied();
         assert_eq!(allow.may_query(image.registry(), image.repository(), live), expected);
@@ -197,7 +197,7 @@ mod tests {
         #[case] image: &str,
         #[case] expected: bool,
     ) {
-        let allow = Allow::new(true, Vec::new(), rules(listed));
+        let allow = AllowRules::new(true, Vec::new(), rules(listed));
         assert_eq!(allow.may_run(image), expected);
     }
 }

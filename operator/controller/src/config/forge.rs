@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use belay_adapters::{
     Clock,
     egress::Proxy,
-    forge::{AppKey, Client, Credential, Settings},
+    forge::{AppKey, ForgeClient, ForgeCredential, ForgeSettings},
     registry::HostPolicy,
 };
 use belay_api::Duration;
@@ -18,7 +18,7 @@ use crate::cli::GithubArguments;
 pub struct ForgeConfig {
     /// The API's base URL.
     pub base: Url,
-    pub credential: Credential,
+    pub credential: ForgeCredential,
     /// CA certificates to trust in addition to the system's.
     pub ca_file: Option<PathBuf>,
     /// The minimum interval between two polls of a repository.
@@ -47,26 +47,26 @@ impl ForgeConfig {
     }
 
     /// Builds the client. It fails if the certificates cannot be used.
-    pub fn client(&self, clock: Clock) -> Result<Client, ConfigError> {
+    pub fn client(&self, clock: Clock) -> Result<ForgeClient, ConfigError> {
         let ca = tls::certificates("--github-ca-file", self.ca_file.as_deref())?;
         let http = tls::http_client("GitHub", &ca, self.proxy.as_ref())?;
 
-        let settings = Settings::new(self.base.clone(), self.credential.clone(), http);
-        Client::new(Settings { clock, ..settings })
+        let settings = ForgeSettings::new(self.base.clone(), self.credential.clone(), http);
+        ForgeClient::new(ForgeSettings { clock, ..settings })
             .map_err(|error| ConfigError::tls("GitHub", error))
     }
 }
 
-fn credential(github: &GithubArguments) -> Credential {
+fn credential(github: &GithubArguments) -> ForgeCredential {
     if let Some(app) = github.github_app_id
         && let Some(key_file) = &github.github_app_key_file
     {
         let installation = github.github_app_installation_id;
-        return Credential::App(AppKey { app, installation, key_file: key_file.clone() });
+        return ForgeCredential::App(AppKey { app, installation, key_file: key_file.clone() });
     }
 
     match &github.github_token_file {
-        Some(file) => Credential::TokenFile(file.clone()),
-        None => Credential::Anonymous,
+        Some(file) => ForgeCredential::TokenFile(file.clone()),
+        None => ForgeCredential::Anonymous,
     }
 }

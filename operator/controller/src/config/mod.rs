@@ -14,11 +14,11 @@ use std::{net::SocketAddr, path::PathBuf};
 
 use belay_adapters::registry::HostPolicy;
 use belay_api::Duration;
-use belay_engine::settings::{Settings, Windows};
+use belay_engine::settings::{Settings, Timings};
 
 pub use self::{
-    allow::Allow, argo::AnalysisConfig, error::ConfigError, forge::ForgeConfig, options::Options,
-    registry::RegistryConfig,
+    allow::AllowRules, argo::AnalysisConfig, error::ConfigError, forge::ForgeConfig,
+    options::OperatorOptions, registry::RegistryConfig,
 };
 use crate::{admin::Access, cli::Run};
 
@@ -27,7 +27,7 @@ use crate::{admin::Access, cli::Run};
 pub struct Config {
     /// The settings that decisions depend on.
     pub engine: Settings,
-    pub options: Options,
+    pub options: OperatorOptions,
     pub forge: ForgeConfig,
     /// Where health and metrics are served.
     pub health_bind: SocketAddr,
@@ -65,7 +65,7 @@ impl Config {
 
         Ok(Self {
             engine: engine_settings(run),
-            options: Options::from_arguments(run, &forge.credential, &hosts, proxy)?,
+            options: OperatorOptions::from_arguments(run, &forge.credential, &hosts, proxy)?,
             forge,
             health_bind: run.health_bind,
             admin_bind: run.admin_bind,
@@ -98,8 +98,8 @@ fn check_admin_bind(run: &Run) -> Result<(), ConfigError> {
 }
 
 fn engine_settings(run: &Run) -> Settings {
-    let defaults = Windows::default();
-    let windows = Windows {
+    let defaults = Timings::default();
+    let windows = Timings {
         fast_failure: run.demo_fail_after.unwrap_or(defaults.fast_failure),
         reassert: run.demo_repair_after.unwrap_or(defaults.reassert),
         source: source_failure_limit(run.poll_interval),

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt::Display, str::FromStr};
 
-use belay_adapters::{egress::Proxy, notify::Settings, registry::HostPolicy};
+use belay_adapters::{egress::Proxy, notify::NotifierSettings, registry::HostPolicy};
 use belay_engine::notification::{GithubSite, Subscription};
 
 use super::{ConfigError, tls::certificates};
@@ -16,14 +16,14 @@ pub(super) fn settings(
     run: &Run,
     hosts: &HostPolicy,
     proxy: Option<&Proxy>,
-) -> Result<Option<Settings>, ConfigError> {
-    let settings = Settings {
+) -> Result<Option<NotifierSettings>, ConfigError> {
+    let settings = NotifierSettings {
         subscriptions: subscriptions(run)?,
         cluster: run.notify_cluster_name.clone(),
         github: GithubSite::of_api(run.github.github_url.as_str()),
         ca: certificates("--notify-ca-file", run.notify_ca_file.as_deref())?,
         proxy: proxy.cloned(),
-        ..Settings::new(run.notify_dir.clone(), hosts.clone())
+        ..NotifierSettings::new(run.notify_dir.clone(), hosts.clone())
     };
 
     if settings.folders.is_empty() {

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use belay_adapters::{
-    argocd::ArgoCd, egress::Proxy, forge::Credential, notify, registry::HostPolicy,
+    argocd::ArgoCd, egress::Proxy, forge::ForgeCredential, notify, registry::HostPolicy,
 };
 
-use super::{Allow, AnalysisConfig, ConfigError, RegistryConfig, argo, notifications};
+use super::{AllowRules, AnalysisConfig, ConfigError, RegistryConfig, argo, notifications};
 use crate::cli::{Run, ScopeKind};
 
 /// The Lease duration: how long a standby waits for a leader that is gone.
@@ -19,18 +19,18 @@ const MAX_RECONCILES: usize = 16;
 
 /// Configuration that decisions do not depend on.
 #[derive(Debug, Clone)]
-pub struct Options {
+pub struct OperatorOptions {
     /// The only namespace to follow, or `None` for all.
     pub only: Option<String>,
     pub registry: RegistryConfig,
     /// The repositories and registries that tenants may use.
-    pub allow: Allow,
+    pub allow: AllowRules,
     /// `None` if analysis is off.
     pub analysis: Option<AnalysisConfig>,
     /// The server of the driver `argocd`.
     pub argocd: Option<ArgoCd>,
     /// `None` without webhooks.
-    pub notify: Option<notify::Settings>,
+    pub notify: Option<notify::NotifierSettings>,
     /// The Lease's holder identity: the name of the pod.
     pub holder: String,
     /// The Lease duration.
@@ -42,10 +42,10 @@ pub struct Options {
     pub concurrency: usize,
 }
 
-impl Options {
+impl OperatorOptions {
     pub(super) fn from_arguments(
         run: &Run,
-        github: &Credential,
+        github: &ForgeCredential,
         hosts: &HostPolicy,
         proxy: Option<Proxy>,
     ) -> Result<Self, ConfigError> {
@@ -77,11 +77,12 @@ impl Options {
 
 /// Builds the limits on tenants. An operator for the whole cluster serves several teams, so none of
 /// them may use its credentials without a rule.
-fn allow(run: &Run, github: &Credential) -> Allow {
+fn allow(run: &Run, github: &ForgeCredential) -> AllowRules {
     let is_shared = run.scope == ScopeKind::Cluster;
     let shares_credential = is_shared && !github.is_anonymous();
-    let allow = Allow::new(shares_credential, run.allow_repo.clone(), run.allow_registry.clone())
-        .with_deployments(run.allow_deployment.clone());
+    let allow =
+        AllowRules::new(shares_credential, run.allow_repo.clone(), run.allow_registry.clone())
+            .with_deployments(run.allow_deployment.clone());
 
     if is_shared || !run.registry_credentials_for.is_empty() {
         return allow.with_credentials_for(run.registry_credentials_for.clone());

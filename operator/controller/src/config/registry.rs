@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 use belay_adapters::{
     Clock,
     egress::Proxy,
-    registry::{Cloud, HostPolicy, Identity, Image, Registry, Settings},
+    registry::{Cloud, CloudIdentity, HostPolicy, Image, Registry, RegistrySettings},
 };
 
 use super::{ConfigError, tls::certificates};
@@ -27,7 +27,7 @@ pub struct RegistryConfig {
     /// The operator's own `dockerconfigjson` file.
     pub credentials_file: Option<PathBuf>,
     /// The operator's cloud identity.
-    pub identity: Option<Identity>,
+    pub identity: Option<CloudIdentity>,
 }
 
 impl RegistryConfig {
@@ -41,7 +41,7 @@ impl RegistryConfig {
             IdentityKind::Azure => Some(Cloud::Azure),
         };
         let identity =
-            cloud.map(|cloud| Identity { cloud, environment: belay_connect::environment() });
+            cloud.map(|cloud| CloudIdentity { cloud, environment: belay_connect::environment() });
 
         Ok(Self {
             ca_file: run.registry_ca_file.clone(),
@@ -67,8 +67,14 @@ impl RegistryConfig {
     pub fn client(&self, clock: Clock) -> Result<Registry, ConfigError> {
         let ca = certificates("--registry-ca-file", self.ca_file.as_deref())?;
         let Self { hosts, proxy, credentials_file, identity, .. } = self.clone();
-        let settings =
-            Settings { ca, clock, proxy, credentials_file, identity, ..Settings::new(hosts) };
+        let settings = RegistrySettings {
+            ca,
+            clock,
+            proxy,
+            credentials_file,
+            identity,
+            ..RegistrySettings::new(hosts)
+        };
         Registry::new(settings).map_err(|error| ConfigError::tls("registries", error))
     }
 }

@@ -176,12 +176,12 @@ fn a_registry_with_the_operators_credentials_may_be_behind_a_private_endpoint() 
 #[case("--notify-type team=failed", Some("release.failed"))]
 #[case("--notify-format team=slack", Some("full, text or teams"))]
 fn the_options_of_a_webhook_must_name_it(#[case] words: &str, #[case] problem: Option<&str>) {
-    use belay_engine::notification::{Format, Kind, Subscription};
+    use belay_engine::notification::{EventKind, Format, Subscription};
 
     match (config(&format!("--notify-dir /etc/team,/etc/all {words}")), problem) {
         (Ok(config), None) => {
             let all = config.options.notify.unwrap().subscriptions;
-            let (namespaces, types) = (vec!["pay".to_owned()], vec![Kind::Resumed]);
+            let (namespaces, types) = (vec!["pay".to_owned()], vec![EventKind::Resumed]);
             assert_eq!(all["team"], Subscription { namespaces, types, format: Format::Text });
             assert_eq!(all["all"], Subscription::default());
         }

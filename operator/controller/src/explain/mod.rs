@@ -10,7 +10,7 @@ mod subject;
 
 use anyhow::{Context as _, Result, bail};
 use belay_adapters::{Clock, forge::PollResult};
-use belay_engine::{annotations::ParsedAnnotations, selection::Query};
+use belay_engine::{annotations::ParsedAnnotations, selection::SourceQuery};
 
 pub use self::print::Explanation;
 use self::selection::select_version;
@@ -28,14 +28,14 @@ pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanati
         ParsedAnnotations::NotFollowed => bail!("read the annotations: the repository is missing"),
     };
 
-    let query_with = |latest| Query::of(&workload, [], &settings, |_| latest, clock.now());
+    let query_with = |latest| SourceQuery::of(&workload, [], &settings, |_| latest, clock.now());
     let query = query_with(None).context("read the annotations: they name no repository")?;
     let (repository, versions) = match query {
-        Query::Releases(first) => {
+        SourceQuery::Releases(first) => {
             let query_after = |polled: &PollResult| query_with(polled.latest_version());
             read::releases(arguments, first, query_after, clock.clone()).await?
         }
-        Query::Tags(query) => read::tags(arguments, query, clock.clone()).await?,
+        SourceQuery::Tags(query) => read::tags(arguments, query, clock.clone()).await?,
     };
 
     let running = arguments.running.as_deref();

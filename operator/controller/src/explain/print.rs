@@ -206,7 +206,7 @@ fn follows(settings: &TargetSettings) -> String {
     let noun = if settings.repo.is_registry() { "tag" } else { "release" };
     let mut text = match &settings.range {
         Some(range) => format!("the highest {noun} in {range}"),
-        None if settings.lists_all() => format!("the highest {noun}"),
+        None if settings.needs_release_list() => format!("the highest {noun}"),
         None => "GitHub's latest release".to_owned(),
     };
     let _ = write!(text, " by the pattern {}", settings.tag_pattern);

@@ -3,12 +3,12 @@
 use anyhow::{Context as _, Result, anyhow, bail};
 use belay_adapters::{
     Clock,
-    forge::{Forge, PollResult, View},
-    registry::{Credentials, HostPolicy, Image, Tried},
+    forge::{Forge, LastPoll, PollResult},
+    registry::{CredentialResult, HostPolicy, Image, WorkloadCredentials},
 };
 use belay_engine::{
     observed::{Fact, SourceAnswer},
-    selection::{Pin, Query, ReleaseQuery, TagQuery, Versions},
+    selection::{Pin, ReleaseQuery, SourceQuery, TagQuery, Versions},
 };
 
 use super::print::ExplainedRepository;
@@ -23,7 +23,7 @@ use crate::{
 pub(super) async fn releases(
     arguments: &cli::Explain,
     first: ReleaseQuery,
-    query_after: impl Fn(&PollResult) -> Option<Query>,
+    query_after: impl Fn(&PollResult) -> Option<SourceQuery>,
     clock: Clock,
 ) -> Result<(ExplainedRepository, Versions)> {
     // The poll interval does not matter for a single read.
@@ -36,7 +36,7 @@ pub(super) async fn releases(
     let github = Forge::new(client);
     let mut query = first;
     let mut reading = github.read(&query.repo, &query.wants).await;
-    if let Some(Query::Releases(second)) = query_after(&reading)
+    if let Some(SourceQuery::Releases(second)) = query_after(&reading)
         && second != query
     {
         query = second;
@@ -45,7 +45,7 @@ pub(super) async fn releases(
 
     let repo = &query.repo;
     let access = RepoAccess { may_be_private: true, is_anonymous };
-    let view = View { next: reading.at, reading, is_low: false };
+    let view = LastPoll { next: reading.at, reading, is_low: false };
     let fact = source_fact(&view, &query, access);
     let answer = match fact {
         Some(Fact::Known { value, .. }) => value,
@@ -101,15 +101,15 @@ pub(super) async fn tags(
     let registry = config.client(clock.clone()).context("prepare to ask the registry")?;
     let image = Image::parse(repository.spelled())?;
 
-    let credentials = Credentials { pod: Vec::new(), as_operator: true };
+    let credentials = WorkloadCredentials { pod: Vec::new(), as_operator: true };
     let (found, secret) = if let Some(tag) = &fixed_tag {
         let tried = registry.poll_digest(&image.with_tag(tag), credentials).await;
-        let Tried { found, secret } = tried.map_err(anyhow::Error::msg)?;
+        let CredentialResult { found, secret } = tried.map_err(anyhow::Error::msg)?;
         let to_versions = |digest| Versions::of_fixed_tag(tag, Pin { digest, since: clock.now() });
         (found.map(|digest| digest.map(to_versions)), secret)
     } else {
         let tried = registry.tags(&image, credentials, &[filter]).await;
-        let Tried { found, secret } = tried.map_err(anyhow::Error::msg)?;
+        let CredentialResult { found, secret } = tried.map_err(anyhow::Error::msg)?;
         (found.map(|lists| lists?.pop()), secret)
     };
 

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use belay_engine::{
     Timestamp,
     annotations::{Source, TargetSettings},
-    selection::{Candidate, Context, ListedVersion, Running, Selection, Versions, select},
+    selection::{
+        Candidate, ListedVersion, RunningImage, Selection, SelectionContext, Versions, select,
+    },
 };
 
 /// The tag of the placeholder release. No real tag is empty.
@@ -43,10 +45,10 @@ pub(super) fn select_version(
     }
 
     let running = match running {
-        Some(tag) => Running { release_tag: None, image_tag: Some(tag) },
+        Some(tag) => RunningImage { release_tag: None, image_tag: Some(tag) },
         None => add_placeholder(&mut releases),
     };
-    let context = Context {
+    let context = SelectionContext {
         releases: &releases,
         running,
         prefix: &belay_api::AnnotationPrefix::default(),
@@ -78,11 +80,11 @@ pub(super) fn select_version(
 }
 
 /// Adds a placeholder release that is older than all others, and returns it as the running one.
-fn add_placeholder(releases: &mut Versions) -> Running<'static> {
+fn add_placeholder(releases: &mut Versions) -> RunningImage<'static> {
     releases.items.push(ListedVersion {
         tag: PLACEHOLDER_TAG.into(),
         published: Some(Timestamp::MIN),
         ..ListedVersion::default()
     });
-    Running { release_tag: Some(PLACEHOLDER_TAG), image_tag: None }
+    RunningImage { release_tag: Some(PLACEHOLDER_TAG), image_tag: None }
 }

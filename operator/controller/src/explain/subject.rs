@@ -3,7 +3,7 @@
 
 use belay_api::annotations::AnnotationKey;
 use belay_engine::{
-    annotations::Problem,
+    annotations::AnnotationProblem,
     observed::WorkloadFacts,
     settings::Settings,
     workload::{WorkloadKind, WorkloadObject},
@@ -62,11 +62,12 @@ fn pod_spec(container_names: &str, image: &str) -> Value {
 }
 
 /// Formats problems with the names of options instead of annotation keys.
-pub(super) fn describe_problems(problems: &[Problem], settings: &Settings) -> String {
+pub(super) fn describe_problems(problems: &[AnnotationProblem], settings: &Settings) -> String {
     let mut messages = Vec::new();
     for problem in problems {
         let name = settings.prefix.strip(&problem.key).unwrap_or(&problem.key);
-        messages.push(Problem { key: format!("--{name}"), ..problem.clone() }.to_string());
+        messages
+            .push(AnnotationProblem { key: format!("--{name}"), ..problem.clone() }.to_string());
     }
     messages.join("; ")
 }

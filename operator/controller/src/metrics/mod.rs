@@ -170,12 +170,17 @@ impl Metrics {
     }
 
     /// Records that a target stalled with `TugOfWar`.
-    pub fn tug_of_war(&self) {
+    pub fn record_tug_of_war(&self) {
         self.tugs_of_war.inc();
     }
 
     /// Records that events for a webhook were delivered or dropped.
-    pub fn record_notifications(&self, webhook: &str, outcome: notify::Outcome, events: usize) {
+    pub fn record_notifications(
+        &self,
+        webhook: &str,
+        outcome: notify::DeliveryOutcome,
+        events: usize,
+    ) {
         let labels = [("webhook", webhook.to_owned()), ("outcome", outcome.as_str().to_owned())];
         self.notifications.get_or_create(&labels).inc_by(events as u64);
     }

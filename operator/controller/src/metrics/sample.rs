@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use belay_adapters::forge::{Poller, Quota, Totals};
+use belay_adapters::forge::{PollTotals, Poller, Quota};
 use belay_api::{NamedValue as _, ReleaseTarget, Rollback, target::StalledReason};
 use jiff::Timestamp;
 use prometheus_client::{
@@ -39,7 +39,7 @@ pub struct Sample {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ForgeSample {
     /// Counters since the start.
-    pub totals: Totals,
+    pub totals: PollTotals,
     /// The remaining rate limit, once GitHub has reported it.
     pub quota: Option<Quota>,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_adapters::forge::{Quota, Totals};
+use belay_adapters::forge::{PollTotals, Quota};
 use belay_api::{ReleaseTarget, Rollback};
 use serde_json::{Value, json};
 
@@ -77,8 +77,8 @@ fn all_metrics() -> Metrics {
         retries: 1,
     });
     metrics.record_image_check("throttled");
-    metrics.tug_of_war();
-    metrics.record_notifications("chat", notify::Outcome::Dropped, 2);
+    metrics.record_tug_of_war();
+    metrics.record_notifications("chat", notify::DeliveryOutcome::Dropped, 2);
     metrics.record_pause_proof(PauseProof::Resumed);
     metrics.record_pause_proof_duration(Duration::from_millis(200));
     metrics.sample_with(|| Sample {
@@ -93,7 +93,7 @@ fn all_metrics() -> Metrics {
         pauses: 2,
         pauses_overdue: 1,
         forge: ForgeSample {
-            totals: Totals {
+            totals: PollTotals {
                 readings: 10,
                 requests: 20,
                 not_modified: 19,

@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use belay_adapters::cluster::{Class, Done, Place, ScaledObject, TemplatesUnknown, WriteError};
+use belay_adapters::cluster::{
+    ErrorClass, RequestError, ScaledObject, TemplatesUnknown, WriteResult, WriteScope,
+};
 use belay_api::{
     AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback,
     limits::{ITEM_MESSAGE, clip},
@@ -14,8 +16,8 @@ use belay_api::{
 use belay_connect::error_chain;
 use belay_engine::{
     migration::RefusedJob,
-    observed::{PauseRefused, Refusal},
-    plan::{Intent, Notice, Reason, RecordKind, Step, refuse_saved_status},
+    observed::{PauseRefused, RefusalCause},
+    plan::{ApplyReason, Intent, PlannedEvent, RecordKind, Step, refuse_saved_status},
     workload::WorkloadObject,
 };
 use tokio::time::Instant;
@@ -65,7 +67,7 @@ impl Operator {
                 self.queue.enqueue(key);
                 return ReconcileOutcome::Nothing;
             }
-            Step::Apply(Intent { reason: Reason::Update, .. }) | Step::WriteJob(_) => {
+            Step::Apply(Intent { reason: ApplyReason::Update, .. }) | Step::WriteJob(_) => {
                 let namespace = self.namespaces.read(key.namespace()).await;
                 if namespace.is_unknown() {
                     self.queue.enqueue_after(key, NAMESPACE_RETRY_DELAY);
@@ -98,7 +100,7 @@ impl Operator {
     }
 
     /// Sends the write of a step, and handles its result.
-    async fn write(&self, key: &Key, destination: Place<'_>, step: &Step) -> ReconcileOutcome {
+    async fn write(&self, key: &Key, destination: WriteScope<'_>, step: &Step) -> ReconcileOutcome {
         let kind = step_name(step);
         if let Step::Apply(intent) = step
             && let Some(cause) = self.forbidden_image(intent)
@@ -124,7 +126,7 @@ impl Operator {
             Err(error) => return self.write_failed(key, destination, step, &error).await,
         };
 
-        let result = if matches!(response, Done::Refused(_)) { "refused" } else { "ok" };
+        let result = if matches!(response, WriteResult::Refused(_)) { "refused" } else { "ok" };
         self.metrics.record_write(kind, result);
         tracing::info!(object = object_name(step), "carried out");
         self.memory.with(key, KeyState::reset_backoff);
@@ -134,11 +136,11 @@ impl Operator {
     async fn write_failed(
         &self,
         key: &Key,
-        destination: Place<'_>,
+        destination: WriteScope<'_>,
         step: &Step,
-        error: &WriteError,
+        error: &RequestError,
     ) -> ReconcileOutcome {
-        if error.class() == Class::Invalid
+        if error.class() == ErrorClass::Invalid
             && let Some(mark_as_refused) = self.refused_restore(destination.namespace, step)
         {
             tracing::warn!(error = error_chain(error), "the saved status cannot be restored");
@@ -161,64 +163,66 @@ impl Operator {
     fn handle_response(
         &self,
         key: &Key,
-        destination: Place<'_>,
+        destination: WriteScope<'_>,
         step: &Step,
-        response: Done,
+        response: WriteResult,
         old_policy: Option<&AutomatedRollbackPolicy>,
     ) -> ReconcileOutcome {
         match response {
-            Done::Release(release) => {
+            WriteResult::Release(release) => {
                 self.report_release_write(key, &release);
                 self.stores.put(*release);
             }
-            Done::Rollback(rollback) => {
+            WriteResult::Rollback(rollback) => {
                 self.report_rollback_write(key, &rollback);
                 self.stores.put(*rollback);
             }
-            Done::Policy(policy) => {
+            WriteResult::Policy(policy) => {
                 if let Some(before) = old_policy {
                     self.report_policy_write(key, before, &policy);
                 }
                 self.stores.put(*policy);
             }
-            Done::Target(target) => self.stores.put(*target),
-            Done::AnalysisRun(run) => self.stores.put(*run),
-            Done::Job => self.memory.with(key, |state| state.job_refused = None),
-            Done::Applied { workload, surprise } => {
+            WriteResult::Target(target) => self.stores.put(*target),
+            WriteResult::AnalysisRun(run) => self.stores.put(*run),
+            WriteResult::Job => self.memory.with(key, |state| state.job_refused = None),
+            WriteResult::Applied { workload, surprise } => {
                 self.handle_applied(key, destination, surprise);
                 self.store_workload(key, &workload);
             }
-            Done::Annotated(workload) => self.store_workload(key, &workload),
-            Done::Paused(object) => {
+            WriteResult::Annotated(workload) => self.store_workload(key, &workload),
+            WriteResult::Paused(object) => {
                 let why = self.why_ineffective(step, &object);
                 self.stores.put(*object);
                 if let Some(message) = why {
-                    let cause = Refusal::Denied { message: message.to_owned() };
+                    let cause = RefusalCause::Denied { message: message.to_owned() };
                     return self.handle_refusal(key, destination, step, cause);
                 }
                 self.memory.if_present(key, |state| state.pause_refused = None);
             }
-            Done::Refused(cause) => return self.handle_refusal(key, destination, step, cause),
-            Done::Deleted if matches!(step, Step::DeletePod { .. }) => {
+            WriteResult::Refused(cause) => {
+                return self.handle_refusal(key, destination, step, cause);
+            }
+            WriteResult::Deleted if matches!(step, Step::DeletePod { .. }) => {
                 let message = format!("deleted the stuck pod {}", object_name(step));
-                let notice = Notice::of(EventReason::PodDeleted, message);
+                let notice = PlannedEvent::of(EventReason::PodDeleted, message);
                 self.record_events(key, destination.workload, vec![notice]);
                 // The pod watch queues the key when it sees the deletion. Reconciling before that
                 // would delete the pod again.
                 self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
                 return ReconcileOutcome::Written;
             }
-            Done::Deleted => self.remove_from_stores(key, destination, step),
-            Done::Exists if matches!(step, Step::CreateAnalysisRun(_)) => {
+            WriteResult::Deleted => self.remove_from_stores(key, destination, step),
+            WriteResult::Exists if matches!(step, Step::CreateAnalysisRun(_)) => {
                 let message = format!(
                     "the AnalysisRun {} exists, but the operator's watch does not show it",
                     object_name(step)
                 );
-                self.remember_refusal(key, destination, step, Refusal::Failed { message });
+                self.remember_refusal(key, destination, step, RefusalCause::Failed { message });
                 return ReconcileOutcome::Refused;
             }
             // The object exists, but the watch has not delivered it yet.
-            Done::Exists => {
+            WriteResult::Exists => {
                 self.queue.enqueue_after(key, CONFLICT_RETRY_DELAY);
                 return ReconcileOutcome::Written;
             }
@@ -229,7 +233,7 @@ impl Operator {
     }
 
     /// Forgets earlier refusals after an apply, and reports fields that Belay owns unexpectedly.
-    fn handle_applied(&self, key: &Key, destination: Place<'_>, surprise: Option<String>) {
+    fn handle_applied(&self, key: &Key, destination: WriteScope<'_>, surprise: Option<String>) {
         self.memory.with(key, |state| {
             state.refused = None;
             state.denied = Vec::new();
@@ -238,7 +242,7 @@ impl Operator {
 
         if let Some(surprise) = surprise {
             let message = clip(&surprise, MAX_OWNERSHIP_MESSAGE);
-            let notice = Notice::of(EventReason::UnexpectedOwnership, message);
+            let notice = PlannedEvent::of(EventReason::UnexpectedOwnership, message);
             tracing::error!(surprise, "fields that belay owns");
             self.record_events(key, destination.workload, vec![notice]);
         }
@@ -256,9 +260,9 @@ impl Operator {
     fn handle_refusal(
         &self,
         key: &Key,
-        destination: Place<'_>,
+        destination: WriteScope<'_>,
         step: &Step,
-        cause: Refusal,
+        cause: RefusalCause,
     ) -> ReconcileOutcome {
         if !self.remember_refusal(key, destination, step, cause) {
             self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
@@ -290,7 +294,7 @@ impl Operator {
     }
 
     /// Removes a deleted object from the stores.
-    fn remove_from_stores(&self, key: &Key, destination: Place<'_>, step: &Step) {
+    fn remove_from_stores(&self, key: &Key, destination: WriteScope<'_>, step: &Step) {
         let namespace = key.namespace();
         match step {
             Step::DeleteRelease { name, .. } => self.stores.remove::<Release>(namespace, name),
@@ -326,9 +330,9 @@ impl Operator {
     fn remember_refusal(
         &self,
         key: &Key,
-        destination: Place<'_>,
+        destination: WriteScope<'_>,
         step: &Step,
-        cause: Refusal,
+        cause: RefusalCause,
     ) -> bool {
         match (step, cause) {
             (Step::Apply(intent), cause) => {
@@ -337,12 +341,15 @@ impl Operator {
             }
             (
                 Step::CreateAnalysisRun(_),
-                Refusal::Denied { message } | Refusal::Failed { message },
+                RefusalCause::Denied { message } | RefusalCause::Failed { message },
             ) => {
                 let cause = TemplatesUnknown { why: message, is_not_installed: false };
                 self.analysis_failed(key, cause);
             }
-            (Step::WriteJob(write), Refusal::Denied { message } | Refusal::Failed { message }) => {
+            (
+                Step::WriteJob(write),
+                RefusalCause::Denied { message } | RefusalCause::Failed { message },
+            ) => {
                 let job = write.job().to_owned();
                 let refused = Box::new(RefusedJob { job, message, at: self.clock.now() });
                 self.memory.with(key, |state| state.job_refused = Some(refused));
@@ -369,10 +376,10 @@ impl Operator {
     }
 
     /// Returns a refusal if the administrator's rules do not allow one of the intent's images.
-    pub(super) fn forbidden_image(&self, intent: &Intent) -> Option<Refusal> {
+    pub(super) fn forbidden_image(&self, intent: &Intent) -> Option<RefusalCause> {
         let image = intent.images.iter().find(|intended| !self.allow.may_run(&intended.image))?;
         let message = format!("{} is not permitted, or does not exist", image.image);
-        Some(Refusal::Denied { message })
+        Some(RefusalCause::Denied { message })
     }
 
     /// Schedules the retry of a failed write by the class of its error.
@@ -380,21 +387,21 @@ impl Operator {
         &self,
         key: &Key,
         kind: &'static str,
-        error: &WriteError,
+        error: &RequestError,
         retry: Retry,
     ) -> ReconcileOutcome {
         self.metrics.record_write(kind, error.category());
 
         let wait = match error.class() {
-            Class::Conflict => CONFLICT_RETRY_DELAY,
-            Class::Throttled { until } => {
+            ErrorClass::Conflict => CONFLICT_RETRY_DELAY,
+            ErrorClass::Throttled { until } => {
                 time_between(self.clock.now(), until).max(CONFLICT_RETRY_DELAY)
             }
-            Class::Gone => {
+            ErrorClass::Gone => {
                 tracing::debug!(error = error_chain(error), "the namespace is being deleted");
                 return ReconcileOutcome::Failed;
             }
-            Class::Transient | Class::Denied | Class::Invalid | Class::Bug => {
+            ErrorClass::Transient | ErrorClass::Denied | ErrorClass::Invalid | ErrorClass::Bug => {
                 tracing::warn!(error = error_chain(error), "write");
                 match retry {
                     Retry::Backoff => {
@@ -410,25 +417,27 @@ impl Operator {
 }
 
 /// Returns the refusal that the next plan must know about, or `None` if a plain retry is enough.
-fn refusal(error: &WriteError) -> Option<Refusal> {
+fn refusal(error: &RequestError) -> Option<RefusalCause> {
     let message = clip(&error_chain(error), ITEM_MESSAGE);
     match error.class() {
-        Class::Denied | Class::Invalid | Class::Bug => Some(Refusal::Denied { message }),
-        Class::Transient => Some(Refusal::Failed { message }),
-        Class::Conflict | Class::Throttled { .. } | Class::Gone => None,
+        ErrorClass::Denied | ErrorClass::Invalid | ErrorClass::Bug => {
+            Some(RefusalCause::Denied { message })
+        }
+        ErrorClass::Transient => Some(RefusalCause::Failed { message }),
+        ErrorClass::Conflict | ErrorClass::Throttled { .. } | ErrorClass::Gone => None,
     }
 }
 
 /// Where the writes of a key go.
-pub(super) fn write_destination<'a>(key: &'a Key, snapshot: &'a Snapshot) -> Place<'a> {
-    Place {
+pub(super) fn write_destination<'a>(key: &'a Key, snapshot: &'a Snapshot) -> WriteScope<'a> {
+    WriteScope {
         namespace: key.namespace(),
         target: snapshot.release_target_name.as_deref().unwrap_or_default(),
         workload: snapshot.workload.as_ref().map(|workload| &workload.facts),
     }
 }
 
-fn retry_policy(destination: Place<'_>, step: &Step) -> Retry {
+fn retry_policy(destination: WriteScope<'_>, step: &Step) -> Retry {
     let is_idle = matches!(
         step,
         Step::SaveStatus { .. }

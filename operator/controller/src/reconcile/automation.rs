@@ -5,7 +5,7 @@ use std::sync::Arc;
 use belay_adapters::cluster::{TemplatesUnknown, analysis_templates, read_migration};
 use belay_engine::{
     analysis::{AnalysisFacts, TemplateQuery, Templates},
-    migration::{MigrationFacts, Query},
+    migration::{MigrationFacts, MigrationQuery},
     observed::{Automation, Fact},
 };
 use jiff::SignedDuration;
@@ -61,7 +61,7 @@ impl Operator {
         error.flatten()
     }
 
-    pub(super) fn look_up_migration(self: &Arc<Self>, key: &Key, query: &Query) {
+    pub(super) fn look_up_migration(self: &Arc<Self>, key: &Key, query: &MigrationQuery) {
         self.memory.with(key, |state| state.migration.cancel_others(query));
 
         let namespace = key.namespace().to_owned();

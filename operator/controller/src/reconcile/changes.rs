@@ -16,8 +16,8 @@ use belay_api::{
 };
 use belay_engine::{
     history::{has_ended, last_activation, verdict},
-    notification::{Event, news::Subject},
-    plan::{Messages, Notice, Step},
+    notification::{Event, news::NotifiedTarget},
+    plan::{PlannedEvent, StatusMessages, Step},
 };
 use kube::ResourceExt as _;
 
@@ -149,7 +149,12 @@ impl Operator {
 
     /// Counts a KEDA pause as proven if it was in effect when an image was applied. Each pause is
     /// counted once.
-    pub(super) fn count_proven_pause(&self, key: &Key, snapshot: &Snapshot, notices: &[Notice]) {
+    pub(super) fn count_proven_pause(
+        &self,
+        key: &Key,
+        snapshot: &Snapshot,
+        notices: &[PlannedEvent],
+    ) {
         let mut claims = snapshot.claims.iter().filter_map(|facts| facts.claim.as_ref());
         let Some(own_claim) = claims.find(|claim| claim.instance == self.settings.instance) else {
             return;
@@ -192,14 +197,14 @@ impl Operator {
         target: &str,
         old: Option<&TargetStatus>,
         new: &TargetStatus,
-        messages: &Messages,
-    ) -> Vec<Notice> {
+        messages: &StatusMessages,
+    ) -> Vec<PlannedEvent> {
         self.count_pause(old, new);
         self.notify(key, target, |subject| subject.target_written(old, new, messages));
 
         let events = stall_events(old, new);
         if events.iter().any(|event| event.reason == StalledReason::TugOfWar.as_str()) {
-            self.metrics.tug_of_war();
+            self.metrics.record_tug_of_war();
         }
         events
     }
@@ -210,7 +215,7 @@ impl Operator {
         &self,
         key: &Key,
         target: &str,
-        find_events: impl FnOnce(&Subject<'_>) -> E,
+        find_events: impl FnOnce(&NotifiedTarget<'_>) -> E,
     ) {
         let Some(notifier) = &self.notifier else { return };
 
@@ -224,7 +229,7 @@ impl Operator {
         let rollbacks = self.stores.rollbacks_of(&id);
         let rollbacks: Vec<_> = rollbacks.iter().map(Arc::as_ref).collect();
 
-        let subject = Subject {
+        let subject = NotifiedTarget {
             namespace,
             target,
             workload: workload.map(|workload| &workload.facts),
@@ -256,7 +261,7 @@ impl Operator {
     }
 
     /// Counts the pauses and resumes that the new events report as unproven.
-    pub(super) fn count_events(&self, new_events: &[Notice]) {
+    pub(super) fn count_events(&self, new_events: &[PlannedEvent]) {
         for notice in new_events {
             if notice.reason == Note::RolledUnpaused.as_str() {
                 self.metrics.record_pause_proof(PauseProof::Unproven);

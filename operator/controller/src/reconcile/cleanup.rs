@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use belay_adapters::cluster::WriteError;
+use belay_adapters::cluster::RequestError;
 use belay_api::{ReleaseTarget, TargetName};
 use belay_connect::error_chain;
 use belay_engine::{
@@ -110,7 +110,7 @@ impl Operator {
         Err(outcome)
     }
 
-    async fn has_workload(&self, key: &Key) -> Result<bool, WriteError> {
+    async fn has_workload(&self, key: &Key) -> Result<bool, RequestError> {
         for &kind in &self.settings.kinds {
             let mut page = ListParams::default().limit(PAGE_SIZE);
             loop {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use belay_adapters::cluster::Place;
+use belay_adapters::cluster::WriteScope;
 use belay_engine::{observed::DryRun, plan::Intent};
 
 use crate::{
@@ -20,7 +20,7 @@ impl Operator {
         let owned_key = key.clone();
         let owned_intent = intent.clone();
         let send = move |operator: Arc<Self>, ticket| async move {
-            let destination = Place {
+            let destination = WriteScope {
                 namespace: &target.namespace,
                 target: &target.name,
                 workload: Some(&workload.facts),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use belay_api::rollback::RollbackStatus;
 use belay_engine::{
-    driver::{Deployment, Drivers, Request},
+    driver::{DriverDeployment, DriverRequest, Drivers},
     observed::PipelineFacts,
 };
 
@@ -52,9 +52,9 @@ impl Operator {
     }
 
     /// Calls the driver while this replica leads, and never twice at a time for one target.
-    pub(super) fn call_driver(self: &Arc<Self>, key: &Key, request: Request) {
+    pub(super) fn call_driver(self: &Arc<Self>, key: &Key, request: DriverRequest) {
         let is_configured =
-            self.argocd.is_some() || !matches!(request.deployment, Deployment::Argocd(_));
+            self.argocd.is_some() || !matches!(request.deployment, DriverDeployment::Argocd(_));
         if !is_configured || self.memory.with(key, |state| state.driver_calls.is_busy()) {
             return;
         }
@@ -67,14 +67,14 @@ impl Operator {
                 allowed.is_some_and(|repos| !repos.is_empty())
             };
             let answer = match &request.deployment {
-                Deployment::Github(deployment) => {
+                DriverDeployment::Github(deployment) => {
                     let github = operator.github_poller.forge();
                     operator
                         .leadership
                         .during(github.deploy(deployment, &request, may_deploy))
                         .await?
                 }
-                Deployment::Argocd(deployment) => {
+                DriverDeployment::Argocd(deployment) => {
                     let argocd = operator.argocd.as_ref()?;
                     operator.leadership.during(argocd.deploy(deployment, &request)).await?
                 }

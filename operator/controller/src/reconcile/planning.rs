@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use belay_engine::plan::{Demand, Plan, plan, plan_pipeline};
+use belay_engine::plan::{Plan, SharedLimitDemand, plan, plan_pipeline};
 
 use super::{
     observe::{Observation, Prefetched},
@@ -65,7 +65,7 @@ impl Operator {
         }
 
         let must_wait = plan.demand.is_adoption && !self.memory.may_watch_pods(key, MAX_ADOPTIONS);
-        let demand = if must_wait { Demand::default() } else { plan.demand };
+        let demand = if must_wait { SharedLimitDemand::default() } else { plan.demand };
         if let Some(target) = key.target()
             && let Some(next) = self.slots.update(target, demand)
         {

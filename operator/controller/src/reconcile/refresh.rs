@@ -6,7 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use belay_adapters::cluster::{Class, WriteError};
+use belay_adapters::cluster::{ErrorClass, RequestError};
 use belay_api::{
     Release, Rollback,
     conditions::{AVAILABLE, find},
@@ -95,7 +95,7 @@ fn release_in<'s>(snapshot: &'s Snapshot, name: &str) -> Option<&'s Arc<Release>
 #[derive(Debug, thiserror::Error)]
 enum RefreshError {
     #[error(transparent)]
-    Read(#[from] WriteError),
+    Read(#[from] RequestError),
     #[error("{0} is gone, which its watch has not reported yet")]
     Gone(WorkloadId),
 }
@@ -135,7 +135,7 @@ impl Operator {
 
         let mut wait = RETRY_DELAY;
         if let RefreshError::Read(error) = error
-            && let Class::Throttled { until } = error.class()
+            && let ErrorClass::Throttled { until } = error.class()
         {
             wait = wait.max(time_between(self.clock.now(), until));
         }
@@ -171,7 +171,7 @@ impl Operator {
         key: &Key,
         workload: &Workload,
         observed: &Observed,
-    ) -> Result<bool, WriteError> {
+    ) -> Result<bool, RequestError> {
         let Some(cached) = observed.pods.value() else { return Ok(false) };
         let refresh = self.memory.with(key, |state| {
             let pods = state.pods.as_ref()?;
@@ -204,7 +204,11 @@ impl Operator {
         Ok(true)
     }
 
-    async fn refresh_release(&self, namespace: &str, cached: &Release) -> Result<bool, WriteError> {
+    async fn refresh_release(
+        &self,
+        namespace: &str,
+        cached: &Release,
+    ) -> Result<bool, RequestError> {
         let name = history::name(cached);
         let live = self.reader.release(namespace, name).await?;
         let version = &cached.metadata.resource_version;
@@ -222,7 +226,7 @@ impl Operator {
         Ok(true)
     }
 
-    async fn refresh_rollbacks(&self, snapshot: &Snapshot) -> Result<bool, WriteError> {
+    async fn refresh_rollbacks(&self, snapshot: &Snapshot) -> Result<bool, RequestError> {
         let Some(target) = &snapshot.target else { return Ok(false) };
         let live = self.reader.rollbacks(&target.namespace, &target.name).await?;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use belay_adapters::cluster::{Place, regarding};
+use belay_adapters::cluster::{WriteScope, regarding};
 use belay_api::{
     ReleaseTarget,
     conditions::find,
@@ -10,7 +10,7 @@ use belay_api::{
 };
 use belay_engine::{
     observed::{PipelineFacts, WorkloadFacts},
-    plan::{Messages, Notice, Plan, Step},
+    plan::{Plan, PlannedEvent, StatusMessages, Step},
 };
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Resource;
@@ -126,7 +126,7 @@ impl Operator {
         });
 
         if let (Some(message), Some(workload)) = (limitation, workload) {
-            let notice = Notice::of(EventReason::PodsNotWatched, message);
+            let notice = PlannedEvent::of(EventReason::PodsNotWatched, message);
             self.events.queue(regarding(key.namespace(), workload), vec![notice]);
         }
     }
@@ -135,11 +135,11 @@ impl Operator {
     async fn write_status(
         &self,
         key: &Key,
-        destination: Place<'_>,
+        destination: WriteScope<'_>,
         release_target: Option<&ReleaseTarget>,
         status: &TargetStatus,
-        mut notices: Vec<Notice>,
-        messages: &Messages,
+        mut notices: Vec<PlannedEvent>,
+        messages: &StatusMessages,
     ) -> ReconcileOutcome {
         let old = release_target.and_then(|release_target| release_target.status.as_ref());
         let owner = old.and_then(|old| old.workload.as_ref());
@@ -191,7 +191,7 @@ impl Operator {
         &self,
         key: &Key,
         workload: Option<&WorkloadFacts>,
-        notices: Vec<Notice>,
+        notices: Vec<PlannedEvent>,
     ) {
         let new_events = self.memory.with(key, |state| state.replace_notices(notices));
         self.count_events(&new_events);
@@ -202,7 +202,7 @@ impl Operator {
     }
 }
 
-fn log_events(notices: &[Notice]) {
+fn log_events(notices: &[PlannedEvent]) {
     for notice in notices {
         tracing::info!(reason = notice.reason, note = notice.message, "event");
     }

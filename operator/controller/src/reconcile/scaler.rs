@@ -6,7 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use belay_adapters::cluster::Class;
+use belay_adapters::cluster::ErrorClass;
 use belay_api::limits::{ITEM_MESSAGE, clip};
 use belay_connect::error_chain;
 use belay_engine::observed::{Fact, Scaler};
@@ -98,7 +98,7 @@ impl Operator {
             Ok(scaler) => (Fact::known(scaler, now), Duration::ZERO),
             Err(error) => {
                 let delay = match error.class() {
-                    Class::Throttled { until } => time_between(now, until).max(MAX_INTERVAL),
+                    ErrorClass::Throttled { until } => time_between(now, until).max(MAX_INTERVAL),
                     _ => MAX_INTERVAL,
                 };
                 let why = clip(&error_chain(&error), ITEM_MESSAGE);

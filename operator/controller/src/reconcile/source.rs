@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use belay_adapters::forge::View;
+use belay_adapters::forge::LastPoll;
 use belay_engine::{
     Timestamp,
     observed::{Fact, SourceAnswer},
-    selection::{Query, ReleaseQuery},
+    selection::{ReleaseQuery, SourceQuery},
 };
 
 use crate::{
@@ -37,13 +37,13 @@ impl Operator {
         let releases = snapshot.releases.iter().map(|release| &**release);
         let latest = |repo: &_| self.github_poller.view(repo)?.reading.latest_version();
 
-        match Query::of(&workload.facts, releases, &self.settings, latest, self.clock.now()) {
+        match SourceQuery::of(&workload.facts, releases, &self.settings, latest, self.clock.now()) {
             None => SourceRequest::None,
-            Some(Query::Releases(query)) => {
+            Some(SourceQuery::Releases(query)) => {
                 let query = query.with_group(&snapshot.group);
                 SourceRequest::Releases { query, namespace: key.namespace().to_owned() }
             }
-            Some(Query::Tags(mut query)) => {
+            Some(SourceQuery::Tags(mut query)) => {
                 // The highest tags may have no usable image, so the filter keeps more tags as
                 // more images are checked.
                 let checked_images = if query.fixed_tag.is_some() {
@@ -69,7 +69,7 @@ impl Operator {
     /// Returns what a namespace may learn about a repository. GitHub redirects a repository's old
     /// name, even after a transfer to another team, so a rule must cover both the annotated name
     /// and the present one.
-    fn repo_access(&self, namespace: &str, query: &ReleaseQuery, view: &View) -> RepoAccess {
+    fn repo_access(&self, namespace: &str, query: &ReleaseQuery, view: &LastPoll) -> RepoAccess {
         let present = view.reading.identity.iter().map(|identity| &*identity.full_name);
         let mut names = present.chain([query.repo.as_str()]);
         RepoAccess {

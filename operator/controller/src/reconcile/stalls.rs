@@ -4,20 +4,20 @@ use belay_api::{
     conditions::find,
     target::{EventReason, StalledReason, TargetStatus},
 };
-use belay_engine::plan::Notice;
+use belay_engine::plan::PlannedEvent;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 /// Returns the event for a change of the condition `Stalled`, if it has changed.
-pub(super) fn stall_events(old: Option<&TargetStatus>, new: &TargetStatus) -> Vec<Notice> {
+pub(super) fn stall_events(old: Option<&TargetStatus>, new: &TargetStatus) -> Vec<PlannedEvent> {
     match (old.and_then(stall), stall(new)) {
         (Some(before), Some(after)) if before.reason == after.reason => Vec::new(),
         (_, Some(after)) => match after.reason.parse::<StalledReason>() {
-            Ok(reason) => vec![Notice::stalled(reason, after.message.clone())],
+            Ok(reason) => vec![PlannedEvent::stalled(reason, after.message.clone())],
             Err(_) => Vec::new(),
         },
         (Some(before), None) => {
             let message = format!("not stalled any more (was {})", before.reason);
-            vec![Notice::of(EventReason::Resumed, message)]
+            vec![PlannedEvent::of(EventReason::Resumed, message)]
         }
         (None, None) => Vec::new(),
     }

@@ -27,9 +27,9 @@ use std::{
 use belay_adapters::cluster::{PauseKeys, ScaledObject};
 use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
 use belay_engine::{
-    analysis::Run,
+    analysis::AnalysisRunFacts,
     observed::ClaimFacts,
-    placement::{NodeFacts, Placement},
+    placement::{Placement, SchedulingNode},
     slim::Node,
     workload::{WorkloadKind, WorkloadObject},
 };
@@ -92,7 +92,7 @@ struct Contents {
     targets: Records<ReleaseTarget>,
     policies: Records<AutomatedRollbackPolicy>,
     runs: runs::Runs,
-    nodes: BTreeMap<String, NodeFacts>,
+    nodes: BTreeMap<String, SchedulingNode>,
     claims: Claims,
     groups: groups::Groups,
 }
@@ -252,7 +252,7 @@ impl Stores {
     pub(crate) fn policies_and_runs(
         &self,
         target: &TargetId,
-    ) -> (Vec<AutomatedRollbackPolicy>, Vec<Run>) {
+    ) -> (Vec<AutomatedRollbackPolicy>, Vec<AnalysisRunFacts>) {
         let contents = self.contents();
         let policies =
             contents.policies.of_target(target).map(|policy| (**policy).clone()).collect();

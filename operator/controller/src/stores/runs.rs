@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use belay_adapters::cluster::AnalysisRun;
-use belay_engine::analysis::Run;
+use belay_engine::analysis::AnalysisRunFacts;
 
 use super::{CachedKind, Stores, version::replaces};
 use crate::key::{NamespacedName, TargetId};
 
 #[derive(Default)]
 pub(super) struct Runs {
-    by_target: BTreeMap<TargetId, Vec<Run>>,
+    by_target: BTreeMap<TargetId, Vec<AnalysisRunFacts>>,
     known: BTreeMap<NamespacedName, KnownRun>,
 }
 
@@ -20,7 +20,7 @@ struct KnownRun {
 }
 
 impl Runs {
-    pub(super) fn of_target(&self, target: &TargetId) -> Vec<Run> {
+    pub(super) fn of_target(&self, target: &TargetId) -> Vec<AnalysisRunFacts> {
         self.by_target.get(target).cloned().unwrap_or_default()
     }
 

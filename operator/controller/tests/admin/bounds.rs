@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use belay_operator::admin::Bounds;
+use belay_operator::admin::ConnectionLimits;
 use belay_testkit::wait;
 use rstest::rstest;
 
 use crate::support::{Server, TIMEOUT};
 
-const SHORT_BOUNDS: Bounds = Bounds {
+const SHORT_BOUNDS: ConnectionLimits = ConnectionLimits {
     head: Duration::from_millis(100),
     connection: Duration::from_mins(10),
     connections: 64,
@@ -30,7 +30,8 @@ async fn a_slow_request_is_given_up(#[case] sent: &str) {
 
 #[tokio::test]
 async fn a_connection_times_out_whatever_it_waits_for() {
-    let bounds = Bounds { connection: Duration::from_millis(100), ..Bounds::default() };
+    let bounds =
+        ConnectionLimits { connection: Duration::from_millis(100), ..ConnectionLimits::default() };
     let server = Server::health(bounds).await;
     let mut client = server.connect().await;
     assert_eq!(client.rest().await, "");
@@ -41,7 +42,7 @@ async fn a_connection_times_out_whatever_it_waits_for() {
 #[case::many(100, 10)]
 #[tokio::test]
 async fn a_huge_head_is_refused(#[case] count: usize, #[case] length: usize) {
-    let server = Server::health(Bounds::default()).await;
+    let server = Server::health(ConnectionLimits::default()).await;
     let headers: Vec<_> = (0..count).map(|n| format!("x-{n}: {}", "a".repeat(length))).collect();
     let headers: Vec<_> = headers.iter().map(String::as_str).collect();
     let answer = server.ask("GET", "/healthz", &headers).await;
@@ -50,7 +51,7 @@ async fn a_huge_head_is_refused(#[case] count: usize, #[case] length: usize) {
 
 #[tokio::test]
 async fn a_long_path_is_refused() {
-    let server = Server::health(Bounds::default()).await;
+    let server = Server::health(ConnectionLimits::default()).await;
     let answer = server.get(&format!("/{}", "a".repeat(20_000))).await;
     assert!([414, 431].contains(&answer.status), "{answer:?}");
 }
@@ -72,7 +73,7 @@ async fn input_that_is_not_http_does_no_harm(#[case] sent: &str) {
 
 #[tokio::test]
 async fn a_body_is_not_waited_for() {
-    let server = Server::health(Bounds::default()).await;
+    let server = Server::health(ConnectionLimits::default()).await;
     let mut client = server.connect().await;
     client.send("GET /healthz HTTP/1.1\r\nhost: test\r\ncontent-length: 1000000\r\n\r\n").await;
     assert_eq!(client.answer().await.status, 200);
@@ -80,7 +81,7 @@ async fn a_body_is_not_waited_for() {
 
 #[tokio::test]
 async fn a_second_request_needs_a_second_connection() {
-    let server = Server::health(Bounds::default()).await;
+    let server = Server::health(ConnectionLimits::default()).await;
     let mut client = server.connect().await;
     let request = "GET /healthz HTTP/1.1\r\nhost: test\r\n\r\n";
     client.send(&format!("{request}{request}")).await;
@@ -89,7 +90,7 @@ async fn a_second_request_needs_a_second_connection() {
 
 #[tokio::test]
 async fn the_oldest_idle_connections_are_closed_to_make_room() {
-    let bounds = Bounds { head: TIMEOUT * 10, connection: TIMEOUT * 10, connections: 8 };
+    let bounds = ConnectionLimits { head: TIMEOUT * 10, connection: TIMEOUT * 10, connections: 8 };
     let server = Server::health(bounds).await;
     let mut idle = Vec::new();
     for _ in 0..50 {
@@ -106,14 +107,15 @@ async fn the_oldest_idle_connections_are_closed_to_make_room() {
 
 #[tokio::test]
 async fn many_concurrent_requests_are_all_answered() {
-    let server = Server::health(Bounds { connections: 256, ..Bounds::default() }).await;
+    let server =
+        Server::health(ConnectionLimits { connections: 256, ..ConnectionLimits::default() }).await;
     let answers = futures::future::join_all((0..200).map(|_| server.get("/metrics"))).await;
     assert!(answers.iter().all(|answer| answer.status == 200));
 }
 
 #[tokio::test]
 async fn the_server_stops_although_connections_are_open() {
-    let server = Server::health(Bounds::default()).await;
+    let server = Server::health(ConnectionLimits::default()).await;
     let address = server.address;
     let mut client = server.connect().await;
     client.send("GET /healthz HTTP/1.1\r\n").await;

@@ -1,13 +1,13 @@
 //! Which pages are served, who may read them, and their content.
 
-use belay_operator::admin::{Access, Bounds};
+use belay_operator::admin::{Access, ConnectionLimits};
 use rstest::rstest;
 
 use crate::support::{LARGE, Server};
 
 #[tokio::test]
 async fn health_is_a_status_and_one_sentence() {
-    let server = Server::health(Bounds::default()).await;
+    let server = Server::health(ConnectionLimits::default()).await;
     for path in ["/healthz", "/readyz"] {
         let answer = server.get(path).await;
         assert_eq!((answer.status, answer.body.as_str()), (200, "ok\n"), "{path}");
@@ -23,7 +23,7 @@ async fn health_is_a_status_and_one_sentence() {
 
 #[tokio::test]
 async fn metrics_are_prometheus_text() {
-    let server = Server::health(Bounds::default()).await;
+    let server = Server::health(ConnectionLimits::default()).await;
     let answer = server.get("/metrics").await;
     assert_eq!(answer.status, 200);
     assert!(answer.has("content-type: text/plain; version=0.0.4; charset=utf-8"), "{answer:?}");
@@ -46,7 +46,7 @@ async fn other_methods_and_paths_are_refused(
     #[case] path: &str,
     #[case] status: u16,
 ) {
-    let server = Server::health(Bounds::default()).await;
+    let server = Server::health(ConnectionLimits::default()).await;
     let answer = server.ask(method, path, &[]).await;
     assert_eq!(answer.status, status, "{answer:?}");
     assert_eq!(status == 405, answer.has("allow: get, head"), "{answer:?}");

@@ -7,7 +7,7 @@ use std::{
 };
 
 use belay_operator::{
-    admin::{Access, Bounds, Inspect, serve_admin, serve_health},
+    admin::{Access, ConnectionLimits, Inspect, serve_admin, serve_health},
     metrics::Metrics,
 };
 use serde_json::{Value, json};
@@ -58,9 +58,9 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    pub(crate) async fn health(bounds: Bounds) -> Self {
+    pub(crate) async fn health(bounds: ConnectionLimits) -> Self {
         let metrics = Arc::new(Metrics::new());
-        metrics.tug_of_war();
+        metrics.record_tug_of_war();
         Self::start(|listener, operator, stop| {
             serve_health(listener, operator, metrics, bounds, stop)
         })
@@ -69,7 +69,7 @@ impl Server {
 
     pub(crate) async fn admin(access: Access) -> Self {
         Self::start(|listener, operator, stop| {
-            serve_admin(listener, operator, access, Bounds::default(), stop)
+            serve_admin(listener, operator, access, ConnectionLimits::default(), stop)
         })
         .await
     }

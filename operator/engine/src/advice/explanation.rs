@@ -2,7 +2,7 @@
 
 use belay_api::{NamedValue, values::parse};
 
-use super::Names;
+use super::Placeholders;
 
 /// What a reason means, and what to do about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,11 +41,11 @@ impl Explanation {
     /// Returns the next steps that need no other name than the target's. `namespace` is set if
     /// commands need `-n`.
     pub fn commands(self, name: &str, namespace: Option<&str>) -> Vec<String> {
-        self.commands_for(&Names { target: name, namespace, ..Names::default() })
+        self.commands_for(&Placeholders { target: name, namespace, ..Placeholders::default() })
     }
 
     /// Returns the next steps, without the commands that could not be pasted.
-    pub fn commands_for(self, names: &Names<'_>) -> Vec<String> {
+    pub fn commands_for(self, names: &Placeholders<'_>) -> Vec<String> {
         self.next_steps
             .iter()
             .flat_map(|step| names.steps_in_place_of(step))

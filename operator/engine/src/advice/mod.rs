@@ -13,20 +13,25 @@ mod steps;
 pub use self::{
     explanation::{Explanation, explain},
     failure::{failure, failure_sentence, remedy},
-    names::{Holder, JobName, Names, PodName},
+    names::{Holder, JobName, Placeholders, PodName, in_namespace},
     steps::{Adviser, Retry, Steps, is_block, stuck_candidate},
 };
 
 /// The step to give when only a new version can help.
 pub const PUBLISH: &str = "publish a release that corrects the cause";
 /// The step to give in place of a rollback, if there is no Release to roll back to.
-pub const NO_WAY_BACK: &str =
+pub const NO_DESTINATION: &str =
     "no Release is left to go back to: publish a release that corrects the cause";
 
 /// The step to give when the right one depends on something that could not be read.
 pub(crate) const WHY: &str = "kubectl release why {t}";
 
 /// Whether a step is a command that can be pasted. Any other step is a sentence.
-pub(crate) fn is_command(step: &str) -> bool {
+pub fn is_command(step: &str) -> bool {
     step.starts_with("kubectl ") || step.starts_with("helm ")
+}
+
+/// The verb of a step that runs the plugin, such as `status` in `kubectl release status web`.
+pub fn plugin_verb(step: &str) -> Option<&str> {
+    step.strip_prefix("kubectl release ")?.split(' ').next()
 }

@@ -16,7 +16,7 @@ const WATCH: &str = "kubectl release status {t} -w";
 /// The names that replace the placeholders in next steps. A name is `None` if it is unknown or does
 /// not exist.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Names<'a> {
+pub struct Placeholders<'a> {
     pub target: &'a str,
     /// Set if commands need `-n`.
     pub namespace: Option<&'a str>,
@@ -61,7 +61,7 @@ pub enum Holder {
     Unknown,
 }
 
-impl Names<'_> {
+impl Placeholders<'_> {
     /// Replaces a step that would not help this target with those that do.
     pub(super) fn steps_in_place_of(&self, step: &'static str) -> Vec<&'static str> {
         match (step, self.holder) {
@@ -122,7 +122,7 @@ impl Names<'_> {
 }
 
 /// Quotes a name, and adds `-n` if there is a namespace.
-fn in_namespace(name: &str, namespace: Option<&str>) -> String {
+pub fn in_namespace(name: &str, namespace: Option<&str>) -> String {
     match namespace {
         Some(namespace) => format!("{} -n {}", quote(name), quote(namespace)),
         None => quote(name).into_owned(),
@@ -140,13 +140,13 @@ mod tests {
     #[case("kubectl logs POD", "kubectl logs 'e|f' -n 'c;d' -c 'g&h'")]
     #[case("kubectl logs job/JOB", "kubectl logs 'job/k>l' -n 'i*j'")]
     fn every_name_in_a_command_is_quoted(#[case] step: &str, #[case] command: &str) {
-        let names = Names {
+        let names = Placeholders {
             target: "a b",
             namespace: Some("c;d"),
             candidate: Some("v1+$(id)"),
             pod: Some(PodName { name: "e|f", container: Some("g&h") }),
             job: Some(JobName { namespace: "i*j", name: "k>l", has_pod: true }),
-            ..Names::default()
+            ..Placeholders::default()
         };
         assert_eq!(names.fill(step).as_deref(), Some(command));
     }

@@ -11,7 +11,7 @@ use belay_api::{
     target::{Attention, CandidateStatus, Gate, Note, StalledReason, TargetStatus},
 };
 
-use super::{Explanation, NO_WAY_BACK, Names, PUBLISH, remedy};
+use super::{Explanation, NO_DESTINATION, PUBLISH, Placeholders, plugin_verb, remedy};
 use crate::history::{is_proven, tag};
 
 const HISTORY: &str = "kubectl release history {t}";
@@ -22,7 +22,7 @@ const ALLOW: &str = "kubectl release resume {t} --allow TAG";
 pub struct Adviser<'a> {
     pub status: &'a TargetStatus,
     pub releases: &'a [&'a Release],
-    pub names: Names<'a>,
+    pub names: Placeholders<'a>,
     /// Whether it is known that no pod is available, and that Belay will not change that by itself.
     pub serves_nothing: bool,
     /// Whether the target's updates wait for a window.
@@ -49,7 +49,7 @@ impl Steps {
     /// hooks of its Helm chart, one of which may migrate data, so a safer step may have to precede
     /// it.
     pub fn approval(&self) -> Option<usize> {
-        self.next.iter().position(|step| step.starts_with("kubectl release approve "))
+        self.next.iter().position(|step| plugin_verb(step) == Some("approve"))
     }
 }
 
@@ -95,7 +95,7 @@ impl Adviser<'_> {
             return None;
         }
 
-        let names = Names { candidate: Some(&blocked.tag), ..self.names };
+        let names = Placeholders { candidate: Some(&blocked.tag), ..self.names };
         Some(Retry { tag: blocked.tag.clone(), command: names.fill(ALLOW)? })
     }
 
@@ -145,9 +145,9 @@ impl Adviser<'_> {
                 _ => return None,
             };
 
-            let names = Names { candidate: Some(&candidate.tag), ..self.names };
+            let names = Placeholders { candidate: Some(&candidate.tag), ..self.names };
             let mut steps = Explanation::of(gate).commands_for(&names);
-            steps.retain(|step| !step.starts_with("kubectl release reject "));
+            steps.retain(|step| plugin_verb(step) != Some("reject"));
             Some(steps)
         })
     }
@@ -172,7 +172,7 @@ pub fn stuck_candidate(status: &TargetStatus) -> Option<&CandidateStatus> {
 }
 
 fn asks_to_publish(step: &str) -> bool {
-    step == PUBLISH || step == NO_WAY_BACK
+    step == PUBLISH || step == NO_DESTINATION
 }
 
 fn without_repeats(steps: Vec<String>) -> Vec<String> {

@@ -30,7 +30,7 @@ pub fn activation_label(prefix: &AnnotationPrefix) -> String {
 #[serde(rename_all = "camelCase")]
 pub struct AnalysisFacts {
     /// The AnalysisRuns of the target's Releases.
-    pub runs: Vec<Run>,
+    pub runs: Vec<AnalysisRunFacts>,
     /// The instance ID of the Argo Rollouts controller.
     pub instance_id: Option<String>,
     /// If runs cannot be started, the reason and the time to retry.
@@ -48,7 +48,7 @@ pub struct AnalysisFacts {
 /// An AnalysisRun, without its measurements.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Run {
+pub struct AnalysisRunFacts {
     pub name: String,
     /// The UID of its Release.
     pub release: String,

@@ -11,7 +11,7 @@ use belay_api::{
 use serde_json::{Value, json};
 
 use super::{
-    CheckState, Checks, Run, RunResult, TemplateCheck, Templates, activation_label,
+    AnalysisRunFacts, CheckState, Checks, RunResult, TemplateCheck, Templates, activation_label,
     template::{UnusableTemplate, run_spec},
 };
 use crate::json::text;
@@ -45,7 +45,7 @@ impl AnalysisSubject<'_> {
         &self,
         templates: &Templates,
         old: Option<&Checks>,
-        runs: &[Run],
+        runs: &[AnalysisRunFacts],
     ) -> (Checks, Vec<Value>) {
         // A run still counts after its template is deleted.
         let mut checks = old.map(|old| old.templates.clone()).unwrap_or_default();
@@ -168,7 +168,7 @@ fn existing_run<'n>(
     name: &'n str,
     stored: Option<&'n str>,
     earlier: Option<&'n str>,
-    runs: &[Run],
+    runs: &[AnalysisRunFacts],
 ) -> Option<&'n str> {
     if stored.is_some_and(|stored| stored == name || is_usable(stored, runs)) {
         stored
@@ -182,7 +182,7 @@ fn existing_run<'n>(
 }
 
 /// Whether the run exists and has not ended in an error.
-fn is_usable(name: &str, runs: &[Run]) -> bool {
+fn is_usable(name: &str, runs: &[AnalysisRunFacts]) -> bool {
     let run = runs.iter().find(|run| run.name == name);
     run.is_some_and(|run| run.result != RunResult::Error)
 }

@@ -10,7 +10,7 @@ use crate::{
     annotations::annotation,
     digests::Digests,
     history::{activations, images, last_activation, next_ordinal},
-    migration::{Outcome, Record},
+    migration::{MigrationOutcome, MigrationRecord},
     text,
 };
 
@@ -104,10 +104,12 @@ impl Approved {
 
 /// The number of the last attempt at the Release's migration, if that attempt has failed.
 fn failed_migration(release: &Release, prefix: &AnnotationPrefix) -> Option<u32> {
-    let record = Record::of(release, prefix)?.ok()?;
+    let record = MigrationRecord::of(release, prefix)?.ok()?;
     match record.outcome {
-        Outcome::Failed(_) => Some(record.attempt),
-        Outcome::Postponed | Outcome::Running | Outcome::Succeeded => None,
+        MigrationOutcome::Failed(_) => Some(record.attempt),
+        MigrationOutcome::Postponed | MigrationOutcome::Running | MigrationOutcome::Succeeded => {
+            None
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use belay_api::limits::clip;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Answer, InvalidOptions, Journal, Request, ResolvedRollback, State};
+use super::{DeployState, DriverAnswer, DriverRequest, InvalidOptions, Journal, ResolvedRollback};
 use crate::{annotations::RepoSlug, json::text};
 
 const NO_STATUS: &str = "no workflow has reported a status; GitHub runs only the workflows that \
@@ -14,14 +14,14 @@ const MAX_DESCRIPTION: usize = 140;
 
 /// A deployment to create.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Deployment {
+pub struct GithubDeployment {
     /// `OWNER/NAME`.
     pub repo: String,
     /// The request body.
     pub body: Value,
 }
 
-impl Deployment {
+impl GithubDeployment {
     pub(super) fn for_rollback(
         resolved: &ResolvedRollback<'_>,
         attempt: i32,
@@ -72,12 +72,12 @@ impl Deployment {
 
     /// For a deployment that does not exist yet, returns the answer to give if it must not be
     /// created now.
-    pub fn instead_of_creating(&self, request: &Request) -> Option<Answer> {
+    pub fn instead_of_creating(&self, request: &DriverRequest) -> Option<DriverAnswer> {
         let repo = &self.repo;
         let reference = text(&self.body["ref"]);
         if request.withdraw {
             let message = format!("{repo} has no open deployment from Belay");
-            return Some(Answer::new(State::Abandoned, message));
+            return Some(DriverAnswer::new(DeployState::Abandoned, message));
         }
         if request.journal.is_some() {
             return None;
@@ -92,23 +92,23 @@ impl Deployment {
             ),
             ..Journal::default()
         };
-        let ready = Answer::new(State::Pending, format!("{repo} can be rolled back"));
-        Some(Answer { journal: Some(journal), ..ready })
+        let ready = DriverAnswer::new(DeployState::Pending, format!("{repo} can be rolled back"));
+        Some(DriverAnswer { journal: Some(journal), ..ready })
     }
 
     /// Interprets a deployment's statuses, given newest first. A later deployment marks it
     /// `inactive`, which must not hide an earlier success.
-    pub fn answer(&self, id: u64, statuses: &[Value]) -> Answer {
+    pub fn answer(&self, id: u64, statuses: &[Value]) -> DriverAnswer {
         let final_status = statuses
             .iter()
             .find(|status| matches!(text(&status["state"]), "success" | "failure" | "error"));
         let status = final_status.or(statuses.first()).unwrap_or(&Value::Null);
         let reported = status["state"].as_str().unwrap_or(NO_STATUS);
         let state = match reported {
-            "success" => State::Succeeded,
-            "failure" | "error" => State::Failed,
-            "inactive" => State::Superseded,
-            _ => State::Pending,
+            "success" => DeployState::Succeeded,
+            "failure" | "error" => DeployState::Failed,
+            "inactive" => DeployState::Superseded,
+            _ => DeployState::Pending,
         };
 
         let message = format!(
@@ -117,11 +117,11 @@ impl Deployment {
             text(&status["description"])
         );
         let log_url = status["log_url"].as_str().filter(|url| url.starts_with("https://"));
-        Answer {
+        DriverAnswer {
             id: Some(id.to_string()),
             url: log_url.map(str::to_owned),
             finished: text(&status["created_at"]).parse().ok(),
-            ..Answer::new(state, message.trim_end())
+            ..DriverAnswer::new(state, message.trim_end())
         }
     }
 }

@@ -24,12 +24,12 @@ pub struct Drivers {
     /// Whether an Argo CD server is configured.
     pub argocd: bool,
     /// The last probe for the target's policy, with its answer and the time of that answer.
-    pub probe: Option<(Request, Answer, Timestamp)>,
+    pub probe: Option<(DriverRequest, DriverAnswer, Timestamp)>,
 }
 
 /// One attempt at a Rollback. Drivers are idempotent: they may get the same request many times.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Request {
+pub struct DriverRequest {
     /// The Rollback's UID. Empty for a probe, which checks in advance that a policy's Rollback
     /// would work.
     pub rollback: String,
@@ -37,7 +37,7 @@ pub struct Request {
     pub attempt: i32,
     /// The driver's ID for the deployment, once that is known to exist.
     pub id: Option<String>,
-    pub deployment: Deployment,
+    pub deployment: DriverDeployment,
     /// The stored journal. Without one, the driver changes nothing.
     pub journal: Option<Journal>,
     /// Tells the driver to start nothing new, and to undo changes that have not been deployed.
@@ -46,7 +46,7 @@ pub struct Request {
     pub is_second_opinion: bool,
 }
 
-impl Request {
+impl DriverRequest {
     /// Whether this only checks that a policy could roll back.
     pub fn is_probe(&self) -> bool {
         self.rollback.is_empty()
@@ -54,16 +54,16 @@ impl Request {
 
     /// Classifies a failed read. Once the driver may have changed something, the failure says
     /// nothing about the outcome, so the read is retried.
-    pub fn read_failed(&self, answer: Answer) -> Answer {
+    pub fn read_failed(&self, answer: DriverAnswer) -> DriverAnswer {
         if self.journal.is_some() { answer.retried() } else { answer }
     }
 }
 
 /// What to deploy, in one driver's terms.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Deployment {
-    Github(github::Deployment),
-    Argocd(argocd::Deployment),
+pub enum DriverDeployment {
+    Github(github::GithubDeployment),
+    Argocd(argocd::ApplicationSync),
 }
 
 /// The state of a Rollback that must survive a crash. This is a stored format: the `journal`
@@ -77,7 +77,7 @@ pub struct Journal {
     pub left_behind: String,
     /// The Application's state before the attempt.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub application: Option<argocd::Baseline>,
+    pub application: Option<argocd::SyncBaseline>,
     /// Set once Belay has decided to withdraw.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gave_up: Option<GaveUp>,
@@ -95,7 +95,7 @@ pub enum GaveUp {
 
 /// The state of a deployment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum State {
+pub enum DeployState {
     /// It is in progress, or the server is temporarily unavailable.
     Pending,
     Succeeded,
@@ -111,8 +111,8 @@ pub enum State {
 
 /// A driver's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
-    pub state: State,
+pub struct DriverAnswer {
+    pub state: DeployState,
     pub message: String,
     /// The driver's ID for the deployment.
     pub id: Option<String>,
@@ -124,8 +124,8 @@ pub struct Answer {
     pub journal: Option<Journal>,
 }
 
-impl Answer {
-    pub fn new(state: State, message: impl Into<String>) -> Self {
+impl DriverAnswer {
+    pub fn new(state: DeployState, message: impl Into<String>) -> Self {
         Self { state, message: message.into(), id: None, url: None, finished: None, journal: None }
     }
 
@@ -133,10 +133,10 @@ impl Answer {
     pub fn of_status(operation: &str, status: u16, body: &Value) -> Self {
         let detail = text(&body["message"]);
         let (state, advice) = match status {
-            408 | 429 | 500.. => (State::Pending, "; Belay tries again"),
-            401 => (State::Abandoned, "; renew the operator's token"),
-            403 | 404 => (State::Refused, "; check the permissions of the operator's token"),
-            _ => (State::Refused, ""),
+            408 | 429 | 500.. => (DeployState::Pending, "; Belay tries again"),
+            401 => (DeployState::Abandoned, "; renew the operator's token"),
+            403 | 404 => (DeployState::Refused, "; check the permissions of the operator's token"),
+            _ => (DeployState::Refused, ""),
         };
         Self::new(state, format!("{operation}: {status} {detail:.500}{advice}"))
     }
@@ -144,8 +144,8 @@ impl Answer {
     /// Turns an error into one that is retried.
     fn retried(self) -> Self {
         match self.state {
-            State::Pending => self,
-            _ => Self::new(State::Pending, format!("{}; Belay tries again", self.message)),
+            DeployState::Pending => self,
+            _ => Self::new(DeployState::Pending, format!("{}; Belay tries again", self.message)),
         }
     }
 }
@@ -180,16 +180,18 @@ pub(crate) struct ResolvedRollback<'a> {
 impl ResolvedRollback<'_> {
     /// Builds the first request of the current attempt. Fails if the deployment options are
     /// invalid.
-    pub(crate) fn request(&self) -> Result<Request, InvalidOptions> {
+    pub(crate) fn request(&self) -> Result<DriverRequest, InvalidOptions> {
         let status = self.rollback.status.as_ref();
         let rollback = self.rollback.metadata.uid.clone().unwrap_or_default();
         let attempt = status.and_then(|status| status.attempt_count).unwrap_or(1);
         let deployment = match self.rollback.spec.driver {
-            Driver::Argocd => Deployment::Argocd(argocd::Deployment::for_rollback(self)?),
-            _ => Deployment::Github(github::Deployment::for_rollback(self, attempt)?),
+            Driver::Argocd => {
+                DriverDeployment::Argocd(argocd::ApplicationSync::for_rollback(self)?)
+            }
+            _ => DriverDeployment::Github(github::GithubDeployment::for_rollback(self, attempt)?),
         };
 
-        Ok(Request {
+        Ok(DriverRequest {
             rollback,
             attempt,
             id: status.and_then(|status| status.deployment_id.clone()),

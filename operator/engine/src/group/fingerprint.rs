@@ -15,7 +15,7 @@ use belay_api::{
 };
 use belay_workload::OWN_ANNOTATIONS;
 
-use super::{Peer, Summary};
+use super::{MemberSummary, Peer};
 use crate::{
     approval::pinned_images,
     history::{
@@ -40,9 +40,9 @@ struct Hashers {
 }
 
 impl Fingerprint {
-    pub(super) fn of_group<'a>(members: impl Iterator<Item = &'a Summary>) -> Self {
+    pub(super) fn of_group<'a>(members: impl Iterator<Item = &'a MemberSummary>) -> Self {
         let mut wordings_by_state = BTreeMap::<_, Vec<_>>::new();
-        for Summary { fingerprint, .. } in members {
+        for MemberSummary { fingerprint, .. } in members {
             // A member looks for the first other member in a state, and may be the first one
             // itself. So the first two in each state matter.
             let wordings = wordings_by_state.entry(fingerprint.facts).or_default();
@@ -59,7 +59,11 @@ impl Fingerprint {
         hashers.finish()
     }
 
-    pub(super) fn of_member(peer: &Peer, summary: &Summary, prefix: &AnnotationPrefix) -> Self {
+    pub(super) fn of_member(
+        peer: &Peer,
+        summary: &MemberSummary,
+        prefix: &AnnotationPrefix,
+    ) -> Self {
         let mut hashers = Hashers::default();
         summary.name.hash(&mut hashers.wording);
         hashers.add_workload(peer, summary, prefix);
@@ -83,7 +87,7 @@ impl Fingerprint {
 }
 
 impl Hashers {
-    fn add_workload(&mut self, peer: &Peer, summary: &Summary, prefix: &AnnotationPrefix) {
+    fn add_workload(&mut self, peer: &Peer, summary: &MemberSummary, prefix: &AnnotationPrefix) {
         let workload = &peer.workload;
         let rollout = &workload.rollout;
         (&workload.kind, summary.config.is_some(), rollout.wanted == 0).hash(&mut self.facts);

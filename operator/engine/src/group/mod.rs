@@ -1,7 +1,7 @@
 //! The state of a group, which is derived from its members' stored objects alone.
 //!
 //! Every member's plan needs the state of all others, which would be slow to work out again in each
-//! plan. So a [`Peer`] is parsed once after its objects change, the [`View`] is combined once after
+//! plan. So a [`Peer`] is parsed once after its objects change, the [`GroupView`] is combined once after
 //! any member changes, and all members plan from the same [`Group`].
 
 mod fingerprint;
@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use serde::{Deserialize, Serialize};
 
 pub use self::{fingerprint::Fingerprint, peer::Peer};
-pub(crate) use self::{peer::Summary, view::View};
+pub(crate) use self::{peer::MemberSummary, view::GroupView};
 use crate::settings::Settings;
 
 /// All members of a group, including the one that plans. It is empty for a target without a group.
@@ -22,7 +22,7 @@ use crate::settings::Settings;
 pub struct Group {
     members: Vec<Arc<Peer>>,
     #[serde(skip)]
-    view: Derived<View>,
+    view: Derived<GroupView>,
 }
 
 impl Group {
@@ -41,8 +41,8 @@ impl Group {
         self.members.is_empty()
     }
 
-    pub(crate) fn view(&self, settings: &Settings) -> &View {
-        self.view.0.get_or_init(|| View::combine(&self.members, settings))
+    pub(crate) fn view(&self, settings: &Settings) -> &GroupView {
+        self.view.0.get_or_init(|| GroupView::combine(&self.members, settings))
     }
 
     /// While this stays the same, no member needs a reconcile because of another.

@@ -13,7 +13,7 @@ use crate::{
     annotations::{ParsedAnnotations, TargetSettings, annotation},
     block::Block,
     history::{announced, created, has_ended, last_activation, open_activation, reason},
-    migration::Record,
+    migration::MigrationRecord,
     settings::Settings,
     workload::facts::WorkloadFacts,
 };
@@ -29,12 +29,12 @@ pub struct Peer {
     /// A Rollback that has not ended, or else the newest.
     pub(crate) rollback: Option<Arc<Rollback>>,
     #[serde(skip)]
-    summary: Derived<Summary>,
+    summary: Derived<MemberSummary>,
 }
 
 /// A member's objects, parsed.
 #[derive(Debug)]
-pub(crate) struct Summary {
+pub(crate) struct MemberSummary {
     /// Its target name, or its workload's if its annotations are invalid.
     pub(crate) name: String,
     /// `None` if its annotations are invalid.
@@ -42,7 +42,7 @@ pub(crate) struct Summary {
     pub(crate) active: Option<Arc<Release>>,
     /// Its blocks, including expired ones.
     pub(crate) blocks: Vec<(Arc<Release>, Block)>,
-    pub(crate) migrations: Vec<(Arc<Release>, Record)>,
+    pub(crate) migrations: Vec<(Arc<Release>, MigrationRecord)>,
     pub(super) fingerprint: Fingerprint,
 }
 
@@ -81,11 +81,11 @@ impl Peer {
                     || has_annotation(AnnotationKey::Approved)))
     }
 
-    pub(crate) fn summary(&self, settings: &Settings) -> &Summary {
+    pub(crate) fn summary(&self, settings: &Settings) -> &MemberSummary {
         self.summary.0.get_or_init(|| self.summarize(settings))
     }
 
-    fn summarize(&self, settings: &Settings) -> Summary {
+    fn summarize(&self, settings: &Settings) -> MemberSummary {
         let config = match self.workload.parse_annotations(settings) {
             ParsedAnnotations::Followed { settings, .. } => Some(settings),
             ParsedAnnotations::NotFollowed | ParsedAnnotations::Problems(_) => None,
@@ -102,12 +102,12 @@ impl Peer {
             if let Some(block) = Block::of(release, prefix) {
                 blocks.push((Arc::clone(release), block));
             }
-            if let Some(Ok(record)) = Record::of(release, prefix) {
+            if let Some(Ok(record)) = MigrationRecord::of(release, prefix) {
                 migrations.push((Arc::clone(release), record));
             }
         }
 
-        let mut summary = Summary {
+        let mut summary = MemberSummary {
             name,
             config,
             active: self.releases.iter().find(|release| self.is_active(release)).cloned(),

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use jiff::Timestamp;
 
-use super::{Fingerprint, Group, Peer, Summary};
+use super::{Fingerprint, Group, MemberSummary, Peer};
 use crate::{
     annotations::TargetSettings,
     approval::{Approved, Rejected},
@@ -15,7 +15,7 @@ use crate::{
 };
 
 #[derive(Debug, Default)]
-pub(crate) struct View {
+pub(crate) struct GroupView {
     /// Why the members cannot move together.
     pub(crate) mismatch: Option<String>,
     /// The template of the migration, if any member has `before`.
@@ -37,7 +37,7 @@ struct ValidMember<'a> {
     is_cron_job: bool,
 }
 
-impl View {
+impl GroupView {
     pub(super) fn combine(members: &[Arc<Peer>], settings: &Settings) -> Self {
         let mut view = Self::default();
         let mut valid = Vec::new();
@@ -73,7 +73,7 @@ impl View {
 
     /// Adds the updates that a member has begun. One from before it joined does not count, because
     /// that has not passed the group's gates.
-    fn add_updates(&mut self, summary: &Summary, config: &TargetSettings) {
+    fn add_updates(&mut self, summary: &MemberSummary, config: &TargetSettings) {
         if let Some(active) = &summary.active
             && let Some(group) = &config.group
             && let Some(update) = group_update(active, group)

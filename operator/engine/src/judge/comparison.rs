@@ -6,7 +6,7 @@ use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, reasons::
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::Sample;
+use super::PodSample;
 use crate::annotations::annotation;
 
 /// How the pods of one run did, compared with those of the previous version.
@@ -16,9 +16,9 @@ pub struct Comparison {
     /// The ordinal of the run.
     pub ordinal: i64,
     /// The pods of the run that failed.
-    pub release: Sample,
+    pub release: PodSample,
     /// The pods of the previous version. The sample is empty until Belay has seen such a pod.
-    pub previous: Sample,
+    pub previous: PodSample,
     /// Who is to blame. It is absent until the rollback's pods have shown that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub finding: Option<AtFaultReason>,

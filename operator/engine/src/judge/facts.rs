@@ -10,7 +10,7 @@ use crate::annotations::ContainerName;
 /// The parts of a workload's spec and status that a rollout is judged by. Absent numbers are 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Facts {
+pub struct RolloutFacts {
     pub generation: i64,
     pub observed_generation: i64,
     /// Whether the pod template still has the images that the API server stored when Belay applied
@@ -45,7 +45,7 @@ pub struct Facts {
     pub kind: KindFacts,
 }
 
-impl Facts {
+impl RolloutFacts {
     /// Whether the workload's controller has seen the last change, so that the status describes it.
     pub(crate) fn is_observed(&self) -> bool {
         self.observed_generation >= self.generation

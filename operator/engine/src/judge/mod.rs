@@ -26,18 +26,18 @@ pub use self::{
     comparison::Comparison,
     container::Problem,
     facts::{
-        Availability, ContainerFacts, Exit, Facts, KindFacts, PodFacts, ProgressingFacts,
-        ReplicaFailure, StatefulSetFacts,
+        Availability, ContainerFacts, Exit, KindFacts, PodFacts, ProgressingFacts, ReplicaFailure,
+        RolloutFacts, StatefulSetFacts,
     },
     rollout::judge,
-    sample::Sample,
+    sample::PodSample,
     stuck::stuck_pods,
 };
 use crate::annotations::ContainerName;
 
 /// The parameters that a rollout is judged by.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Terms {
+pub struct RolloutLimits {
     /// When the API server accepted the image, by the server's clock if that is known.
     pub applied: Timestamp,
     /// The longest time that the rollout may go without progress.
@@ -88,7 +88,7 @@ pub enum RolloutState {
     },
     /// The rollout has succeeded and the bake has ended.
     Healthy,
-    Failed(Failure),
+    Failed(RolloutFailure),
 }
 
 /// A possibly temporary problem that keeps new pods from starting.
@@ -137,7 +137,7 @@ impl TroubleKind {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failure {
+pub struct RolloutFailure {
     /// The reason of the Release's `Healthy` condition.
     pub reason: HealthyReason,
     /// Describes the cause in full, because the message is kept after the pods are gone.
@@ -147,7 +147,7 @@ pub struct Failure {
     pub not_started: Option<ContainersStartedReason>,
 }
 
-impl Failure {
+impl RolloutFailure {
     /// A failure whose `reason` already says whether the image or the environment is at fault.
     pub fn new(reason: HealthyReason, message: String) -> Self {
         Self { reason, message, not_started: None }

@@ -11,8 +11,8 @@ use belay_api::{
 use jiff::Timestamp;
 
 use super::{
-    ContainerFacts, Facts, Failure, PodFacts, Problem, ReplicaFailure, Sample, Terms, Trouble,
-    TroubleKind,
+    ContainerFacts, PodFacts, PodSample, Problem, ReplicaFailure, RolloutFacts, RolloutFailure,
+    RolloutLimits, Trouble, TroubleKind,
 };
 use crate::time;
 
@@ -37,14 +37,14 @@ const NO_IMAGE_PHRASES: [&str; 8] = [
 pub(crate) struct EarlyFailure {
     /// When the problem will have lasted long enough.
     pub(crate) due: Timestamp,
-    pub(crate) failure: Failure,
+    pub(crate) failure: RolloutFailure,
 }
 
 /// Finds the problem that fails the rollout soonest. While the workload is degraded, every pull
 /// error qualifies.
 pub(super) fn early_failure(
     pods: &[PodFacts],
-    terms: &Terms,
+    terms: &RolloutLimits,
     is_degraded: bool,
 ) -> Option<EarlyFailure> {
     let failures = new_containers(pods).filter_map(|(pod, container)| {
@@ -63,9 +63,9 @@ fn container_failure(
     pods: &[PodFacts],
     pod: &PodFacts,
     container: &ContainerFacts,
-    terms: &Terms,
+    terms: &RolloutLimits,
     is_degraded: bool,
-) -> Option<Failure> {
+) -> Option<RolloutFailure> {
     let problem = container.problem()?;
     let reason = match problem {
         Problem::InvalidImageName => HealthyReason::InvalidImageName,
@@ -85,32 +85,32 @@ fn container_failure(
         Problem::Runtime => Some(ContainersStartedReason::EnvironmentNotReady),
         _ => None,
     };
-    Some(Failure { reason, message: describe(pod, container)?, not_started })
+    Some(RolloutFailure { reason, message: describe(pod, container)?, not_started })
 }
 
 /// When a container's problem will have lasted long enough. The time that its pod spent waiting for
 /// a node does not count.
-fn due_time(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> Timestamp {
+fn due_time(pod: &PodFacts, container: &ContainerFacts, terms: &RolloutLimits) -> Timestamp {
     let since = pod.started.unwrap_or(pod.created).max(terms.applied);
     time::plus(since, container.grace_period(time::signed(terms.fast)))
 }
 
 /// Finds a container that has restarted three times without becoming ready, whether or not it runs
 /// at this moment.
-pub(crate) fn crash_loop(pods: &[PodFacts], terms: &Terms) -> Option<EarlyFailure> {
+pub(crate) fn crash_loop(pods: &[PodFacts], terms: &RolloutLimits) -> Option<EarlyFailure> {
     let (pod, container) = new_containers(pods).find(|(pod, container)| {
         container.problem() == Some(Problem::Crash)
             && container.restarts >= CRASH_LOOP_RESTARTS
             && pod.created >= terms.applied
     })?;
-    let failure = Failure::new(HealthyReason::CrashLoopBackOff, describe(pod, container)?);
+    let failure = RolloutFailure::new(HealthyReason::CrashLoopBackOff, describe(pod, container)?);
     Some(EarlyFailure { due: due_time(pod, container, terms), failure })
 }
 
 /// Whether the container is in a crash loop. A running container is allowed one more restart,
 /// because its current run may still become ready. Only pods created since Belay's apply count,
 /// because the restarts of older pods may have had other causes.
-fn is_in_crash_loop(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> bool {
+fn is_in_crash_loop(pod: &PodFacts, container: &ContainerFacts, terms: &RolloutLimits) -> bool {
     container.problem() == Some(Problem::Crash)
         && container.restarts >= CRASH_LOOP_RESTARTS + i32::from(container.running)
         && pod.created >= terms.applied
@@ -140,7 +140,7 @@ fn was_pulled(pods: &[PodFacts], container: &ContainerFacts) -> bool {
 }
 
 /// Finds the most informative of the problems that may be temporary.
-pub(super) fn trouble(facts: &Facts) -> Option<Trouble> {
+pub(super) fn trouble(facts: &RolloutFacts) -> Option<Trouble> {
     if let Some(trouble) = facts.replica_failure.as_ref().and_then(creation_trouble) {
         return Some(trouble);
     }
@@ -193,7 +193,7 @@ pub(super) struct Unready {
 }
 
 /// Explains why new pods are not ready, preferring a pod in which the release has started.
-pub(super) fn unready(pods: &[PodFacts], terms: &Terms) -> Option<Unready> {
+pub(super) fn unready(pods: &[PodFacts], terms: &RolloutLimits) -> Option<Unready> {
     let mut unready = new(pods).filter(|pod| !pod.ready);
     if let Some(pod) = unready.clone().find(|pod| has_release_started(pod, terms)) {
         return Some(Unready { cause: why_not_ready(pod), never_started: false });
@@ -205,7 +205,7 @@ pub(super) fn unready(pods: &[PodFacts], terms: &Terms) -> Option<Unready> {
 
 /// Whether a followed container has run in this pod. It does not count if the only containers that
 /// have run are init containers, and they have all succeeded.
-fn has_release_started(pod: &PodFacts, terms: &Terms) -> bool {
+fn has_release_started(pod: &PodFacts, terms: &RolloutLimits) -> bool {
     let mut started = pod.containers.iter().filter(|container| container.has_run());
     started.clone().any(|container| terms.followed.contains(&container.name))
         && started.any(|container| !container.has_completed())
@@ -242,7 +242,7 @@ fn why_not_started(pod: &PodFacts) -> String {
 pub(super) fn evidence_against(
     pods: &[PodFacts],
     succeeded: Timestamp,
-    terms: &Terms,
+    terms: &RolloutLimits,
 ) -> Option<String> {
     let pod = new(pods).find(|pod| {
         !pod.ready
@@ -254,7 +254,7 @@ pub(super) fn evidence_against(
     Some(problem.unwrap_or_else(|| why_not_ready(pod)))
 }
 
-fn has_followed_crash_loop(pod: &PodFacts, terms: &Terms) -> bool {
+fn has_followed_crash_loop(pod: &PodFacts, terms: &RolloutLimits) -> bool {
     pod.containers.iter().any(|container| {
         terms.followed.contains(&container.name) && is_in_crash_loop(pod, container, terms)
     })
@@ -265,7 +265,7 @@ fn has_followed_crash_loop(pod: &PodFacts, terms: &Terms) -> bool {
 pub(super) fn only_few_fail(pods: &[PodFacts], succeeded: Timestamp, max_unavailable: i32) -> bool {
     let started =
         new(pods).filter(|pod| pod.ready || existed_before(pod, succeeded) || is_broken(pod));
-    Sample::of(started, |pod| pod.is_failing(succeeded)).is_small_minority(max_unavailable)
+    PodSample::of(started, |pod| pod.is_failing(succeeded)).is_small_minority(max_unavailable)
 }
 
 /// Whether the pod existed before the rollout succeeded. Both times are whole seconds, so a pod
@@ -286,7 +286,7 @@ pub(crate) fn has_other_template(pods: &[PodFacts]) -> bool {
 }
 
 /// Whether the release's pods from before a change of the pod template still serve.
-pub(crate) fn own_pods_serve(pods: &[PodFacts]) -> bool {
+pub(crate) fn earlier_template_serves(pods: &[PodFacts]) -> bool {
     let mut staying =
         with_earlier_settings(pods).filter(|pod| !pod.deleting && !pod.disrupted).peekable();
     staying.peek().is_some()
@@ -319,7 +319,7 @@ pub(super) fn last_replacement(pods: &[PodFacts], succeeded: Timestamp) -> Optio
 pub(super) fn keeps_restarting(
     pods: &[PodFacts],
     succeeded: Timestamp,
-    terms: &Terms,
+    terms: &RolloutLimits,
 ) -> Option<String> {
     let restarting = new_containers(pods).filter(|(pod, container)| {
         let stopped = container.exit.as_ref().and_then(|exit| exit.finished).or(container.started);

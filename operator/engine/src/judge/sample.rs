@@ -10,7 +10,7 @@ use super::{ContainerFacts, PodFacts, health::RESTARTS, pods::CRASH_LOOP_RESTART
 /// How the pods of one version did at one moment. It is part of a stored format.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Sample {
+pub struct PodSample {
     pub pods: usize,
     pub failed: usize,
     /// The containers in which they failed, as `NAME` or `init:NAME`.
@@ -21,7 +21,7 @@ pub struct Sample {
     pub crashed: bool,
 }
 
-impl Sample {
+impl PodSample {
     /// Pods that were deleted or evicted say nothing about their version, and are left out.
     pub(crate) fn of<'p>(
         pods: impl IntoIterator<Item = &'p PodFacts>,
@@ -66,7 +66,7 @@ impl Sample {
     }
 }
 
-impl fmt::Display for Sample {
+impl fmt::Display for PodSample {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {} pods", self.failed, self.pods)?;
         if self.containers.is_empty() {

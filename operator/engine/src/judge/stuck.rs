@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 
-use super::{Facts, KindFacts, PodFacts, Terms, pods};
+use super::{KindFacts, PodFacts, RolloutFacts, RolloutLimits, pods};
 use crate::time;
 
 /// The old pods that must be deleted before the rollout can go on, highest ordinal first. If they
@@ -17,7 +17,11 @@ use crate::time;
 /// During a rollback every unready old pod counts. In any other rollout a pod counts only if it is
 /// broken and no new pod has been created yet. A pod that is only slow may recover, and an old pod
 /// that broke after a new one started is evidence against the new release.
-pub fn stuck_pods<'f>(facts: &'f Facts, terms: &Terms, now: Timestamp) -> Vec<&'f PodFacts> {
+pub fn stuck_pods<'f>(
+    facts: &'f RolloutFacts,
+    terms: &RolloutLimits,
+    now: Timestamp,
+) -> Vec<&'f PodFacts> {
     let observed = facts.pods.as_deref().unwrap_or_default();
     let has_begun = observed.iter().any(|pod| pod.is_new && pod.created >= terms.applied);
     let mut stuck: Vec<_> = unready_old_pods(facts, terms, now)
@@ -30,7 +34,7 @@ pub fn stuck_pods<'f>(facts: &'f Facts, terms: &Terms, now: Timestamp) -> Vec<&'
 }
 
 /// Whether the rollout waits only for stuck pods, which says nothing about the new image.
-pub(super) fn is_blocked(facts: &Facts, terms: &Terms, now: Timestamp) -> bool {
+pub(super) fn is_blocked(facts: &RolloutFacts, terms: &RolloutLimits, now: Timestamp) -> bool {
     facts.pods.iter().flatten().all(|pod| !pod.is_new || pod.ready)
         && !stuck_pods(facts, terms, now).is_empty()
 }
@@ -38,7 +42,10 @@ pub(super) fn is_blocked(facts: &Facts, terms: &Terms, now: Timestamp) -> bool {
 /// The time by which a `Parallel` StatefulSet should have replaced its unready old pods during a
 /// rollback. After that they count as stuck. Returns `None` while a pod is being deleted or a new
 /// pod is not ready.
-pub(super) fn parallel_stuck_time(facts: &Facts, terms: &Terms) -> Option<Timestamp> {
+pub(super) fn parallel_stuck_time(
+    facts: &RolloutFacts,
+    terms: &RolloutLimits,
+) -> Option<Timestamp> {
     let observed = facts.pods.as_deref()?;
     let is_parallel = matches!(&facts.kind, KindFacts::StatefulSet(set) if !set.is_ordered);
     let is_busy = observed.iter().any(|pod| pod.deleting || (pod.is_new && !pod.ready));
@@ -53,8 +60,8 @@ pub(super) fn parallel_stuck_time(facts: &Facts, terms: &Terms) -> Option<Timest
 
 /// The unready pods of an earlier template that the StatefulSet's controller is waiting for.
 pub(super) fn unready_old_pods<'f>(
-    facts: &'f Facts,
-    terms: &Terms,
+    facts: &'f RolloutFacts,
+    terms: &RolloutLimits,
     now: Timestamp,
 ) -> impl Iterator<Item = &'f PodFacts> + use<'f> {
     let is_ordered = matches!(&facts.kind, KindFacts::StatefulSet(set) if set.is_ordered);

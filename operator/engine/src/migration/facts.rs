@@ -29,7 +29,7 @@ const MAX_REASON: usize = 100;
 
 /// Which Job to read, and which CronJob if there is no such Job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Query {
+pub struct MigrationQuery {
     pub job: String,
     pub template: Option<String>,
 }
@@ -38,17 +38,17 @@ pub struct Query {
 #[serde(default)]
 pub struct MigrationFacts {
     /// The answer to the latest query.
-    pub answer: Option<(Query, Fact<Found>)>,
+    pub answer: Option<(MigrationQuery, Fact<MigrationObjects>)>,
     /// The latest write to a Job, if it was refused. It is lost with the process.
     pub refused: Option<RefusedJob>,
 }
 
-/// The objects that a [`Query`] has found.
+/// The objects that a [`MigrationQuery`] has found.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Found {
-    pub job: Option<Job>,
-    pub template: Option<Template>,
+pub struct MigrationObjects {
+    pub job: Option<JobFacts>,
+    pub template: Option<MigrationTemplate>,
     /// Belay looks for such a pod only until this migration's Job has started.
     pub earlier: Option<EarlierPod>,
 }
@@ -72,7 +72,7 @@ pub struct RefusedJob {
 /// The CronJob that `before` names.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Template {
+pub struct MigrationTemplate {
     pub name: String,
     pub resource_version: String,
     pub is_suspended: bool,
@@ -83,7 +83,7 @@ pub struct Template {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Job {
+pub struct JobFacts {
     pub uid: String,
     pub is_owned_by_release: bool,
     pub state: JobState,
@@ -143,7 +143,7 @@ fn group_or_target(job: &str) -> Option<&str> {
     job.rsplit_once(JOB_INFIX).map(|(stem, _)| stem)
 }
 
-impl Template {
+impl MigrationTemplate {
     pub fn of(cron_job: &slim::CronJob, prefix: &AnnotationPrefix) -> Self {
         let job = &cron_job.spec.job_template;
         Self {
@@ -162,7 +162,7 @@ fn named_containers<'m>(metadata: &'m ObjectMeta, prefix: &AnnotationPrefix) -> 
     annotation(metadata, prefix, AnnotationKey::Container)
 }
 
-impl Job {
+impl JobFacts {
     /// Reads the Job alone. `with_pods` and `with_events` add what its pods and events show.
     pub fn of(job: &slim::Job) -> Self {
         let mut owners = job.metadata.owner_references.iter().flatten();

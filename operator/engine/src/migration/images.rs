@@ -6,7 +6,7 @@
 //! A container keeps its own host and path, so whoever edits only the workload cannot put another
 //! image into somebody else's template.
 
-use super::Template;
+use super::MigrationTemplate;
 use crate::{
     annotations::{ContainerName, LiveContainer},
     image::ImageRef,
@@ -16,7 +16,7 @@ use crate::{
 
 /// What a migration knows about the release that it belongs to.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Tags<'a> {
+pub struct MigrationTags<'a> {
     /// The images that the group will run, the migrating member's first.
     pub images: &'a [&'a str],
     /// Tags of earlier versions, each with the release's tag of the same form.
@@ -58,8 +58,8 @@ struct TemplateContainer<'t> {
 /// Returns the containers that change, with their new images. `key` is the full key of the
 /// annotation `container`.
 pub(super) fn updated_containers(
-    template: &Template,
-    tags: Tags<'_>,
+    template: &MigrationTemplate,
+    tags: MigrationTags<'_>,
     key: &str,
 ) -> Result<Vec<LiveContainer>, TemplateError> {
     let listed = listed_names(template, key)?;
@@ -111,7 +111,7 @@ pub(super) fn updated_containers(
 
 /// The containers that the template's annotation `container` lists, if it has that annotation.
 fn listed_names(
-    template: &Template,
+    template: &MigrationTemplate,
     key: &str,
 ) -> Result<Option<Vec<ContainerName>>, TemplateError> {
     let Some(list) = &template.named else { return Ok(None) };
@@ -124,7 +124,7 @@ fn listed_names(
 }
 
 /// Leaves out the containers whose image is not a valid reference.
-fn parse_containers(template: &Template) -> Vec<TemplateContainer<'_>> {
+fn parse_containers(template: &MigrationTemplate) -> Vec<TemplateContainer<'_>> {
     let mut containers = Vec::new();
     for container in &template.containers {
         if let Ok(image) = container.image.parse() {
@@ -141,7 +141,7 @@ fn describe_repositories(images: &[ImageRef]) -> String {
     repositories.join(" or ")
 }
 
-/// Returns a further entry for [`Tags::earlier`], if `old` is a followed image with a version.
+/// Returns a further entry for [`MigrationTags::earlier`], if `old` is a followed image with a version.
 ///
 /// A chart gives all images of a template the same version. So the tag that a followed image has in
 /// the template counts as an earlier version too, however old it is.

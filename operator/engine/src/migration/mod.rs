@@ -18,11 +18,11 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::record::newer_schema;
 pub use self::{
     facts::{
-        EarlierPod, Found, JOB_LABEL, Job, JobState, MigrationFacts, PodState, Query, RefusedJob,
-        Template,
+        EarlierPod, JOB_LABEL, JobFacts, JobState, MigrationFacts, MigrationObjects,
+        MigrationQuery, MigrationTemplate, PodState, RefusedJob,
     },
-    images::Tags,
-    record::{Outcome, Record, has_succeeded},
+    images::MigrationTags,
+    record::{MigrationOutcome, MigrationRecord, has_succeeded},
 };
 use crate::{
     annotations::{LiveContainer, TargetSettings},
@@ -45,7 +45,7 @@ pub enum JobWrite {
     /// Create the Job, suspended, from this version of the template.
     Create {
         job: String,
-        template: Template,
+        template: MigrationTemplate,
         /// The containers that get the release's image.
         images: Vec<LiveContainer>,
         /// The Release that owns the Job, so that both are removed together.
@@ -65,12 +65,12 @@ impl JobWrite {
 
 /// What to do next about a migration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Next {
+pub enum MigrationStep {
     /// Wait for the first answer to the query.
     Read,
     Write(JobWrite),
     /// Write this record to the Release.
-    Store(Record),
+    Store(MigrationRecord),
     /// The Job runs, or its state is unknown.
     Wait(String),
     /// The Job runs for longer than the target's deadline.
@@ -81,9 +81,9 @@ pub enum Next {
 
 /// A decision, and the read that keeps it current.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Decision {
-    pub next: Next,
-    pub query: Query,
+pub struct MigrationDecision {
+    pub next: MigrationStep,
+    pub query: MigrationQuery,
     /// When to read again. `None` means immediately.
     pub read_at: Option<Timestamp>,
 }
@@ -121,8 +121,14 @@ impl Migration<'_> {
     }
 
     /// Decides the next step of an attempt that the Release has no record of yet.
-    pub fn begin(&self, template: &str, attempt: u32, tags: Tags<'_>) -> Decision {
-        let query = Query { job: self.job_name(attempt), template: Some(template.to_owned()) };
+    pub fn begin(
+        &self,
+        template: &str,
+        attempt: u32,
+        tags: MigrationTags<'_>,
+    ) -> MigrationDecision {
+        let query =
+            MigrationQuery { job: self.job_name(attempt), template: Some(template.to_owned()) };
         self.decide(query, |name, found| match &found.job {
             Some(job) => self.next_for_unrecorded_job(name, job, attempt, found),
             None => self.next_without_job(name, template, tags, found),
@@ -130,12 +136,18 @@ impl Migration<'_> {
     }
 
     /// Decides the next step while the Release's record says that the Job is running.
-    pub fn follow(&self, record: &Record) -> Decision {
-        let query = Query { job: record.job.clone(), template: None };
+    pub fn follow(&self, record: &MigrationRecord) -> MigrationDecision {
+        let query = MigrationQuery { job: record.job.clone(), template: None };
         self.decide(query, |name, found| self.next_for_recorded_job(record, name, found))
     }
 
-    fn next_without_job(&self, name: &str, cron_job: &str, tags: Tags<'_>, found: &Found) -> Next {
+    fn next_without_job(
+        &self,
+        name: &str,
+        cron_job: &str,
+        tags: MigrationTags<'_>,
+        found: &MigrationObjects,
+    ) -> MigrationStep {
         let Some(template) = &found.template else {
             return self.unsuitable_template(cron_job, "does not exist");
         };
@@ -145,9 +157,15 @@ impl Migration<'_> {
         self.create(name, template, tags)
     }
 
-    fn next_for_unrecorded_job(&self, name: &str, job: &Job, attempt: u32, found: &Found) -> Next {
+    fn next_for_unrecorded_job(
+        &self,
+        name: &str,
+        job: &JobFacts,
+        attempt: u32,
+        found: &MigrationObjects,
+    ) -> MigrationStep {
         if !job.is_owned_by_release {
-            return Next::CannotStart(Message::advising(
+            return MigrationStep::CannotStart(Message::advising(
                 format!("a Job {name} exists that Belay did not create"),
                 format!("to delete it: kubectl delete job {name} -n {}", self.namespace),
             ));
@@ -156,21 +174,26 @@ impl Migration<'_> {
             return wait;
         }
 
-        Next::Store(Record {
+        MigrationStep::Store(MigrationRecord {
             job: name.to_owned(),
             uid: job.uid.clone(),
             attempt,
             since: self.now,
-            outcome: Outcome::Running,
+            outcome: MigrationOutcome::Running,
             trouble: None,
         })
     }
 
-    fn next_for_recorded_job(&self, record: &Record, name: &str, found: &Found) -> Next {
+    fn next_for_recorded_job(
+        &self,
+        record: &MigrationRecord,
+        name: &str,
+        found: &MigrationObjects,
+    ) -> MigrationStep {
         let Some(job) = found.job.as_ref().filter(|job| job.uid == record.uid) else {
             let state = "was deleted before Belay saw its result";
             let message = describe_job(name, state, record.trouble.as_deref());
-            return self.end(record, Outcome::Failed(message));
+            return self.end(record, MigrationOutcome::Failed(message));
         };
 
         // Once the pod is gone, only the record says what was wrong with it.
@@ -182,14 +205,14 @@ impl Migration<'_> {
         let describe = |state: &str| describe_job(name, state, trouble);
 
         let message = match (&job.state, job.pod) {
-            (JobState::Succeeded, _) => return self.end(record, Outcome::Succeeded),
+            (JobState::Succeeded, _) => return self.end(record, MigrationOutcome::Succeeded),
             (JobState::Failed(reason), PodState::Missing) if trouble.is_none() => {
                 let message = describe(&format!("failed ({reason}), and its pod is gone"));
-                return self.end(record, Outcome::Failed(message));
+                return self.end(record, MigrationOutcome::Failed(message));
             }
             (JobState::Failed(reason), _) => {
                 let message = describe(&format!("failed ({reason})"));
-                return self.end(record, Outcome::Failed(message));
+                return self.end(record, MigrationOutcome::Failed(message));
             }
             // Tenants can edit the record, so check that it names the Job that Belay would have
             // created.
@@ -202,14 +225,14 @@ impl Migration<'_> {
             // Store the pod's problem now, because the pod may be gone by the time the Job fails.
             _ if trouble != record.trouble.as_deref() => {
                 let trouble = trouble.map(str::to_owned);
-                return Next::Store(Record { trouble, ..record.clone() });
+                return MigrationStep::Store(MigrationRecord { trouble, ..record.clone() });
             }
             (JobState::New | JobState::Suspended, _) => describe("is suspended"),
             (JobState::Queued(queue), _) => {
                 describe(&format!("waits until Kueue admits it to the queue {queue}"))
             }
             (JobState::Running, PodState::Refused) => {
-                return Next::CannotStart(describe("has no pod").into());
+                return MigrationStep::CannotStart(describe("has no pod").into());
             }
             (JobState::Running, PodState::Missing) => describe("has no pod"),
             (JobState::Running, PodState::Exists | PodState::Unknown) => describe("is running"),
@@ -218,67 +241,87 @@ impl Migration<'_> {
     }
 
     /// Stores how the attempt has ended.
-    fn end(&self, record: &Record, outcome: Outcome) -> Next {
-        Next::Store(Record { outcome, since: self.now, trouble: None, ..record.clone() })
+    fn end(&self, record: &MigrationRecord, outcome: MigrationOutcome) -> MigrationStep {
+        MigrationStep::Store(MigrationRecord {
+            outcome,
+            since: self.now,
+            trouble: None,
+            ..record.clone()
+        })
     }
 
     /// Waits for any pod of an earlier migration. The pod of a deleted Job keeps running through
     /// its grace period, and an orphaned pod runs until it finishes.
-    fn wait_for_earlier_pod(&self, found: &Found) -> Option<Next> {
+    fn wait_for_earlier_pod(&self, found: &MigrationObjects) -> Option<MigrationStep> {
         let EarlierPod { name, since } = found.earlier.as_ref()?;
         let message =
             format!("the migration waits until {name}, a pod of an earlier migration, is gone");
         Some(self.wait(*since, message))
     }
 
-    fn wait(&self, since: Timestamp, message: String) -> Next {
+    fn wait(&self, since: Timestamp, message: String) -> MigrationStep {
         let deadline = self.target.deadline;
         if self.now < time::after(since, deadline) {
-            Next::Wait(message)
+            MigrationStep::Wait(message)
         } else {
-            Next::Overdue(format!("{message}; it has not ended within {deadline}"))
+            MigrationStep::Overdue(format!("{message}; it has not ended within {deadline}"))
         }
     }
 
     /// Calls `choose` with the Job's name and the answer to `query`, once there is such an answer.
-    fn decide(&self, query: Query, choose: impl FnOnce(&str, &Found) -> Next) -> Decision {
+    fn decide(
+        &self,
+        query: MigrationQuery,
+        choose: impl FnOnce(&str, &MigrationObjects) -> MigrationStep,
+    ) -> MigrationDecision {
         if !self.settings.migrations {
             let key = self.settings.prefix.key(AnnotationKey::Before);
             let message = format!(
                 "{key} needs a Job, which this operator may not run; ask the cluster admin to set \
                  the chart's migrations.enabled"
             );
-            return Decision { next: Next::CannotStart(message.into()), query, read_at: None };
+            return MigrationDecision {
+                next: MigrationStep::CannotStart(message.into()),
+                query,
+                read_at: None,
+            };
         }
 
         let answer = match &self.facts.answer {
             Some((asked, answer)) if *asked == query => answer,
-            _ => return Decision { next: Next::Read, query, read_at: None },
+            _ => return MigrationDecision { next: MigrationStep::Read, query, read_at: None },
         };
 
         let next = match answer.get() {
             Ok(found) => choose(&query.job, found),
-            Err(why) => Next::Wait(format!("the state of the migration is unknown: {why}")),
+            Err(why) => {
+                MigrationStep::Wait(format!("the state of the migration is unknown: {why}"))
+            }
         };
 
         let due = match next {
-            Next::CannotStart(_) | Next::Overdue(_) => {
+            MigrationStep::CannotStart(_) | MigrationStep::Overdue(_) => {
                 time::after(answer.read(), self.settings.windows.attempt)
             }
             _ => time::plus(answer.read(), POLL_INTERVAL),
         };
         let read_at = if self.now < due { Some(due) } else { None };
-        Decision { next, query, read_at }
+        MigrationDecision { next, query, read_at }
     }
 
-    fn unsuitable_template(&self, template: &str, problem: &str) -> Next {
+    fn unsuitable_template(&self, template: &str, problem: &str) -> MigrationStep {
         let namespace = self.namespace;
         let message =
             format!("the migration's template, CronJob {namespace}/{template}, {problem}");
-        Next::CannotStart(message.into())
+        MigrationStep::CannotStart(message.into())
     }
 
-    fn create(&self, job: &str, template: &Template, tags: Tags<'_>) -> Next {
+    fn create(
+        &self,
+        job: &str,
+        template: &MigrationTemplate,
+        tags: MigrationTags<'_>,
+    ) -> MigrationStep {
         if !template.is_suspended {
             let problem = "is not suspended; set its spec.suspend to true";
             return self.unsuitable_template(&template.name, problem);
@@ -300,15 +343,15 @@ impl Migration<'_> {
     }
 
     /// Asks for a write, unless the API server has refused it a moment ago.
-    fn write(&self, write: JobWrite) -> Next {
+    fn write(&self, write: JobWrite) -> MigrationStep {
         if let Some(RefusedJob { job, message, at }) = &self.facts.refused
             && job == write.job()
             && self.now < time::after(*at, self.settings.windows.attempt)
         {
             let message = format!("the migration's Job {job} is refused: {message}");
-            return Next::CannotStart(message.into());
+            return MigrationStep::CannotStart(message.into());
         }
-        Next::Write(write)
+        MigrationStep::Write(write)
     }
 }
 

@@ -13,7 +13,7 @@ const MAX_LENGTH: usize = 16 * 1024;
 
 /// The latest attempt of a Release's migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
+pub struct MigrationRecord {
     pub job: String,
     /// The Job's UID, which distinguishes it from a later Job with the same name.
     pub uid: String,
@@ -21,7 +21,7 @@ pub struct Record {
     pub attempt: u32,
     /// When the outcome last changed.
     pub since: Timestamp,
-    pub outcome: Outcome,
+    pub outcome: MigrationOutcome,
     /// While it runs: the last known trouble of the Job's pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
@@ -29,7 +29,7 @@ pub struct Record {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Outcome {
+pub enum MigrationOutcome {
     /// The Job exists, but the update was no longer possible when it was to start.
     Postponed,
     Running,
@@ -38,14 +38,14 @@ pub enum Outcome {
     Failed(String),
 }
 
-impl Outcome {
+impl MigrationOutcome {
     /// Whether the migration has started and not failed, so that its update has begun.
     pub(crate) fn is_under_way(&self) -> bool {
         matches!(self, Self::Running | Self::Succeeded)
     }
 }
 
-impl Record {
+impl MigrationRecord {
     /// `None` if the migration never began. A damaged annotation is an error, because the migration
     /// may have run.
     pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Result<Self, String>> {
@@ -73,7 +73,10 @@ impl Record {
 
 /// Whether the migration of this Release has succeeded.
 pub fn has_succeeded(release: &Release, prefix: &AnnotationPrefix) -> bool {
-    matches!(Record::of(release, prefix), Some(Ok(Record { outcome: Outcome::Succeeded, .. })))
+    matches!(
+        MigrationRecord::of(release, prefix),
+        Some(Ok(MigrationRecord { outcome: MigrationOutcome::Succeeded, .. }))
+    )
 }
 
 /// The warning that an older version is running on the database schema of a newer version's

@@ -3,7 +3,7 @@ use serde_json::{Value, from_value, json};
 
 use super::*;
 use crate::{
-    annotations::{ParsedAnnotations, Subject, Support, read},
+    annotations::{AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, read},
     fact::Fact,
 };
 
@@ -26,8 +26,8 @@ fn with_migration<T>(
     let settings = Settings { migrations: true, ..Settings::default() };
     let annotations = [("belay.dev/repo", "acme/web"), ("belay.dev/group", group)];
     let annotations = annotations.iter().filter(|(_, value)| !value.is_empty());
-    let subject = Subject {
-        applied: &belay_workload::Applied::default(),
+    let subject = AnnotatedWorkload {
+        applied: &belay_workload::AppliedContainers::default(),
         kind: "Deployment",
         name,
         annotations: &annotations.map(|&(key, value)| (key.into(), value.into())).collect(),
@@ -35,7 +35,7 @@ fn with_migration<T>(
         progress_deadline: None,
     };
     let ParsedAnnotations::Followed { settings: target, .. } =
-        read(&settings.prefix, subject, Support::default())
+        read(&settings.prefix, subject, EnabledFeatures::default())
     else {
         panic!("not followed")
     };
@@ -55,8 +55,8 @@ fn job_name(name: &str, group: &str, attempt: u32) -> String {
     with_migration(name, group, &MigrationFacts::default(), |migration| migration.job_name(attempt))
 }
 
-fn facts_with_answer(job: &str, template: Option<&str>, found: Found) -> MigrationFacts {
-    let query = Query { job: job.to_owned(), template: template.map(str::to_owned) };
+fn facts_with_answer(job: &str, template: Option<&str>, found: MigrationObjects) -> MigrationFacts {
+    let query = MigrationQuery { job: job.to_owned(), template: template.map(str::to_owned) };
     MigrationFacts {
         answer: Some((query, Fact::known(found, Timestamp::UNIX_EPOCH))),
         refused: None,
@@ -78,20 +78,20 @@ fn job_images(
     named: Option<&str>,
     images: &[&str],
 ) -> Result<Vec<String>, String> {
-    let template = Template {
+    let template = MigrationTemplate {
         is_suspended: true,
         containers: containers(template),
         named: named.map(str::to_owned),
-        ..Template::default()
+        ..MigrationTemplate::default()
     };
-    let found = Found { template: Some(template), ..Found::default() };
+    let found = MigrationObjects { template: Some(template), ..MigrationObjects::default() };
     let facts = facts_with_answer(&job_name("web", "", 1), Some("migrate"), found);
-    let tags = Tags { images, earlier: &[("1.4", "2.0")] };
+    let tags = MigrationTags { images, earlier: &[("1.4", "2.0")] };
     match with_migration("web", "", &facts, |migration| migration.begin("migrate", 1, tags).next) {
-        Next::Write(JobWrite::Create { images, .. }) => {
+        MigrationStep::Write(JobWrite::Create { images, .. }) => {
             Ok(images.into_iter().map(|container| container.image).collect())
         }
-        Next::CannotStart(why) => Err(why.to_string()),
+        MigrationStep::CannotStart(why) => Err(why.to_string()),
         other => panic!("{other:?}"),
     }
 }
@@ -260,7 +260,10 @@ fn a_job_that_kueue_has_claimed_is_not_new() {
         "metadata": { "generation": 1, "labels": { "kueue.x-k8s.io/queue-name": "default" } },
         "spec": { "suspend": true, "template": {} },
     });
-    assert_eq!(Job::of(&from_value(job).unwrap()).state, JobState::Queued("default".to_owned()));
+    assert_eq!(
+        JobFacts::of(&from_value(job).unwrap()).state,
+        JobState::Queued("default".to_owned())
+    );
 }
 
 #[rstest]
@@ -276,17 +279,21 @@ fn only_belays_own_new_job_is_started(
     #[case] expected: bool,
 ) {
     let name = name.map_or_else(|| job_name("web", "", 1), str::to_owned);
-    let job = Job { uid: "7".to_owned(), is_owned_by_release, state, ..Job::default() };
-    let facts = facts_with_answer(&name, None, Found { job: Some(job), ..Found::default() });
+    let job = JobFacts { uid: "7".to_owned(), is_owned_by_release, state, ..JobFacts::default() };
+    let facts = facts_with_answer(
+        &name,
+        None,
+        MigrationObjects { job: Some(job), ..MigrationObjects::default() },
+    );
     let since = Timestamp::UNIX_EPOCH;
-    let record = Record {
+    let record = MigrationRecord {
         job: name,
         uid: "7".to_owned(),
         attempt: 1,
         since,
-        outcome: Outcome::Running,
+        outcome: MigrationOutcome::Running,
         trouble: None,
     };
     let next = with_migration("web", "", &facts, |migration| migration.follow(&record).next);
-    assert_eq!(matches!(next, Next::Write(_)), expected, "{next:?}");
+    assert_eq!(matches!(next, MigrationStep::Write(_)), expected, "{next:?}");
 }

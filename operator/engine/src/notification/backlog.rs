@@ -55,9 +55,9 @@ impl Backlog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::notification::Kind::{self, Failed, Succeeded};
+    use crate::notification::EventKind::{self, Failed, Succeeded};
 
-    fn filled(kind: Kind, count: usize) -> Backlog {
+    fn filled(kind: EventKind, count: usize) -> Backlog {
         Backlog((0..count).map(|number| Event::example(kind, &format!("t{number}"))).collect())
     }
 

@@ -54,7 +54,7 @@ impl Format {
 /// The body of one request to a webhook.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-pub enum Message<'a> {
+pub enum NotificationBody<'a> {
     /// It has no `type`, although Standard Webhooks recommends one. Mattermost reads that as the
     /// type of the post, and refuses those that it does not know.
     Full {
@@ -68,7 +68,7 @@ pub enum Message<'a> {
     Teams(Value),
 }
 
-impl<'a> Message<'a> {
+impl<'a> NotificationBody<'a> {
     pub fn new(format: Format, cluster: Option<&'a str>, events: &'a [Event]) -> Self {
         let limit = format.text_limit();
         let mut lines = Vec::from_iter(cluster.map(Line::of_cluster));
@@ -117,16 +117,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::notification::Kind;
+    use crate::notification::EventKind;
 
     const NOTES: &str = "https://github.com/acme/web/releases/tag/v1.1.0";
 
     #[test]
     fn the_full_format_has_the_fields_that_receivers_parse() {
         let cause = Some("app keeps crashing".to_owned());
-        let events = [Event { cause, ..Event::example(Kind::Failed, "web") }];
+        let events = [Event { cause, ..Event::example(EventKind::Failed, "web") }];
         assert_eq!(
-            json!(Message::new(Format::Full, Some("prod"), &events)),
+            json!(NotificationBody::new(Format::Full, Some("prod"), &events)),
             json!({
                 "text": "Cluster `prod`:\n`shop/web` failed to update from `v1.0.0` to `v1.1.0`. \
                          Cause: `app keeps crashing`. Next: `kubectl release why web -n shop`",
@@ -146,10 +146,10 @@ mod tests {
         let events = [Event {
             advice: Some("raise the quota".to_owned()),
             release_notes: Some(NOTES.to_owned()),
-            ..Event::example(Kind::Failed, "web")
+            ..Event::example(EventKind::Failed, "web")
         }];
 
-        let body = json!(Message::new(Format::Full, None, &events));
+        let body = json!(NotificationBody::new(Format::Full, None, &events));
 
         assert_eq!(body["events"][0]["advice"], "raise the quota");
         assert_eq!(body["events"][0]["releaseNotes"], NOTES);
@@ -164,10 +164,10 @@ mod tests {
 
     #[test]
     fn a_long_message_shows_problems_and_counts_the_rest() {
-        let mut events = vec![Event::example(Kind::Succeeded, "web"); 99];
-        events.push(Event::example(Kind::RolledBack, "api.eu"));
+        let mut events = vec![Event::example(EventKind::Succeeded, "web"); 99];
+        events.push(Event::example(EventKind::RolledBack, "api.eu"));
 
-        let body = json!(Message::new(Format::Full, None, &events));
+        let body = json!(NotificationBody::new(Format::Full, None, &events));
 
         let text = body["text"].as_str().unwrap();
         let lines: Vec<_> = text.lines().collect();
@@ -182,11 +182,16 @@ mod tests {
 
     #[test]
     fn the_short_format_has_only_text_and_keeps_each_target_in_the_order_of_time() {
-        let mut events = vec![Event::example(Kind::Succeeded, "api"); 60];
-        let kinds = [Kind::Succeeded, Kind::Unavailable, Kind::Available, Kind::RolledBack];
+        let mut events = vec![Event::example(EventKind::Succeeded, "api"); 60];
+        let kinds = [
+            EventKind::Succeeded,
+            EventKind::Unavailable,
+            EventKind::Available,
+            EventKind::RolledBack,
+        ];
         events.extend(kinds.map(|kind| Event::example(kind, "web")));
 
-        let body = json!(Message::new(Format::Text, Some("prod"), &events));
+        let body = json!(NotificationBody::new(Format::Text, Some("prod"), &events));
 
         let text = body["text"].as_str().unwrap();
         assert!(body.as_object().unwrap().len() == 1 && text.len() <= 2_000, "{body}");
@@ -203,7 +208,7 @@ mod tests {
             to: None,
             cause: Some("[click](x) `<at>all</at>`".to_owned()),
             release_notes: Some(NOTES.to_owned()),
-            ..Event::example(Kind::Failed, "web")
+            ..Event::example(EventKind::Failed, "web")
         }];
         let words = |text| json!({ "type": "TextRun", "text": text });
         let code = |text| json!({ "type": "TextRun", "text": text, "fontType": "Monospace" });
@@ -213,7 +218,7 @@ mod tests {
         });
 
         assert_eq!(
-            json!(Message::new(Format::Teams, Some("prod"), &events)),
+            json!(NotificationBody::new(Format::Teams, Some("prod"), &events)),
             json!({
                 "type": "message",
                 "attachments": [{
@@ -241,9 +246,9 @@ mod tests {
 
     #[test]
     fn the_card_for_a_hundred_events_is_within_the_limit_of_teams() {
-        let event = Event { cause: Some("x".to_owned()), ..Event::example(Kind::Failed, "a") };
+        let event = Event { cause: Some("x".to_owned()), ..Event::example(EventKind::Failed, "a") };
 
-        let body = json!(Message::new(Format::Teams, None, &vec![event; 100])).to_string();
+        let body = json!(NotificationBody::new(Format::Teams, None, &vec![event; 100])).to_string();
 
         // The limit holds even if Teams counts two bytes for each character.
         assert!(2 * body.len() < 28_000 && body.contains("And more"), "{}", body.len());

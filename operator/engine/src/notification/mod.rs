@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize, de::IntoDeserializer as _};
 pub use self::{
     backlog::Backlog,
     link::GithubSite,
-    message::{Format, Message, UnknownFormat},
+    message::{Format, NotificationBody, UnknownFormat},
 };
 
 /// Something that happened to a target. Receivers parse these fields, so fields may be added but
@@ -24,7 +24,7 @@ pub use self::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Event {
     #[serde(rename = "type")]
-    pub kind: Kind,
+    pub kind: EventKind,
     pub timestamp: Timestamp,
     pub namespace: String,
     pub target: String,
@@ -54,7 +54,7 @@ pub struct Event {
 
 /// The type of an event. A message counts the events that it omits in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Kind {
+pub enum EventKind {
     #[serde(rename = "release.failed")]
     Failed,
     #[serde(rename = "release.crashing")]
@@ -87,7 +87,7 @@ pub enum Kind {
     Succeeded,
 }
 
-impl Kind {
+impl EventKind {
     fn is_good_news(self) -> bool {
         matches!(
             self,
@@ -101,7 +101,7 @@ impl Kind {
     }
 }
 
-impl FromStr for Kind {
+impl FromStr for EventKind {
     type Err = serde::de::value::Error;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -113,7 +113,7 @@ impl FromStr for Kind {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Subscription {
     pub namespaces: Vec<String>,
-    pub types: Vec<Kind>,
+    pub types: Vec<EventKind>,
     pub format: Format,
 }
 
@@ -144,7 +144,7 @@ fn urgent_flags(events: &[Event]) -> Vec<bool> {
 
 #[cfg(test)]
 impl Event {
-    fn example(kind: Kind, target: &str) -> Self {
+    fn example(kind: EventKind, target: &str) -> Self {
         Self {
             kind,
             timestamp: Timestamp::UNIX_EPOCH,

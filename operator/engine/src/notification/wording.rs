@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fmt};
 
 use belay_api::{NamedValue as _, target::Gate};
 
-use super::{Event, Kind};
+use super::{Event, EventKind};
 use crate::text;
 
 /// Longer than any command that an event suggests.
@@ -40,7 +40,7 @@ impl Line {
     }
 
     /// Counts the events for which the message has no room.
-    pub(super) fn of_omitted(counts: &BTreeMap<Kind, usize>) -> Self {
+    pub(super) fn of_omitted(counts: &BTreeMap<EventKind, usize>) -> Self {
         let counts: Vec<_> =
             counts.iter().map(|(kind, count)| format!("{count} {}", summary(*kind))).collect();
         let text = format!("And more: {}. Next: `kubectl release status -A`", counts.join(", "));
@@ -58,23 +58,23 @@ impl fmt::Display for Line {
     }
 }
 
-fn summary(kind: Kind) -> &'static str {
+fn summary(kind: EventKind) -> &'static str {
     match kind {
-        Kind::Failed => "failed",
-        Kind::Crashing => "crashing",
-        Kind::Blocked => "blocked",
-        Kind::Withdrawn => "withdrawn",
-        Kind::Restored => "restored after Helm",
-        Kind::RolledBack => "rolled back",
-        Kind::RollbackFailed => "could not be rolled back",
-        Kind::Stalled => "stalled",
-        Kind::Unavailable => "unavailable",
-        Kind::Held => "held",
-        Kind::Unheld => "no longer held",
-        Kind::Offered => "can be updated",
-        Kind::Resumed => "no longer stalled",
-        Kind::Available => "available again",
-        Kind::Succeeded => "updated",
+        EventKind::Failed => "failed",
+        EventKind::Crashing => "crashing",
+        EventKind::Blocked => "blocked",
+        EventKind::Withdrawn => "withdrawn",
+        EventKind::Restored => "restored after Helm",
+        EventKind::RolledBack => "rolled back",
+        EventKind::RollbackFailed => "could not be rolled back",
+        EventKind::Stalled => "stalled",
+        EventKind::Unavailable => "unavailable",
+        EventKind::Held => "held",
+        EventKind::Unheld => "no longer held",
+        EventKind::Offered => "can be updated",
+        EventKind::Resumed => "no longer stalled",
+        EventKind::Available => "available again",
+        EventKind::Succeeded => "updated",
     }
 }
 
@@ -86,25 +86,27 @@ fn describe_event(event: &Event) -> String {
     let from_to = phrase(" from", from) + &phrase(" to", to);
 
     match event.kind {
-        Kind::Failed => format!("failed to update{from_to}"),
-        Kind::Crashing => format!("keeps crashing in its update{from_to}"),
-        Kind::Blocked => format!("is blocked from updating{}", phrase(" to", to)),
-        Kind::Withdrawn => format!("runs a withdrawn version{}", phrase(":", from)),
-        Kind::Restored => format!("runs its version again{}", phrase(":", to)),
-        Kind::RolledBack => format!("was rolled back{from_to}"),
-        Kind::RollbackFailed => format!("could not be rolled back{from_to}"),
-        Kind::Stalled if to.is_none() || from == to => format!("is stalled{}", phrase(" at", from)),
-        Kind::Stalled => format!("is stalled on the way{from_to}"),
-        Kind::Unavailable => format!("is unavailable{}", phrase(" at", to)),
-        Kind::Held => format!("is held{}", phrase(" at", from)),
-        Kind::Unheld => "is no longer held".to_owned(),
-        Kind::Offered if event.reason == Gate::Approval.as_str() => {
+        EventKind::Failed => format!("failed to update{from_to}"),
+        EventKind::Crashing => format!("keeps crashing in its update{from_to}"),
+        EventKind::Blocked => format!("is blocked from updating{}", phrase(" to", to)),
+        EventKind::Withdrawn => format!("runs a withdrawn version{}", phrase(":", from)),
+        EventKind::Restored => format!("runs its version again{}", phrase(":", to)),
+        EventKind::RolledBack => format!("was rolled back{from_to}"),
+        EventKind::RollbackFailed => format!("could not be rolled back{from_to}"),
+        EventKind::Stalled if to.is_none() || from == to => {
+            format!("is stalled{}", phrase(" at", from))
+        }
+        EventKind::Stalled => format!("is stalled on the way{from_to}"),
+        EventKind::Unavailable => format!("is unavailable{}", phrase(" at", to)),
+        EventKind::Held => format!("is held{}", phrase(" at", from)),
+        EventKind::Unheld => "is no longer held".to_owned(),
+        EventKind::Offered if event.reason == Gate::Approval.as_str() => {
             format!("needs an approval to update{from_to}")
         }
-        Kind::Offered => format!("can be updated{from_to}"),
-        Kind::Resumed => format!("is no longer stalled{}", phrase(" at", from)),
-        Kind::Available => format!("is available again{}", phrase(" at", to)),
-        Kind::Succeeded => format!("was updated{from_to}"),
+        EventKind::Offered => format!("can be updated{from_to}"),
+        EventKind::Resumed => format!("is no longer stalled{}", phrase(" at", from)),
+        EventKind::Available => format!("is available again{}", phrase(" at", to)),
+        EventKind::Succeeded => format!("was updated{from_to}"),
     }
 }
 
@@ -197,7 +199,7 @@ mod tests {
                 from: Some(value.to_owned()),
                 to: Some(value.to_owned()),
                 cause: Some(value.to_owned()),
-                ..Event::example(Kind::Failed, value)
+                ..Event::example(EventKind::Failed, value)
             };
             let text = |value: &str| {
                 format!("{} {}", Line::of_cluster(value), Line::of_event(&event(value)))

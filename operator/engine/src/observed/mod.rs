@@ -16,20 +16,20 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     neighbours::{Accuracy, Neighbours, Registries, ReleaseLimit},
-    refused::{PauseRefused, Refusal, Refused},
+    refused::{PauseRefused, RefusalCause, RefusedApply},
     scaler::{ClaimFacts, HpaFacts, PauseKey, PauseKind, Scaler, ScalerFacts},
     source::{ImageAnswer, ImageDetails, SourceAnswer},
 };
 use crate::{
     analysis::AnalysisFacts,
-    driver::{Answer, Drivers, Request},
+    driver::{DriverAnswer, DriverRequest, Drivers},
     intent::Intent,
     judge::PodFacts,
     migration::MigrationFacts,
 };
 pub use crate::{
     fact::Fact,
-    workload::facts::{ContainerState, HeldBy, Undo, WorkloadFacts},
+    workload::facts::{ContainerState, FieldOwner, Undo, WorkloadFacts},
 };
 
 /// All facts about one target.
@@ -71,7 +71,7 @@ pub struct Observed {
     pub neighbours: Fact<Neighbours>,
     /// Set if this process's last apply was refused. After a restart the apply is simply retried.
     #[serde(default)]
-    pub refused: Option<Refused>,
+    pub refused: Option<RefusedApply>,
     /// Set if this process's last pause write was refused or had no effect. After a restart the
     /// write is simply retried.
     #[serde(default)]
@@ -98,7 +98,7 @@ pub struct Automation {
     pub dry_runs: BTreeMap<String, Arc<DryRun>>,
     /// The updates that admission has denied since the last accepted apply, latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub denied: Vec<Refused>,
+    pub denied: Vec<RefusedApply>,
 }
 
 /// An apply that the API server has accepted as a dry run.
@@ -128,7 +128,7 @@ pub struct PipelineFacts {
     /// The drivers that the target may use.
     pub drivers: Drivers,
     /// The last driver request, with its answer and the time of that answer.
-    pub deployment: Option<(Request, Answer, Timestamp)>,
+    pub deployment: Option<(DriverRequest, DriverAnswer, Timestamp)>,
 }
 
 /// The parts of a ReleaseTarget that the plan needs.

@@ -17,7 +17,7 @@ const MAX_DOUBLINGS: u32 = 5;
 /// A refused apply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Refused {
+pub struct RefusedApply {
     /// The name of the Release that was being applied.
     pub release: String,
     /// The Rollback's attempt, or `None` for an update.
@@ -29,16 +29,16 @@ pub struct Refused {
     /// The workload's generation at the time. The refusal does not apply to another generation.
     pub generation: i64,
     pub at: Timestamp,
-    pub cause: Refusal,
+    pub cause: RefusalCause,
 }
 
-impl Refused {
+impl RefusedApply {
     /// Counts how often in a row an apply was refused in this way, and brings `denied` up to date.
     pub fn record(
         last: Option<&Self>,
         denied: &mut Vec<Self>,
         intent: &Intent,
-        cause: Refusal,
+        cause: RefusalCause,
         at: Timestamp,
     ) -> Self {
         let earlier = last.into_iter().chain(denied.iter()).find(|old| {
@@ -53,7 +53,7 @@ impl Refused {
         // The plan passes over the updates that admission has denied, and tries lower versions.
         denied.retain(|old| old.release != refused.release);
         let is_update = attempt.is_none();
-        if is_update && matches!(refused.cause, Refusal::Denied { .. }) {
+        if is_update && matches!(refused.cause, RefusalCause::Denied { .. }) {
             denied.truncate(FALLBACKS);
             denied.insert(0, refused.clone());
         }
@@ -80,13 +80,13 @@ pub struct PauseRefused {
     #[serde(default)]
     pub times: u32,
     pub at: Timestamp,
-    pub cause: Refusal,
+    pub cause: RefusalCause,
 }
 
 /// Why a write was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Refusal {
+pub enum RefusalCause {
     /// These field managers own the fields, and the apply was not forced.
     Conflict { managers: Vec<String> },
     /// The API server or admission control rejected it.

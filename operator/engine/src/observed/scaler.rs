@@ -4,7 +4,7 @@ use belay_api::annotations::PauseMode;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::pause::Claim;
+use crate::pause::PauseClaim;
 
 /// The result of a fresh read of a ScaledObject and its HPA.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,7 +120,7 @@ pub struct ClaimFacts {
     pub resource_version: String,
     /// The parsed `pause-owner` annotation. `None` if it is invalid.
     #[serde(default)]
-    pub claim: Option<Claim>,
+    pub claim: Option<PauseClaim>,
     /// The parsed `pause-expires` annotation. `None` if it is missing or invalid.
     #[serde(default)]
     pub expires: Option<Timestamp>,

@@ -13,7 +13,7 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Notice, Plan, Step,
+    Plan, PlannedEvent, Step,
     findings::{Findings, Stall},
     pause, report,
     saved_settings::{Correction, SavedSettings},
@@ -113,7 +113,8 @@ impl Admission<'_> {
             }
         }
 
-        let notice = correction.message.map(|message| Notice::of(EventReason::Restored, message));
+        let notice =
+            correction.message.map(|message| PlannedEvent::of(EventReason::Restored, message));
         Some(Plan {
             step: Some(correction.step),
             notices: notice.into_iter().collect(),
@@ -227,7 +228,7 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
 /// Reports a stall as an event alone, because another operator or workload owns the ReleaseTarget.
 /// Two writers of one status would overwrite each other forever.
 fn event_only(reason: StalledReason, message: String) -> Plan {
-    Plan { notices: vec![Notice::stalled(reason, message)], ..Plan::default() }
+    Plan { notices: vec![PlannedEvent::stalled(reason, message)], ..Plan::default() }
 }
 
 /// The instance in the stored status, if it is another operator and still holds its Lease.

@@ -22,7 +22,7 @@ use crate::{
 
 /// Where a Rollback would go now. The operator decides again when the Rollback starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Foreseen {
+pub struct RollbackForecast {
     /// The name of the Release that it would leave.
     pub from: Option<String>,
     /// The name of the Release that it would go to, or why it would be rejected.
@@ -31,7 +31,7 @@ pub struct Foreseen {
     pub ways: Vec<String>,
 }
 
-impl Foreseen {
+impl RollbackForecast {
     pub(super) fn new(
         from: Option<&Release>,
         to: Result<&Release, Rejection>,
@@ -59,7 +59,7 @@ pub fn foresee_rollback(
     now: Timestamp,
     named: Option<&str>,
     force: bool,
-) -> Result<Foreseen, String> {
+) -> Result<RollbackForecast, String> {
     let target = Target::new(observed, settings, now).map_err(|error| match error {
         NoTarget::NotFollowed => "Belay does not follow the workload".to_owned(),
         NoTarget::Unknown(why) => why.to_owned(),
@@ -67,14 +67,14 @@ pub fn foresee_rollback(
     })?;
 
     let Some(from) = target.active_or_last() else {
-        return Ok(Foreseen::rejected(None, Rejection::NoReleaseToGoTo));
+        return Ok(RollbackForecast::rejected(None, Rejection::NoReleaseToGoTo));
     };
     if target.gitops().is_some() {
-        return Ok(Foreseen::rejected(Some(from), Rejection::ManagedByGitOps));
+        return Ok(RollbackForecast::rejected(Some(from), Rejection::ManagedByGitOps));
     }
 
     let to = target.resolve_destination(from, named, force);
-    Ok(Foreseen::new(Some(from), to, &target.destinations(from)))
+    Ok(RollbackForecast::new(Some(from), to, &target.destinations(from)))
 }
 
 /// The gate at which a version would still wait after its approval, and why. `None` if there is

@@ -44,8 +44,8 @@ pub use self::{
         analysis::pipeline_label,
         backup::{drop_saved_status, refuse_saved_status},
     },
-    foresee::{Foreseen, foresee_rollback, foresee_update},
-    output::{Demand, Lookup, Messages, Notice, Plan, Slot},
+    foresee::{RollbackForecast, foresee_rollback, foresee_update},
+    output::{Lookup, Plan, PlannedEvent, SharedLimitDemand, Slot, StatusMessages},
     pause::end_unfollowed_claim,
     pipeline::{foresee_pipeline_rollback, is_from_pipeline, plan_pipeline},
     step::{PauseIntent, RecordKind, Step},
@@ -59,7 +59,7 @@ use self::{
 };
 pub use crate::{
     history::analysis_failure,
-    intent::{IntendedImage, Intent, Precondition, Reason},
+    intent::{ApplyReason, IntendedImage, Intent, Precondition},
 };
 use crate::{observed::Observed, settings::Settings, time::whole_second};
 

@@ -8,7 +8,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{Intent, Step};
-use crate::{analysis::TemplateQuery, driver::Request, message::Message, migration::Query};
+use crate::{
+    analysis::TemplateQuery, driver::DriverRequest, message::Message, migration::MigrationQuery,
+};
 
 /// How the stages before `report` ended.
 pub(super) enum StageOutcome {
@@ -46,29 +48,29 @@ pub struct Plan {
     #[serde(rename = "look")]
     pub lookups: Vec<Lookup>,
     /// Events to send once the API server has accepted the write.
-    pub notices: Vec<Notice>,
+    pub notices: Vec<PlannedEvent>,
     /// Whether to watch the workload's pods until a later plan says otherwise.
     #[serde(default)]
     pub pods: bool,
     /// This is derived from the other fields, so debug files leave it out.
     #[serde(skip)]
-    pub demand: Demand,
+    pub demand: SharedLimitDemand,
     /// These messages are also in `status`, so debug files leave them out.
     #[serde(skip)]
-    pub messages: Messages,
+    pub messages: StatusMessages,
 }
 
 /// The status messages that notifications quote, with cause and advice kept apart. The status
 /// itself joins the two into one string.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Messages {
+pub struct StatusMessages {
     pub stall: Option<Message>,
     pub withdrawn: Option<Message>,
 }
 
 /// What a target needs from the limits that all targets share.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Demand {
+pub struct SharedLimitDemand {
     pub slot: Slot,
     /// Whether a candidate waits until fewer rollouts are under way.
     pub waits_for_slot: bool,
@@ -109,9 +111,9 @@ pub enum Lookup {
     /// List these analysis templates.
     Templates(Vec<TemplateQuery>),
     /// Have a driver start this deployment if it has not, and report its state.
-    Deployment(Box<Request>),
+    Deployment(Box<DriverRequest>),
     /// Read the Job of a migration, or its template.
-    Migration(Query),
+    Migration(MigrationQuery),
     /// Send this apply as a dry run, to the workload of this target or of another member of its
     /// group.
     DryRun { target: String, intent: Box<Intent> },
@@ -121,7 +123,7 @@ pub enum Lookup {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct Notice {
+pub struct PlannedEvent {
     pub is_warning: bool,
     /// An [`EventReason`] or a [`StalledReason`].
     pub reason: String,
@@ -129,7 +131,7 @@ pub struct Notice {
     pub message: String,
 }
 
-impl Notice {
+impl PlannedEvent {
     pub fn of(reason: EventReason, message: impl Into<String>) -> Self {
         let is_warning = reason.is_warning();
         Self { is_warning, reason: reason.as_str().to_owned(), message: message.into() }

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     history::{is_proven, is_same, last_activation, name, tag, version},
-    migration::Outcome as JobOutcome,
+    migration::MigrationOutcome as JobOutcome,
     observed::ReleaseLimit,
 };
 

@@ -9,12 +9,12 @@ pub(super) struct Rollout {
     pub(super) state: Option<RolloutState>,
     /// Whether the bake waits until KEDA has resumed.
     pub(super) awaits_resume: bool,
-    pub(super) service: Service,
+    pub(super) service: PodHealth,
 }
 
 /// How the pods are doing after the bake.
 #[derive(Default)]
-pub(super) enum Service {
+pub(super) enum PodHealth {
     #[default]
     Serving,
     /// Too few pods have been available for over a minute, but none has failed.

@@ -16,7 +16,7 @@ use crate::{
     intent::{Intent, Precondition},
     migration::JobWrite,
     observed::WorkloadFacts,
-    pause::Claim,
+    pause::PauseClaim,
     settings::Settings,
 };
 
@@ -164,6 +164,6 @@ pub struct PauseIntent {
     pub from: Precondition,
     /// Never [`PauseMode::None`].
     pub mode: PauseMode,
-    pub claim: Claim,
+    pub claim: PauseClaim,
     pub expires: Timestamp,
 }

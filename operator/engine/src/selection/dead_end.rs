@@ -157,7 +157,7 @@ impl Gates<'_> {
         }
 
         let version = listed.rank.version.as_ref()?;
-        let is_newer = version > running && !version.is_sibling_of(running);
+        let is_newer = version > running && !version.has_same_numbers_or_is_commit(running);
         if !is_newer || self.is_excluded(listed) {
             return None;
         }

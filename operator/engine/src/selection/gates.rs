@@ -13,8 +13,8 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp, Zoned};
 
 use super::{
-    Context, Flaw, ListedVersion, RunningVersion, Selection, form::Ambiguity, running::Mismatch,
-    scope::Scope, shape::Difference,
+    ImageFlaw, ListedVersion, RunningVersion, Selection, SelectionContext, form::Ambiguity,
+    running::Mismatch, scope::Scope, shape::Difference,
 };
 use crate::{
     annotations::TargetSettings,
@@ -108,7 +108,7 @@ impl GateRefusal {
 
 pub(super) struct Gates<'a> {
     pub(super) settings: &'a TargetSettings,
-    pub(super) context: &'a Context<'a>,
+    pub(super) context: &'a SelectionContext<'a>,
     pub(super) running: &'a RunningVersion,
     pub(super) scope: Scope,
     /// When the next window opens. It is computed when the first candidate needs it.
@@ -330,8 +330,8 @@ impl Gates<'_> {
 
     fn flawed(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         let (message, concern) = match self.context.flaws.get(candidate.image_tag.as_ref()?)? {
-            Flaw::NoImage(message) => (message, Concern::NoImage),
-            Flaw::Older(message) => (message, Concern::MayBeNewer),
+            ImageFlaw::NoImage(message) => (message, Concern::NoImage),
+            ImageFlaw::Older(message) => (message, Concern::MayBeNewer),
         };
         Some(GateRefusal::new(Gate::Pattern, message).with(Some(concern)))
     }

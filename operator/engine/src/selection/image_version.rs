@@ -57,7 +57,7 @@ impl ImageVersion {
         let is_known_product =
             releases.iter().any(|release| release.parts.product() == parts.product());
         // `pr-123` and `cuda12.1` are not versions of the application.
-        let looks_like_version = parts.is_apart() && parts.is_dotted();
+        let looks_like_version = parts.is_separate_word() && parts.is_dotted();
         if has_product && !is_known_product && !looks_like_version {
             return None;
         }

@@ -112,7 +112,7 @@ impl Gates<'_> {
                 version.leads(running, count)
             }
             Difference::Variant | Difference::VariantNumber => {
-                !version.is_sibling_of(running) || version.may_be_build_of(running)
+                !version.has_same_numbers_or_is_commit(running) || version.may_be_build_of(running)
             }
         };
         if may_be_newer { Some(Concern::MayBeNewer) } else { Some(Concern::Similar) }

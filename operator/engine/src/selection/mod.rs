@@ -21,10 +21,10 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::shortlist::ELIGIBLE;
 pub use self::{
     form::TagForm,
-    query::{Query, ReleaseQuery, TagQuery, Wants},
-    running::{Running, RunningVersion},
+    query::{ReleaseQuery, SourceQuery, TagQuery, WantedReleases},
+    running::{RunningImage, RunningVersion},
     scope::is_backport,
-    select::{Context, Flaw, Missing, select},
+    select::{ImageFlaw, MissingImage, SelectionContext, select},
     shortlist::{Shortlist, TagFilter},
     update::has_update,
 };
@@ -79,7 +79,7 @@ impl ListedVersion {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Versions {
-    /// Those that the [`Query`] asked for, in any order.
+    /// Those that the [`SourceQuery`] asked for, in any order.
     pub items: Vec<ListedVersion>,
     /// The tag that the source marks as the latest.
     #[serde(default, skip_serializing_if = "Option::is_none")]

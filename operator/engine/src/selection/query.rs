@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use belay_api::{Release, annotations::AnnotationKey};
 use jiff::Timestamp;
 
-use super::{ListedVersion, Running, RunningVersion, TagFilter, Versions, scope::Scope};
+use super::{ListedVersion, RunningImage, RunningVersion, TagFilter, Versions, scope::Scope};
 use crate::{
     annotations::{ParsedAnnotations, RepoSlug, Source, TargetSettings},
     group::Group,
@@ -25,7 +25,7 @@ use crate::{
 /// What to read of a target's source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "a query lives for one reconcile")]
-pub enum Query {
+pub enum SourceQuery {
     Releases(ReleaseQuery),
     Tags(TagQuery),
 }
@@ -34,7 +34,7 @@ pub enum Query {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReleaseQuery {
     pub repo: RepoSlug,
-    pub wants: Wants,
+    pub wants: WantedReleases,
 }
 
 impl ReleaseQuery {
@@ -70,7 +70,7 @@ pub struct TagQuery {
 
 /// The parts of a repository that must be read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Wants {
+pub struct WantedReleases {
     /// Whether the release that GitHub calls the latest is needed.
     pub latest: bool,
     /// Whether all pages of releases are needed.
@@ -87,7 +87,7 @@ pub struct Wants {
     pub tags: BTreeSet<String>,
 }
 
-impl Wants {
+impl WantedReleases {
     /// Adds what `other` needs.
     pub fn join(&mut self, other: &Self) {
         self.latest |= other.latest;
@@ -107,7 +107,7 @@ impl Wants {
     fn widen(
         &mut self,
         latest: ListedVersion,
-        running: Running<'_>,
+        running: RunningImage<'_>,
         target: &TargetSettings,
         now: Timestamp,
     ) {
@@ -136,7 +136,7 @@ impl Wants {
     }
 }
 
-impl Query {
+impl SourceQuery {
     /// Returns `None` if the workload is not followed or its annotations are invalid. `releases`
     /// are those of its namespace. `latest` returns a repository's latest release once it has been
     /// read. If that release does not decide the next version, the query asks for more.
@@ -189,18 +189,19 @@ fn release_wants<'r>(
     target: &TargetSettings,
     latest: impl FnOnce() -> Option<ListedVersion>,
     now: Timestamp,
-) -> Wants {
+) -> WantedReleases {
     let commits = target.tag_template.as_ref().is_some_and(TagTemplate::needs_commit);
-    if target.lists_all() {
-        return Wants { list: true, commits, ..Wants::default() };
+    if target.needs_release_list() {
+        return WantedReleases { list: true, commits, ..WantedReleases::default() };
     }
 
     let RecordedTags { tags, live_tag } = recorded_tags(releases, live, annotated, target);
     let image = live.parse::<ImageRef>().ok();
     let running =
-        Running { release_tag: live_tag, image_tag: image.as_ref().and_then(ImageRef::tag) };
+        RunningImage { release_tag: live_tag, image_tag: image.as_ref().and_then(ImageRef::tag) };
 
-    let mut wants = Wants { latest: true, backport: true, commits, tags, ..Wants::default() };
+    let mut wants =
+        WantedReleases { latest: true, backport: true, commits, tags, ..WantedReleases::default() };
     if let Some(image_tag) = unexplained_tag(running) {
         wants.tags.extend(guess_release_tags(image_tag, target));
     }
@@ -217,7 +218,7 @@ fn has_build_suffix(tag: &str) -> bool {
 }
 
 /// The running image's tag, if no Release says which release it belongs to.
-fn unexplained_tag(running: Running<'_>) -> Option<&str> {
+fn unexplained_tag(running: RunningImage<'_>) -> Option<&str> {
     if running.release_tag.is_none() { running.image_tag } else { None }
 }
 

@@ -17,7 +17,7 @@ use crate::{
 
 /// What is known about the running image.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Running<'a> {
+pub struct RunningImage<'a> {
     /// The release tag of the active Release, unless that was recorded from an image alone.
     pub release_tag: Option<&'a str>,
     /// The image's tag, as it was before admission changed it.
@@ -53,7 +53,7 @@ pub(super) enum Mismatch {
 impl RunningVersion {
     /// Takes the version from the active Release, or else from the release that fits the image tag,
     /// or else from the image tag alone.
-    pub fn of(running: Running<'_>, releases: &Versions, settings: &TargetSettings) -> Self {
+    pub fn of(running: RunningImage<'_>, releases: &Versions, settings: &TargetSettings) -> Self {
         let pattern = &settings.tag_pattern;
         let image_tag = running.image_tag.unwrap_or_default();
 
@@ -76,7 +76,11 @@ impl RunningVersion {
         Self::on_github(running, releases, settings)
     }
 
-    fn on_github(running: Running<'_>, releases: &Versions, settings: &TargetSettings) -> Self {
+    fn on_github(
+        running: RunningImage<'_>,
+        releases: &Versions,
+        settings: &TargetSettings,
+    ) -> Self {
         let pattern = &settings.tag_pattern;
         let image_tag = running.image_tag.unwrap_or_default();
         let identified = match running.release_tag {

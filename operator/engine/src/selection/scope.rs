@@ -35,7 +35,7 @@ impl Scope {
         releases: &Versions,
         now: Timestamp,
     ) -> Self {
-        if settings.lists_all() || settings.repo.is_registry() {
+        if settings.needs_release_list() || settings.repo.is_registry() {
             return Self::All;
         }
         let Some(latest) = releases.latest_version() else { return Self::Latest };

@@ -10,7 +10,7 @@ use belay_api::{AnnotationPrefix, limits, target::Gate};
 use jiff::Timestamp;
 
 use super::{
-    Candidate, FALLBACKS, Obstacle, Running, RunningVersion, Selection, Versions,
+    Candidate, FALLBACKS, Obstacle, RunningImage, RunningVersion, Selection, Versions,
     gates::{Concern, GateRefusal, Gates, Ranked},
     running::Mismatch,
     scope::Scope,
@@ -24,21 +24,21 @@ const TAGS_PER_NOTE: usize = 4;
 
 /// The inputs of selection, apart from the settings.
 #[derive(Debug, Clone, Copy)]
-pub struct Context<'a> {
+pub struct SelectionContext<'a> {
     pub releases: &'a Versions,
     /// For messages that name an annotation.
     pub prefix: &'a AnnotationPrefix,
     /// For the commands in messages. `None` without a cluster.
     pub namespace: Option<&'a str>,
-    pub running: Running<'a>,
+    pub running: RunningImage<'a>,
     /// Includes expired blocks.
     pub blocks: &'a [Block],
     /// The tag that `allow` unblocks, unless the annotation has been used already.
     pub allowed: Option<&'a str>,
     /// Release tags whose image the registry does not have.
-    pub missing: &'a BTreeMap<String, Missing>,
+    pub missing: &'a BTreeMap<String, MissingImage>,
     /// What the registry has revealed about images, by image tag.
-    pub flaws: &'a BTreeMap<String, Flaw>,
+    pub flaws: &'a BTreeMap<String, ImageFlaw>,
     /// For `min-age`: when Belay first saw each of a registry's tags with the digest that it has
     /// now.
     pub seen: &'a BTreeMap<String, Timestamp>,
@@ -49,7 +49,7 @@ pub struct Context<'a> {
 
 /// Why a tag is skipped although its name matches. Each variant holds the message for the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Flaw {
+pub enum ImageFlaw {
     NoImage(String),
     /// It was built long before the running image.
     Older(String),
@@ -57,14 +57,14 @@ pub enum Flaw {
 
 /// An image that the registry does not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Missing {
+pub struct MissingImage {
     /// When the wait for it began.
     pub since: Timestamp,
 }
 
 /// Orders the releases, finds the gate that stops each one, and chooses the best of those that
 /// pass.
-pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
+pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Selection {
     let releases = context.releases;
     let running = RunningVersion::of(context.running, releases, settings);
     let scope = Scope::choose(settings, &running, releases, context.now);

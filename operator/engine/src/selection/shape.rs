@@ -5,7 +5,7 @@ use super::{
     Versions,
     image_version::{ImageVersion, KnownSuffixes},
 };
-use crate::version::{Kind, TagParts, TagPattern, TagTemplate, Version};
+use crate::version::{NumberKind, TagParts, TagPattern, TagTemplate, Version};
 
 /// The parts of a tag that stay the same from one version to the next. In `v1.6.0-debian-12-r4`,
 /// that is everything except `1.6.0` and `4`.
@@ -17,7 +17,7 @@ pub(super) struct Shape {
     /// How many numbers the version has; `None` for any two or more.
     count: Option<usize>,
     /// The kinds of those numbers, and then of the build numbers.
-    kinds: Vec<Kind>,
+    kinds: Vec<NumberKind>,
     /// The suffix without a prerelease, with `#` for each build number and `@` for a commit.
     suffix: String,
 }
@@ -135,7 +135,7 @@ impl Shape {
         let mut pairs = self.kinds.iter().zip(&tag.kinds).take(comparable).enumerate();
         pairs.all(|(index, (kind, other))| {
             let is_major = index == 0 && self.is_dotted();
-            kind.goes_with(*other, is_major)
+            kind.is_comparable_with(*other, is_major)
         })
     }
 

@@ -11,7 +11,7 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-use super::{Context, Running, Versions, select};
+use super::{RunningImage, SelectionContext, Versions, select};
 use crate::{
     annotations::ParsedAnnotations, image::ImageRef, settings::Settings,
     workload::facts::WorkloadFacts,
@@ -37,11 +37,11 @@ pub fn has_update(
     let live = target.containers.first().and_then(|name| workload.image(name));
     let live = live.and_then(|image| image.parse::<ImageRef>().ok());
     let digest = live.as_ref().and_then(|image| target.repo.pinned_version(image));
-    let context = Context {
+    let context = SelectionContext {
         releases,
         prefix: &settings.prefix,
         namespace: None,
-        running: Running {
+        running: RunningImage {
             release_tag: digest.as_deref(),
             image_tag: live.as_ref().and_then(ImageRef::tag),
         },

@@ -7,18 +7,18 @@ use belay_api::{
     annotations::{AnnotationKey, Mode},
 };
 use belay_ownership::{FieldPath, Operation, Ownership};
-use belay_workload::{Applied, is_setting, last_write_by_helm};
+use belay_workload::{AppliedContainers, is_setting, last_write_by_helm};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{WorkloadKind, WorkloadObject};
 use crate::{
     annotations::{
-        COPIES_LOST, ContainerName, LiveContainer, ParsedAnnotations, Problem, Subject, Support,
-        read,
+        AnnotatedWorkload, AnnotationProblem, COPIES_LOST, ContainerName, EnabledFeatures,
+        LiveContainer, ParsedAnnotations, read,
     },
     intent::Precondition,
-    judge::Facts,
+    judge::RolloutFacts,
     settings::Settings,
 };
 
@@ -48,18 +48,18 @@ pub struct WorkloadFacts {
     pub lacks_copies: bool,
     /// The managers that own its `release` annotation.
     #[serde(default)]
-    pub annotation_held_by: Vec<HeldBy>,
+    pub annotation_held_by: Vec<FieldOwner>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<Box<Undo>>,
     /// The containers of its pod template, init containers first.
     pub containers: Vec<ContainerState>,
     #[serde(default)]
-    pub applied: Applied,
+    pub applied: AppliedContainers,
     /// When Helm last changed any of its fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helm_wrote: Option<Timestamp>,
     /// The caller fills in `images_are_stored` and the pods later.
-    pub rollout: Facts,
+    pub rollout: RolloutFacts,
 }
 
 /// A container of a pod template.
@@ -69,13 +69,13 @@ pub struct ContainerState {
     #[serde(flatten)]
     pub live: LiveContainer,
     /// The managers that own the image.
-    pub held_by: Vec<HeldBy>,
+    pub held_by: Vec<FieldOwner>,
 }
 
 /// A manager that owns a field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct HeldBy {
+pub struct FieldOwner {
     pub manager: String,
     /// Whether its operation is `Apply` and not `Update`.
     pub applies: bool,
@@ -84,7 +84,7 @@ pub struct HeldBy {
     pub time: Option<Timestamp>,
 }
 
-impl HeldBy {
+impl FieldOwner {
     /// Whether it is `kubectl apply --server-side`.
     pub fn is_kubectl_apply(&self) -> bool {
         self.manager == "kubectl" && self.applies
@@ -149,7 +149,7 @@ impl WorkloadFacts {
         let release_path = FieldPath::of_fields(["metadata", "annotations", release_key]);
 
         let live_containers = object.containers();
-        let applied = Applied::of(object.kind, &live_containers, &ownership, release_key);
+        let applied = AppliedContainers::of(object.kind, &live_containers, &ownership, release_key);
         let containers = live_containers.into_iter().map(|live| ContainerState {
             held_by: held_by(&ownership, &object.kind.image_path(&live.name)),
             live,
@@ -177,7 +177,7 @@ impl WorkloadFacts {
     /// Parses its annotations.
     pub fn parse_annotations(&self, settings: &Settings) -> ParsedAnnotations {
         let live: Vec<_> = self.containers.iter().map(|container| container.live.clone()).collect();
-        let subject = Subject {
+        let subject = AnnotatedWorkload {
             kind: &self.kind,
             name: &self.name,
             annotations: &self.annotations,
@@ -185,7 +185,7 @@ impl WorkloadFacts {
             applied: &self.applied,
             progress_deadline: self.rollout.progress_deadline,
         };
-        let support = Support {
+        let support = EnabledFeatures {
             scaled_objects: settings.scaled_objects,
             image_check_skip: settings.image_check_skip,
         };
@@ -198,7 +198,7 @@ impl WorkloadFacts {
                            post-renderer, so updates have stopped; upgrade again with \
                            --post-renderer belay";
             let key = settings.prefix.key(AnnotationKey::Repo);
-            config.gate_problems.push(Problem::new(key, None, problem));
+            config.gate_problems.push(AnnotationProblem::new(key, None, problem));
         }
         parsed
     }
@@ -261,12 +261,12 @@ fn read_pod_settings(
     true
 }
 
-fn held_by(ownership: &Ownership, path: &FieldPath) -> Vec<HeldBy> {
+fn held_by(ownership: &Ownership, path: &FieldPath) -> Vec<FieldOwner> {
     ownership
         .at(path)
         .owners
         .iter()
-        .map(|owner| HeldBy {
+        .map(|owner| FieldOwner {
             manager: owner.entry.manager().to_owned(),
             applies: owner.entry.operation() == Operation::Apply,
             time: owner.entry.time(),

@@ -5,11 +5,11 @@ mod object;
 mod rollout;
 
 pub use belay_workload::{
-    Applied, ContainerChoice, PodSpec, Spec, UnknownKind, WorkloadKind, listed_containers,
-    may_be_followed,
+    AppliedContainers, ContainerChoice, PodSpec, Spec, UnknownKind, WorkloadKind,
+    listed_containers, may_be_followed,
 };
 
-pub use self::object::{Status, WorkloadObject};
+pub use self::object::{WorkloadObject, WorkloadStatus};
 
 /// The label that ties a pod to a revision of its StatefulSet.
 pub const REVISION_LABEL: &str = "controller-revision-hash";

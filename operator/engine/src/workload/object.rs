@@ -15,13 +15,13 @@ pub struct WorkloadObject {
     pub kind: WorkloadKind,
     pub metadata: ObjectMeta,
     pub spec: Spec,
-    pub status: Status,
+    pub status: WorkloadStatus,
 }
 
 /// The union of the statuses of all kinds.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Status {
+pub struct WorkloadStatus {
     pub(super) observed_generation: i64,
     pub(super) replicas: i32,
     pub(super) updated_replicas: i32,
@@ -38,7 +38,7 @@ impl WorkloadObject {
     /// does not have the shape of a workload's.
     pub fn from_parts(kind: WorkloadKind, metadata: ObjectMeta, data: &Value) -> Self {
         let spec = Spec::deserialize(&data["spec"]).unwrap_or_default();
-        let status = Status::deserialize(&data["status"]).unwrap_or_default();
+        let status = WorkloadStatus::deserialize(&data["status"]).unwrap_or_default();
         Self { kind, metadata, spec, status }
     }
 

@@ -7,14 +7,14 @@ use k8s_openapi::{
 
 use super::{WorkloadKind, WorkloadObject};
 use crate::judge::{
-    Availability, Facts, KindFacts, ProgressingFacts, ReplicaFailure, StatefulSetFacts,
+    Availability, KindFacts, ProgressingFacts, ReplicaFailure, RolloutFacts, StatefulSetFacts,
 };
 
 impl WorkloadObject {
     /// The caller adds the pods, and whether the images are the stored ones.
-    pub fn rollout(&self) -> Facts {
+    pub fn rollout(&self) -> RolloutFacts {
         let generation = self.metadata.generation.unwrap_or_default();
-        let counts = Facts {
+        let counts = RolloutFacts {
             generation,
             observed_generation: self.status.observed_generation,
             // The API server's default.
@@ -22,30 +22,30 @@ impl WorkloadObject {
             replicas: self.status.replicas,
             updated: self.status.updated_replicas,
             available: self.status.available_replicas,
-            ..Facts::default()
+            ..RolloutFacts::default()
         };
         match self.kind {
             WorkloadKind::Deployment => self.deployment_facts(counts),
             WorkloadKind::StatefulSet => self.stateful_set_facts(counts),
-            WorkloadKind::CronJob => Facts {
+            WorkloadKind::CronJob => RolloutFacts {
                 generation,
                 observed_generation: generation,
                 kind: KindFacts::CronJob,
-                ..Facts::default()
+                ..RolloutFacts::default()
             },
             // The operator never reads one.
             WorkloadKind::DaemonSet => counts,
         }
     }
 
-    fn deployment_facts(&self, counts: Facts) -> Facts {
+    fn deployment_facts(&self, counts: RolloutFacts) -> RolloutFacts {
         let max_unavailable = self.max_unavailable().unwrap_or_default();
         let progressing = self.condition("Progressing").map(|condition| ProgressingFacts {
             reason: condition.reason.clone().unwrap_or_default(),
             last_update: condition.last_update_time.as_ref().map(|time| time.0),
         });
 
-        Facts {
+        RolloutFacts {
             paused: self.spec.paused,
             recreates: self.spec.strategy.type_.as_deref() == Some("Recreate"),
             max_unavailable,
@@ -59,7 +59,7 @@ impl WorkloadObject {
 
     fn deployment_availability(
         &self,
-        counts: &Facts,
+        counts: &RolloutFacts,
         max_unavailable: i32,
     ) -> Option<Availability> {
         let condition = self.condition("Available")?;
@@ -88,7 +88,7 @@ impl WorkloadObject {
         })
     }
 
-    fn stateful_set_facts(&self, counts: Facts) -> Facts {
+    fn stateful_set_facts(&self, counts: RolloutFacts) -> RolloutFacts {
         let strategy = &self.spec.update_strategy;
         let is_recreated = strategy.type_.as_deref() == Some("Recreate");
         let unsupported = self.unsupported_strategy();
@@ -103,7 +103,7 @@ impl WorkloadObject {
         let available = counts.wanted == 0 || counts.available >= needed;
         let grace = self.spec.pod().and_then(|pod| pod.termination_grace_period_seconds);
 
-        Facts {
+        RolloutFacts {
             // Such a strategy holds a rollout as `spec.paused` does, so no deadline may run.
             paused: unsupported.is_some(),
             max_unavailable: if is_recreated { 0 } else { at_once },

@@ -1,7 +1,9 @@
 //! Verdicts and causes from container statuses, in the kubelet's own format.
 
 use belay_api::release::Progress;
-use belay_engine::judge::{Facts, PodFacts, RolloutState, Terms, is_environmental, judge};
+use belay_engine::judge::{
+    PodFacts, RolloutFacts, RolloutLimits, RolloutState, is_environmental, judge,
+};
 use rstest::rstest;
 use serde_json::{Value, json};
 
@@ -50,7 +52,7 @@ fn back_off(last: &Value) -> Value {
 }
 
 /// Ready, and running since its last restart at `second`.
-fn restarted(count: i32, second: i64) -> Facts {
+fn restarted(count: i32, second: i64) -> RolloutFacts {
     let mut last = exited(0, "Completed", "");
     last["terminated"]["finishedAt"] = json!(at(second));
     let state = json!({ "running": { "startedAt": at(second) } });
@@ -125,7 +127,7 @@ fn a_failure_keeps_its_cause(
     },
     "it waits for init:wait"
 )]
-fn a_release_that_never_ran_is_not_to_blame(#[case] facts: Facts, #[case] cause: &str) {
+fn a_release_that_never_ran_is_not_to_blame(#[case] facts: RolloutFacts, #[case] cause: &str) {
     let (words, last) = replay(&terms(), &[(1, facts.clone()), (601, facts)]);
     let RolloutState::Failed(failure) = last.state else { panic!("{words:?}") };
     assert!(failure.message.contains(cause), "{failure:?}");
@@ -133,7 +135,7 @@ fn a_release_that_never_ran_is_not_to_blame(#[case] facts: Facts, #[case] cause:
 }
 
 /// A pod that replaces one which was evicted during the bake.
-fn replacement(change: fn(&mut PodFacts)) -> Facts {
+fn replacement(change: fn(&mut PodFacts)) -> RolloutFacts {
     let mut pod = PodFacts { is_new: true, created: at(20), ..PodFacts::default() };
     change(&mut pod);
     with_pods(numbers(1, 1, 1, 0), &[pod])
@@ -149,7 +151,7 @@ fn replacement(change: fn(&mut PodFacts)) -> Facts {
     false
 )]
 fn a_bake_that_the_cluster_disturbs_does_not_blame_the_release(
-    #[case] facts: Facts,
+    #[case] facts: RolloutFacts,
     #[case] cause: &str,
     #[case] is_the_clusters: bool,
 ) {
@@ -207,10 +209,10 @@ fn a_round_of_a_crash_loop_reads_the_same_throughout() {
 ])]
 #[case::an_operator_that_has_just_started_waits_for_the_pods(&[
     (2, restarted(0, 1), "baking"),
-    (70, Facts { pods: None, pods_pending: true, ..numbers(1, 1, 1, 1) }, "baking"),
+    (70, RolloutFacts { pods: None, pods_pending: true, ..numbers(1, 1, 1, 1) }, "baking"),
     (71, restarted(3, 60), "failed BakeFailed"),
 ])]
-fn restarts_of_a_ready_pod_count(#[case] samples: &[(i64, Facts, &str)]) {
+fn restarts_of_a_ready_pod_count(#[case] samples: &[(i64, RolloutFacts, &str)]) {
     let facts: Vec<_> = samples.iter().map(|(second, facts, _)| (*second, facts.clone())).collect();
     let expected: Vec<_> = samples.iter().map(|(.., word)| *word).collect();
     assert_eq!(replay(&terms(), &facts).0, expected);
@@ -218,7 +220,7 @@ fn restarts_of_a_ready_pod_count(#[case] samples: &[(i64, Facts, &str)]) {
 
 #[test]
 fn a_pod_from_before_the_activation_that_keeps_restarting_is_never_healthy() {
-    let terms = Terms { applied: at(5), ..terms() };
+    let terms = RolloutLimits { applied: at(5), ..terms() };
     let mut samples: Vec<_> = (1..=16).map(|n| (n * 50, restarted(40, n * 50))).collect();
     samples.push((830, restarted(40, 800)));
     let (words, last) = replay(&terms, &samples);

@@ -1,7 +1,7 @@
 //! StatefulSets and CronJobs, from their JSON to a verdict.
 
 use belay_engine::{
-    judge::{Facts, KindFacts, PodFacts, Terms, stuck_pods},
+    judge::{KindFacts, PodFacts, RolloutFacts, RolloutLimits, stuck_pods},
     workload::WorkloadObject,
 };
 use rstest::rstest;
@@ -10,7 +10,7 @@ use serde_json::{Value, from_value, json};
 use crate::samples::{at, crashing, pod, ready, replay, terms, unobserved, waiting, with_pods};
 
 /// Builds a StatefulSet whose spec asks for three replicas.
-fn stateful_set(spec: &Value, [replicas, updated, available]: [i32; 3]) -> Facts {
+fn stateful_set(spec: &Value, [replicas, updated, available]: [i32; 3]) -> RolloutFacts {
     let mut set = json!({
         "kind": "StatefulSet",
         "metadata": { "generation": 4 },
@@ -21,7 +21,7 @@ fn stateful_set(spec: &Value, [replicas, updated, available]: [i32; 3]) -> Facts
         },
     });
     set["spec"]["replicas"] = json!(3);
-    Facts { images_are_stored: true, ..from_value::<WorkloadObject>(set).unwrap().rollout() }
+    RolloutFacts { images_are_stored: true, ..from_value::<WorkloadObject>(set).unwrap().rollout() }
 }
 
 #[rstest]
@@ -82,8 +82,8 @@ fn an_unready_old_pod_blocks_an_ordered_rollout(
     #[case] expected: &str,
     #[case] also_forward: bool,
 ) {
-    let names = |facts: &Facts, is_rollback, second| {
-        let stuck = stuck_pods(facts, &Terms { is_rollback, ..terms() }, at(second));
+    let names = |facts: &RolloutFacts, is_rollback, second| {
+        let stuck = stuck_pods(facts, &RolloutLimits { is_rollback, ..terms() }, at(second));
         stuck.iter().map(|pod| pod.name.as_str()).collect::<Vec<_>>().join(" ")
     };
     let ordered = with_pods(stateful_set(&json!({}), [3, 2, 2]), &pods);
@@ -130,7 +130,7 @@ fn the_deadline_does_not_run_while_a_rollback_waits_for_a_stuck_pod() {
     let (stuck, replaced) = (set(broken("db-2")), set(pod("db-2", 5000)));
     let samples =
         [(1, &stuck), (4000, &stuck), (5000, &replaced), (5599, &replaced), (5600, &replaced)];
-    let terms = Terms { is_rollback: true, ..terms() };
+    let terms = RolloutLimits { is_rollback: true, ..terms() };
     let (words, _) = replay(&terms, &samples.map(|(second, facts)| (second, facts.clone())));
     assert_eq!(words[..4], ["rolling"; 4]);
     assert_eq!(words[4], "failed DeadlineExceeded");

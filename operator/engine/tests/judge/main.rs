@@ -11,7 +11,8 @@ use belay_api::{Duration, reasons::HealthyReason, release::Progress};
 use belay_engine::{
     Timestamp,
     judge::{
-        Facts, PodFacts, ReplicaFailure, RolloutState, Terms, TroubleKind, is_environmental, judge,
+        PodFacts, ReplicaFailure, RolloutFacts, RolloutLimits, RolloutState, TroubleKind,
+        is_environmental, judge,
     },
 };
 use rstest::rstest;
@@ -138,16 +139,16 @@ use crate::samples::{
 // A user pauses the Deployment: the clock stops, and starts again when the rollout resumes.
 #[case::paused(&[
     (1, numbers(3, 4, 1, 3), "rolling"),
-    (599, Facts { paused: true, ..numbers(3, 4, 1, 3) }, "paused"),
-    (5000, Facts { paused: true, ..numbers(3, 4, 1, 3) }, "paused"),
+    (599, RolloutFacts { paused: true, ..numbers(3, 4, 1, 3) }, "paused"),
+    (5000, RolloutFacts { paused: true, ..numbers(3, 4, 1, 3) }, "paused"),
     (5001, numbers(3, 4, 1, 3), "rolling"),
     (5600, numbers(3, 4, 1, 3), "rolling"),
     (5601, numbers(3, 4, 1, 3), "failed DeadlineExceeded"),
 ])]
 // The Deployment is paused at the time of the apply: nothing rolls out, so there is no success.
 #[case::paused_at_once(&[
-    (0, Facts { paused: true, ..numbers(3, 3, 0, 3) }, "paused"),
-    (9999, Facts { paused: true, ..numbers(3, 3, 0, 3) }, "paused"),
+    (0, RolloutFacts { paused: true, ..numbers(3, 3, 0, 3) }, "paused"),
+    (9999, RolloutFacts { paused: true, ..numbers(3, 3, 0, 3) }, "paused"),
 ])]
 // Scaling during the bake leaves the status stale for a moment, which does not interrupt the bake.
 #[case::unobserved_meanwhile(&[
@@ -196,7 +197,9 @@ use crate::samples::{
     (5000, numbers(1, 1, 1, 1), "baking"),
     (5030, numbers(1, 1, 1, 0), "failed BakeUnstable"),
 ])]
-fn each_sample_of_a_rollout_gets_the_expected_verdict(#[case] samples: &[(i64, Facts, &str)]) {
+fn each_sample_of_a_rollout_gets_the_expected_verdict(
+    #[case] samples: &[(i64, RolloutFacts, &str)],
+) {
     let facts: Vec<_> = samples.iter().map(|(second, facts, _)| (*second, facts.clone())).collect();
     let expected: Vec<_> = samples.iter().map(|(_, _, word)| (*word).to_owned()).collect();
     assert_eq!(replay(&terms(), &facts).0, expected);
@@ -204,13 +207,13 @@ fn each_sample_of_a_rollout_gets_the_expected_verdict(#[case] samples: &[(i64, F
 
 #[test]
 fn a_bake_of_nothing_is_healthy_at_once() {
-    let terms = Terms { bake: Duration::from_secs(0), ..terms() };
+    let terms = RolloutLimits { bake: Duration::from_secs(0), ..terms() };
     assert_eq!(replay(&terms, &[(1, numbers(1, 1, 1, 1))]).0, ["healthy"]);
 }
 
 #[test]
 fn a_longer_deadline_of_the_target_wins_over_kubernetes_own() {
-    let terms = Terms { deadline: Duration::from_secs(1800), ..terms() };
+    let terms = RolloutLimits { deadline: Duration::from_secs(1800), ..terms() };
     let stuck = |second| (second, progressing(numbers(3, 4, 1, 3), GAVE_UP, 601));
     let (words, _) = replay(&terms, &[(1, numbers(3, 4, 1, 3)), stuck(700), stuck(1801)]);
     assert_eq!(words, ["rolling", "rolling", "failed DeadlineExceeded"]);
@@ -218,7 +221,7 @@ fn a_longer_deadline_of_the_target_wins_over_kubernetes_own() {
 
 #[test]
 fn a_rollout_of_another_image_is_no_success() {
-    let facts = Facts { images_are_stored: false, ..numbers(3, 3, 3, 3) };
+    let facts = RolloutFacts { images_are_stored: false, ..numbers(3, 3, 3, 3) };
     assert_eq!(replay(&terms(), &[(1, facts)]).0, ["rolling"]);
 }
 
@@ -261,10 +264,13 @@ fn a_failing_pod_gets_the_deadline_only_while_nobody_is_hurt(
         (false, 0, 3, 31),
         (true, 3, 0, 31),
     ] {
-        let facts =
-            Facts { max_unavailable, pods: Some(vec![pod.clone()]), ..numbers(3, 4, 1, available) };
+        let facts = RolloutFacts {
+            max_unavailable,
+            pods: Some(vec![pod.clone()]),
+            ..numbers(3, 4, 1, available)
+        };
         let (words, last) = replay(
-            &Terms { fail_fast, ..terms() },
+            &RolloutLimits { fail_fast, ..terms() },
             &[5, end - 1, end].map(|second| (second, facts.clone())),
         );
         assert!(words[1].starts_with("rolling"), "{words:?}");
@@ -306,7 +312,7 @@ fn a_cause_that_may_pass_waits_for_the_deadline(
 #[case("Internal error occurred: failed calling webhook", Some(TroubleKind::Admission))]
 fn pods_that_cannot_be_made_are_seen(#[case] message: &str, #[case] expected: Option<TroubleKind>) {
     let failure = ReplicaFailure { reason: "FailedCreate".to_owned(), message: message.to_owned() };
-    let facts = Facts { replica_failure: Some(failure), ..numbers(3, 3, 0, 3) };
+    let facts = RolloutFacts { replica_failure: Some(failure), ..numbers(3, 3, 0, 3) };
     let (_, last) = replay(&terms(), &[(1, facts)]);
     let RolloutState::Rolling { trouble, .. } = last.state else { panic!("{last:?}") };
     assert_eq!(trouble.map(|trouble| trouble.kind), expected);
@@ -319,7 +325,7 @@ fn pods_that_cannot_be_made_are_seen(#[case] message: &str, #[case] expected: Op
 #[case::crashed_before_us(crashing(pod("a", -500), "app", 40))]
 fn an_uncertain_cause_does_not_end_the_rollout(#[case] pod: PodFacts) {
     let stuck = |second| (second, with_pods(numbers(3, 4, 1, 3), std::slice::from_ref(&pod)));
-    let (words, _) = replay(&Terms { fail_fast: true, ..terms() }, &[stuck(1), stuck(300)]);
+    let (words, _) = replay(&RolloutLimits { fail_fast: true, ..terms() }, &[stuck(1), stuck(300)]);
     assert!(words[1].starts_with("rolling"), "{words:?}");
 }
 
@@ -330,7 +336,10 @@ fn an_image_that_one_new_pod_pulled_exists() {
     other.containers[0].pulled = true;
     let pods = [waiting(pod("a", 1), "app", "ErrImagePull", "not found"), other];
     let stuck = (300, with_pods(numbers(3, 4, 2, 3), &pods));
-    assert_eq!(replay(&Terms { fail_fast: true, ..terms() }, &[stuck]).0, ["rolling ImagePull"]);
+    assert_eq!(
+        replay(&RolloutLimits { fail_fast: true, ..terms() }, &[stuck]).0,
+        ["rolling ImagePull"]
+    );
 }
 
 #[test]
@@ -338,13 +347,14 @@ fn a_pod_that_waited_for_a_node_has_its_30_seconds() {
     let mut late = waiting(pod("a", 1), "app", "ErrImagePull", "not found");
     late.started = Some(at(300));
     let stuck = |second| (second, with_pods(numbers(3, 4, 1, 3), std::slice::from_ref(&late)));
-    let (words, _) = replay(&Terms { fail_fast: true, ..terms() }, &[stuck(329), stuck(330)]);
+    let (words, _) =
+        replay(&RolloutLimits { fail_fast: true, ..terms() }, &[stuck(329), stuck(330)]);
     assert_eq!(words, ["rolling ImagePull", "failed ImagePullFailed"]);
 }
 
 #[test]
 fn unknown_pods_fail_nothing_before_the_deadline() {
-    let stuck = |second| (second, Facts { pods: None, ..numbers(3, 4, 1, 3) });
+    let stuck = |second| (second, RolloutFacts { pods: None, ..numbers(3, 4, 1, 3) });
     let (words, _) = replay(&terms(), &[stuck(1), stuck(600), stuck(601)]);
     assert_eq!(words, ["rolling", "rolling", "failed DeadlineExceeded"]);
 }
@@ -387,7 +397,7 @@ fn evidence_must_stand_for_30_seconds_without_a_gap() {
 fn unknown_pods_neither_start_nor_end_the_count() {
     let good = numbers(3, 3, 3, 3);
     let bad = with_pods(numbers(3, 3, 3, 2), &[pod("a", 1)]);
-    let unknown = Facts { pods: None, ..bad.clone() };
+    let unknown = RolloutFacts { pods: None, ..bad.clone() };
     let samples = [(2, good), (10, bad.clone()), (45, unknown), (46, bad)];
     assert_eq!(replay(&terms(), &samples).0, ["baking", "broken", "broken", "failed BakeFailed"]);
 }
@@ -413,7 +423,7 @@ fn absurd_numbers_cause_no_panic() {
             for updated in extremes {
                 for now in times {
                     let facts = numbers(wanted, replicas, updated, replicas);
-                    let terms = Terms {
+                    let terms = RolloutLimits {
                         applied: now,
                         deadline: Duration::from_secs(u64::MAX),
                         bake: Duration::from_secs(u64::MAX),

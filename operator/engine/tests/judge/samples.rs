@@ -4,7 +4,8 @@ use belay_api::{Duration, release::Progress};
 use belay_engine::{
     Timestamp,
     judge::{
-        ContainerFacts, Facts, Judgement, PodFacts, ProgressingFacts, RolloutState, Terms, judge,
+        ContainerFacts, Judgement, PodFacts, ProgressingFacts, RolloutFacts, RolloutLimits,
+        RolloutState, judge,
     },
 };
 
@@ -17,8 +18,8 @@ pub(crate) fn at(second: i64) -> Timestamp {
     Timestamp::from_second(T + second).unwrap()
 }
 
-pub(crate) fn terms() -> Terms {
-    Terms {
+pub(crate) fn terms() -> RolloutLimits {
+    RolloutLimits {
         awaits_resume: false,
         resume: Duration::from_secs(0),
         applied: at(0),
@@ -32,8 +33,8 @@ pub(crate) fn terms() -> Terms {
 }
 
 /// Builds a Deployment whose controller has observed the current generation.
-pub(crate) fn numbers(wanted: i32, replicas: i32, updated: i32, available: i32) -> Facts {
-    Facts {
+pub(crate) fn numbers(wanted: i32, replicas: i32, updated: i32, available: i32) -> RolloutFacts {
+    RolloutFacts {
         generation: 7,
         observed_generation: 7,
         images_are_stored: true,
@@ -43,22 +44,22 @@ pub(crate) fn numbers(wanted: i32, replicas: i32, updated: i32, available: i32) 
         available,
         progress_deadline: Some(600),
         pods: Some(Vec::new()),
-        ..Facts::default()
+        ..RolloutFacts::default()
     }
 }
 
-pub(crate) fn unobserved(mut facts: Facts) -> Facts {
+pub(crate) fn unobserved(mut facts: RolloutFacts) -> RolloutFacts {
     facts.observed_generation -= 1;
     facts
 }
 
-pub(crate) fn progressing(mut facts: Facts, reason: &str, second: i64) -> Facts {
+pub(crate) fn progressing(mut facts: RolloutFacts, reason: &str, second: i64) -> RolloutFacts {
     let last_update = Some(at(second));
     facts.progressing = Some(ProgressingFacts { reason: reason.to_owned(), last_update });
     facts
 }
 
-pub(crate) fn with_pods(mut facts: Facts, pods: &[PodFacts]) -> Facts {
+pub(crate) fn with_pods(mut facts: RolloutFacts, pods: &[PodFacts]) -> RolloutFacts {
     facts.pods = Some(pods.to_vec());
     facts
 }
@@ -112,7 +113,10 @@ pub(crate) fn word(state: &RolloutState) -> String {
 }
 
 /// Judges each sample in turn, and passes the stored progress on to the next.
-pub(crate) fn replay(terms: &Terms, samples: &[(i64, Facts)]) -> (Vec<String>, Judgement) {
+pub(crate) fn replay(
+    terms: &RolloutLimits,
+    samples: &[(i64, RolloutFacts)],
+) -> (Vec<String>, Judgement) {
     let mut progress = Progress::default();
     let mut words = Vec::new();
     let mut last = None;

@@ -1,6 +1,6 @@
 //! What happens to one workload: people, tools, faults and single steps of Kubernetes.
 
-use belay_engine::observed::Refusal;
+use belay_engine::observed::RefusalCause;
 
 use crate::{
     keda::ScaledObject,
@@ -231,8 +231,8 @@ impl World {
     fn applies_fail(&mut self) {
         let message = "because".to_owned();
         let cause = match self.rng.roll(3) {
-            0 => Refusal::Denied { message },
-            _ => Refusal::Failed { message },
+            0 => RefusalCause::Denied { message },
+            _ => RefusalCause::Failed { message },
         };
         let times = 1 + self.rng.roll(4);
         self.log(|| format!("{times} applies fail: {cause:?}"));

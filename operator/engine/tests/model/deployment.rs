@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_engine::{
     annotations::ContainerName,
-    judge::{Availability, Facts, KindFacts, PodFacts, ProgressingFacts, StatefulSetFacts},
+    judge::{Availability, KindFacts, PodFacts, ProgressingFacts, RolloutFacts, StatefulSetFacts},
     observed::{ContainerState, WorkloadFacts},
-    workload::{Applied, WorkloadKind},
+    workload::{AppliedContainers, WorkloadKind},
 };
 
 use crate::{
@@ -176,9 +176,9 @@ impl Deployment {
                 .collect(),
             containers: self.containers.iter().map(state).collect(),
             undo: None,
-            applied: Applied { owned, edited },
+            applied: AppliedContainers { owned, edited },
             helm_wrote: None,
-            rollout: Facts {
+            rollout: RolloutFacts {
                 max_unavailable: self.max_unavailable(),
                 recreates: self.rollouts.strategy == Some(Strategy::Recreate),
                 generation: self.generation,
@@ -196,7 +196,7 @@ impl Deployment {
                 progress_deadline: Some(600),
                 kind: self.kind_facts(),
                 availability: self.availability,
-                ..Facts::default()
+                ..RolloutFacts::default()
             },
         }
     }

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use belay_engine::{
     annotations::LiveContainer,
-    migration::{EarlierPod, Found, Job, JobState, JobWrite, Query, Template},
+    migration::{
+        EarlierPod, JobFacts, JobState, JobWrite, MigrationObjects, MigrationQuery,
+        MigrationTemplate,
+    },
 };
 
 use crate::world::{START, at, number_of};
@@ -14,7 +17,7 @@ pub(crate) struct Jobs {
     /// The images of the template's containers.
     pub(crate) template: Vec<String>,
     /// Each Job with its images.
-    all: BTreeMap<String, (Job, Vec<String>)>,
+    all: BTreeMap<String, (JobFacts, Vec<String>)>,
     /// The images of each Job that was started.
     pub(crate) started: Vec<Vec<String>>,
     /// The Jobs whose pods have not ended. A pod can outlive its Job.
@@ -25,33 +28,33 @@ pub(crate) struct Jobs {
 }
 
 impl Jobs {
-    pub(crate) fn read(&self, query: &Query) -> Found {
+    pub(crate) fn read(&self, query: &MigrationQuery) -> MigrationObjects {
         let container = |(number, image): (usize, &String)| LiveContainer {
             name: format!("c{number}").parse().unwrap(),
             image: image.clone(),
         };
-        let template = query.template.clone().map(|name| Template {
+        let template = query.template.clone().map(|name| MigrationTemplate {
             name,
             is_suspended: true,
             containers: self.template.iter().enumerate().map(container).collect(),
-            ..Template::default()
+            ..MigrationTemplate::default()
         });
 
         let job = self.all.get(&query.job).map(|(job, _)| job.clone());
         let earlier =
             self.pods.first().map(|name| EarlierPod { name: name.clone(), since: at(START) });
         let is_read = job.as_ref().is_none_or(|job| job.state == JobState::New);
-        Found { job, template, earlier: earlier.filter(|_| is_read) }
+        MigrationObjects { job, template, earlier: earlier.filter(|_| is_read) }
     }
 
     pub(crate) fn write(&mut self, write: &JobWrite) -> Result<(), String> {
         match write {
             JobWrite::Create { job, images, .. } => {
                 self.created += 1;
-                let new = Job {
+                let new = JobFacts {
                     uid: self.created.to_string(),
                     is_owned_by_release: true,
-                    ..Job::default()
+                    ..JobFacts::default()
                 };
                 let images = images.iter().map(|intended| intended.image.clone()).collect();
                 self.all.entry(job.clone()).or_insert((new, images));

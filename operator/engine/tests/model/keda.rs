@@ -2,8 +2,10 @@
 
 use belay_api::annotations::PauseMode;
 use belay_engine::{
-    observed::{ClaimFacts, Fact, HpaFacts, PauseKey, PauseKind, Refusal, Scaler, ScalerFacts},
-    pause::Claim,
+    observed::{
+        ClaimFacts, Fact, HpaFacts, PauseKey, PauseKind, RefusalCause, Scaler, ScalerFacts,
+    },
+    pause::PauseClaim,
 };
 
 use crate::world::{World, at};
@@ -32,7 +34,7 @@ pub(crate) struct ScaledObject {
     /// Counts changes of its annotations.
     pub(crate) changes: u64,
     pub(crate) keys: Vec<PauseKey>,
-    pub(crate) claim: Option<(Claim, i64)>,
+    pub(crate) claim: Option<(PauseClaim, i64)>,
     pub(crate) scales: &'static str,
     /// KEDA's `Paused` condition.
     is_paused: bool,
@@ -172,7 +174,7 @@ pub(crate) struct Keda {
     /// The API server does not report an HPA's observed generation.
     pub(crate) is_old: bool,
     /// Errors to return for the next writes of a pause.
-    pub(crate) trouble: Vec<Refusal>,
+    pub(crate) trouble: Vec<RefusalCause>,
     /// The uid and change count of the ScaledObject that was read last.
     pub(crate) read: Option<(u32, u64)>,
     /// Tracks the versions that the watch has delivered.

@@ -43,7 +43,7 @@ use std::{
     },
 };
 
-use belay_engine::plan::{IntendedImage, Intent, Precondition, Reason};
+use belay_engine::plan::{ApplyReason, IntendedImage, Intent, Precondition};
 use random::{Feature, Sequence};
 use world::World;
 
@@ -248,7 +248,7 @@ fn the_rules_notice_an_image_that_no_release_names() {
         images: images.collect(),
         release: "none".to_owned(),
         force: false,
-        reason: Reason::Update,
+        reason: ApplyReason::Update,
         attempt: None,
     };
     assert_eq!(world.check_images(&intent), Err("an image without a Release"));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use belay_api::{NamedValue as _, Release, Rollback, annotations::AnnotationKey, target::Gate};
 use belay_engine::{
     Timestamp,
-    observed::{DryRun, Fact, ImageAnswer, Observed, Refusal, Refused, TargetRecord},
+    observed::{DryRun, Fact, ImageAnswer, Observed, RefusalCause, RefusedApply, TargetRecord},
     plan::{Intent, Lookup, Plan, RecordKind, Step, plan},
     settings::Settings,
 };
@@ -311,7 +311,7 @@ impl World {
         let is_unsigned =
             intent.images.iter().any(|intended| self.unsigned.contains(&origin(&intended.image)));
         let denial =
-            || is_unsigned.then(|| Refusal::Denied { message: "it is unsigned".to_owned() });
+            || is_unsigned.then(|| RefusalCause::Denied { message: "it is unsigned".to_owned() });
         let Some(cause) = self.trouble.pop().or_else(|| self.conflict(intent)).or_else(denial)
         else {
             return true;
@@ -319,7 +319,8 @@ impl World {
 
         let last = self.observed.refused.as_ref();
         let denied = &mut self.observed.automation.denied;
-        self.observed.refused = Some(Refused::record(last, denied, intent, cause, at(self.now)));
+        self.observed.refused =
+            Some(RefusedApply::record(last, denied, intent, cause, at(self.now)));
         false
     }
 
@@ -327,7 +328,7 @@ impl World {
         if self.is_accepted(intent) {
             self.observed
                 .refused
-                .take_if(|refused| !matches!(refused.cause, Refusal::Conflict { .. }));
+                .take_if(|refused| !matches!(refused.cause, RefusalCause::Conflict { .. }));
             self.observed.automation.denied.retain(|denied| denied.release != intent.release);
             let dry_run = DryRun { intent: intent.clone(), at: at(self.now) };
             self.observed.automation.dry_runs.insert(self.name().to_owned(), dry_run.into());
@@ -378,7 +379,7 @@ impl World {
     }
 
     /// The conflict that an unforced apply would get.
-    fn conflict(&self, intent: &Intent) -> Option<Refusal> {
+    fn conflict(&self, intent: &Intent) -> Option<RefusalCause> {
         if intent.force {
             return None;
         }
@@ -401,7 +402,7 @@ impl World {
         managers.retain(|manager| manager != US);
         managers.sort();
         managers.dedup();
-        (!managers.is_empty()).then_some(Refusal::Conflict { managers })
+        (!managers.is_empty()).then_some(RefusalCause::Conflict { managers })
     }
 }
 

@@ -5,8 +5,8 @@ use belay_api::{
     target::Note,
 };
 use belay_engine::{
-    observed::{PauseKey, PauseKind, PauseRefused, Refusal, Scaler, ScalerFacts},
-    pause::Claim,
+    observed::{PauseKey, PauseKind, PauseRefused, RefusalCause, Scaler, ScalerFacts},
+    pause::PauseClaim,
     plan::{Intent, PauseIntent, Precondition},
 };
 
@@ -48,7 +48,7 @@ impl World {
         let is_conflict =
             object.keys.iter().any(|key| key.kind == kind && !key.is_ours && key.value != "true");
         let conflict =
-            is_conflict.then(|| Refusal::Conflict { managers: vec!["kubectl".to_owned()] });
+            is_conflict.then(|| RefusalCause::Conflict { managers: vec!["kubectl".to_owned()] });
         if self.is_write_refused(&intent.scaled_object, false, conflict) {
             return Ok(true);
         }
@@ -90,7 +90,12 @@ impl World {
     }
 
     /// Whether the API server refuses a write of a pause. A refusal is remembered.
-    fn is_write_refused(&mut self, name: &str, is_drop: bool, conflict: Option<Refusal>) -> bool {
+    fn is_write_refused(
+        &mut self,
+        name: &str,
+        is_drop: bool,
+        conflict: Option<RefusalCause>,
+    ) -> bool {
         let Some(cause) = self.keda.trouble.pop().or(conflict) else {
             self.observed.pause_refused = None;
             return false;
@@ -239,8 +244,8 @@ impl World {
     fn writes_fail(&mut self) {
         let message = "because".to_owned();
         let cause = match self.rng.roll(3) {
-            0 => Refusal::Denied { message },
-            _ => Refusal::Failed { message },
+            0 => RefusalCause::Denied { message },
+            _ => RefusalCause::Failed { message },
         };
         let times = 1 + self.rng.roll(3);
         self.keda.trouble = vec![cause; times];
@@ -259,7 +264,7 @@ impl World {
         let value = "true".to_owned();
         object.keys =
             vec![PauseKey { kind: PauseKind::ScaleIn, value, is_ours: true, is_others: false }];
-        let claim = Claim {
+        let claim = PauseClaim {
             instance: "ops/other".to_owned(),
             target: target.to_owned(),
             release: "some".to_owned(),
@@ -411,7 +416,7 @@ impl World {
             .observed
             .refused
             .as_ref()
-            .is_some_and(|refused| matches!(refused.cause, Refusal::Failed { .. }));
+            .is_some_and(|refused| matches!(refused.cause, RefusalCause::Failed { .. }));
         let is_young =
             object.claim.as_ref().is_some_and(|(claim, _)| claim.since.as_second() + 60 > self.now);
         is_pausing || has_failed || (self.source_is_down && is_young)

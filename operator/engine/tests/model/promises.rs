@@ -14,7 +14,7 @@ use belay_api::{
     target::{Gate, TargetStatus},
 };
 use belay_engine::{
-    plan::{Intent, Plan, Reason, Step},
+    plan::{ApplyReason, Intent, Plan, Step},
     workload::WorkloadKind,
 };
 
@@ -221,7 +221,7 @@ impl Namespace {
         let gate = self.gate(index, &version).err();
         let is_replaced = !member.owns_images() || member.is_bare() || member.runs(&version);
         let is_newcomer = member.is_bare()
-            || intent.reason == Reason::Restore && member.deployment.release.is_none();
+            || intent.reason == ApplyReason::Restore && member.deployment.release.is_none();
         if is_replaced && (has_run_on(member) || is_newcomer && self.peers(index).any(has_run_on)) {
             let is_new =
                 self.gate(index, &version).is_ok() && !member.past.history.contains(&version);
@@ -422,7 +422,7 @@ impl Namespace {
         // A version that ran by accident is no destination for a rollback.
         if let Some(newcomer) = member.past.newcomer.take()
             && newcomer != version
-            && matches!(intent.reason, Reason::Restore | Reason::Repair)
+            && matches!(intent.reason, ApplyReason::Restore | ApplyReason::Repair)
         {
             if member.fixed_tag.is_none() {
                 member.past.history.retain(|ran| *ran != newcomer);
@@ -430,7 +430,7 @@ impl Namespace {
                 member.past.displaced.insert(newcomer);
             }
         }
-        if intent.reason == Reason::Restore
+        if intent.reason == ApplyReason::Restore
             && let Some(place) = member.past.history.iter().position(|ran| *ran == version)
         {
             member.past.history.truncate(place + 1);

@@ -10,7 +10,7 @@ use belay_api::{
 use belay_engine::{
     block::Block,
     history::{is_group_rollback, was_crashing},
-    plan::{Intent, Plan, Reason, Step},
+    plan::{ApplyReason, Intent, Plan, Step},
     version::{Rank, TagPattern, Version, VersionId},
     workload::WorkloadKind,
 };
@@ -226,7 +226,7 @@ impl World {
         let pattern = TagPattern::default();
         let version = pattern.version_of(tag).and_then(Version::parse);
         // Its group or a person may have taken it into the range of an earlier block.
-        let is_restored = intent.reason == Reason::Restore
+        let is_restored = intent.reason == ApplyReason::Restore
             && verdict(last(release)) == Some(Verdict::Healthy)
             && block(release).is_none();
         if self.is_refused(tag, version.as_ref()) && !is_restored {

@@ -12,11 +12,11 @@ use belay_engine::{
     annotations::{ContainerName, LiveContainer},
     group::Peer,
     observed::{
-        Automation, Fact, HeldBy, Limitations, Neighbours, Observed, Refusal, SourceAnswer,
-        TargetRecord,
+        Automation, Fact, FieldOwner, Limitations, Neighbours, Observed, RefusalCause,
+        SourceAnswer, TargetRecord,
     },
     selection::{ListedVersion, Pin, Versions},
-    settings::{Settings, Windows},
+    settings::{Settings, Timings},
 };
 
 use crate::{
@@ -136,7 +136,7 @@ pub(crate) struct World {
     /// Whether admission puts a mirror's host into images.
     pub(crate) mirrors: bool,
     /// Errors to return for the next applies.
-    pub(crate) trouble: Vec<Refusal>,
+    pub(crate) trouble: Vec<RefusalCause>,
     pub(crate) source_is_down: bool,
     pub(crate) registry_is_down: bool,
     /// Whether the last plan asked the operator to watch pods.
@@ -200,7 +200,7 @@ impl World {
             now: START,
             version: 1,
             settings: Settings {
-                windows: Windows { running_tag: None, ..Windows::default() },
+                windows: Timings { running_tag: None, ..Timings::default() },
                 ..Settings::default()
             },
             deployment,
@@ -465,8 +465,8 @@ pub(crate) fn value_mut<T>(fact: &mut Fact<T>) -> &mut T {
     }
 }
 
-pub(crate) fn held(manager: &str, time: i64) -> HeldBy {
-    HeldBy { manager: manager.to_owned(), applies: manager == US, time: Some(at(time)) }
+pub(crate) fn held(manager: &str, time: i64) -> FieldOwner {
+    FieldOwner { manager: manager.to_owned(), applies: manager == US, time: Some(at(time)) }
 }
 
 pub(crate) fn live(name: &ContainerName, image: &str) -> LiveContainer {

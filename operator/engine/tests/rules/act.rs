@@ -4,7 +4,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use belay_api::{Release, Rollback};
 use belay_engine::{
-    observed::{DryRun, Fact, ImageAnswer, Refusal, Refused, TargetRecord, WorkloadFacts},
+    observed::{
+        DryRun, Fact, ImageAnswer, RefusalCause, RefusedApply, TargetRecord, WorkloadFacts,
+    },
     plan::{IntendedImage, Intent, Lookup, Plan, RecordKind, Step, plan},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -61,7 +63,7 @@ impl Case {
                     self.observed.automation.dry_runs.insert(target.clone(), dry_run.into());
                     self.observed
                         .refused
-                        .take_if(|refused| !matches!(refused.cause, Refusal::Conflict { .. }));
+                        .take_if(|refused| !matches!(refused.cause, RefusalCause::Conflict { .. }));
                 }
                 true
             }
@@ -286,7 +288,7 @@ impl Case {
 
         let unsigned = intent.images.iter().find(|image| self.unsigned.contains(&image.image));
         let denial = unsigned
-            .map(|image| Refusal::Denied { message: format!("{} is unsigned", image.image) });
+            .map(|image| RefusalCause::Denied { message: format!("{} is unsigned", image.image) });
         let Some(cause) = self.refusals.pop().or_else(|| conflict(&workload, intent)).or(denial)
         else {
             return true;
@@ -294,7 +296,8 @@ impl Case {
 
         let last = self.observed.refused.as_ref();
         let denied = &mut self.observed.automation.denied;
-        self.observed.refused = Some(Refused::record(last, denied, intent, cause, at(self.now)));
+        self.observed.refused =
+            Some(RefusedApply::record(last, denied, intent, cause, at(self.now)));
         false
     }
 
@@ -329,7 +332,7 @@ impl Case {
 }
 
 /// The conflict that an unforced apply would get.
-fn conflict(workload: &WorkloadFacts, intent: &Intent) -> Option<Refusal> {
+fn conflict(workload: &WorkloadFacts, intent: &Intent) -> Option<RefusalCause> {
     let owners_in_the_way = |intended: &IntendedImage| {
         let container = workload.container(&intended.container).unwrap();
         (container.live.image != intended.image).then(|| container.held_by.clone())
@@ -347,7 +350,7 @@ fn conflict(workload: &WorkloadFacts, intent: &Intent) -> Option<Refusal> {
         .collect();
     managers.sort();
     managers.dedup();
-    (!managers.is_empty() && !intent.force).then_some(Refusal::Conflict { managers })
+    (!managers.is_empty() && !intent.force).then_some(RefusalCause::Conflict { managers })
 }
 
 /// The image of each apply, and whether it was forced.

@@ -6,7 +6,7 @@ use belay_api::{
 use belay_engine::{
     approval::Approved,
     migration::JobState,
-    notification::Kind,
+    notification::EventKind,
     observed::Fact,
     selection::{Shortlist, TagFilter},
 };
@@ -277,7 +277,7 @@ fn an_observed_target_announces_each_version_once() {
     let mut events = news(&mut case, 10);
     case.observed.source = source;
     events.extend(news(&mut case, HOUR));
-    assert!(events.iter().all(|event| event.kind != Kind::Offered), "{events:?}");
+    assert!(events.iter().all(|event| event.kind != EventKind::Offered), "{events:?}");
 }
 
 #[test]

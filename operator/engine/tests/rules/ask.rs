@@ -3,24 +3,24 @@
 use std::collections::BTreeSet;
 
 use belay_api::{annotations::AnnotationKey, gates::Verdict};
-use belay_engine::selection::{Query, ReleaseQuery};
+use belay_engine::selection::{ReleaseQuery, SourceQuery};
 use rstest::rstest;
 
 use crate::case::{Case, DAY, HOUR, at, image};
 
 pub(crate) fn ask(case: &mut Case) -> Option<ReleaseQuery> {
     match query(case)? {
-        Query::Releases(query) => Some(query),
-        Query::Tags(query) => panic!("{query:?}"),
+        SourceQuery::Releases(query) => Some(query),
+        SourceQuery::Tags(query) => panic!("{query:?}"),
     }
 }
 
-pub(crate) fn query(case: &mut Case) -> Option<Query> {
+pub(crate) fn query(case: &mut Case) -> Option<SourceQuery> {
     let releases = case.releases().clone();
     let workload = case.workload().clone();
     let github = case.github().clone();
     let latest = |_: &_| github.get(github.latest.as_ref()?).cloned();
-    Query::of(
+    SourceQuery::of(
         &workload,
         releases.iter().map(|release| &**release),
         &case.settings,

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use belay_api::conditions::find;
 use belay_engine::{
     Timestamp,
-    analysis::{AnalysisFacts, Run, RunResult, Templates},
-    driver::{Answer, Drivers, Journal, Request, State},
+    analysis::{AnalysisFacts, AnalysisRunFacts, RunResult, Templates},
+    driver::{DeployState, DriverAnswer, DriverRequest, Drivers, Journal},
     observed::PipelineFacts,
     plan::{Lookup, Plan, plan_pipeline},
 };
@@ -20,13 +20,13 @@ pub(crate) struct Outside {
     /// Present if a pipeline deploys the target.
     pub(crate) drivers: Option<Drivers>,
     /// The driver's response; pending by default.
-    pub(crate) state: Option<State>,
+    pub(crate) state: Option<DeployState>,
     /// The driver's response before it has changed anything; ready by default.
-    pub(crate) first_state: Option<State>,
+    pub(crate) first_state: Option<DeployState>,
     pub(crate) finished: Option<Timestamp>,
     /// The requests that came with a journal.
-    pub(crate) requests: Vec<Request>,
-    pub(crate) answer: Option<(Request, Answer, Timestamp)>,
+    pub(crate) requests: Vec<DriverRequest>,
+    pub(crate) answer: Option<(DriverRequest, DriverAnswer, Timestamp)>,
     pub(crate) templates: BTreeMap<String, Value>,
     pub(crate) runs: Vec<Value>,
 }
@@ -105,7 +105,7 @@ impl Case {
     pub(crate) fn create_run(&mut self, run: &Value) {
         let metadata = &run["metadata"];
         let text = |value: &Value| value.as_str().unwrap().to_owned();
-        self.analysis().runs.push(Run {
+        self.analysis().runs.push(AnalysisRunFacts {
             name: text(&metadata["name"]),
             release: text(&metadata["ownerReferences"][0]["uid"]),
             ordinal: text(&metadata["labels"]["belay.dev/activation"]).parse().unwrap(),
@@ -131,14 +131,14 @@ impl Case {
             }
             Lookup::Deployment(request) => {
                 let outside = &mut self.outside;
-                let answer_with = |state: Option<State>| {
-                    Answer::new(state.unwrap_or(State::Pending), "so it goes")
+                let answer_with = |state: Option<DeployState>| {
+                    DriverAnswer::new(state.unwrap_or(DeployState::Pending), "so it goes")
                 };
                 let answer = if request.journal.is_some() {
                     outside.requests.push(*request.clone());
                     let id = request.attempt.to_string();
                     let url = "https://ci.example".to_owned();
-                    Answer {
+                    DriverAnswer {
                         id: Some(id),
                         url: Some(url),
                         finished: outside.finished,
@@ -150,7 +150,7 @@ impl Case {
                         left_behind: "it may go on".to_owned(),
                         ..Journal::default()
                     };
-                    Answer {
+                    DriverAnswer {
                         journal: outside.first_state.is_none().then_some(journal),
                         ..answer_with(outside.first_state)
                     }

@@ -186,7 +186,7 @@ fn a_saved_status_that_is_damaged_or_forged_deploys_nothing() {
 #[test]
 fn a_restored_rollback_of_a_pipeline_does_not_deploy_again() {
     let mut case = Case::pipeline(&["a", "b", "c"]);
-    case.outside.state = Some(belay_engine::driver::State::Succeeded);
+    case.outside.state = Some(belay_engine::driver::DeployState::Succeeded);
     case.request_rollback("back", "", InitiatorType::User).driver =
         belay_api::rollback::Driver::Github;
     case.work(HOUR);

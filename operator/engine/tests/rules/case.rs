@@ -21,14 +21,14 @@ use belay_api::{
 use belay_engine::{
     Timestamp,
     annotations::LiveContainer,
-    judge::{Facts, ProgressingFacts},
+    judge::{ProgressingFacts, RolloutFacts},
     observed::{
-        Automation, ContainerState, Fact, HeldBy, ImageAnswer, Limitations, Neighbours, Observed,
-        SourceAnswer, WorkloadFacts,
+        Automation, ContainerState, Fact, FieldOwner, ImageAnswer, Limitations, Neighbours,
+        Observed, SourceAnswer, WorkloadFacts,
     },
     selection::{ListedVersion, Versions},
-    settings::{Settings, Windows},
-    workload::Applied,
+    settings::{Settings, Timings},
+    workload::AppliedContainers,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 
@@ -59,8 +59,8 @@ pub(crate) fn name_of(tag: &str) -> String {
     release_name(&target, &Signature::of("web", [("application", tag)]))
 }
 
-pub(crate) fn held_by(manager: &str, applies: bool, time: i64) -> HeldBy {
-    HeldBy { manager: manager.to_owned(), applies, time: Some(at(time)) }
+pub(crate) fn held_by(manager: &str, applies: bool, time: i64) -> FieldOwner {
+    FieldOwner { manager: manager.to_owned(), applies, time: Some(at(time)) }
 }
 
 /// How the rollout goes after an apply.
@@ -81,7 +81,7 @@ pub(crate) struct Case {
     /// The registry's response for each image.
     pub(crate) registry: BTreeMap<String, ImageAnswer>,
     /// Errors to return for applies, before any other check.
-    pub(crate) refusals: Vec<belay_engine::observed::Refusal>,
+    pub(crate) refusals: Vec<belay_engine::observed::RefusalCause>,
     /// The images that admission denies.
     pub(crate) unsigned: BTreeSet<String>,
     /// A counter that gives objects their uids and resource versions.
@@ -138,12 +138,12 @@ impl Case {
             lacks_copies: false,
             annotation_held_by: Vec::new(),
             undo: None,
-            applied: Applied::default(),
+            applied: AppliedContainers::default(),
             containers: vec![ContainerState {
                 live: LiveContainer { name: "app".parse().unwrap(), image: image(version) },
                 held_by: vec![held_by("helm", false, now - 30 * DAY)],
             }],
-            rollout: Facts {
+            rollout: RolloutFacts {
                 generation: 1,
                 observed_generation: 1,
                 wanted: 2,
@@ -155,7 +155,7 @@ impl Case {
                     reason: "NewReplicaSetAvailable".to_owned(),
                     last_update: Some(at(now - 30 * DAY)),
                 }),
-                ..Facts::default()
+                ..RolloutFacts::default()
             },
         };
 
@@ -189,7 +189,7 @@ impl Case {
 
         let mut case = Self {
             settings: Settings {
-                windows: Windows { running_tag: None, ..Windows::default() },
+                windows: Timings { running_tag: None, ..Timings::default() },
                 ..Settings::default()
             },
             observed,

@@ -6,7 +6,7 @@ use belay_api::rollback::{
     Driver::{self, Argocd, Github},
     InitiatorType::User,
 };
-use belay_engine::driver::{Answer, Deployment, State, github};
+use belay_engine::driver::{DeployState, DriverAnswer, DriverDeployment, github};
 use rstest::rstest;
 use serde_json::{Value, from_value, json};
 
@@ -21,26 +21,31 @@ fn asked(driver: Driver, options: Value) -> Case {
     case
 }
 
-fn deployment(driver: Driver, options: Value) -> Deployment {
+fn deployment(driver: Driver, options: Value) -> DriverDeployment {
     let mut case = asked(driver, options);
     case.reconcile_until_idle();
     case.outside.requests.remove(0).deployment
 }
 
-fn on_github(options: Value) -> github::Deployment {
-    let Deployment::Github(deployment) = deployment(Github, options) else { panic!() };
+fn on_github(options: Value) -> github::GithubDeployment {
+    let DriverDeployment::Github(deployment) = deployment(Github, options) else { panic!() };
     deployment
 }
 
 #[rstest]
-#[case::succeeded(State::Succeeded, "DeploymentSucceeded", 1, 1)]
-#[case::three_attempts(State::Failed, "DeploymentFailed", 3, 4)]
-#[case::refused_twice_and_withdrawn_until_the_timeout(State::Refused, "DeploymentFailed", 1, 121)]
-#[case::abandoned(State::Abandoned, "DeploymentFailed", 1, 2)]
-#[case::superseded(State::Superseded, "DeploymentSuperseded", 1, 1)]
-#[case::polled_every_15_seconds_until_the_timeout(State::Pending, "DeadlineExceeded", 1, 122)]
+#[case::succeeded(DeployState::Succeeded, "DeploymentSucceeded", 1, 1)]
+#[case::three_attempts(DeployState::Failed, "DeploymentFailed", 3, 4)]
+#[case::refused_twice_and_withdrawn_until_the_timeout(
+    DeployState::Refused,
+    "DeploymentFailed",
+    1,
+    121
+)]
+#[case::abandoned(DeployState::Abandoned, "DeploymentFailed", 1, 2)]
+#[case::superseded(DeployState::Superseded, "DeploymentSuperseded", 1, 1)]
+#[case::polled_every_15_seconds_until_the_timeout(DeployState::Pending, "DeadlineExceeded", 1, 122)]
 fn a_rollback_ends_as_its_driver_says(
-    #[case] state: State,
+    #[case] state: DeployState,
     #[case] outcome: &str,
     #[case] attempts: i32,
     #[case] calls: usize,
@@ -59,8 +64,11 @@ fn a_rollback_ends_as_its_driver_says(
         (status.deployment_id, status.deployment_url.is_some()),
         (Some(attempts.to_string()), true)
     );
-    let (active, event) =
-        if state == State::Succeeded { ("1234567", "RolledBack") } else { ("b", "RollbackFailed") };
+    let (active, event) = if state == DeployState::Succeeded {
+        ("1234567", "RolledBack")
+    } else {
+        ("b", "RollbackFailed")
+    };
     assert_eq!(case.says(active, "Active").0, "True/Annotated");
     assert!(case.event_reasons.contains("RollingBack") && case.event_reasons.contains(event));
 }
@@ -69,7 +77,7 @@ fn a_rollback_ends_as_its_driver_says(
 fn a_crash_at_any_point_asks_for_the_same_deployment(#[values(Github, Argocd)] driver: Driver) {
     for passes in 0..16 {
         let mut case = asked(driver, json!({}));
-        case.outside.state = Some(State::Succeeded);
+        case.outside.state = Some(DeployState::Succeeded);
         (0..passes).for_each(|_| drop(case.reconcile()));
         case.outside.answer = None;
         case.reconcile_until_idle();
@@ -97,12 +105,12 @@ fn a_change_during_a_driver_rollback_gives_the_expected_outcome(
 }
 
 #[rstest]
-#[case::one_refusal_is_not_believed(State::Refused, 0, "Pending")]
-#[case::two_are(State::Refused, 15, "DeploymentFailed")]
-#[case::a_bad_token(State::Abandoned, 0, "DeploymentFailed")]
-#[case::an_outage(State::Pending, DAY, "DeadlineExceeded")]
+#[case::one_refusal_is_not_believed(DeployState::Refused, 0, "Pending")]
+#[case::two_are(DeployState::Refused, 15, "DeploymentFailed")]
+#[case::a_bad_token(DeployState::Abandoned, 0, "DeploymentFailed")]
+#[case::an_outage(DeployState::Pending, DAY, "DeadlineExceeded")]
 fn a_rollback_can_end_before_its_driver_has_changed_anything(
-    #[case] state: State,
+    #[case] state: DeployState,
     #[case] seconds: i64,
     #[case] outcome: &str,
 ) {
@@ -113,12 +121,12 @@ fn a_rollback_can_end_before_its_driver_has_changed_anything(
 }
 
 #[rstest]
-#[case::ours_ends_last(State::Succeeded, 1, "DeploymentSucceeded", "1234567")]
-#[case::ours_ended_first(State::Succeeded, -100, "DeploymentSuperseded", "c")]
-#[case::ours_fails(State::Failed, 1, "DeploymentSuperseded", "c")]
-#[case::ours_never_ends(State::Pending, 1, "DeploymentSuperseded", "c")]
+#[case::ours_ends_last(DeployState::Succeeded, 1, "DeploymentSucceeded", "1234567")]
+#[case::ours_ended_first(DeployState::Succeeded, -100, "DeploymentSuperseded", "c")]
+#[case::ours_fails(DeployState::Failed, 1, "DeploymentSuperseded", "c")]
+#[case::ours_never_ends(DeployState::Pending, 1, "DeploymentSuperseded", "c")]
 fn when_the_pipeline_deploys_meanwhile_the_last_deployment_is_active(
-    #[case] state: State,
+    #[case] state: DeployState,
     #[case] finished: i64,
     #[case] outcome: &str,
     #[case] active: &str,
@@ -185,21 +193,25 @@ fn options_keep_their_types_and_replace_none_of_belays_keys() {
 }
 
 #[rstest]
-#[case(&[], State::Pending)]
-#[case(&["waiting", "in_progress", "queued", "pending"], State::Pending)]
-#[case(&["failure"], State::Failed)]
-#[case(&["error", "success"], State::Failed)]
-#[case(&["inactive", "success"], State::Succeeded)]
-#[case(&["inactive", "pending"], State::Superseded)]
-fn the_newest_final_status_on_github_decides(#[case] states: &[&str], #[case] expected: State) {
+#[case(&[], DeployState::Pending)]
+#[case(&["waiting", "in_progress", "queued", "pending"], DeployState::Pending)]
+#[case(&["failure"], DeployState::Failed)]
+#[case(&["error", "success"], DeployState::Failed)]
+#[case(&["inactive", "success"], DeployState::Succeeded)]
+#[case(&["inactive", "pending"], DeployState::Superseded)]
+fn the_newest_final_status_on_github_decides(
+    #[case] states: &[&str],
+    #[case] expected: DeployState,
+) {
     let statuses: Vec<_> = states.iter().map(|state| json!({ "state": state })).collect();
     assert_eq!(on_github(json!({})).answer(7, &statuses).state, expected);
 }
 
 #[test]
 fn only_temporary_errors_are_retried() {
-    let passes =
-        |status: &u16| Answer::of_status("GET /", *status, &Value::Null).state == State::Pending;
+    let passes = |status: &u16| {
+        DriverAnswer::of_status("GET /", *status, &Value::Null).state == DeployState::Pending
+    };
     assert!(
         [429, 500, 502].iter().all(passes) && ![301, 401, 403, 404, 409, 422].iter().any(passes)
     );

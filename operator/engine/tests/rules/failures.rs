@@ -9,7 +9,7 @@ use belay_api::{
 use belay_engine::{
     block::{Block, Mark},
     judge::{ContainerFacts, PodFacts, ReplicaFailure},
-    observed::{Fact, ImageAnswer, Refusal},
+    observed::{Fact, ImageAnswer, RefusalCause},
     plan::{Lookup, Step},
 };
 use rstest::rstest;
@@ -34,7 +34,7 @@ fn a_rollback_that_waits_for_its_retry_has_not_failed() {
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
     case.work(599);
-    case.refusals = vec![Refusal::Failed { message: "timed out".to_owned() }];
+    case.refusals = vec![RefusalCause::Failed { message: "timed out".to_owned() }];
     case.work(5);
     assert_eq!((case.live(), case.stalled()), (image("1.1.0"), None));
     assert_eq!(case.reason("Progressing").as_deref(), Some("RollingBack"));

@@ -5,7 +5,7 @@ use belay_engine::{
     history::label,
     judge::{ContainerFacts, PodFacts},
     migration::JobState,
-    notification::Kind,
+    notification::EventKind,
     observed::{Fact, ImageAnswer, ImageDetails, SourceAnswer},
     selection::{Pin, Versions},
 };
@@ -357,7 +357,7 @@ fn labels_tell_digests_apart(
         ImageDetails { version: version_label, revision, ..ImageDetails::default() },
     );
     let event =
-        news(&mut case, HOUR).into_iter().find(|event| event.kind == Kind::Succeeded).unwrap();
+        news(&mut case, HOUR).into_iter().find(|event| event.kind == EventKind::Succeeded).unwrap();
     let shown = label(case.release_mut(&version('b')));
     assert_eq!(shown.as_deref().and_then(|all| all.split([' ', ',']).next()), expected);
     assert_eq!(event.to_label, shown);
@@ -402,7 +402,7 @@ fn after_a_rejected_digest_the_next_push_asks_again() {
     assert_eq!(case.gate(&version('b')), Some(Gate::Blocked));
     case.push('c');
     let kinds: Vec<_> = news(&mut case, HOUR).iter().map(|event| event.kind).collect();
-    assert_eq!((kinds, case.live()), (vec![Kind::Offered], pinned('a')));
+    assert_eq!((kinds, case.live()), (vec![EventKind::Offered], pinned('a')));
     case.approve(&version('c'), false);
     assert_eq!(case.moves(HOUR), [pinned('c')]);
 

@@ -4,7 +4,7 @@ use belay_api::{
     annotations::AnnotationKey, reasons::BlockedReason, rollback::InitiatorType, target::Gate,
 };
 use belay_engine::{
-    observed::{Fact, Refusal},
+    observed::{Fact, RefusalCause},
     plan::Step,
 };
 use rstest::rstest;
@@ -446,7 +446,7 @@ fn lost_ownership_of_our_own_image_is_no_change() {
 fn a_conflict_with_an_unknown_manager_is_reported_and_not_forced() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.publish("v1.2.0");
-    case.refusals = vec![Refusal::Conflict { managers: vec!["auditor".to_owned()] }];
+    case.refusals = vec![RefusalCause::Conflict { managers: vec!["auditor".to_owned()] }];
     let steps = case.work(DAY);
     assert_eq!(applies(&steps), [(image("1.2.0"), false)]);
     assert_eq!(case.stalled().as_deref(), Some("FieldConflict"));
@@ -477,7 +477,7 @@ fn force_needs_permission_for_every_conflicting_manager(
     case.reconcile_until_idle();
     case.publish("v1.2.0");
     let managers = managers.iter().map(|manager| (*manager).to_owned()).collect();
-    case.refusals = vec![Refusal::Conflict { managers }];
+    case.refusals = vec![RefusalCause::Conflict { managers }];
     let steps = case.work(HOUR);
     assert_eq!(applies(&steps).iter().any(|(_, forced)| *forced), forced, "{steps:?}");
 }
@@ -497,7 +497,7 @@ fn a_tool_that_applied_the_running_image_does_not_stop_the_next_update(
     case.workload().containers[0].held_by.push(held_by(manager, applies_it, now));
     case.reconcile_until_idle();
     case.publish("v1.2.0");
-    case.refusals = vec![Refusal::Conflict { managers: vec![manager.to_owned()] }];
+    case.refusals = vec![RefusalCause::Conflict { managers: vec![manager.to_owned()] }];
     let steps = case.work(HOUR);
     assert_eq!(applies(&steps).iter().any(|(_, forced)| *forced), forced, "{steps:?}");
 }

@@ -2,7 +2,7 @@
 
 use belay_api::{annotations::AnnotationKey, gates::WaitReason, target::Gate};
 use belay_engine::{
-    observed::{Accuracy, Fact, Refusal, SourceAnswer},
+    observed::{Accuracy, Fact, RefusalCause, SourceAnswer},
     plan::Step,
 };
 use rstest::rstest;
@@ -314,7 +314,7 @@ fn only_the_charts_policy_gives_a_next_command_and_belay_builds_it(
     let mut case = Case::new();
     case.publish("v1.1.0");
     let message = format!("{OWN_POLICY}; to allow that: {ALLOW_EDIT}").replacen(from, to, 1);
-    case.refusals = vec![Refusal::Denied { message }; 9];
+    case.refusals = vec![RefusalCause::Denied { message }; 9];
     case.work(700);
 
     assert!(case.message("Stalled").contains("denied request: edited"));
@@ -326,7 +326,7 @@ fn only_the_charts_policy_gives_a_next_command_and_belay_builds_it(
 fn an_apply_that_failed_is_tried_again_more_and_more_slowly() {
     let mut case = Case::new();
     case.publish("v1.1.0");
-    case.refusals = vec![Refusal::Failed { message: "timed out".to_owned() }; 4];
+    case.refusals = vec![RefusalCause::Failed { message: "timed out".to_owned() }; 4];
     let mut waits = Vec::new();
     let mut last = case.now;
     while case.live() != image("1.1.0") {
@@ -343,7 +343,7 @@ fn an_apply_that_failed_is_tried_again_more_and_more_slowly() {
 fn a_refusal_counts_only_for_the_generation_it_was_given_for() {
     let mut case = Case::new();
     case.publish("v1.1.0");
-    case.refusals = vec![Refusal::Conflict { managers: vec!["auditor".to_owned()] }];
+    case.refusals = vec![RefusalCause::Conflict { managers: vec!["auditor".to_owned()] }];
     case.work(100);
     assert_eq!(case.stalled().as_deref(), Some("FieldConflict"));
     case.changed();
@@ -351,10 +351,10 @@ fn a_refusal_counts_only_for_the_generation_it_was_given_for() {
 }
 
 #[rstest]
-#[case(Refusal::Denied { message: "it is unsigned".to_owned() }, "ApplyRefused")]
-#[case(Refusal::Conflict { managers: vec!["auditor".to_owned()] }, "FieldConflict")]
+#[case(RefusalCause::Denied { message: "it is unsigned".to_owned() }, "ApplyRefused")]
+#[case(RefusalCause::Conflict { managers: vec!["auditor".to_owned()] }, "FieldConflict")]
 fn a_refusal_stays_in_the_status_while_the_workload_scales(
-    #[case] refusal: Refusal,
+    #[case] refusal: RefusalCause,
     #[case] stall: &str,
 ) {
     let mut case = Case::new();

@@ -8,7 +8,7 @@ use belay_api::{
 };
 use belay_engine::{
     Timestamp,
-    observed::{Observed, Refusal},
+    observed::{Observed, RefusalCause},
     plan::{Plan, Step, plan},
     settings::Settings,
 };
@@ -71,7 +71,7 @@ fn situations() -> Vec<Observed> {
     });
     keep(&|case| {
         case.request_rollback("system", "", System);
-        case.refusals = vec![Refusal::Failed { message: "because".to_owned() }];
+        case.refusals = vec![RefusalCause::Failed { message: "because".to_owned() }];
         case.work(1);
     });
     keep(&|case| {

@@ -4,9 +4,10 @@
 use belay_api::annotations::{AnnotationKey, PauseMode};
 use belay_engine::{
     observed::{
-        ClaimFacts, Fact, HpaFacts, PauseKey, PauseKind, PauseRefused, Refusal, Scaler, ScalerFacts,
+        ClaimFacts, Fact, HpaFacts, PauseKey, PauseKind, PauseRefused, RefusalCause, Scaler,
+        ScalerFacts,
     },
-    pause::Claim,
+    pause::PauseClaim,
     plan::{PauseIntent, Precondition, Step},
 };
 
@@ -26,7 +27,7 @@ pub(crate) struct Keda {
     /// API servers before 1.37 do not report an HPA's observed generation.
     pub(crate) is_old: bool,
     /// Errors to return for the next writes of a pause.
-    pub(crate) refusals: Vec<Refusal>,
+    pub(crate) refusals: Vec<RefusalCause>,
 }
 
 /// A ScaledObject that scales the workload.
@@ -102,7 +103,7 @@ impl Case {
         since: i64,
         expires: i64,
     ) {
-        let claim = Claim {
+        let claim = PauseClaim {
             instance: by.to_owned(),
             target: target.to_owned(),
             release: release.to_owned(),
@@ -254,7 +255,7 @@ fn release_keys(object: &mut ScalerFacts, kept: Option<PauseKind>) {
 
 pub(crate) fn facts_of(
     object: &ScalerFacts,
-    claim: Option<Claim>,
+    claim: Option<PauseClaim>,
     expires: Option<i64>,
 ) -> ClaimFacts {
     ClaimFacts {

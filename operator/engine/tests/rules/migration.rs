@@ -6,9 +6,10 @@ use belay_api::{annotations::AnnotationKey, rollback::InitiatorType, target::Gat
 use belay_engine::{
     annotations::LiveContainer,
     migration::{
-        EarlierPod, Found, Job, JobState, JobWrite, MigrationFacts, PodState, Query, Template,
+        EarlierPod, JobFacts, JobState, JobWrite, MigrationFacts, MigrationObjects, MigrationQuery,
+        MigrationTemplate, PodState,
     },
-    observed::{Fact, ImageAnswer, Refusal},
+    observed::{Fact, ImageAnswer, RefusalCause},
     plan::Step,
 };
 use rstest::rstest;
@@ -18,7 +19,7 @@ use crate::case::{Case, DAY, at, held_by, image};
 /// The namespace's Jobs, and the number of starts.
 #[derive(Default)]
 pub(crate) struct Jobs {
-    all: BTreeMap<String, Job>,
+    all: BTreeMap<String, JobFacts>,
     pub(crate) starts: usize,
     /// A pod of a deleted Job that still runs.
     earlier: Option<EarlierPod>,
@@ -41,28 +42,31 @@ impl Case {
         case
     }
 
-    pub(crate) fn read_migration(&mut self, query: &Query) {
+    pub(crate) fn read_migration(&mut self, query: &MigrationQuery) {
         let images = [image("0.1")].into_iter().chain(self.jobs.own_image.map(str::to_owned));
         let containers = ["app", "sql"].into_iter().zip(images);
-        let template = query.template.clone().map(|name| Template {
+        let template = query.template.clone().map(|name| MigrationTemplate {
             name,
             is_suspended: true,
             containers: containers
                 .map(|(name, image)| LiveContainer { name: name.parse().unwrap(), image })
                 .collect(),
             named: self.jobs.own_image.map(|_| "app,sql".to_owned()),
-            ..Template::default()
+            ..MigrationTemplate::default()
         });
         let job = self.jobs.all.get(&query.job).cloned();
-        let found = Found { job, template, earlier: self.jobs.earlier.clone() };
+        let found = MigrationObjects { job, template, earlier: self.jobs.earlier.clone() };
         self.observed.automation.migration.answer =
             Some((query.clone(), Fact::known(found, at(self.now))));
     }
 
     pub(crate) fn write_job(&mut self, write: &JobWrite) {
         self.observed.automation.migration.answer = None;
-        let new =
-            Job { uid: self.version.to_string(), is_owned_by_release: true, ..Job::default() };
+        let new = JobFacts {
+            uid: self.version.to_string(),
+            is_owned_by_release: true,
+            ..JobFacts::default()
+        };
         match write {
             JobWrite::Create { job, .. } => drop(self.jobs.all.entry(job.clone()).or_insert(new)),
             JobWrite::Start { job, .. } => {
@@ -184,8 +188,8 @@ fn without_the_permission_nothing_moves_and_nothing_is_read() {
 
 #[rstest]
 #[case::foreign_owner(|case: &mut Case| case.workload().containers[0].held_by.push(held_by("terraform", true, 0)), "FieldConflict")]
-#[case::admission(|case: &mut Case| case.refusals = vec![Refusal::Denied { message: "unsigned".into() }; 99], "ApplyRefused")]
-#[case::verifier_is_down(|case: &mut Case| case.refusals = vec![Refusal::Failed { message: "timeout".into() }; 99], "ApplyRefused")]
+#[case::admission(|case: &mut Case| case.refusals = vec![RefusalCause::Denied { message: "unsigned".into() }; 99], "ApplyRefused")]
+#[case::verifier_is_down(|case: &mut Case| case.refusals = vec![RefusalCause::Failed { message: "timeout".into() }; 99], "ApplyRefused")]
 fn no_job_exists_while_the_update_would_be_refused(
     #[case] refuse: fn(&mut Case),
     #[case] reason: &str,

@@ -10,10 +10,10 @@ use belay_api::{
 use belay_engine::{
     Timestamp,
     advice::{Explanation, PUBLISH},
-    driver::State,
+    driver::DeployState,
     judge::Availability,
     migration::JobState,
-    notification::{Event, GithubSite, Kind, news::Subject},
+    notification::{Event, EventKind, GithubSite, news::NotifiedTarget},
     observed::{Fact, SourceAnswer},
 };
 use rstest::rstest;
@@ -31,7 +31,7 @@ fn reconcile(case: &mut Case, events: &mut Vec<Event>) -> bool {
     let workload = after.workload.value().and_then(Option::as_ref);
     let [old_status, new_status] =
         [&before, after].map(|observed| Some(&observed.target.value()?.as_ref()?.status));
-    let subject = Subject {
+    let subject = NotifiedTarget {
         namespace: "shop",
         target: "web",
         workload,
@@ -111,7 +111,7 @@ fn a_version_that_runs_again_is_no_update(#[case] written: String) {
     case.write("helm", false, &written);
     let events = news(&mut case, DAY);
     assert!(case.live().ends_with("web:1.1.0"), "{}", case.live());
-    assert!(events.iter().all(|event| event.kind != Kind::Succeeded), "{events:?}");
+    assert!(events.iter().all(|event| event.kind != EventKind::Succeeded), "{events:?}");
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn a_failure_that_stays_in_place_stalls() {
     case.annotate(AnnotationKey::OnFailure, "stop");
     let events = fail(&mut case, "v1.1.0");
     let kinds: Vec<_> = events.iter().map(|event| event.kind).collect();
-    assert_eq!(kinds, [Kind::Failed, Kind::Blocked, Kind::Stalled]);
+    assert_eq!(kinds, [EventKind::Failed, EventKind::Blocked, EventKind::Stalled]);
     assert_eq!(
         (&*events[2].reason, &*events[2].next),
         ("Broken", "kubectl release why web -n shop")
@@ -199,12 +199,12 @@ fn a_pipelines_deployment_succeeds_when_it_ends() {
 }
 
 #[rstest]
-#[case::succeeds(Driver::Github, State::Succeeded, &["RolledBack b a"])]
-#[case::fails(Driver::Github, State::Failed, &["RollbackFailed b a"])]
-#[case::deploys_nothing(Driver::Noop, State::Succeeded, &[])]
+#[case::succeeds(Driver::Github, DeployState::Succeeded, &["RolledBack b a"])]
+#[case::fails(Driver::Github, DeployState::Failed, &["RollbackFailed b a"])]
+#[case::deploys_nothing(Driver::Noop, DeployState::Succeeded, &[])]
 fn a_pipelines_rollback_is_told(
     #[case] driver: Driver,
-    #[case] state: State,
+    #[case] state: DeployState,
     #[case] expected: &[&str],
 ) {
     let mut case = Case::pipeline(&["a", "b"]);
@@ -234,7 +234,7 @@ fn a_policy_without_a_way_back_stalls_a_pipelines_target() {
 fn each_failure_of_a_migration_is_told_with_its_error() {
     let mut case = Case::with_migration();
     for error in ["BackoffLimitExceeded", "DeadlineExceeded"] {
-        assert!(news(&mut case, 10).iter().all(|event| event.kind == Kind::Resumed));
+        assert!(news(&mut case, 10).iter().all(|event| event.kind == EventKind::Resumed));
         case.jobs.end(JobState::Failed(error.to_owned()));
         let events = news(&mut case, HOUR);
         assert_eq!(brief(&events), ["Blocked v1.0.0 v1.1.0", "Stalled 1.0.0 1.0.0"]);
@@ -249,11 +249,11 @@ fn each_failure_of_a_migration_is_told_with_its_error() {
 }
 
 #[rstest]
-#[case::rollback(|case: &mut Case| _ = case.request_rollback("back", "", User), Kind::RolledBack)]
-#[case::undo(|case: &mut Case| case.undo("v1.0.0"), Kind::Blocked)]
+#[case::rollback(|case: &mut Case| _ = case.request_rollback("back", "", User), EventKind::RolledBack)]
+#[case::undo(|case: &mut Case| case.undo("v1.0.0"), EventKind::Blocked)]
 fn a_way_back_from_a_migrated_release_names_the_schema(
     #[case] go_back: fn(&mut Case),
-    #[case] kind: Kind,
+    #[case] kind: EventKind,
 ) {
     let mut case = Case::with_migration();
     case.work(10);
@@ -279,7 +279,10 @@ fn a_persons_change_is_announced_without_a_command_that_undoes_it() {
 
     case.annotate(AnnotationKey::Adopt, "kubectl-edit=ghcr.io/acme/web:1.0.1");
     let [end] = &news(&mut case, HOUR)[..] else { panic!("not one event") };
-    assert_eq!((end.kind, &*end.reason, &end.cause), (Kind::Resumed, "ChangedByPerson", &None));
+    assert_eq!(
+        (end.kind, &*end.reason, &end.cause),
+        (EventKind::Resumed, "ChangedByPerson", &None)
+    );
 }
 
 #[rstest]
@@ -293,7 +296,7 @@ fn a_poll_without_an_answer_does_not_repeat_a_stall(#[case] poll: Fact<SourceAns
         case.observed.source = answer;
         events.extend(news(&mut case, 60));
     }
-    assert_eq!(events.iter().map(|event| event.kind).collect::<Vec<_>>(), [Kind::Stalled]);
+    assert_eq!(events.iter().map(|event| event.kind).collect::<Vec<_>>(), [EventKind::Stalled]);
 }
 
 #[test]
@@ -304,7 +307,10 @@ fn whoever_ran_helm_learns_how_to_go_back_on_purpose() {
     let events = news(&mut case, DAY);
 
     let [event] = &events[..] else { panic!("{events:?}") };
-    assert_eq!((event.kind, &*event.next), (Kind::Restored, "kubectl release history web -n shop"));
+    assert_eq!(
+        (event.kind, &*event.next),
+        (EventKind::Restored, "kubectl release history web -n shop")
+    );
     assert!(event.advice.as_ref().unwrap().contains("`kubectl release rollback`"), "{event:?}");
 }
 
@@ -313,7 +319,7 @@ fn from_helm(mut case: Case) -> Case {
     case
 }
 
-fn only(events: Vec<Event>, kind: Kind) -> Event {
+fn only(events: Vec<Event>, kind: EventKind) -> Event {
     let mut matching: Vec<_> = events.into_iter().filter(|event| event.kind == kind).collect();
     assert_eq!(matching.len(), 1, "{matching:?}");
     matching.remove(0)
@@ -330,7 +336,10 @@ fn an_approval_is_advised_only_if_it_can_skip_no_hook(#[case] mut case: Case, #[
     let events = news(&mut case, HOUR);
 
     let request = events.iter().find(|event| event.to.as_deref() == Some("v1.2.0")).unwrap();
-    assert_eq!((request.kind, &request.next), (Kind::Offered, &format!("kubectl release {next}")));
+    assert_eq!(
+        (request.kind, &request.next),
+        (EventKind::Offered, &format!("kubectl release {next}"))
+    );
 }
 
 #[test]
@@ -338,7 +347,7 @@ fn a_stall_has_the_first_step_of_its_reason() {
     let mut case = Case::new();
     case.annotate(AnnotationKey::Bake, "$(id)");
 
-    let stall = only(news(&mut case, HOUR), Kind::Stalled);
+    let stall = only(news(&mut case, HOUR), EventKind::Stalled);
 
     let steps = Explanation::of(StalledReason::InvalidConfig).commands("web", Some("shop"));
     assert_eq!(stall.advice.as_ref(), Some(&steps[0]));
@@ -361,20 +370,20 @@ fn after_a_rollback_the_next_step_is_a_newer_version(
     case.work(HOUR);
     case.request_rollback("back", "", User);
 
-    let rollback = only(news(&mut case, HOUR), Kind::RolledBack);
+    let rollback = only(news(&mut case, HOUR), EventKind::RolledBack);
 
     assert_eq!(rollback.advice.as_deref(), advice);
     assert_eq!(rollback.next, format!("kubectl release {next}"));
 }
 
 #[rstest]
-#[case::an_update(AnnotationKey::Mode, "apply", Kind::Succeeded)]
-#[case::an_observed_update(AnnotationKey::Mode, "observe", Kind::Offered)]
-#[case::a_request(AnnotationKey::Approval, "all", Kind::Offered)]
+#[case::an_update(AnnotationKey::Mode, "apply", EventKind::Succeeded)]
+#[case::an_observed_update(AnnotationKey::Mode, "observe", EventKind::Offered)]
+#[case::a_request(AnnotationKey::Approval, "all", EventKind::Offered)]
 fn a_new_version_links_to_its_release_notes(
     #[case] key: AnnotationKey,
     #[case] value: &str,
-    #[case] kind: Kind,
+    #[case] kind: EventKind,
 ) {
     let mut case = Case::new();
     case.annotate(key, value);

@@ -4,7 +4,7 @@ use belay_api::{annotations::AnnotationKey, gates::Verdict};
 use belay_engine::{
     judge::{ContainerFacts, PodFacts},
     neighbours,
-    notification::Kind,
+    notification::EventKind,
     observed::Fact,
 };
 use rstest::rstest;
@@ -92,7 +92,7 @@ fn a_crash_loop_beside_healthy_old_pods_is_announced_once_before_its_verdict() {
         let events = news(&mut case, 40).into_iter();
         announced.extend(events.map(|event| (restarts, event.kind, event.from, event.to)));
     }
-    let expected = (3, Kind::Crashing, Some("v1.0.0".to_owned()), Some("v1.1.0".to_owned()));
+    let expected = (3, EventKind::Crashing, Some("v1.0.0".to_owned()), Some("v1.1.0".to_owned()));
     assert_eq!(announced, [expected]);
     assert_eq!(case.verdict("v1.1.0"), None);
 }
@@ -116,12 +116,12 @@ fn a_verdict_that_is_taken_back_and_the_end_of_its_stall_are_announced() {
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
     let mut events = news(&mut case, HOUR / 2);
-    events.retain(|event| event.kind == Kind::Blocked);
+    events.retain(|event| event.kind == EventKind::Blocked);
     let blocks: Vec<_> = events.iter().map(|event| (event.to.as_deref(), &*event.reason)).collect();
     assert_eq!(blocks, [(Some("v1.1.0"), "RolloutFailed"), (Some("v1.1.0"), "BlockedTemporarily")]);
     assert!(events[1].cause.as_ref().unwrap().starts_with("v1.0.0 failed too"));
     case.complete();
     let events = news(&mut case, 100);
     let ends: Vec<_> = events.iter().map(|event| (event.kind, &*event.reason)).collect();
-    assert_eq!(ends, [(Kind::Resumed, "RollbackFailed")]);
+    assert_eq!(ends, [(EventKind::Resumed, "RollbackFailed")]);
 }

@@ -4,7 +4,7 @@ use belay_api::{
     reasons::Rejection,
     rollback::{Driver, InitiatorType::User},
 };
-use belay_engine::driver::State;
+use belay_engine::driver::DeployState;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use rstest::rstest;
 
@@ -179,7 +179,7 @@ fn after_a_half_failed_deployment_the_last_good_release_can_be_deployed_again(
 ) {
     let mut case = Case::pipeline(&["a", "b"]);
     case.record(failed, "deployment-start-time", &at(case.now).to_string());
-    case.outside.state = Some(State::Succeeded);
+    case.outside.state = Some(DeployState::Succeeded);
     case.wait(60);
     case.request_rollback("back", named, User).driver = Driver::Github;
     case.reconcile_until_idle();

@@ -6,7 +6,7 @@ use belay_api::{
     policy::TemplateSpec,
     rollback::{Driver, InitiatorType},
 };
-use belay_engine::driver::State;
+use belay_engine::driver::DeployState;
 use rstest::rstest;
 use serde_json::{Value, from_value, json};
 
@@ -51,7 +51,7 @@ fn followed() -> Case {
     Case::moved(DAY, Some(DAY)).with_policy("Smoke", "False")
 }
 
-fn pipeline(state: State) -> Case {
+fn pipeline(state: DeployState) -> Case {
     let mut case = Case::pipeline(&["a", "b"]).with_policy("Smoke", "False");
     case.outside.state = Some(state);
     case
@@ -80,7 +80,7 @@ fn a_policy_fires_once_and_only_on_its_trigger(
 
 #[test]
 fn the_rollback_of_a_policy_follows_its_template() {
-    let mut case = pipeline(State::Succeeded);
+    let mut case = pipeline(DeployState::Succeeded);
     case.judge("b", "Smoke", "False");
     case.reconcile_until_idle();
     let (made, policy) =
@@ -123,7 +123,7 @@ fn only_a_later_release_that_recovers_arms_a_policy_again(
 
 #[test]
 fn a_policy_stays_latched_without_an_active_release_until_it_is_switched_off_and_on() {
-    let mut case = pipeline(State::Succeeded);
+    let mut case = pipeline(DeployState::Succeeded);
     case.judge("b", "Smoke", "False");
     case.reconcile_until_idle();
     case.record("a", "active", "");
@@ -148,7 +148,7 @@ fn a_failed_rollout_is_rolled_back_once_whatever_on_failure_says(
 
 #[test]
 fn a_policy_leaves_a_release_alone_that_a_person_has_tried_to_roll_back() {
-    let mut case = pipeline(State::Abandoned);
+    let mut case = pipeline(DeployState::Abandoned);
     case.request_rollback("by-hand", "", InitiatorType::User).driver = Driver::Github;
     case.judge("b", "Smoke", "False");
     assert_eq!(case.policies("Automated"), [ARMED]);
@@ -158,7 +158,7 @@ fn a_policy_leaves_a_release_alone_that_a_person_has_tried_to_roll_back() {
 #[test]
 fn a_condition_from_before_the_first_activation_counts_and_one_from_an_earlier_activation_does_not()
 {
-    let mut case = pipeline(State::Succeeded);
+    let mut case = pipeline(DeployState::Succeeded);
     case.record("c", "active", "false");
     case.judge("c", "Smoke", "False");
     assert_eq!(case.policies("Automated"), [ARMED]);
@@ -183,7 +183,7 @@ fn two_policies_both_say_why_neither_acts_until_one_is_deleted() {
 
 #[test]
 fn a_policy_without_a_rollback_destination_says_so_and_fires_once_it_has_one() {
-    let mut case = pipeline(State::Succeeded);
+    let mut case = pipeline(DeployState::Succeeded);
     case.judge("a", "Healthy", "False");
     case.judge("b", "Smoke", "False");
     assert_eq!(case.policies("RollbackBlocked"), ["True/NoReleaseToGoTo"]);
@@ -195,7 +195,7 @@ fn a_policy_without_a_rollback_destination_says_so_and_fires_once_it_has_one() {
 
 #[test]
 fn a_rollback_that_fails_is_reported_and_not_repeated() {
-    let mut case = pipeline(State::Abandoned);
+    let mut case = pipeline(DeployState::Abandoned);
     case.judge("b", "Smoke", "False");
     assert_eq!(case.policies("Automated"), [LATCHED]);
     assert!(
@@ -222,12 +222,12 @@ impl Case {
 #[case::driver_off(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = None, "allowDeployments is not set")]
 #[case::no_consent(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = Some(vec![]), "lacks shop=acme/web")]
 #[case::bad_option(|case: &mut Case| case.template_spec().driver = Some(Driver::Argocd), "environment is not one of")]
-#[case::refused(|case: &mut Case| case.outside.first_state = Some(State::Refused), "so it goes")]
+#[case::refused(|case: &mut Case| case.outside.first_state = Some(DeployState::Refused), "so it goes")]
 fn a_policy_reports_at_once_what_would_reject_its_rollback_and_stays_armed(
     #[case] spoil: fn(&mut Case),
     #[case] words: &str,
 ) {
-    let mut case = pipeline(State::Succeeded);
+    let mut case = pipeline(DeployState::Succeeded);
     let drivers = case.outside.drivers.clone();
     spoil(&mut case);
     assert_eq!(case.policies("Automated"), ["False/CannotRollBack"]);
@@ -249,8 +249,8 @@ fn a_followed_workload_takes_no_driver() {
 
 #[test]
 fn a_server_that_is_away_is_reported_and_the_policy_still_fires() {
-    let mut case = pipeline(State::Succeeded);
-    case.outside.first_state = Some(State::Pending);
+    let mut case = pipeline(DeployState::Succeeded);
+    case.outside.first_state = Some(DeployState::Pending);
     assert_eq!(case.policies("Automated"), [ARMED]);
     assert!(case.policy_text().contains("so it goes"));
     case.judge("b", "Smoke", "False");

@@ -4,7 +4,7 @@
 use belay_api::{annotations::AnnotationKey, rollback::InitiatorType::User, target::Gate};
 use belay_engine::{
     migration::JobState,
-    notification::Kind,
+    notification::EventKind,
     observed::{ImageAnswer, ImageDetails},
     plan::Step,
 };
@@ -188,7 +188,7 @@ fn a_pin_that_is_dropped_while_the_next_digest_waits_is_an_emergency(
     }
     case.drop_digest('b');
     let events = news(&mut case, 180);
-    let told = events.iter().find(|event| event.kind == Kind::Stalled).unwrap();
+    let told = events.iter().find(|event| event.kind == EventKind::Stalled).unwrap();
     assert_eq!(told.next, format!("kubectl {command}"));
     assert_eq!(case.message("NextCommand"), told.next);
     assert_eq!((case.live(), case.reason("Ready").unwrap()), (pinned('b'), "Stalled".to_owned()));
@@ -215,7 +215,7 @@ fn a_blocked_push_is_not_advised_when_the_running_digest_is_gone() {
 
     assert!(case.message("NextCommand").contains(" --allow "), "{:?}", case.status());
     assert!(events.iter().all(|event| !event.next.contains("--allow")), "{events:?}");
-    let stall = events.iter().find(|event| event.kind == Kind::Stalled).unwrap();
+    let stall = events.iter().find(|event| event.kind == EventKind::Stalled).unwrap();
     assert_eq!(stall.next, "kubectl release why web -n shop");
 }
 
@@ -225,7 +225,7 @@ fn a_registry_that_drops_at_once_raises_no_alarm_for_a_push_that_deploys_but_war
     case.push_index('c', '2');
     case.drop_digest('b');
     let kinds: Vec<_> = news(&mut case, 300).iter().map(|event| event.kind).collect();
-    assert_eq!(kinds, [Kind::Succeeded]);
+    assert_eq!(kinds, [EventKind::Succeeded]);
     assert!(case.message("NoWayBack").contains("after the next push"));
 }
 

@@ -11,7 +11,7 @@ use belay_api::{
     target::Gate,
 };
 use belay_engine::{
-    observed::{Refusal, Registries},
+    observed::{RefusalCause, Registries},
     plan::foresee_rollback,
 };
 use rstest::rstest;
@@ -377,7 +377,7 @@ fn a_rollback_is_forced_only_against_managers_from_before_its_creation(
 fn a_system_rollback_is_forced_against_nobody_else() {
     let mut case = history();
     case.request_rollback("system", "", System);
-    case.refusals = vec![Refusal::Conflict { managers: vec!["kubectl-edit".to_owned()] }];
+    case.refusals = vec![RefusalCause::Conflict { managers: vec!["kubectl-edit".to_owned()] }];
     let steps = case.work(100);
     assert_eq!(applies(&steps), [(image("1.2.0"), false)]);
     assert_eq!(case.outcome("system"), "DeploymentFailed");
@@ -388,7 +388,7 @@ fn a_system_rollback_is_forced_against_nobody_else() {
 #[test]
 fn an_attempt_is_counted_before_it_is_made_and_three_are_made() {
     let mut case = history();
-    case.refusals = vec![Refusal::Failed { message: "timed out".to_owned() }; 9];
+    case.refusals = vec![RefusalCause::Failed { message: "timed out".to_owned() }; 9];
     case.request_rollback(OWN, "", User);
     let start = case.now;
     let mut tries = Vec::new();
@@ -415,7 +415,7 @@ fn an_attempt_is_counted_before_it_is_made_and_three_are_made() {
 #[test]
 fn a_refusal_that_stays_is_not_tried_again() {
     let mut case = history();
-    case.refusals = vec![Refusal::Denied { message: "policy: no".to_owned() }];
+    case.refusals = vec![RefusalCause::Denied { message: "policy: no".to_owned() }];
     case.request_rollback(OWN, "", User);
     assert_eq!(applies(&case.work(HOUR)).len(), 1);
     assert_eq!(case.outcome(OWN), "DeploymentFailed");
@@ -425,7 +425,7 @@ fn a_refusal_that_stays_is_not_tried_again() {
 #[test]
 fn a_failed_rollback_admits_releases_above_its_block() {
     let mut case = history();
-    case.refusals = vec![Refusal::Denied { message: "policy: no".to_owned() }];
+    case.refusals = vec![RefusalCause::Denied { message: "policy: no".to_owned() }];
     case.request_rollback(OWN, "", User);
     case.work(HOUR);
     assert!(case.block("v1.3.0").is_some());

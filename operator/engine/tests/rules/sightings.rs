@@ -3,7 +3,7 @@
 use belay_api::{annotations::AnnotationKey, target::Gate};
 use belay_engine::{
     observed::{Fact, ImageAnswer, SourceAnswer},
-    selection::{Query, Shortlist},
+    selection::{Shortlist, SourceQuery},
 };
 use rstest::rstest;
 
@@ -29,7 +29,7 @@ fn aged(tag: &str, letter: char) -> String {
 impl Case {
     /// Lists the tags that the registry has, and works for `seconds`.
     pub(crate) fn list_for(&mut self, seconds: i64) {
-        let Some(Query::Tags(query)) = query(self) else { panic!("no tags are asked for") };
+        let Some(SourceQuery::Tags(query)) = query(self) else { panic!("no tags are asked for") };
         let mut shortlist = Shortlist::new(&query.filter);
         let images = self.registry.keys().filter(|image| !image.contains('@'));
         images.for_each(|image| shortlist.add(image.rsplit(':').next().unwrap()));

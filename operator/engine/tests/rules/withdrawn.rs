@@ -2,7 +2,7 @@
 
 use belay_api::{Duration, annotations::AnnotationKey};
 use belay_engine::{
-    notification::Kind,
+    notification::EventKind,
     observed::{Fact, ImageAnswer, SourceAnswer},
 };
 use rstest::rstest;
@@ -71,7 +71,7 @@ fn a_withdrawn_release_is_announced_once_and_nothing_moves(
     let mut events = news(&mut case, 2 * HOUR);
     case.forget_registry();
     events.extend(news(&mut case, DAY));
-    events.retain(|event| event.kind == Kind::Withdrawn);
+    events.retain(|event| event.kind == EventKind::Withdrawn);
     let [event] = &events[..] else { panic!("{events:?}") };
     // The fixed tags have only ever run one digest, so there is nothing to roll back to.
     let verb = match (live.contains(":main@"), case.reason("Held")) {

@@ -18,7 +18,7 @@ const AFTER_AN_ITEM: [char; 3] = [',', ']', '}'];
 
 /// What a rewrite must preserve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Keep {
+pub enum Preserve {
     /// All values and line numbers.
     Values,
     /// The offset of every node. Scalars that are a lone `-`, end in `:` or contain `\'` change
@@ -34,10 +34,10 @@ struct Rewrite {
 
 impl Rewrite {
     /// Makes a plain scalar valid, by quoting it or by changing its last character.
-    fn plain_scalar(text: &str, range: Range<usize>, keep: Keep) -> Self {
+    fn plain_scalar(text: &str, range: Range<usize>, keep: Preserve) -> Self {
         let replacement = match keep {
-            Keep::Values => format!("'{}'", text[range.clone()].replace('\'', "''")),
-            Keep::Spans => format!("{}_", &text[range.start..range.end - 1]),
+            Preserve::Values => format!("'{}'", text[range.clone()].replace('\'', "''")),
+            Preserve::Spans => format!("{}_", &text[range.start..range.end - 1]),
         };
         Self { range, replacement }
     }
@@ -49,10 +49,10 @@ impl Rewrite {
 
     /// Replaces each `\'` in the double-quoted scalar that begins at `start`. It becomes `\x27`,
     /// which has the same value, or `\/`, which has the same length.
-    fn escaped_apostrophes(text: &str, start: usize, keep: Keep) -> Self {
+    fn escaped_apostrophes(text: &str, start: usize, keep: Preserve) -> Self {
         let escape = match keep {
-            Keep::Values => "x27",
-            Keep::Spans => "/",
+            Preserve::Values => "x27",
+            Preserve::Spans => "/",
         };
 
         let mut replacement = String::new();
@@ -72,7 +72,7 @@ impl Rewrite {
 }
 
 /// Rewrites the text as standard YAML.
-pub fn to_standard_yaml(text: &str, keep: Keep) -> Cow<'_, str> {
+pub fn to_standard_yaml(text: &str, keep: Preserve) -> Cow<'_, str> {
     let max_rewrites = MAX_REWRITES.min(MAX_PARSED_BYTES / text.len().max(1));
 
     let mut text = Cow::Borrowed(text);
@@ -83,7 +83,7 @@ pub fn to_standard_yaml(text: &str, keep: Keep) -> Cow<'_, str> {
     text
 }
 
-fn next_rewrite(text: &str, keep: Keep) -> Option<Rewrite> {
+fn next_rewrite(text: &str, keep: Preserve) -> Option<Rewrite> {
     if let Some(scalar) = find_scalar_ending_in_colon(text) {
         return Some(Rewrite::plain_scalar(text, scalar, keep));
     }

@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 use serde_saphyr::options::DuplicateKeyPolicy;
 
-use crate::dialect::{self, Keep};
+use crate::dialect::{self, Preserve};
 
 /// Size limit of a file, in bytes.
 pub const MAX_BYTES: u64 = 64 << 20;
@@ -137,7 +137,7 @@ pub fn documents(text: &str) -> Result<Vec<Value>, FileError> {
             // Concatenated files keep their byte order marks. kubectl accepts that, since it parses
             // each document separately.
             let text = text.replace("---\n\u{feff}", "---\n").replace("---\r\n\u{feff}", "---\r\n");
-            parse_standard_yaml(&dialect::to_standard_yaml(&text, Keep::Values))
+            parse_standard_yaml(&dialect::to_standard_yaml(&text, Preserve::Values))
         }
         Err(error) => Err(error),
     }

@@ -19,14 +19,14 @@ const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// The kind of object that stores records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Driver {
+pub enum StorageDriver {
     /// Helm stores records in Secrets by default.
     Secret,
     /// It uses ConfigMaps with `HELM_DRIVER=configmap`.
     ConfigMap,
 }
 
-impl Driver {
+impl StorageDriver {
     /// Parses the value of `HELM_DRIVER`.
     ///
     /// # Errors

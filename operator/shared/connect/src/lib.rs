@@ -34,7 +34,7 @@ pub use self::{
     overrides::Overrides,
     proxy::{Proxy, ProxyError},
     transport::{Transport, TransportOptions, transport},
-    trust::Trust,
+    trust::CertificateVerifier,
 };
 
 /// Environment variables by name.

@@ -121,7 +121,7 @@ impl Proxy {
     }
 
     /// Returns the URL without user and password.
-    fn redacted_url(&self) -> String {
+    pub fn redacted_url(&self) -> String {
         redact::url(&self.uri)
     }
 

@@ -20,7 +20,7 @@ use kube::{
 use rustls::{ClientConfig, pki_types::ServerName};
 use tower::{BoxError, ServiceBuilder, filter::AsyncFilterLayer, util::BoxCloneService};
 
-use crate::{Proxy, Trust, credentials, retry::Retries, route::Route};
+use crate::{CertificateVerifier, Proxy, credentials, retry::Retries, route::Route};
 
 /// How long a connection may be silent before a keep-alive checks whether it is dead.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
@@ -87,7 +87,7 @@ fn connector(
     multiplex: bool,
 ) -> Result<TimeoutConnector<HttpsConnector<Route>>, BoxError> {
     let mut tls = config.rustls_client_config()?;
-    if let Some(trust) = Trust::from_config(config)? {
+    if let Some(trust) = CertificateVerifier::from_config(config)? {
         tls.dangerous().set_certificate_verifier(Arc::new(trust));
     }
 

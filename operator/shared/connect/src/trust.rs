@@ -20,7 +20,7 @@ use tower::BoxError;
 /// Accepts a server that presents one of the configured certificates, if the name and dates are
 /// valid. Any other certificate must have a valid chain to a root.
 #[derive(Debug)]
-pub struct Trust {
+pub struct CertificateVerifier {
     certificates: Vec<CertificateDer<'static>>,
     chain_verifier: Arc<dyn ServerCertVerifier>,
     /// The CA file. It is read on each handshake, because the kubelet replaces it when the CA
@@ -28,7 +28,7 @@ pub struct Trust {
     file: Option<PathBuf>,
 }
 
-impl Trust {
+impl CertificateVerifier {
     /// `chain_verifier` should include `certificates` among its roots.
     pub fn new(
         certificates: Vec<CertificateDer<'static>>,
@@ -87,7 +87,7 @@ fn verify_name_and_dates(
     verify_server_name(&certificate, name)
 }
 
-impl ServerCertVerifier for Trust {
+impl ServerCertVerifier for CertificateVerifier {
     fn verify_server_cert(
         &self,
         presented: &CertificateDer<'_>,
@@ -149,7 +149,12 @@ mod tests {
         params.self_signed(&KeyPair::generate().unwrap()).unwrap()
     }
 
-    fn verdict(trust: &Trust, presented: &Certificate, name: &str, year: u64) -> String {
+    fn verdict(
+        trust: &CertificateVerifier,
+        presented: &Certificate,
+        name: &str,
+        year: u64,
+    ) -> String {
         let now = UnixTime::since_unix_epoch(Duration::from_hours((year - 1970) * 8766));
         let name = ServerName::try_from(name).unwrap();
         format!("{:?}", trust.verify_server_cert(presented.der(), &[], &name, &[], now))
@@ -168,7 +173,7 @@ mod tests {
     ) {
         let configured = self_signed(is_ca);
         let stranger = self_signed(is_ca);
-        let trust = Trust::from_certificates(vec![configured.der().clone()]).unwrap();
+        let trust = CertificateVerifier::from_certificates(vec![configured.der().clone()]).unwrap();
 
         let result = verdict(&trust, &configured, name, year);
         assert!(result.contains(expected), "{result}");
@@ -180,8 +185,8 @@ mod tests {
         let old = self_signed(true);
         let new = self_signed(true);
         let file = tempfile::NamedTempFile::new().unwrap();
-        let trust = Trust::from_certificates(vec![old.der().clone()]).unwrap();
-        let trust = Trust { file: Some(file.path().to_owned()), ..trust };
+        let trust = CertificateVerifier::from_certificates(vec![old.der().clone()]).unwrap();
+        let trust = CertificateVerifier { file: Some(file.path().to_owned()), ..trust };
         let trusted = || {
             [&old, &new]
                 .map(|certificate| verdict(&trust, certificate, NAME, 2025).starts_with("Ok"))

@@ -10,14 +10,14 @@ use crate::{ContainerName, LiveContainer, WorkloadKind, managers::writes_manifes
 
 /// The containers to which the operator last applied an image.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Applied {
+pub struct AppliedContainers {
     /// The containers whose image the operator still owns.
     pub owned: Vec<ContainerName>,
     /// The containers whose image a person has changed since.
     pub edited: Vec<ContainerName>,
 }
 
-impl Applied {
+impl AppliedContainers {
     /// Finds these containers in `managedFields`. The operator's name can be configured, so it is
     /// recognized as the field manager that applied the annotation `release_key`.
     pub fn of(

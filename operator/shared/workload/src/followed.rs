@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 use belay_api::{annotations::AnnotationKey, limits};
 
 use crate::{
-    Applied, ContainerName, LiveContainer,
+    AppliedContainers, ContainerName, LiveContainer,
     annotations::Source,
     image::{ImageRef, Repository},
     version::{TagPattern, TagTemplate, Version},
@@ -111,7 +111,7 @@ impl<'a> ContainerChoice<'a> {
     pub fn followed(
         &self,
         pod: &[LiveContainer],
-        applied: &Applied,
+        applied: &AppliedContainers,
     ) -> Result<Vec<ContainerName>, ContainerError> {
         let containers = ParsedContainer::parse_all(pod);
         let mut followed = match self.listed {
@@ -133,7 +133,7 @@ impl<'a> ContainerChoice<'a> {
         &self,
         containers: &[ParsedContainer<'p>],
         followed: &[ContainerName],
-        applied: &Applied,
+        applied: &AppliedContainers,
     ) -> Option<&'p ContainerName> {
         containers
             .iter()
@@ -154,7 +154,7 @@ impl<'a> ContainerChoice<'a> {
     pub fn possibly_followed(
         &self,
         pod: &[LiveContainer],
-        applied: &Applied,
+        applied: &AppliedContainers,
     ) -> Vec<ContainerName> {
         if let Ok(followed) = self.followed(pod, applied) {
             return followed;
@@ -210,7 +210,7 @@ impl<'a> ContainerChoice<'a> {
     fn choose_by_image(
         &self,
         containers: &[ParsedContainer<'_>],
-        applied: &Applied,
+        applied: &AppliedContainers,
     ) -> Result<Vec<ContainerName>, ContainerError> {
         // After `kubectl set image` the images no longer show which containers belong together.
         if !applied.edited.is_empty() {
@@ -235,7 +235,7 @@ impl<'a> ContainerChoice<'a> {
     fn likeliest<'c, 'p>(
         &self,
         containers: &'c [ParsedContainer<'p>],
-        applied: &Applied,
+        applied: &AppliedContainers,
     ) -> Vec<&'c ParsedContainer<'p>> {
         let mut regular: Vec<_> =
             containers.iter().filter(|container| !container.name().is_init).collect();
@@ -261,7 +261,11 @@ impl<'a> ContainerChoice<'a> {
         regular
     }
 
-    fn likelihood(&self, container: &ParsedContainer<'_>, applied: &Applied) -> Likelihood {
+    fn likelihood(
+        &self,
+        container: &ParsedContainer<'_>,
+        applied: &AppliedContainers,
+    ) -> Likelihood {
         let image = container.image.as_ref();
         let has_expected_tag = image.is_some_and(|image| {
             // A rollback by digest leaves no tag.
@@ -359,7 +363,7 @@ mod tests {
     /// the repository in [`OCI`]. `*` after a name says that the operator owns the image, and `!`
     /// that a person has changed it.
     fn follow(settings: &str, pod: &str) -> Result<String, ContainerError> {
-        let mut applied = Applied::default();
+        let mut applied = AppliedContainers::default();
         let mut containers = Vec::new();
         for (word, image) in pod.split(' ').filter_map(|word| word.split_once('=')) {
             let name: ContainerName = word.trim_end_matches(['*', '!']).parse().unwrap();

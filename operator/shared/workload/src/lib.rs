@@ -20,7 +20,7 @@ pub mod version;
 
 pub use self::{
     annotations::{OWN_ANNOTATIONS, is_setting},
-    applied::Applied,
+    applied::AppliedContainers,
     containers::{ContainerName, LiveContainer},
     followed::{ContainerChoice, ContainerError, listed_containers, may_be_followed},
     kind::{UnknownKind, WorkloadKind},

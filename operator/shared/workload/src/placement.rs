@@ -12,7 +12,7 @@ use crate::{PodSpec, slim::Node};
 
 /// The parts of a node that affect scheduling.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct NodeFacts {
+pub struct SchedulingNode {
     /// The operating system and architecture. Absent until the kubelet reports them.
     pub platform: Option<(String, String)>,
     name: String,
@@ -20,7 +20,7 @@ pub struct NodeFacts {
     taints: Vec<Taint>,
 }
 
-impl From<Node> for NodeFacts {
+impl From<Node> for SchedulingNode {
     fn from(node: Node) -> Self {
         let mut taints = node.spec.taints.unwrap_or_default();
         taints.retain(keeps_pods_away);
@@ -73,7 +73,7 @@ impl PodSpec {
 
 impl Placement {
     /// Whether a pod can run on this node.
-    pub fn allows(&self, node: &NodeFacts) -> bool {
+    pub fn allows(&self, node: &SchedulingNode) -> bool {
         if let Some(name) = &self.node_name {
             return *name == node.name;
         }
@@ -84,18 +84,18 @@ impl Placement {
             && node.taints.iter().all(|taint| self.tolerates(taint))
     }
 
-    fn matches_os(&self, node: &NodeFacts) -> bool {
+    fn matches_os(&self, node: &SchedulingNode) -> bool {
         match (&self.os, &node.platform) {
             (Some(wanted), Some((os, _architecture))) => wanted == os,
             _ => true,
         }
     }
 
-    fn matches_selector(&self, node: &NodeFacts) -> bool {
+    fn matches_selector(&self, node: &SchedulingNode) -> bool {
         self.selector.iter().all(|(key, value)| node.labels.get(key) == Some(value))
     }
 
-    fn matches_affinity(&self, node: &NodeFacts) -> bool {
+    fn matches_affinity(&self, node: &SchedulingNode) -> bool {
         let Some(terms) = &self.affinity else { return true };
         terms.iter().any(|term| term_matches(term, node))
     }
@@ -106,7 +106,7 @@ impl Placement {
 }
 
 /// Whether the node meets all requirements of a term. An empty term matches no node.
-fn term_matches(term: &NodeSelectorTerm, node: &NodeFacts) -> bool {
+fn term_matches(term: &NodeSelectorTerm, node: &SchedulingNode) -> bool {
     let on_labels = term.match_expressions.as_deref().unwrap_or_default();
     // The only field that Kubernetes supports here is `metadata.name`.
     let on_name = term.match_fields.as_deref().unwrap_or_default();

@@ -8,21 +8,21 @@ use belay_api::{
     AnnotationPrefix, Duration, NamedValue, TargetName,
     annotations::{AnnotationKey, ImageCheck, Mode, OnFailure, PauseMode},
 };
-use belay_workload::Applied;
+use belay_workload::AppliedContainers;
 use belay_workload::annotations::{
-    Adopt, Hold, LiveContainer, ParsedAnnotations, Problem, Subject, Support, TargetSettings, read,
-    target_name,
+    Adopt, AnnotatedWorkload, AnnotationProblem, EnabledFeatures, Hold, LiveContainer,
+    ParsedAnnotations, TargetSettings, read, target_name,
 };
 use proptest::prelude::*;
 use rstest::rstest;
 
-const ALL: Support = Support { scaled_objects: true, image_check_skip: true };
+const ALL: EnabledFeatures = EnabledFeatures { scaled_objects: true, image_check_skip: true };
 
 fn read_with(
     annotations: &[(&str, &str)],
     containers: &[(&str, &str)],
     deadline: Option<i32>,
-    support: Support,
+    support: EnabledFeatures,
 ) -> ParsedAnnotations {
     let annotations: BTreeMap<_, _> = annotations
         .iter()
@@ -35,12 +35,12 @@ fn read_with(
             image: (*image).to_owned(),
         })
         .collect();
-    let subject = Subject {
+    let subject = AnnotatedWorkload {
         kind: "Deployment",
         name: "web",
         annotations: &annotations,
         containers: &containers,
-        applied: &Applied::default(),
+        applied: &AppliedContainers::default(),
         progress_deadline: deadline,
     };
     read(&AnnotationPrefix::default(), subject, support)
@@ -54,7 +54,7 @@ fn settings(annotations: &[(&str, &str)]) -> TargetSettings {
     }
 }
 
-fn problems(annotations: &[(&str, &str)]) -> Vec<Problem> {
+fn problems(annotations: &[(&str, &str)]) -> Vec<AnnotationProblem> {
     let has_repo = annotations.iter().any(|(name, _)| *name == "repo");
     let repo: &[_] = if has_repo { &[] } else { &[("repo", "acme/web")] };
     match read_with(&[repo, annotations].concat(), &[("app", "web:1")], None, ALL) {
@@ -343,7 +343,7 @@ fn settings_that_this_operator_does_not_support_are_refused(
     #[case] expected: &str,
 ) {
     let annotations = [("repo", "acme/web"), (name, value)];
-    let reading = read_with(&annotations, &[("app", "web:1")], None, Support::default());
+    let reading = read_with(&annotations, &[("app", "web:1")], None, EnabledFeatures::default());
     let ParsedAnnotations::Problems(problems) = reading else { panic!("{reading}") };
     assert_eq!(problems[0].to_string(), format!("belay.dev/{name}: {value:?}: {expected}"));
 }
@@ -371,15 +371,16 @@ fn another_prefix_has_annotations_of_its_own() {
     ]);
     let containers =
         [LiveContainer { name: "app".parse().unwrap(), image: "ghcr.io/acme/web:1".to_owned() }];
-    let subject = Subject {
+    let subject = AnnotatedWorkload {
         kind: "Deployment",
         name: "web",
         annotations: &annotations,
         containers: &containers,
-        applied: &Applied::default(),
+        applied: &AppliedContainers::default(),
         progress_deadline: None,
     };
-    let reading = read(&"release.example.com".parse().unwrap(), subject, Support::default());
+    let reading =
+        read(&"release.example.com".parse().unwrap(), subject, EnabledFeatures::default());
     let ParsedAnnotations::Followed { settings, .. } = reading else { panic!("{reading}") };
     assert_eq!(settings.repo.to_string(), "acme/web");
 }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use belay_connect::{
-    ConfigError, Environment, Overrides, Proxy, error_chain, helm_record::Driver, kubeconfig,
+    ConfigError, Environment, Overrides, Proxy, error_chain, helm_record::StorageDriver, kubeconfig,
 };
 use kube::{Client, config::AuthInfo};
 
@@ -34,7 +34,7 @@ pub struct Cluster {
     /// The timeout of each request, if any.
     pub timeout: Option<Duration>,
     /// Helm's storage driver from `HELM_DRIVER`, or the reason why it is not supported.
-    pub helm_driver: Result<Driver, &'static str>,
+    pub helm_driver: Result<StorageDriver, &'static str>,
 }
 
 impl Cluster {
@@ -77,7 +77,7 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
 
     let proxy = Proxy::of(&endpoint.config, &overrides, environment)
         .map_err(|error| Error::other(format!("{attempt}: {error}")).hint(error.hint))?;
-    let proxy_url = proxy.as_ref().map(Proxy::shown);
+    let proxy_url = proxy.as_ref().map(Proxy::redacted_url);
 
     let agent = format!("kubectl-release/{} ({OS}/{ARCH})", env!("CARGO_PKG_VERSION"));
     let timeout = if args.request_timeout.is_zero() { None } else { Some(args.request_timeout) };
@@ -95,7 +95,7 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
         server,
         proxy: proxy_url,
         timeout,
-        helm_driver: Driver::of(environment.get("HELM_DRIVER").map(String::as_str)),
+        helm_driver: StorageDriver::of(environment.get("HELM_DRIVER").map(String::as_str)),
     })
 }
 

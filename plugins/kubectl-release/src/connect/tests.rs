@@ -180,6 +180,6 @@ fn incomplete_impersonation_and_conflicting_logins_are_refused() {
         "--as=a --as-user-extra=k",
         "--username=a --token=t",
     ] {
-        assert_eq!(login("{}", flags).unwrap_err().class, crate::Class::Usage, "{flags}");
+        assert_eq!(login("{}", flags).unwrap_err().class, crate::ErrorClass::Usage, "{flags}");
     }
 }

@@ -18,10 +18,10 @@ use jiff::Timestamp;
 
 use super::{
     age,
-    diagnosis::{Cause, Diagnosis, Origin, Severity},
+    diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
     history::has_never_started,
-    live::{Live, short_digest},
-    obstacle::{selected, selection_note},
+    live::{LiveWorkload, short_digest},
+    obstacle::{note_message, selected},
     pause,
     plan::followed,
 };
@@ -57,7 +57,7 @@ impl Chain {
         now: Timestamp,
     ) -> Self {
         let status = snapshot.status().cloned().unwrap_or_default();
-        let live = snapshot.workload().map(|workload| Live::of(workload, prefix));
+        let live = snapshot.workload().map(|workload| LiveWorkload::of(workload, prefix));
         let inputs =
             ChainInputs { snapshot, prefix, diagnosis, status: &status, live: live.as_ref(), now };
         let links = Step::ALL.iter().map(|step| inputs.link(*step)).collect();
@@ -77,7 +77,7 @@ struct ChainInputs<'a> {
     diagnosis: &'a Diagnosis,
     status: &'a TargetStatus,
     /// `None` if the workload could not be read.
-    live: Option<&'a Live>,
+    live: Option<&'a LiveWorkload>,
     now: Timestamp,
 }
 
@@ -98,7 +98,7 @@ impl ChainInputs<'_> {
             return format!("{target} {verb} {running} and is up to date.");
         };
 
-        if cause.origin == Origin::Observing {
+        if cause.origin == CauseOrigin::Observing {
             let update = match selected(self.status) {
                 Some(candidate) => format!("an update to {}", candidate.tag),
                 None => "no update".to_owned(),
@@ -185,7 +185,7 @@ impl ChainInputs<'_> {
     }
 
     fn link(&self, step: Step) -> Link {
-        let unread = selection_note(self.status, Note::SourceUnread);
+        let unread = note_message(self.status, Note::SourceUnread);
         let (icon, text) = match (&self.diagnosis.cause, unread) {
             (Some(cause), _) if cause.step == step => {
                 (icon(cause.severity), self.describe_cause(cause))
@@ -281,7 +281,7 @@ impl ChainInputs<'_> {
 
         // The operator adds a note if it derived any tag form other than `{version}`. Without that
         // note, candidates prove that it has read the source, and so uses `{version}`.
-        if let Some(form) = selection_note(self.status, Note::TagFormDerived) {
+        if let Some(form) = note_message(self.status, Note::TagFormDerived) {
             parts.push(format!("image tag {form}"));
         } else if !self.status.candidates.is_empty()
             && setting(AnnotationKey::TagTemplate).is_none()

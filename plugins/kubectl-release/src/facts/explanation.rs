@@ -4,16 +4,16 @@
 //! refused, such as a rollback without an earlier Release, must not be suggested.
 
 use belay_api::AnnotationPrefix;
-pub use belay_engine::advice::{Explanation, NO_WAY_BACK, Names, explain};
+pub use belay_engine::advice::{Explanation, NO_DESTINATION, Placeholders, explain};
 use belay_engine::advice::{Holder, JobName};
 use jiff::Timestamp;
 
 use super::{
-    live::Live,
+    live::LiveWorkload,
     obstacle::selected,
     pipeline,
-    plan::{Destination, PlanError, RollbackRequest, way_back},
-    summary::Summary,
+    plan::{Destination, RollbackPreviewError, RollbackRequest, way_back},
+    summary::TargetSummary,
 };
 use crate::read::Snapshot;
 
@@ -33,11 +33,11 @@ pub fn can_roll_back(
     let error = if snapshot.is_from_pipeline(Some(prefix)) {
         pipeline::plan(snapshot, prefix.clone(), &request).err()
     } else if let Some(workload) = snapshot.workload() {
-        way_back(snapshot, &Live::of(workload, prefix), prefix, &request, now).err()
+        way_back(snapshot, &LiveWorkload::of(workload, prefix), prefix, &request, now).err()
     } else {
         return true;
     };
-    matches!(error, None | Some(PlanError::Unknown(_)))
+    matches!(error, None | Some(RollbackPreviewError::Unknown(_)))
 }
 
 /// Collects the names for a target's suggested commands. `namespace` is set if they need `-n`.
@@ -46,9 +46,9 @@ pub fn names_in<'a>(
     prefix: &AnnotationPrefix,
     namespace: Option<&'a str>,
     now: Timestamp,
-) -> Names<'a> {
+) -> Placeholders<'a> {
     let status = snapshot.status();
-    let summary = Summary::of(status);
+    let summary = TargetSummary::of(status);
     let workload = status.and_then(|status| status.workload.as_ref());
     let job = snapshot.job.as_ref().map(|job| JobName {
         namespace: &job.namespace,
@@ -56,7 +56,7 @@ pub fn names_in<'a>(
         has_pod: job.has_pod,
     });
 
-    Names {
+    Placeholders {
         target: &snapshot.name,
         namespace,
         workload: workload.map(|workload| workload.name.as_str()),
@@ -97,7 +97,7 @@ fn instead_of_rollback(
     now: Timestamp,
 ) -> Option<&'static str> {
     if !can_roll_back(snapshot, prefix, &Destination::Latest, now) {
-        return Some(NO_WAY_BACK);
+        return Some(NO_DESTINATION);
     }
     if lacks_driver(snapshot, prefix) {
         return Some(NO_DRIVER);
@@ -106,13 +106,14 @@ fn instead_of_rollback(
 }
 
 /// Tells whose hold a suggested `resume` must lift.
-fn holder(snapshot: &Snapshot, prefix: &AnnotationPrefix, summary: &Summary) -> Holder {
+fn holder(snapshot: &Snapshot, prefix: &AnnotationPrefix, summary: &TargetSummary) -> Holder {
     if !snapshot.is_frozen || summary.stalled.is_some() {
         return Holder::Workload;
     }
 
-    let has_own_hold =
-        snapshot.workload().is_some_and(|workload| Live::of(workload, prefix).is_held(prefix));
+    let has_own_hold = snapshot
+        .workload()
+        .is_some_and(|workload| LiveWorkload::of(workload, prefix).is_held(prefix));
     if has_own_hold { Holder::Both } else { Holder::Namespace }
 }
 
@@ -142,8 +143,8 @@ mod tests {
     fn every_command_of_a_reason_can_be_pasted_or_is_left_out() {
         let pod = PodName { name: "api-7", container: Some("main") };
         let job = JobName { namespace: "pay", name: "api-migrate-1", has_pod: true };
-        let few = Names { target: "api", namespace: Some("pay"), ..Names::default() };
-        let all = Names {
+        let few = Placeholders { target: "api", namespace: Some("pay"), ..Placeholders::default() };
+        let all = Placeholders {
             workload: Some("api-v2"),
             candidate: Some("v2"),
             held: Some("v1"),
@@ -168,7 +169,7 @@ mod tests {
 
         let without_pod = JobName { has_pod: false, ..job };
         let failed = Explanation::of(StalledReason::MigrationFailed);
-        let commands = failed.commands_for(&Names { job: Some(without_pod), ..few });
+        let commands = failed.commands_for(&Placeholders { job: Some(without_pod), ..few });
         assert_eq!(commands[0], "kubectl describe job api-migrate-1 -n pay");
         assert!(StalledReason::ALL.iter().all(|reason| !reason.next_steps().is_empty()));
         assert!(Rejection::ALL.iter().all(|reason| !reason.next_steps().is_empty()));

@@ -12,7 +12,7 @@ use belay_engine::{
     hold::HoldRecord,
     image::ImageRef,
     version::{TagPattern, VersionId},
-    workload::{Applied, ContainerChoice, WorkloadKind, WorkloadObject},
+    workload::{AppliedContainers, ContainerChoice, WorkloadKind, WorkloadObject},
 };
 use belay_ownership::{FieldPath, Identity, Operation, Ownership};
 use kube::{
@@ -25,7 +25,7 @@ use crate::print::object;
 
 /// A workload as it is in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Live {
+pub struct LiveWorkload {
     /// As kubectl prints it: `deployment.apps/web`.
     pub resource: String,
     /// Such as `Deployment`.
@@ -34,7 +34,7 @@ pub struct Live {
     pub annotations: BTreeMap<String, String>,
     /// The containers of its pod template, init containers first.
     pub containers: Vec<LiveContainer>,
-    pub applied: Applied,
+    pub applied: AppliedContainers,
     /// Whether it has `managedFields`.
     pub has_owners: bool,
     /// The operator's field manager: the one that applied the `release` annotation, or else
@@ -71,7 +71,7 @@ pub struct Replicas {
     pub is_observed: bool,
 }
 
-impl Live {
+impl LiveWorkload {
     /// Parses any object with a pod template.
     pub fn of(object: &DynamicObject, prefix: &AnnotationPrefix) -> Self {
         let TypeMeta { api_version, kind } = object.types.clone().unwrap_or_default();
@@ -82,7 +82,8 @@ impl Live {
         let release_key = prefix.key(AnnotationKey::Release);
 
         let pod_containers = workload.containers();
-        let applied = Applied::of(workload.kind, &pod_containers, &ownership, &release_key);
+        let applied =
+            AppliedContainers::of(workload.kind, &pod_containers, &ownership, &release_key);
         let mut containers = Vec::new();
         for container in pod_containers {
             let owners = ownership.at(&workload.kind.image_path(&container.name)).owners;
@@ -287,8 +288,8 @@ mod tests {
 
     use super::*;
 
-    fn live(object: Value) -> Live {
-        Live::of(&serde_json::from_value(object).unwrap(), &AnnotationPrefix::default())
+    fn live(object: Value) -> LiveWorkload {
+        LiveWorkload::of(&serde_json::from_value(object).unwrap(), &AnnotationPrefix::default())
     }
 
     fn deployment() -> Value {

@@ -11,7 +11,7 @@ use belay_api::{
 };
 pub use belay_engine::advice::is_block;
 use belay_engine::{
-    advice::{Explanation, Names, PUBLISH, PodName, explain, stuck_candidate},
+    advice::{Explanation, PUBLISH, Placeholders, PodName, explain, stuck_candidate},
     judge::PodFacts,
     reverted::reverted,
     slim::Pod,
@@ -19,7 +19,7 @@ use belay_engine::{
 };
 use kube::ResourceExt as _;
 
-use super::{live::Live, pods::PodLine, summary::Summary};
+use super::{live::LiveWorkload, pods::PodLine, summary::TargetSummary};
 use crate::read::{Snapshot, slim::ReplicaSet};
 
 /// Returns the best candidate that the target's settings do not rule out.
@@ -31,21 +31,21 @@ pub fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
 
 /// A newer release that needs attention.
 #[derive(Debug, Clone)]
-pub struct Stuck {
+pub struct StuckRelease {
     /// The release, its gate and the reason, in one line.
     pub line: String,
     /// The gate and the release's tag, or `None` if Belay is unsure which release is next.
     pub gated: Option<(Gate, String)>,
 }
 
-impl Stuck {
+impl StuckRelease {
     /// Returns the best candidate if it is stuck. Waiting for a rollout slot or for `min-age` does
     /// not count.
     pub fn of(status: &TargetStatus) -> Option<Self> {
         if let Some(stuck) = Self::at_gate(status) {
             return Some(stuck);
         }
-        let line = selection_note(status, Note::NextReleaseUnclear)?.to_owned();
+        let line = note_message(status, Note::NextReleaseUnclear)?.to_owned();
         Some(Self { line, gated: None })
     }
 
@@ -65,15 +65,20 @@ impl Stuck {
             return Some(PUBLISH.to_owned());
         }
         let (gate, tag) = self.gated.as_ref()?;
-        let names = Names { target: name, namespace, candidate: Some(tag), ..Names::default() };
+        let names = Placeholders {
+            target: name,
+            namespace,
+            candidate: Some(tag),
+            ..Placeholders::default()
+        };
         Explanation::of(*gate).commands_for(&names).into_iter().next()
     }
 }
 
 /// A newer version, its gate, and a line about both.
-pub type Newer<'s> = (Gate, &'s str, String);
+pub type GatedVersion<'s> = (Gate, &'s str, String);
 
-fn describe_gated(candidate: &CandidateStatus) -> Option<Newer<'_>> {
+fn describe_gated(candidate: &CandidateStatus) -> Option<GatedVersion<'_>> {
     let gate = candidate.known_gate()?;
     let tag = candidate.tag.as_str();
     let message = candidate.message.as_deref().unwrap_or_default();
@@ -82,7 +87,7 @@ fn describe_gated(candidate: &CandidateStatus) -> Option<Newer<'_>> {
 
 /// Returns the candidates that wait for a harmless reason but still deserve a line. Those are the
 /// best candidate at each gate, and every candidate that waits for a person.
-pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = Newer<'_>> {
+pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = GatedVersion<'_>> {
     let mut shown = Vec::new();
     let gated = status.candidates.iter().filter_map(describe_gated);
     gated.filter(move |(gate, ..)| match gate.attention() {
@@ -99,9 +104,9 @@ pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = Newer<'_>> {
 /// outside the range too, and are skipped.
 pub fn outside_range<'s>(
     status: &'s TargetStatus,
-    live: Option<&Live>,
+    live: Option<&LiveWorkload>,
     prefix: &AnnotationPrefix,
-) -> Option<Newer<'s>> {
+) -> Option<GatedVersion<'s>> {
     let pattern = live.map(|live| live.tag_pattern(prefix)).unwrap_or_default();
     let running_tag = status.current.as_ref()?.tag.as_ref()?;
 
@@ -117,7 +122,7 @@ pub fn outside_range<'s>(
 }
 
 /// Returns the message of a note about the next image.
-pub fn selection_note(status: &TargetStatus, note: Note) -> Option<&str> {
+pub fn note_message(status: &TargetStatus, note: Note) -> Option<&str> {
     Some(&find(&status.conditions, note.as_str())?.message)
 }
 
@@ -202,7 +207,7 @@ pub fn is_of(pod: &Pod, set: &ReplicaSet) -> bool {
 }
 
 /// Whether the operator reports a problem that holds up the current rollout.
-pub fn is_held_up(summary: &Summary) -> bool {
+pub fn is_held_up(summary: &TargetSummary) -> bool {
     matches!(
         summary.progressing.as_ref().and_then(|progressing| progressing.reason),
         Some(

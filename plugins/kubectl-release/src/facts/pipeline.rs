@@ -18,7 +18,7 @@ use kube::ResourceExt as _;
 use super::{
     automation::{self, Row, active},
     history::signature,
-    plan::{Plan, PlanError, RollbackRequest, choose_route},
+    plan::{RollbackPreview, RollbackPreviewError, RollbackRequest, choose_route},
 };
 use crate::{print::Icon, read::Snapshot};
 
@@ -121,11 +121,11 @@ pub fn plan(
     snapshot: &Snapshot,
     prefix: AnnotationPrefix,
     request: &RollbackRequest<'_>,
-) -> Result<Plan, PlanError> {
+) -> Result<RollbackPreview, RollbackPreviewError> {
     let target = snapshot
         .name
         .parse::<TargetName>()
-        .map_err(|error| PlanError::Unknown(error.to_string()))?;
+        .map_err(|error| RollbackPreviewError::Unknown(error.to_string()))?;
     let facts = engine_input(snapshot);
     let settings = Settings { prefix, ..Settings::default() };
 

@@ -14,7 +14,7 @@ use crate::print::Icon;
 
 /// The state of a target.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Summary {
+pub struct TargetSummary {
     /// The reason of `Ready` as the operator wrote it, or `Unknown` if there is none.
     pub word: String,
     /// The parsed reason, if this version knows it.
@@ -38,7 +38,7 @@ pub struct TrueCondition<T> {
     pub message: String,
 }
 
-impl Summary {
+impl TargetSummary {
     /// Summarizes a status. A missing one counts as `Unknown`.
     pub fn of(status: Option<&TargetStatus>) -> Self {
         let conditions = status.map(|status| status.conditions.as_slice()).unwrap_or_default();
@@ -179,7 +179,7 @@ mod tests {
 
     use super::*;
 
-    fn summary(conditions: &Value) -> Summary {
+    fn summary(conditions: &Value) -> TargetSummary {
         let conditions = conditions.as_array().unwrap().iter().map(|row| {
             json!({
                 "type": row[0], "status": row[1], "reason": row[2], "message": "",
@@ -187,7 +187,7 @@ mod tests {
             })
         });
         let status = json!({"conditions": conditions.collect::<Vec<_>>()});
-        Summary::of(Some(&serde_json::from_value(status).unwrap()))
+        TargetSummary::of(Some(&serde_json::from_value(status).unwrap()))
     }
 
     #[rstest]

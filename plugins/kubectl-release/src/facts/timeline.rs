@@ -15,12 +15,12 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde::Serialize;
 
-use super::history::{Entry, find_by_name, given_reason, rollback_to};
+use super::history::{HistoryEntry, find_by_name, given_reason, rollback_to};
 use crate::print::Paint;
 
 /// One row. Scripts read these fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Change {
+pub struct TimelineRow {
     pub time: Timestamp,
     /// When a hold or a freeze ended.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -44,7 +44,7 @@ const ROLLED_BACK: &str = "rolled-back";
 const ROLLING_BACK: &str = "rolling-back";
 const NOT_ROLLED_BACK: &str = "not-rolled-back";
 
-impl Change {
+impl TimelineRow {
     /// The row for a target's hold, or for a freeze if `target` is `None`. The time comes from the
     /// record, or from `since` if there is no record.
     pub fn of_hold(
@@ -126,20 +126,20 @@ struct TargetRecords<'a> {
 /// Collects the rows of holds and freezes, with one row for each freeze.
 #[derive(Default)]
 struct HoldRows {
-    rows: Vec<Change>,
+    rows: Vec<TimelineRow>,
     /// A copy of the freezes among `rows`, so that a new freeze is compared with only a few.
-    freezes_by_namespace: BTreeMap<String, Vec<Change>>,
+    freezes_by_namespace: BTreeMap<String, Vec<TimelineRow>>,
 }
 
 impl HoldRows {
-    fn add(&mut self, row: Change) {
+    fn add(&mut self, row: TimelineRow) {
         if row.is_freeze() {
             self.freezes_by_namespace.entry(row.namespace.clone()).or_default().push(row.clone());
         }
         self.rows.push(row);
     }
 
-    fn is_known_freeze(&self, row: &Change) -> bool {
+    fn is_known_freeze(&self, row: &TimelineRow) -> bool {
         let mut known = self.freezes_by_namespace.get(&row.namespace).into_iter().flatten();
         row.is_freeze() && known.any(|freeze| freeze.is_same_freeze(row))
     }
@@ -150,9 +150,9 @@ impl HoldRows {
 pub fn timeline<'a>(
     releases: impl IntoIterator<Item = &'a Release>,
     rollbacks: impl IntoIterator<Item = &'a Rollback>,
-    current_holds: Vec<Change>,
+    current_holds: Vec<TimelineRow>,
     prefix_of: impl Fn(&str, &str) -> AnnotationPrefix,
-) -> Vec<Change> {
+) -> Vec<TimelineRow> {
     let mut targets = BTreeMap::<_, TargetRecords<'_>>::new();
     for release in releases {
         let key = (release.namespace().unwrap_or_default(), &release.spec.config.target_name);
@@ -177,7 +177,7 @@ pub fn timeline<'a>(
             }
 
             let logged = LoggedHold::all(release, &prefix).into_iter();
-            for ended in logged.filter_map(|hold| Change::of_ended_hold(release, hold)) {
+            for ended in logged.filter_map(|hold| TimelineRow::of_ended_hold(release, hold)) {
                 if !holds.is_known_freeze(&ended) {
                     holds.add(ended);
                 }
@@ -200,10 +200,10 @@ fn activation_rows(
     activation: &Activation,
     rollbacks: &[&Rollback],
     prefix: &AnnotationPrefix,
-) -> Vec<Change> {
+) -> Vec<TimelineRow> {
     let approval = Approved::of(release, prefix);
     let approval = approval.filter(|approval| approval.ordinal == activation.ordinal);
-    let start = Change {
+    let start = TimelineRow {
         time: activation.start_time.0,
         until: None,
         namespace: release.namespace().unwrap_or_default(),
@@ -227,21 +227,21 @@ fn activation_rows(
 }
 
 /// `start` is the row for the start of the activation that has failed.
-fn failure_row(release: &Release, activation: &Activation, start: Change) -> Change {
+fn failure_row(release: &Release, activation: &Activation, start: TimelineRow) -> TimelineRow {
     let mut time = activation.end_time.as_ref().map_or(start.time, |end| end.0);
     let mut note = activation.message.clone();
 
     // The conditions know more, but they describe only the last activation.
     if history::last_activation(release) == Some(activation) {
-        note = Entry::without_rollbacks(release).note;
+        note = HistoryEntry::without_rollbacks(release).note;
         if let Some(healthy) = history::condition(release, "Healthy") {
             time = healthy.last_transition_time.0;
         }
     }
-    Change { time, event: FAILED, by: None, note, ..start }
+    TimelineRow { time, event: FAILED, by: None, note, ..start }
 }
 
-fn rollback_row(rollback: &Rollback, releases: &[&Release]) -> Option<Change> {
+fn rollback_row(rollback: &Rollback, releases: &[&Release]) -> Option<TimelineRow> {
     let status = rollback.status.clone().unwrap_or_default();
     let start = status.start_time.as_ref().or(rollback.metadata.creation_timestamp.as_ref())?;
 
@@ -262,7 +262,7 @@ fn rollback_row(rollback: &Rollback, releases: &[&Release]) -> Option<Change> {
     ];
     let notes: Vec<_> = notes.into_iter().flatten().collect();
 
-    Some(Change {
+    Some(TimelineRow {
         time: start.0,
         until: None,
         namespace: rollback.namespace().unwrap_or_default(),
@@ -288,10 +288,13 @@ mod tests {
     use super::*;
 
     /// A hold that lasts for 100 seconds, or a freeze if there is no `target`.
-    fn hold(namespace: &str, target: Option<&str>, start: i64) -> Change {
+    fn hold(namespace: &str, target: Option<&str>, start: i64) -> TimelineRow {
         let since = Timestamp::from_second(start).unwrap();
         let until = Some(Timestamp::from_second(start + 100).unwrap());
-        Change { until, ..Change::of_hold(namespace.into(), target.map(Into::into), None, since) }
+        TimelineRow {
+            until,
+            ..TimelineRow::of_hold(namespace.into(), target.map(Into::into), None, since)
+        }
     }
 
     #[rstest]
@@ -301,7 +304,7 @@ mod tests {
     #[case::another_namespace(hold("pay", None, 1000), false)]
     #[case::hold_of_a_target(hold("shop", Some("web"), 1000), false)]
     fn only_overlapping_freezes_of_one_namespace_share_a_row(
-        #[case] row: Change,
+        #[case] row: TimelineRow,
         #[case] expected: bool,
     ) {
         let mut holds = HoldRows::default();

@@ -10,13 +10,18 @@ use super::{
     jsonpath::Template,
     width,
 };
-use crate::{cli::output::Format, error::Error, out::Out};
+use crate::{cli::output::Format, error::Error, out::Console};
 
 /// The `apiVersion` of the reports that the plugin computes.
 pub const REPORT_VERSION: &str = "cli.belay.dev/v1";
 
 /// Prints a value in a machine-readable format. `names` are the lines for `-o name`.
-pub fn print(value: &Value, names: &[String], format: &Format, out: &mut Out) -> Result<(), Error> {
+pub fn print(
+    value: &Value,
+    names: &[String],
+    format: &Format,
+    out: &mut Console,
+) -> Result<(), Error> {
     let text = match format {
         Format::Json | Format::Wide => json(value),
         Format::Yaml => yaml(value)?,
@@ -125,13 +130,13 @@ pub fn name_of(object: &Value) -> String {
 }
 
 /// Prints an object as kubectl does.
-pub fn print_one(object: Value, format: &Format, out: &mut Out) -> Result<(), Error> {
+pub fn print_one(object: Value, format: &Format, out: &mut Console) -> Result<(), Error> {
     let object = without_managed_fields(object);
     print(&object, &[name_of(&object)], format, out)
 }
 
 /// Prints objects as a `v1` List, as kubectl does.
-pub fn print_list(items: &[&Value], format: &Format, out: &mut Out) -> Result<(), Error> {
+pub fn print_list(items: &[&Value], format: &Format, out: &mut Console) -> Result<(), Error> {
     let names: Vec<_> = items.iter().copied().map(name_of).collect();
     let metadata = json!({ "resourceVersion": "" });
     let list = json!({ "apiVersion": "v1", "items": items, "kind": "List", "metadata": metadata });

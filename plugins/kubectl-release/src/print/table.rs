@@ -7,7 +7,7 @@ use super::{
     style::{Paint, Style},
     text::{Line, width},
 };
-use crate::out::Out;
+use crate::out::Console;
 
 #[derive(Debug, Clone)]
 pub struct Table {
@@ -142,7 +142,7 @@ impl Table {
         })
     }
 
-    pub fn print(&self, out: &mut Out) -> io::Result<()> {
+    pub fn print(&self, out: &mut Console) -> io::Result<()> {
         out.lines(self.lines(out.style))
     }
 }

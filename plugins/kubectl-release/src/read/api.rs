@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::fact::Fact;
 use crate::{
     Cluster,
-    error::{Class, Error},
+    error::{Error, ErrorClass},
 };
 
 /// How many objects one request of a paged list asks for.
@@ -36,8 +36,8 @@ impl Cluster {
         };
 
         result.map_err(|error| {
-            let error = Error::of_kube(attempt, &error);
-            if error.class == Class::Unreachable && error.hints.is_empty() {
+            let error = Error::from_kube(attempt, &error);
+            if error.class == ErrorClass::Unreachable && error.hints.is_empty() {
                 return error.hint(format!("the API server is {}", self.server));
             }
             error
@@ -53,7 +53,7 @@ impl Cluster {
         };
 
         let message = format!("{attempt}: no answer from {server}{route} within {seconds}s");
-        Error::new(Class::Unreachable, message).hint("give it longer with --request-timeout")
+        Error::new(ErrorClass::Unreachable, message).hint("give it longer with --request-timeout")
     }
 
     /// Gets an untyped object, or `None` if it does not exist. If the kind is not served, the error
@@ -68,7 +68,7 @@ impl Cluster {
         match self.within(&attempt, self.api(kind, namespace).get(name)).await {
             Ok(object) => Ok(Some(object)),
             Err(error) if is_unserved(&error) => Err(unserved(kind)),
-            Err(error) if error.class == Class::NotFound => Ok(None),
+            Err(error) if error.class == ErrorClass::NotFound => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -113,7 +113,7 @@ impl Cluster {
         let attempt = format!("list {}", resource(kind));
         match self.within(&attempt, self.api(kind, namespace).list(params)).await {
             Ok(page) => Ok(ObjectList { items: with_types(page.items, kind), ..page }),
-            Err(error) if error.class == Class::NotFound => Err(unserved(kind)),
+            Err(error) if error.class == ErrorClass::NotFound => Err(unserved(kind)),
             Err(error) => Err(error),
         }
     }
@@ -181,13 +181,13 @@ pub fn resource(kind: &ApiResource) -> String {
 
 /// Whether a 404 means that the kind is not served. A 404 for a missing object names that object.
 fn is_unserved(error: &Error) -> bool {
-    error.class == Class::NotFound && !error.names_object
+    error.class == ErrorClass::NotFound && !error.names_object
 }
 
 fn unserved(kind: &ApiResource) -> Error {
     let message =
         format!("the server does not serve {} in version {}", resource(kind), kind.version);
-    Error::new(Class::NotFound, message).reason("NotServed")
+    Error::new(ErrorClass::NotFound, message).reason("NotServed")
 }
 
 /// Deserializes an object into this version's type.

@@ -14,21 +14,21 @@ use kube::{
 
 use super::{
     api::{kind_of, typed},
-    fact::{Fact, Why},
+    fact::{Fact, UnknownReason},
     object::Object,
     slim::ReplicaSet,
-    snapshot::{Parts, Snapshot},
+    snapshot::{Snapshot, SnapshotParts},
 };
 use crate::{
     Cluster,
-    error::Class,
+    error::ErrorClass,
     facts::helm::{RELEASE_NAME, RELEASE_NAMESPACE},
 };
 
 impl Cluster {
     /// Reads the requested `parts` of a target. A part that cannot be read is unknown in the
     /// snapshot, with the reason.
-    pub async fn snapshot(&self, namespace: &str, name: &str, parts: Parts) -> Snapshot {
+    pub async fn snapshot(&self, namespace: &str, name: &str, parts: SnapshotParts) -> Snapshot {
         let mut snapshot = Box::pin(self.read_target(namespace, name, parts)).await;
 
         if (parts.group || parts.members)
@@ -52,17 +52,18 @@ impl Cluster {
         let names = members.map(|member| member.target.value.name_any());
         let names: Vec<_> = names.filter(|name| *name != snapshot.name).collect();
 
-        let parts = Parts { releases: true, rollbacks: with_rollbacks, ..Parts::default() };
+        let parts =
+            SnapshotParts { releases: true, rollbacks: with_rollbacks, ..SnapshotParts::default() };
         let reads = names.iter().map(|name| self.read_target(&snapshot.namespace, name, parts));
         let others = join_all(reads).await;
         std::iter::once(snapshot.clone()).chain(others).collect()
     }
 
     /// Reads the parts that need nothing but the target's name and status.
-    async fn read_target(&self, namespace: &str, name: &str, mut parts: Parts) -> Snapshot {
+    async fn read_target(&self, namespace: &str, name: &str, mut parts: SnapshotParts) -> Snapshot {
         let target = self.get(&kind_of::<ReleaseTarget>(), Some(namespace), name).await;
         if let Err(error) = &target
-            && error.class == Class::Unreachable
+            && error.class == ErrorClass::Unreachable
         {
             // The other requests would fail in the same way.
             return Snapshot {
@@ -84,7 +85,7 @@ impl Cluster {
 
         // A target that a pipeline deploys has no ReleaseTarget, only these objects.
         if matches!(target, Ok(None)) {
-            parts = Parts { releases: true, rollbacks: true, policies: true, ..parts };
+            parts = SnapshotParts { releases: true, rollbacks: true, policies: true, ..parts };
         }
 
         let (workload_parts, releases, rollbacks, policies, operator, lease) = join!(
@@ -116,7 +117,7 @@ impl Cluster {
         namespace: &str,
         name: &str,
         workload_ref: Option<Workload>,
-        parts: Parts,
+        parts: SnapshotParts,
     ) -> Snapshot {
         // Without a status, assume that the target is a Deployment of the same name.
         let workload_ref = workload_ref.unwrap_or_else(|| Workload {
@@ -151,9 +152,9 @@ impl Cluster {
         &self,
         namespace: &str,
         workload: &DynamicObject,
-    ) -> Result<Vec<ReplicaSet>, Why> {
+    ) -> Result<Vec<ReplicaSet>, UnknownReason> {
         if workload.types.as_ref().is_none_or(|types| types.kind != "Deployment") {
-            return Err(Why::NotAsked);
+            return Err(UnknownReason::NotAsked);
         }
 
         let api = self.namespaced::<ReplicaSet>(namespace);
@@ -166,7 +167,11 @@ impl Cluster {
         Ok(sets)
     }
 
-    async fn pods(&self, namespace: &str, workload: &DynamicObject) -> Result<Vec<Pod>, Why> {
+    async fn pods(
+        &self,
+        namespace: &str,
+        workload: &DynamicObject,
+    ) -> Result<Vec<Pod>, UnknownReason> {
         if workload.types.as_ref().is_some_and(|types| types.kind == "CronJob") {
             return Ok(Vec::new());
         }
@@ -177,7 +182,11 @@ impl Cluster {
     }
 
     /// Reads Helm's newest record, and the newest deployed one if that is different.
-    async fn helm_of(&self, namespace: &str, workload: &DynamicObject) -> Result<Vec<Secret>, Why> {
+    async fn helm_of(
+        &self,
+        namespace: &str,
+        workload: &DynamicObject,
+    ) -> Result<Vec<Secret>, UnknownReason> {
         let annotations = workload.annotations();
         let Some(release) = annotations.get(RELEASE_NAME) else { return Ok(Vec::new()) };
         let namespace = annotations.get(RELEASE_NAMESPACE).map_or(namespace, String::as_str);
@@ -186,7 +195,10 @@ impl Cluster {
 }
 
 /// Runs `read` only if it is wanted.
-async fn read_if<T>(is_wanted: bool, read: impl Future<Output = Result<T, Why>>) -> Fact<T> {
+async fn read_if<T>(
+    is_wanted: bool,
+    read: impl Future<Output = Result<T, UnknownReason>>,
+) -> Fact<T> {
     if !is_wanted {
         return Fact::default();
     }
@@ -197,13 +209,14 @@ async fn read_if<T>(is_wanted: bool, read: impl Future<Output = Result<T, Why>>)
 }
 
 /// Returns the workload, or the reason why the parts that depend on it are unknown.
-fn require(workload: &Fact<Option<DynamicObject>>) -> Result<&DynamicObject, Why> {
+fn require(workload: &Fact<Option<DynamicObject>>) -> Result<&DynamicObject, UnknownReason> {
     match workload {
         Fact::Known(Some(object)) => Ok(object),
-        Fact::Known(None) => Err(Why::Depends("there is no workload".to_owned())),
-        Fact::Unknown(why) => {
-            Err(Why::Depends(format!("the workload could not be read: {}", why.describe())))
-        }
+        Fact::Known(None) => Err(UnknownReason::Depends("there is no workload".to_owned())),
+        Fact::Unknown(why) => Err(UnknownReason::Depends(format!(
+            "the workload could not be read: {}",
+            why.describe()
+        ))),
     }
 }
 
@@ -220,7 +233,7 @@ pub fn revision(replica_set: &ReplicaSet) -> Option<u64> {
 }
 
 /// Returns a workload's pod selector. It fails if the selector is missing or matches every pod.
-pub fn selector_of(workload: &DynamicObject) -> Result<Selector, Why> {
+pub fn selector_of(workload: &DynamicObject) -> Result<Selector, UnknownReason> {
     let Some(json) = workload.data.pointer("/spec/selector") else {
         return Err(bad_selector("it has none"));
     };
@@ -233,6 +246,6 @@ pub fn selector_of(workload: &DynamicObject) -> Result<Selector, Why> {
     Ok(selector)
 }
 
-fn bad_selector(why: &str) -> Why {
-    Why::Failed(format!("read the workload's selector: {why}"))
+fn bad_selector(why: &str) -> UnknownReason {
+    UnknownReason::Failed(format!("read the workload's selector: {why}"))
 }

@@ -3,18 +3,18 @@
 //! A user may be allowed to read a target but not its pods. The plugin then shows what it can, and
 //! must not claim that there are no pods.
 
-use crate::error::{Class, Error};
+use crate::error::{Error, ErrorClass};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fact<T> {
     Known(T),
     /// The value was not read. That never means that it is absent.
-    Unknown(Why),
+    Unknown(UnknownReason),
 }
 
 /// Why a value is unknown.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Why {
+pub enum UnknownReason {
     /// It was not requested.
     NotAsked,
     /// The API server denied the request, with this message.
@@ -29,7 +29,7 @@ pub enum Why {
     Failed(String),
 }
 
-impl Why {
+impl UnknownReason {
     /// Whether to show the reason. It is not shown if the value was not requested, or if the cause
     /// is reported elsewhere.
     pub fn should_report(&self) -> bool {
@@ -54,7 +54,7 @@ impl<T> Fact<T> {
         self.get().ok()
     }
 
-    pub fn why(&self) -> Option<&Why> {
+    pub fn why(&self) -> Option<&UnknownReason> {
         self.get().err()
     }
 
@@ -65,7 +65,7 @@ impl<T> Fact<T> {
         }
     }
 
-    pub fn get(&self) -> Result<&T, &Why> {
+    pub fn get(&self) -> Result<&T, &UnknownReason> {
         match self {
             Self::Known(value) => Ok(value),
             Self::Unknown(why) => Err(why),
@@ -82,7 +82,7 @@ impl<T> Fact<Vec<T>> {
 
 impl<T> Default for Fact<T> {
     fn default() -> Self {
-        Self::Unknown(Why::NotAsked)
+        Self::Unknown(UnknownReason::NotAsked)
     }
 }
 
@@ -95,13 +95,13 @@ impl<T> From<Result<T, Error>> for Fact<T> {
     }
 }
 
-impl From<Error> for Why {
+impl From<Error> for UnknownReason {
     fn from(error: Error) -> Self {
         let message = error.message.clone();
         match error.class {
-            Class::Forbidden => Self::Forbidden(message),
-            Class::Unreachable | Class::Timeout => Self::Unreachable(error),
-            Class::NotFound if error.reason.as_deref() == Some("NotServed") => {
+            ErrorClass::Forbidden => Self::Forbidden(message),
+            ErrorClass::Unreachable | ErrorClass::Timeout => Self::Unreachable(error),
+            ErrorClass::NotFound if error.reason.as_deref() == Some("NotServed") => {
                 Self::NotServed(message)
             }
             _ => Self::Failed(message),

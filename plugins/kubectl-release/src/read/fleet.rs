@@ -10,7 +10,7 @@ use kube::{ResourceExt, api::DynamicObject};
 
 use super::{
     api::{kind_of, workload_resource},
-    fact::{Fact, Why},
+    fact::{Fact, UnknownReason},
     lease::Operators,
     object::Object,
 };
@@ -18,10 +18,10 @@ use crate::{
     Cluster,
     error::Error,
     facts::{
-        helm::{Declared, RELEASE_NAME, RELEASE_NAMESPACE, Source},
+        helm::{DeclaredImage, HelmRelease, RELEASE_NAME, RELEASE_NAMESPACE},
         history::is_active,
-        live::Live,
-        summary::Summary,
+        live::LiveWorkload,
+        summary::TargetSummary,
     },
 };
 
@@ -34,21 +34,21 @@ const CONCURRENT_RELEASES: usize = 8;
 
 /// A target in a list.
 #[derive(Debug, Clone)]
-pub struct Member {
+pub struct ListedTarget {
     pub target: Object<ReleaseTarget>,
     /// The workload, or `None` if it does not exist.
-    pub live: Fact<Option<Live>>,
+    pub live: Fact<Option<LiveWorkload>>,
     /// Set at [`Depth::Chart`], if Helm installed the workload.
-    pub chart: Option<Declared>,
+    pub chart: Option<DeclaredImage>,
 }
 
-impl Member {
+impl ListedTarget {
     pub fn status(&self) -> Option<&TargetStatus> {
         self.target.value.status.as_ref()
     }
 
     /// The workload, if it was read and exists.
-    pub fn live(&self) -> Option<&Live> {
+    pub fn live(&self) -> Option<&LiveWorkload> {
         self.live.value()?.as_ref()
     }
 }
@@ -57,7 +57,7 @@ impl Member {
 #[derive(Debug, Clone, Default)]
 pub struct Fleet {
     /// Sorted by namespace and name.
-    pub members: Vec<Member>,
+    pub members: Vec<ListedTarget>,
     /// An error for each listed object that this version cannot parse.
     pub unread: Vec<String>,
     /// Empty until [`Cluster::check_operators`] has run.
@@ -66,10 +66,10 @@ pub struct Fleet {
 
 impl Fleet {
     /// Summarizes a member. Its state is `Unknown` while no operator updates its status.
-    pub fn summary(&self, member: &Member) -> Summary {
+    pub fn summary(&self, member: &ListedTarget) -> TargetSummary {
         match self.operators.outage(member.status()) {
-            Some(outage) => Summary::unknown(&outage.fact),
-            None => Summary::of(member.status()),
+            Some(outage) => TargetSummary::unknown(&outage.fact),
+            None => TargetSummary::of(member.status()),
         }
     }
 }
@@ -97,12 +97,12 @@ impl NamespacedName {
         Self { namespace: object.namespace().unwrap_or_default(), name: object.name_any() }
     }
 
-    fn of_workload(member: &Member) -> Option<Self> {
+    fn of_workload(member: &ListedTarget) -> Option<Self> {
         let name = member.status()?.workload.as_ref()?.name.clone();
         Some(Self { namespace: member.target.value.namespace().unwrap_or_default(), name })
     }
 
-    fn of_helm_release(member: &Member) -> Option<Self> {
+    fn of_helm_release(member: &ListedTarget) -> Option<Self> {
         let annotations = &member.live()?.annotations;
         let name = annotations.get(RELEASE_NAME)?.clone();
         let namespace = match annotations.get(RELEASE_NAMESPACE) {
@@ -130,7 +130,7 @@ impl Cluster {
             let name = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
             match Object::<ReleaseTarget>::read(object) {
                 Ok(target) => {
-                    fleet.members.push(Member { target, live: Fact::default(), chart: None });
+                    fleet.members.push(ListedTarget { target, live: Fact::default(), chart: None });
                 }
                 Err(error) => fleet.unread.push(format!("releasetarget {name}: {}", error.message)),
             }
@@ -147,7 +147,7 @@ impl Cluster {
 
     /// Reads the Leases of a fleet's operators, and returns the notes about what has changed.
     pub async fn check_operators(&self, fleet: &mut Fleet) -> Vec<String> {
-        let latest = self.operators_of(fleet.members.iter().filter_map(Member::status)).await;
+        let latest = self.operators_of(fleet.members.iter().filter_map(ListedTarget::status)).await;
         fleet.operators.update(latest)
     }
 
@@ -204,17 +204,17 @@ impl Cluster {
     pub async fn workloads(
         &self,
         namespace: Option<&str>,
-        members: &mut [Member],
+        members: &mut [ListedTarget],
         prefix: Option<&AnnotationPrefix>,
     ) {
-        let mut by_kind: BTreeMap<_, Vec<&mut Member>> = BTreeMap::new();
+        let mut by_kind: BTreeMap<_, Vec<&mut ListedTarget>> = BTreeMap::new();
         for member in members {
             if let Some(workload) = member.status().and_then(|status| status.workload.as_ref()) {
                 let key = (workload.api_version.clone(), workload.kind.clone());
                 by_kind.entry(key).or_default().push(member);
             } else {
                 let why = "the operator has not named its workload yet".to_owned();
-                member.live = Fact::Unknown(Why::Depends(why));
+                member.live = Fact::Unknown(UnknownReason::Depends(why));
             }
         }
 
@@ -232,7 +232,7 @@ impl Cluster {
                         let key = NamespacedName::of_workload(member);
                         let object = key.and_then(|key| objects.get(&key));
                         let prefix = prefix_of(&member.target.value, prefix);
-                        Fact::Known(object.map(|object| Live::of(object, &prefix)))
+                        Fact::Known(object.map(|object| LiveWorkload::of(object, &prefix)))
                     }
                     Err(why) => Fact::Unknown(why.clone()),
                 };
@@ -241,8 +241,8 @@ impl Cluster {
     }
 
     /// Fills in each member's `chart`. It reads the record of each Helm release only once.
-    async fn read_charts(&self, members: &mut [Member], prefix: Option<&AnnotationPrefix>) {
-        let mut by_release: BTreeMap<_, Vec<&mut Member>> = BTreeMap::new();
+    async fn read_charts(&self, members: &mut [ListedTarget], prefix: Option<&AnnotationPrefix>) {
+        let mut by_release: BTreeMap<_, Vec<&mut ListedTarget>> = BTreeMap::new();
         for member in members {
             if let Some(release) = NamespacedName::of_helm_release(member) {
                 by_release.entry(release).or_default().push(member);
@@ -270,7 +270,7 @@ impl Cluster {
         kind: &str,
         namespace: Option<&str>,
         wanted: BTreeSet<NamespacedName>,
-    ) -> Result<BTreeMap<NamespacedName, DynamicObject>, Why> {
+    ) -> Result<BTreeMap<NamespacedName, DynamicObject>, UnknownReason> {
         let resource = self.resource_of(api_version, kind).await?;
         let objects = if wanted.len() <= MAX_SINGLE_GETS {
             let reads =
@@ -313,13 +313,13 @@ fn has_workload_in(
 
 /// Returns the chart's image for the member's first followed container.
 fn declared_image(
-    member: &Member,
+    member: &ListedTarget,
     helm_records: &Fact<Vec<Secret>>,
     prefix: &AnnotationPrefix,
-) -> Option<Declared> {
+) -> Option<DeclaredImage> {
     let live = member.live()?;
     let status = member.status()?;
     let followed = live.followed(&status.containers, prefix);
     let container = followed.first()?;
-    Declared::of(&Source::of(live, helm_records), live, container, prefix)
+    DeclaredImage::of(&HelmRelease::of(live, helm_records), live, container, prefix)
 }

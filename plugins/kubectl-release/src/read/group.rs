@@ -5,7 +5,7 @@ use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::{
     fact::Fact,
-    fleet::{Depth, Member},
+    fleet::{Depth, ListedTarget},
 };
 use crate::Cluster;
 
@@ -14,7 +14,7 @@ use crate::Cluster;
 pub struct Group {
     pub name: String,
     /// Sorted by name.
-    pub members: Fact<Vec<Member>>,
+    pub members: Fact<Vec<ListedTarget>>,
 }
 
 impl Cluster {

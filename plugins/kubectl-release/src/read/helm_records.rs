@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_connect::helm_record::{Driver, newest_and_deployed};
+use belay_connect::helm_record::{StorageDriver, newest_and_deployed};
 use k8s_openapi::{
     ByteString,
     api::core::v1::{ConfigMap, Secret},
@@ -45,7 +45,9 @@ impl Cluster {
             let record = self.within(&format!("get {resource} \"{name}\""), api.get(&name)).await?;
             let release = &record.data["data"]["release"];
             let release = match self.helm_driver {
-                Ok(Driver::ConfigMap) => release.as_str().map(|text| ByteString(text.into())),
+                Ok(StorageDriver::ConfigMap) => {
+                    release.as_str().map(|text| ByteString(text.into()))
+                }
                 _ => ByteString::deserialize(release).ok(),
             };
             let data = release.map(|release| [("release".to_owned(), release)].into());
@@ -58,8 +60,8 @@ impl Cluster {
     fn helm_storage(&self, namespace: Option<&str>) -> Result<(Api<DynamicObject>, &str), Error> {
         let driver = self.helm_driver.map_err(Error::other)?;
         let resource = match driver {
-            Driver::Secret => kind_of::<Secret>(),
-            Driver::ConfigMap => kind_of::<ConfigMap>(),
+            StorageDriver::Secret => kind_of::<Secret>(),
+            StorageDriver::ConfigMap => kind_of::<ConfigMap>(),
         };
         Ok((self.api(&resource, namespace), driver.resource()))
     }

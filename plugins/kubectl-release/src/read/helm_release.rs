@@ -11,7 +11,7 @@ use belay_render_rules::{
     forecast::Drift,
     history::History,
     is_secret,
-    replicas::{self, AUTOSCALERS, Search},
+    replicas::{self, AUTOSCALERS, AutoscalerSearch},
 };
 use futures::{StreamExt as _, future::join_all, stream};
 use kube::{
@@ -23,7 +23,7 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, OnceCell};
 
-use super::fact::Why;
+use super::fact::UnknownReason;
 use crate::Cluster;
 
 /// How many objects are read concurrently.
@@ -31,12 +31,12 @@ const CONCURRENCY: usize = 8;
 
 /// An object of a release that exists in the cluster.
 #[derive(Debug)]
-pub struct Installed {
+pub struct InstalledObject {
     pub live: DynamicObject,
     /// The fields that Helm would change, or why that is unknown.
-    pub drift: Result<Vec<Drift>, Why>,
+    pub drift: Result<Vec<Drift>, UnknownReason>,
     /// Its autoscaler. It is looked up only for a workload whose `replicas` Helm would change.
-    pub autoscaler: Option<Search>,
+    pub autoscaler: Option<AutoscalerSearch>,
 }
 
 /// The autoscalers of one kind in a namespace.
@@ -44,7 +44,7 @@ type AutoscalerList = Result<Vec<Value>, FetchError>;
 
 /// A cache of each namespace's autoscalers, filled when the first workload needs them.
 #[derive(Debug, Default)]
-pub struct Autoscalers(Mutex<BTreeMap<String, Arc<OnceCell<Vec<AutoscalerList>>>>>);
+pub struct AutoscalerCache(Mutex<BTreeMap<String, Arc<OnceCell<Vec<AutoscalerList>>>>>);
 
 /// What the comparisons of all objects of one release have in common.
 struct ReleaseContext<'a> {
@@ -52,9 +52,9 @@ struct ReleaseContext<'a> {
     namespace: &'a str,
     history: &'a History,
     settings: &'a Settings,
-    autoscalers: &'a Autoscalers,
+    autoscalers: &'a AutoscalerCache,
     /// What the API server serves, for each `apiVersion` in the manifest.
-    api_groups: BTreeMap<&'a str, Result<ApiGroup, Why>>,
+    api_groups: BTreeMap<&'a str, Result<ApiGroup, UnknownReason>>,
 }
 
 /// The result of applying an object as a dry run.
@@ -71,8 +71,8 @@ impl Cluster {
         objects: &[Value],
         namespace: &str,
         (history, settings): (&History, &Settings),
-        autoscalers: &Autoscalers,
-    ) -> Vec<Result<Option<Installed>, Why>> {
+        autoscalers: &AutoscalerCache,
+    ) -> Vec<Result<Option<InstalledObject>, UnknownReason>> {
         let versions: BTreeSet<_> = objects.iter().map(api_version).collect();
         let discovered = join_all(versions.iter().map(|version| self.discover(version))).await;
         let api_groups = versions.into_iter().zip(discovered).collect();
@@ -82,9 +82,10 @@ impl Cluster {
         stream::iter(reads).buffered(CONCURRENCY).collect().await
     }
 
-    async fn discover(&self, api_version: &str) -> Result<ApiGroup, Why> {
-        let version =
-            api_version.parse::<GroupVersion>().map_err(|error| Why::Failed(error.to_string()))?;
+    async fn discover(&self, api_version: &str) -> Result<ApiGroup, UnknownReason> {
+        let version = api_version
+            .parse::<GroupVersion>()
+            .map_err(|error| UnknownReason::Failed(error.to_string()))?;
         let discovery = pinned_group(&self.client, &version);
         Ok(self.within(&format!("discover {api_version}"), discovery).await?)
     }
@@ -94,20 +95,21 @@ impl Cluster {
         &self,
         object: &Value,
         context: &ReleaseContext<'_>,
-    ) -> Result<Option<Installed>, Why> {
+    ) -> Result<Option<InstalledObject>, UnknownReason> {
         let Some(kind) = text_at(object, "/kind") else { return Ok(None) };
         let Some(name) = text_at(object, "/metadata/name") else { return Ok(None) };
         let namespace = text_at(object, "/metadata/namespace").unwrap_or(context.namespace);
 
-        let api_group = context.api_groups[api_version(object)].as_ref().map_err(Why::clone)?;
+        let api_group =
+            context.api_groups[api_version(object)].as_ref().map_err(UnknownReason::clone)?;
         let Some((resource, capabilities)) = api_group.recommended_kind(kind) else {
-            return Err(Why::NotServed("the server does not serve this kind".to_owned()));
+            return Err(UnknownReason::NotServed("the server does not serve this kind".to_owned()));
         };
         let scope = if capabilities.scope == Scope::Namespaced { Some(namespace) } else { None };
         let Some(live) = self.get(&resource, scope, name).await? else { return Ok(None) };
 
         let settings = context.settings;
-        let mut comparison = Comparison::new(object, json!(live)).map_err(Why::Failed)?;
+        let mut comparison = Comparison::new(object, json!(live)).map_err(UnknownReason::Failed)?;
         let previous = context.history.of(object);
         let restored = previous.map(|previous| comparison.restore(previous, settings));
 
@@ -119,9 +121,11 @@ impl Cluster {
                 Ok(drift) => drift,
                 // The error may quote the Secret's values.
                 Err(_) if is_secret(kind) => {
-                    Err(Why::Failed("its dry run, which needs patch, failed".to_owned()))
+                    Err(UnknownReason::Failed("its dry run, which needs patch, failed".to_owned()))
                 }
-                Err(error) => Err(Why::Failed(format!("its dry run failed: {}", error.message))),
+                Err(error) => {
+                    Err(UnknownReason::Failed(format!("its dry run failed: {}", error.message)))
+                }
             };
         }
 
@@ -138,7 +142,7 @@ impl Cluster {
         } else {
             None
         };
-        Ok(Some(Installed { live, drift, autoscaler }))
+        Ok(Some(InstalledObject { live, drift, autoscaler }))
     }
 
     /// Searches a namespace for the autoscalers of an `apps` workload.
@@ -147,8 +151,8 @@ impl Cluster {
         namespace: &str,
         kind: &str,
         name: &str,
-        cache: &Autoscalers,
-    ) -> Option<Search> {
+        cache: &AutoscalerCache,
+    ) -> Option<AutoscalerSearch> {
         let cell = cache.0.lock().await.entry(namespace.to_owned()).or_default().clone();
         let lists = cell.get_or_init(|| self.list_autoscalers(namespace)).await;
 
@@ -167,10 +171,10 @@ impl Cluster {
             let resource = ApiResource::from_gvk_with_plural(&kind, plural);
 
             let listed = self.list(&resource, Some(namespace), &ListParams::default()).await;
-            lists.push(match listed.map_err(Why::from) {
+            lists.push(match listed.map_err(UnknownReason::from) {
                 Ok(objects) => Ok(objects.iter().map(|object| json!(object)).collect()),
-                Err(Why::NotServed(_)) => Ok(Vec::new()),
-                Err(Why::Forbidden(why)) => Err(FetchError::Forbidden(why)),
+                Err(UnknownReason::NotServed(_)) => Ok(Vec::new()),
+                Err(UnknownReason::Forbidden(why)) => Err(FetchError::Forbidden(why)),
                 Err(why) => Err(FetchError::Failed(why.describe().to_owned())),
             });
         }
@@ -194,7 +198,7 @@ async fn forecast_drift(
     name: &str,
     comparison: &mut Comparison,
     settings: &Settings,
-) -> kube::Result<Result<Vec<Drift>, Why>> {
+) -> kube::Result<Result<Vec<Drift>, UnknownReason>> {
     let mut result = dry_run(api, name, &comparison.body, &settings.helm).await;
 
     let mut refused = Vec::new();
@@ -210,7 +214,7 @@ async fn forecast_drift(
     let DryRunResult { conflicts, applied } = result?;
     Ok(match comparison.drift(&conflicts, &json!(applied), settings) {
         Ok(drift) => Ok([refused, drift].concat()),
-        Err(why) => Err(Why::Failed(why)),
+        Err(why) => Err(UnknownReason::Failed(why)),
     })
 }
 

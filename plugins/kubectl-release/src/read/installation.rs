@@ -7,9 +7,9 @@ use belay_render_rules::record::Record;
 use futures::{StreamExt as _, stream};
 use kube::ResourceExt as _;
 
-use super::{fleet::workload_of, snapshot::Parts};
+use super::{fleet::workload_of, snapshot::SnapshotParts};
 use crate::{
-    Class, Cluster, Error,
+    Cluster, Error, ErrorClass,
     facts::{
         helm::record,
         values::{Installation, chart},
@@ -31,7 +31,7 @@ impl Cluster {
         let Some(secret) = secrets.last() else {
             let message = format!("there is no Helm release {release} in namespace {namespace}");
             let hint = format!("helm list -n {} shows the names", quote(namespace));
-            return Err(Error::new(Class::NotFound, message).hint(hint));
+            return Err(Error::new(ErrorClass::NotFound, message).hint(hint));
         };
 
         let unreadable = |why| Error::other(format!("read the Helm release {release}: {why}"));
@@ -54,7 +54,7 @@ impl Cluster {
             }
         }
 
-        let parts = Parts { releases: true, lease: true, ..Parts::default() };
+        let parts = SnapshotParts { releases: true, lease: true, ..SnapshotParts::default() };
         let reads: Vec<_> =
             targets.iter().map(|(namespace, name)| self.snapshot(namespace, name, parts)).collect();
         let snapshots: Vec<_> = stream::iter(reads).buffered(CONCURRENCY).collect().await;

@@ -20,7 +20,7 @@ use kube::{
     core::{Request, Status},
 };
 
-use super::fact::{Fact, Why};
+use super::fact::{Fact, UnknownReason};
 use crate::Cluster;
 
 /// The operators of some targets, by their Leases as `NAMESPACE/NAME`.
@@ -63,7 +63,7 @@ impl Operators {
     pub fn unchecked(&self) -> impl Iterator<Item = String> {
         self.0.values().filter_map(Fact::why).map(|why| {
             let remedy = match why {
-                Why::Forbidden(_) => "; the chart's rbac.leaseReaders grants that",
+                UnknownReason::Forbidden(_) => "; the chart's rbac.leaseReaders grants that",
                 _ => "",
             };
             format!("note: could not check whether the operator runs: {}{remedy}", why.describe())
@@ -252,7 +252,7 @@ mod tests {
     fn outage_and_recovery_are_each_reported_once_despite_failed_reads() {
         let up = Fact::Known(operator(&renewed("11:59:59")));
         let down = Fact::Known(operator(&renewed("11:00:00")));
-        let failed = Fact::Unknown(Why::Failed("no answer".to_owned()));
+        let failed = Fact::Unknown(UnknownReason::Failed("no answer".to_owned()));
 
         let mut known = Operators::default();
         let counts = [&failed, &up, &down, &failed, &down, &up, &up].map(|read| {

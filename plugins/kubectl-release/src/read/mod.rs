@@ -19,7 +19,7 @@ mod surroundings;
 pub mod unsupported;
 
 pub use self::{
-    fact::{Fact, Why},
+    fact::{Fact, UnknownReason},
     object::Object,
-    snapshot::{Parts, Snapshot},
+    snapshot::{Snapshot, SnapshotParts},
 };

@@ -5,7 +5,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, ResourceExt as _, api::ListParams};
 
 use super::{fact::Fact, lease, slim::Deployment};
-use crate::{Class, Cluster, Error};
+use crate::{Cluster, Error, ErrorClass};
 
 const OPERATOR_SELECTOR: &str = "app.kubernetes.io/name=belay";
 
@@ -25,7 +25,7 @@ impl Cluster {
         let api: Api<Deployment> = Api::all(self.client.clone());
         let mut listed = self.within("list deployments.apps", api.list(&params)).await;
 
-        if listed.as_ref().is_err_and(|error| error.class == Class::Forbidden)
+        if listed.as_ref().is_err_and(|error| error.class == ErrorClass::Forbidden)
             && let Some((namespace, _)) = instance.and_then(|instance| instance.split_once('/'))
         {
             let api = self.namespaced(namespace);

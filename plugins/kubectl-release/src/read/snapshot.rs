@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ApiResource, DynamicObject};
 
 use super::{
-    fact::{Fact, Why},
+    fact::{Fact, UnknownReason},
     fleet::prefix_of,
     group::Group,
     lease::{Operators, Outage},
@@ -17,13 +17,13 @@ use super::{
     slim::{Deployment, ReplicaSet},
 };
 use crate::{
-    error::{Class, Error},
+    error::{Error, ErrorClass},
     facts::{autoscaler::AtMaximum, left_behind::LeftBehind, setup::operator::INSTALL},
 };
 
 /// What to read into a [`Snapshot`], besides the ReleaseTarget and the workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Parts {
+pub struct SnapshotParts {
     pub releases: bool,
     pub rollbacks: bool,
     pub policies: bool,
@@ -121,11 +121,11 @@ impl Snapshot {
         match &self.target {
             Fact::Known(Some(target)) => Ok(&target.value),
             Fact::Known(None) => Err(self.missing_target_error()),
-            Fact::Unknown(Why::NotServed(message)) => Err(not_installed(message)),
-            Fact::Unknown(Why::Forbidden(message)) => {
-                Err(Error::new(Class::Forbidden, message.as_str()).reason("Forbidden"))
+            Fact::Unknown(UnknownReason::NotServed(message)) => Err(not_installed(message)),
+            Fact::Unknown(UnknownReason::Forbidden(message)) => {
+                Err(Error::new(ErrorClass::Forbidden, message.as_str()).reason("Forbidden"))
             }
-            Fact::Unknown(Why::Unreachable(error)) => Err(error.clone()),
+            Fact::Unknown(UnknownReason::Unreachable(error)) => Err(error.clone()),
             Fact::Unknown(why) => Err(Error::other(why.describe())),
         }
     }
@@ -142,7 +142,7 @@ impl Snapshot {
         let Self { name, namespace, .. } = self;
         let message =
             format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}");
-        let error = Error::new(Class::NotFound, message).reason("NotFound");
+        let error = Error::new(ErrorClass::NotFound, message).reason("NotFound");
 
         if self.is_from_pipeline(None) {
             let cause = format!(
@@ -203,5 +203,7 @@ pub fn installed(error: Error) -> Error {
 }
 
 fn not_installed(cause: &str) -> Error {
-    Error::new(Class::NotFound, "Belay is not installed in this cluster").cause(cause).hint(INSTALL)
+    Error::new(ErrorClass::NotFound, "Belay is not installed in this cluster")
+        .cause(cause)
+        .hint(INSTALL)
 }

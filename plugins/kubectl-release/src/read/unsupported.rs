@@ -21,16 +21,16 @@ use super::{
 };
 use crate::{
     Cluster,
-    error::{Class, Error},
+    error::{Error, ErrorClass},
     facts::{
         live::pod_metadata,
-        setup::{Problem, misplaced_annotations},
+        setup::{SetupProblem, misplaced_annotations},
     },
 };
 
 /// A workload that is not followed although it has the annotation `repo`.
 #[derive(Debug, Clone)]
-pub struct Unsupported {
+pub struct UnfollowedWorkload {
     pub namespace: String,
     pub name: String,
     pub message: String,
@@ -47,7 +47,7 @@ struct AnnotatedWorkload {
 }
 
 impl AnnotatedWorkload {
-    fn into_unsupported(self, prefix: &AnnotationPrefix) -> Unsupported {
+    fn into_unsupported(self, prefix: &AnnotationPrefix) -> UnfollowedWorkload {
         let Self { kind, namespace, name, .. } = self;
         let key = prefix.key(AnnotationKey::Repo);
         let kind_name = &kind.kind;
@@ -63,7 +63,7 @@ impl AnnotatedWorkload {
         };
 
         let message = format!("the {kind_name} {name} has {key}, but is not followed: {why}");
-        Unsupported { namespace, name, message, fix }
+        UnfollowedWorkload { namespace, name, message, fix }
     }
 }
 
@@ -75,7 +75,7 @@ impl Cluster {
         namespace: Option<&str>,
         name: Option<&str>,
         prefix: &AnnotationPrefix,
-    ) -> (Vec<Unsupported>, Vec<Error>) {
+    ) -> (Vec<UnfollowedWorkload>, Vec<Error>) {
         let (annotated, errors) = self.list_annotated(namespace, name, prefix).await;
         let annotated = annotated.into_iter().filter(|workload| workload.target.is_none());
         (annotated.map(|workload| workload.into_unsupported(prefix)).collect(), errors)
@@ -88,7 +88,7 @@ impl Cluster {
         namespace: Option<&str>,
         name: Option<&str>,
         prefix: &AnnotationPrefix,
-    ) -> Vec<Unsupported> {
+    ) -> Vec<UnfollowedWorkload> {
         let lists = WorkloadKind::FOLLOWABLE.map(async |kind| {
             let kind_prefix = format!("{}.", kind.singular());
             let name = name.map(|name| name.trim_start_matches(&kind_prefix));
@@ -104,12 +104,17 @@ impl Cluster {
                 .is_some_and(|metadata| metadata["annotations"].get(&key).is_some());
             if is_on_template
                 && !workload.annotations().contains_key(&key)
-                && let Some(Problem { message, fixes, .. }) =
+                && let Some(SetupProblem { message, fixes, .. }) =
                     misplaced_annotations(&workload, prefix)
                 && let Some(namespace) = workload.namespace()
             {
                 let name = workload.name_any();
-                unsupported.push(Unsupported { namespace, name, message, fix: fixes.concat() });
+                unsupported.push(UnfollowedWorkload {
+                    namespace,
+                    name,
+                    message,
+                    fix: fixes.concat(),
+                });
             }
         }
         unsupported
@@ -152,7 +157,8 @@ impl Cluster {
                 }
                 // Authorization runs before routing, so a 403 does not show that the CRD is
                 // installed.
-                Err(error) if error.class == Class::NotFound || custom_kinds.contains(kind) => {}
+                Err(error)
+                    if error.class == ErrorClass::NotFound || custom_kinds.contains(kind) => {}
                 Err(error) => errors.push(error),
             }
         }
@@ -163,7 +169,7 @@ impl Cluster {
         let all = ListParams::default();
         let targets = match self.list(&kind_of::<ReleaseTarget>(), namespace, &all).await {
             Ok(targets) => targets,
-            Err(error) if error.class == Class::NotFound => Vec::new(),
+            Err(error) if error.class == ErrorClass::NotFound => Vec::new(),
             Err(error) => return (Vec::new(), vec![error]),
         };
 
@@ -222,7 +228,7 @@ impl Cluster {
                     not_found(format!("the target of the {kind} {name} is called {target}"));
                 return Some(error.hint(format!("kubectl release status {target} -n {namespace}")));
             }
-            let Unsupported { message, fix, .. } = workload.into_unsupported(prefix);
+            let UnfollowedWorkload { message, fix, .. } = workload.into_unsupported(prefix);
             return Some(not_found(message).hint(fix));
         }
 
@@ -246,5 +252,5 @@ fn without_kind(target: &str) -> &str {
 }
 
 fn not_found(message: String) -> Error {
-    Error::new(Class::NotFound, message).reason("NotFound")
+    Error::new(ErrorClass::NotFound, message).reason("NotFound")
 }

@@ -14,15 +14,15 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
-    error::Class,
+    error::ErrorClass,
     facts::{
-        helm::{Forecast, Source},
+        helm::{Forecast, HelmRelease},
         live::LiveContainer,
         plan::followed,
-        summary::Summary,
+        summary::TargetSummary,
     },
     print::Line,
-    read::{Object, Parts, api::kind_of},
+    read::{Object, SnapshotParts, api::kind_of},
 };
 
 const REFUSAL: &str = "refusing to adopt without confirmation; pass --yes";
@@ -42,7 +42,7 @@ pub struct AdoptArgs {
 }
 
 pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = Parts { helm: true, lease: true, ..Parts::default() };
+    let parts = SnapshotParts { helm: true, lease: true, ..SnapshotParts::default() };
     let target = Target::read(&args.name, None, parts, session).await?;
     target.warn_of_outage(session)?;
 
@@ -145,7 +145,7 @@ fn other_owners<'a>(containers: &[&'a LiveContainer], operator: &str) -> Vec<Ima
 }
 
 async fn await_end_of_stall(target: &Target) -> Result<(), Error> {
-    let Some(before) = Summary::of(target.snapshot.status()).stalled else { return Ok(()) };
+    let Some(before) = TargetSummary::of(target.snapshot.status()).stalled else { return Ok(()) };
 
     let api = target.cluster.api(&kind_of::<ReleaseTarget>(), Some(&target.snapshot.namespace));
     let stall_ends = await_condition(api, &target.snapshot.name, has_stall_ended);
@@ -156,7 +156,7 @@ async fn await_end_of_stall(target: &Target) -> Result<(), Error> {
             "the annotation is written, but the result cannot be watched: {error}"
         )),
         Err(_) => Error::new(
-            Class::Timeout,
+            ErrorClass::Timeout,
             format!(
                 "the annotation is written, but the target is still Stalled (it was {})",
                 before.word
@@ -170,7 +170,7 @@ async fn await_end_of_stall(target: &Target) -> Result<(), Error> {
 fn has_stall_ended(object: Option<&DynamicObject>) -> bool {
     let Some(object) = object else { return true };
     let Ok(target) = Object::<ReleaseTarget>::read(object.clone()) else { return false };
-    Summary::of(target.value.status.as_ref()).stalled.is_none()
+    TargetSummary::of(target.value.status.as_ref()).stalled.is_none()
 }
 
 fn plan_lines(target: &Target, adoption: &Adoption) -> Vec<Line> {
@@ -182,7 +182,7 @@ fn plan_lines(target: &Target, adoption: &Adoption) -> Vec<Line> {
         row("once", "Belay's next update takes the image over, unless it changes before then"),
     ];
 
-    let source = Source::of(&target.live, &target.snapshot.helm);
+    let source = HelmRelease::of(&target.live, &target.snapshot.helm);
     let owners = [Identity::applier(&target.live.operator)];
     for container in followed(&target.snapshot, &target.live, &target.prefix) {
         let image = &container.image;

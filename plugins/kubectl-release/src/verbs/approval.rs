@@ -13,14 +13,14 @@ use crate::{
     Error,
     cli::change::DryRun,
     facts::chain::is_same_tag,
-    read::{Parts, Snapshot},
+    read::{Snapshot, SnapshotParts},
 };
 
 /// How often a patch is tried. Somebody else may write a Release between its read and its patch.
 const MAX_ATTEMPTS: usize = 5;
 
-pub(super) fn parts() -> Parts {
-    Parts { releases: true, members: true, ..Parts::default() }
+pub(super) fn parts() -> SnapshotParts {
+    SnapshotParts { releases: true, members: true, ..SnapshotParts::default() }
 }
 
 impl Target {

@@ -1,5 +1,7 @@
 //! Prints the rows about analysis, policies and the targets of pipelines, for `status` and `why`.
 
+use belay_engine::advice::plugin_verb;
+
 use super::display::VALUE_COLUMN;
 use crate::{
     Error, Session,
@@ -19,8 +21,7 @@ pub(super) fn next_steps(rows: &[Row], snapshot: &Snapshot, session: &Session<'_
         commands.extend(explanation.commands_for(&names));
     }
     commands.retain(|command| {
-        !command.starts_with("kubectl release status ")
-            && !command.starts_with("kubectl release why ")
+        plugin_verb(command) != Some("status") && plugin_verb(command) != Some("why")
     });
     commands
 }

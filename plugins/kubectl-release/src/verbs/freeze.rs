@@ -20,7 +20,7 @@ use crate::{
     error::Verbosity,
     read::{
         api::kind_of,
-        fleet::{Depth, Fleet, Member, prefix_of},
+        fleet::{Depth, Fleet, ListedTarget, prefix_of},
         snapshot::installed,
     },
 };
@@ -71,7 +71,7 @@ pub(super) async fn run(
         }
         FreezeAction::Resume => {
             let operators =
-                cluster.operators_of(fleet.members.iter().filter_map(Member::status)).await;
+                cluster.operators_of(fleet.members.iter().filter_map(ListedTarget::status)).await;
             warn_of_outages(operators.outages(), session)?;
             None
         }

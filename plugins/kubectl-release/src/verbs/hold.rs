@@ -14,7 +14,7 @@ use crate::{
     cli::change::{ChangeArgs, parse_reason},
     facts::{chain::is_same_tag, explanation::can_roll_back, plan::Destination},
     print::Line,
-    read::Parts,
+    read::SnapshotParts,
 };
 
 /// The annotation's value for a hold without a tag.
@@ -72,7 +72,12 @@ async fn hold(name: &str, args: &HoldArgs, session: &mut Session<'_>) -> Result<
     }
 
     let has_tag = args.tag.is_some();
-    let parts = Parts { group: true, releases: has_tag, members: has_tag, ..Parts::default() };
+    let parts = SnapshotParts {
+        group: true,
+        releases: has_tag,
+        members: has_tag,
+        ..SnapshotParts::default()
+    };
     let target = Target::read(name, None, parts, session).await?;
     let value = if given == NO_TAG { NO_TAG.to_owned() } else { target.resolve_version(given)? };
 

@@ -31,14 +31,14 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
-    error::{Class, Verbosity},
+    error::{ErrorClass, Verbosity},
     facts::{
-        helm::{Forecast, Source},
-        live::{self, Live},
+        helm::{Forecast, HelmRelease},
+        live::{self, LiveWorkload},
         plan::followed,
     },
     print::Line,
-    read::Parts,
+    read::SnapshotParts,
 };
 
 const REFUSAL: &str = "refusing to leave without confirmation; pass --yes";
@@ -110,12 +110,12 @@ async fn read_target(
     namespace: &str,
     session: &mut Session<'_>,
 ) -> Result<Target, Error> {
-    let parts = Parts { helm: true, rollbacks: true, ..Parts::default() };
+    let parts = SnapshotParts { helm: true, rollbacks: true, ..SnapshotParts::default() };
     Target::read(name, Some(namespace), parts, session).await
 }
 
 /// Returns the keys of Belay's annotations on a workload.
-fn annotation_keys(live: &Live, prefix: &AnnotationPrefix) -> Vec<String> {
+fn annotation_keys(live: &LiveWorkload, prefix: &AnnotationPrefix) -> Vec<String> {
     let written = AnnotationKey::of_workloads().map(|key| prefix.key(key));
     let keys = written.chain(OWN_ANNOTATIONS.map(|key| prefix.key(key)));
     keys.filter(|key| live.annotations.contains_key(key)).collect()
@@ -171,7 +171,7 @@ fn forecasts(target: &Target) -> Vec<Forecast> {
     for key in annotation_keys(&target.live, &target.prefix) {
         live.annotations.remove(&key);
     }
-    let source = Source::of(&live, &target.snapshot.helm);
+    let source = HelmRelease::of(&live, &target.snapshot.helm);
 
     let mut forecasts = Vec::new();
     for container in followed(&target.snapshot, &target.live, &target.prefix) {
@@ -209,20 +209,20 @@ async fn leave(
     }
 
     let message = format!("{} was changed by others each time", target.live.resource);
-    Err(Error::new(Class::Conflict, message)
+    Err(Error::new(ErrorClass::Conflict, message)
         .hint(format!("try again: kubectl release leave {}", target.command_args())))
 }
 
 /// Whether a patch may have failed because the workload has changed. A stale resourceVersion gives
 /// 409. A failed `test` gives 422, but so does a denial by an admission policy.
 fn may_be_stale(error: &Error) -> bool {
-    error.class == Class::Conflict || error.has_reason("Invalid")
+    error.class == ErrorClass::Conflict || error.has_reason("Invalid")
 }
 
 /// Builds the JSON patch with its preconditions.
 fn build_patch(
     workload: &DynamicObject,
-    live: &Live,
+    live: &LiveWorkload,
     prefix: &AnnotationPrefix,
 ) -> Result<Patch<Value>, Error> {
     let resource_version = json!(workload.metadata.resource_version);
@@ -324,7 +324,7 @@ mod tests {
     fn steps(managers: &[&str]) -> Result<Value, Error> {
         let workload = workload(managers);
         let prefix = AnnotationPrefix::default();
-        let live = Live::of(&workload, &prefix);
+        let live = LiveWorkload::of(&workload, &prefix);
         match build_patch(&workload, &live, &prefix)? {
             Patch::Json(steps) => Ok(serde_json::to_value(steps).unwrap()),
             other => panic!("{other:?}"),

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     Error, Session,
     cli::Verb,
-    error::Class,
+    error::ErrorClass,
     read::{
         api::{kind_of, workload_resource},
         fleet::workload_of,
@@ -136,7 +136,7 @@ async fn resolve_target(text: &str, session: &mut Session<'_>) -> Result<String,
         let message = format!(
             "Belay does not follow {text}; the target {default_name} is another workload's"
         );
-        return Err(Error::new(Class::NotFound, message).reason("NotFound"));
+        return Err(Error::new(ErrorClass::NotFound, message).reason("NotFound"));
     }
     Ok(default_name)
 }

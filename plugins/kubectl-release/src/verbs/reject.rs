@@ -20,7 +20,7 @@ use crate::{
     cli::change::ChangeArgs,
     facts::{
         chain::is_same_tag,
-        explanation::{NO_WAY_BACK, can_roll_back},
+        explanation::{NO_DESTINATION, can_roll_back},
         plan::{Destination, active, running},
     },
     print::Line,
@@ -89,7 +89,7 @@ fn releases_to_annotate<'t>(
             let hint = if can_roll_back(member, &target.prefix, &Destination::Latest, now) {
                 format!("kubectl release rollback {name} -n {}", member.namespace)
             } else {
-                NO_WAY_BACK.to_owned()
+                NO_DESTINATION.to_owned()
             };
             return Err(
                 Error::other(format!("reject {version}: {name} runs it already")).hint(hint)

@@ -27,10 +27,10 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
-    error::Class,
-    facts::{chain::is_same_tag, summary::Summary},
+    error::ErrorClass,
+    facts::{chain::is_same_tag, summary::TargetSummary},
     print::Line,
-    read::{Parts, api::kind_of},
+    read::{SnapshotParts, api::kind_of},
 };
 
 const REFUSAL: &str = "refusing to take the image over without confirmation; pass --yes";
@@ -76,19 +76,19 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
 }
 
 async fn resume(name: &str, args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = Parts {
+    let parts = SnapshotParts {
         releases: true,
         members: args.allow.is_some(),
         surroundings: true,
         lease: true,
-        ..Parts::default()
+        ..SnapshotParts::default()
     };
     let target = Target::read(name, None, parts, session).await?;
     target.warn_of_outage(session)?;
 
     let allow = args.allow.as_deref().map(|text| target.resolve_version(text)).transpose()?;
     let allow = allow.as_deref();
-    let summary = Summary::of(target.snapshot.status());
+    let summary = TargetSummary::of(target.snapshot.status());
     let adoption = match summary.stalled.as_ref().and_then(|cause| cause.reason) {
         Some(StalledReason::ChangedByPerson) => find_adoption(&target)?,
         _ => None,
@@ -130,7 +130,7 @@ async fn resume(name: &str, args: &ResumeArgs, session: &mut Session<'_>) -> Res
 fn report_unchanged(
     name: &str,
     target: &Target,
-    summary: &Summary,
+    summary: &TargetSummary,
     change: &ChangeArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
@@ -265,7 +265,7 @@ async fn reset_allow(
         let message = format!("the operator has not cleared the used `allow: {tag}` within 30s");
         let again =
             format!("kubectl release resume {} --allow {}", target.command_args(), quote(tag));
-        return Err(Error::new(Class::Timeout, message)
+        return Err(Error::new(ErrorClass::Timeout, message)
             .hint("kubectl release doctor")
             .hint(format!("then again: {again}")));
     };

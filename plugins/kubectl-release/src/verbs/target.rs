@@ -1,7 +1,7 @@
 //! The target that a verb changes: how it is read, patched, and named in suggested commands.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, target::CandidateStatus};
-use belay_engine::{annotations::Source, version::VersionId};
+use belay_engine::{advice::in_namespace, annotations::Source, version::VersionId};
 use kube::api::{DynamicObject, Patch};
 use serde_json::{Value, json};
 
@@ -13,9 +13,9 @@ use super::{
 use crate::{
     Cluster, Error, Session,
     cli::change::DryRun,
-    facts::{explanation::Explanation, history::find_digest, live::Live},
+    facts::{explanation::Explanation, history::find_digest, live::LiveWorkload},
     print::{Line, Paint},
-    read::{Fact, Parts, Snapshot},
+    read::{Fact, Snapshot, SnapshotParts},
 };
 
 /// A target to change, with its workload.
@@ -24,7 +24,7 @@ pub(super) struct Target {
     pub(super) snapshot: Snapshot,
     pub(super) prefix: AnnotationPrefix,
     pub(super) workload: DynamicObject,
-    pub(super) live: Live,
+    pub(super) live: LiveWorkload,
     kind: ServedKind,
 }
 
@@ -34,7 +34,7 @@ impl Target {
     pub(super) async fn read(
         name: &str,
         namespace: Option<&str>,
-        parts: Parts,
+        parts: SnapshotParts,
         session: &mut Session<'_>,
     ) -> Result<Self, Error> {
         let cluster = session.cluster()?;
@@ -67,7 +67,7 @@ impl Target {
         let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
         let kind_name = workload.types.as_ref().map(|types| types.kind.to_ascii_lowercase());
         let kind = discover(&cluster, &kind_name.unwrap_or_default()).await?;
-        let live = Live::of(&workload, &prefix);
+        let live = LiveWorkload::of(&workload, &prefix);
         Ok(Self { cluster, snapshot, prefix, workload, live, kind })
     }
 
@@ -150,7 +150,7 @@ impl Target {
         self.annotate(&changes, dry_run).await
     }
 
-    /// Warns that the change will wait, if no operator runs. The snapshot needs [`Parts::lease`].
+    /// Warns that the change will wait, if no operator runs. The snapshot needs [`SnapshotParts::lease`].
     pub(super) fn warn_of_outage(&self, session: &mut Session<'_>) -> Result<(), Error> {
         warn_of_outages(self.snapshot.outage(), session)
     }
@@ -183,10 +183,7 @@ impl TargetRef<'_> {
     /// Formats the target for a suggested command: `web -n shop`, or `web` in the context's
     /// namespace.
     pub(super) fn command_args(self) -> String {
-        match self.namespace_flag() {
-            Some(namespace) => format!("{} -n {namespace}", self.snapshot.name),
-            None => self.snapshot.name.clone(),
-        }
+        in_namespace(&self.snapshot.name, self.namespace_flag())
     }
 
     pub(super) fn watch_command(self) -> String {

@@ -1,6 +1,7 @@
 //! `why`: shows each step of a target's update, and the first one at which it stops.
 
 use belay_api::{AnnotationPrefix, target::Note};
+use belay_engine::advice::plugin_verb;
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -12,15 +13,15 @@ use crate::{
         automation::{self, Row},
         chain::Chain,
         diagnosis::{Diagnosis, Retry},
-        helm::{Source, review},
-        live::Live,
+        helm::{HelmRelease, review},
+        live::LiveWorkload,
         pipeline,
     },
     print::{
         Icon, Line, Paint,
         object::{self, REPORT_VERSION},
     },
-    read::{Parts, Snapshot},
+    read::{Snapshot, SnapshotParts},
 };
 
 const OUTAGE: &str = "no operator runs, so nothing moves and these steps may be out of date";
@@ -57,7 +58,7 @@ struct ReportRow {
 
 pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
-    let parts = Parts {
+    let parts = SnapshotParts {
         releases: true,
         rollbacks: true,
         replica_sets: true,
@@ -68,7 +69,7 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
         surroundings: true,
         lease: true,
         operator: true,
-        ..Parts::default()
+        ..SnapshotParts::default()
     };
     let snapshot = cluster.snapshot(&cluster.namespace, &args.name, parts).await;
 
@@ -108,7 +109,7 @@ impl WhyReport {
             ..Self::default()
         };
         // Do not suggest the command that the user has just run.
-        report.next.retain(|step| !step.starts_with("kubectl release why "));
+        report.next.retain(|step| plugin_verb(step) != Some("why"));
         if snapshot.outage().is_some() {
             report.cause = Some(OUTAGE.to_owned());
         } else if let Some(cause) = &diagnosis.cause {
@@ -152,9 +153,9 @@ impl WhyReport {
         prefix: &AnnotationPrefix,
         diagnosis: &Diagnosis,
     ) {
-        if let Some(live) = snapshot.workload().map(|workload| Live::of(workload, prefix))
+        if let Some(live) = snapshot.workload().map(|workload| LiveWorkload::of(workload, prefix))
             && let Some(hook) =
-                review::skipped_hook(&Source::of(&live, &snapshot.helm), &live, prefix)
+                review::skipped_hook(&HelmRelease::of(&live, &snapshot.helm), &live, prefix)
         {
             self.add("hook", Icon::Warn, hook.problem);
             // The diagnosis's own steps already take the hook into account.

@@ -10,8 +10,8 @@ use belay_ownership::{Element, FieldPath};
 use granit_parser::ScalarStyle;
 
 use crate::scan::{
-    Container, ContainerList, FILENAME_ANNOTATION, Form, HOOK_ANNOTATION, Layout, Obstacle, Target,
-    WorkloadKind,
+    Container, ContainerList, FILENAME_ANNOTATION, Form, HOOK_ANNOTATION, Layout, Obstacle,
+    ScannedWorkload, WorkloadKind,
     layout::{Merge, entries_of, text_of},
     tree::{NodeId, NodeKind, ParseError, Tree},
 };
@@ -68,7 +68,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Some(api_version.is_none_or(|version| version == kind.api_version()))
     }
 
-    pub(crate) fn targets(&self) -> Result<Vec<Target>, ParseError> {
+    pub(crate) fn targets(&self) -> Result<Vec<ScannedWorkload>, ParseError> {
         let mut targets = Vec::new();
         if let Some(root) = self.tree.root {
             self.collect_targets(self.resolve(root), None, &mut Vec::new(), &mut targets)?;
@@ -83,7 +83,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         object: ResolvedNode,
         inherited: Option<Inherited<'_>>,
         items: &mut Vec<usize>,
-        targets: &mut Vec<Target>,
+        targets: &mut Vec<ScannedWorkload>,
     ) -> Result<(), ParseError> {
         self.spend(1, object.node)?;
         let own_api_version = self.text(object, "apiVersion")?;
@@ -124,7 +124,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         object: ResolvedNode,
         kind: WorkloadKind,
         items: &[usize],
-    ) -> Result<Target, ParseError> {
+    ) -> Result<ScannedWorkload, ParseError> {
         let mut name = None;
         let mut namespace = None;
         if let Some(metadata) = self.lookup(object, "metadata")? {
@@ -135,7 +135,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
             .lookup_path(object, &["spec", "replicas"])?
             .map(|value| text_of(&self.tree.nodes[value.node]).unwrap_or_default().to_owned());
 
-        let mut target = Target {
+        let mut target = ScannedWorkload {
             document: self.document,
             kind,
             name,
@@ -159,7 +159,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
     fn read_annotations(
         &self,
         object: ResolvedNode,
-        target: &mut Target,
+        target: &mut ScannedWorkload,
     ) -> Result<(), ParseError> {
         let Some(annotations) = self.lookup_path(object, &["metadata", "annotations"])? else {
             return Ok(());

@@ -1,11 +1,11 @@
 //! Locates a field in a document, so that it can be edited.
 
-use belay_connect::dialect::{Keep, to_standard_yaml};
+use belay_connect::dialect::{Preserve, to_standard_yaml};
 use belay_ownership::{Element, FieldPath};
 
 use crate::scan::{
-    Container, Layout, MAX_ALIASED_NODES, Manifest, NOT_STANDARD, Obstacle, TOO_MANY_ALIASES,
-    Target, extract::Extractor, tree, unicode_line_break,
+    Container, Layout, MAX_ALIASED_NODES, Manifest, NOT_STANDARD, Obstacle, ScannedWorkload,
+    TOO_MANY_ALIASES, extract::Extractor, tree, unicode_line_break,
 };
 
 /// A mapping entry, which may not exist yet.
@@ -26,7 +26,7 @@ pub(super) fn index_element(index: usize) -> Element {
     Element::Index(index.try_into().unwrap_or(i64::MAX))
 }
 
-impl Target {
+impl ScannedWorkload {
     /// Converts a path within the workload to a path from its document's root.
     pub fn in_document(&self, path: &FieldPath) -> FieldPath {
         let root =
@@ -77,7 +77,7 @@ impl Manifest<'_> {
         let document = &self.documents[index];
         let body = document.body(self.input);
         let text = str::from_utf8(body).map_err(|_| NOT_STANDARD)?;
-        let standard = to_standard_yaml(text, Keep::Spans);
+        let standard = to_standard_yaml(text, Preserve::Spans);
 
         let (tree, parsed) = tree::build(&standard, document.body, tree::Retain::Everything);
         if parsed.is_err() || unicode_line_break(body).is_some() {

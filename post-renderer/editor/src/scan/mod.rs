@@ -17,7 +17,7 @@ mod tree;
 
 use std::{borrow::Cow, collections::BTreeMap, fmt};
 
-use belay_connect::dialect::{Keep, to_standard_yaml};
+use belay_connect::dialect::{Preserve, to_standard_yaml};
 use belay_workload::ContainerName;
 use memchr::memmem;
 
@@ -61,14 +61,14 @@ pub struct Manifest<'a> {
     pub input: &'a [u8],
     pub documents: Vec<Document>,
     /// The workloads, in the order of their documents.
-    pub targets: Vec<Target>,
+    pub targets: Vec<ScannedWorkload>,
     /// Belay's annotation prefix, without a slash.
     pub prefix: Cow<'a, str>,
 }
 
 /// A workload in the manifest.
 #[derive(Debug, Clone)]
-pub struct Target {
+pub struct ScannedWorkload {
     /// The document's index.
     pub document: usize,
     pub kind: WorkloadKind,
@@ -231,7 +231,7 @@ pub fn read<'a>(
     Ok(Manifest { input, documents, targets, prefix })
 }
 
-/// Finds the targets in one document. `index` is only used in errors and [`Target::document`].
+/// Finds the targets in one document. `index` is only used in errors and [`ScannedWorkload::document`].
 ///
 /// Helm accepts more than standard YAML, so this makes up to three attempts: the text as it is, the
 /// text converted to standard YAML with the same offsets, and finally libyaml.
@@ -240,7 +240,7 @@ pub(crate) fn read_document(
     document: &Document,
     index: usize,
     prefix: &str,
-) -> Result<Vec<Target>, ScanError> {
+) -> Result<Vec<ScannedWorkload>, ScanError> {
     let body = document.body(input);
     let unreadable = |parse_error: ParseError| ScanError::Unreadable {
         document: index + 1,
@@ -263,7 +263,7 @@ pub(crate) fn read_document(
         result => result,
     };
 
-    let standard = to_standard_yaml(text, Keep::Spans);
+    let standard = to_standard_yaml(text, Preserve::Spans);
     let second_attempt = match &standard {
         Cow::Borrowed(_) => first_attempt,
         Cow::Owned(converted) => targets_in(converted, document.body, index, prefix),
@@ -293,7 +293,7 @@ fn targets_in(
     base: usize,
     index: usize,
     prefix: &str,
-) -> Result<Option<Vec<Target>>, ParseError> {
+) -> Result<Option<Vec<ScannedWorkload>>, ParseError> {
     let (tree, result) = tree::build(text, base, tree::Retain::Workloads);
     let extractor = Extractor::new(&tree, index, prefix);
     if let Err(parse_error) = result {
@@ -323,14 +323,14 @@ fn targets_by_libyaml(
     offset: usize,
     index: usize,
     prefix: &str,
-) -> Option<Vec<Target>> {
+) -> Option<Vec<ScannedWorkload>> {
     let json = libyaml::as_json(text)?.replace(UNICODE_LINE_BREAKS, " ");
     let mut targets = targets_in(&json, 0, index, prefix).ok()??;
     mark_uneditable(&mut targets, offset, NOT_STANDARD);
     Some(targets)
 }
 
-fn mark_uneditable(targets: &mut [Target], offset: usize, reason: &'static str) {
+fn mark_uneditable(targets: &mut [ScannedWorkload], offset: usize, reason: &'static str) {
     for container in targets.iter_mut().flat_map(|target| &mut target.containers) {
         container.layout.obstacle = Some(Obstacle { offset, reason });
     }

@@ -1,7 +1,7 @@
 //! Parses whole objects, for the rules that need more than a workload's containers.
 
 use belay_connect::{
-    dialect::{Keep, to_standard_yaml},
+    dialect::{Preserve, to_standard_yaml},
     file,
 };
 use belay_ownership::{Element, FieldPath};
@@ -57,7 +57,7 @@ impl Manifest<'_> {
 
             let text = String::from_utf8_lossy(body);
             let parsed = file::documents(&text).or_else(|error| {
-                let json = libyaml::as_json(&to_standard_yaml(&text, Keep::Values));
+                let json = libyaml::as_json(&to_standard_yaml(&text, Preserve::Values));
                 json.and_then(|json| file::documents(&json).ok()).ok_or(error)
             });
             match parsed.map(|values| values.into_iter().next().unwrap_or_default()) {

@@ -3,7 +3,7 @@
 //! Aliases and merge keys let a key take its value from another place of the document. A person
 //! would change it at that place, so that the keys which share it go on sharing it.
 
-use belay_connect::dialect::{Keep, to_standard_yaml};
+use belay_connect::dialect::{Preserve, to_standard_yaml};
 use belay_ownership::FieldPath;
 use granit_parser::ScalarStyle;
 
@@ -45,7 +45,7 @@ pub(crate) fn origin(text: &str, path: &FieldPath) -> Result<Origin, Obstacle> {
     if let Some(offset) = unicode_line_break(text.as_bytes()) {
         return Err(Obstacle { offset, reason: NOT_STANDARD });
     }
-    let standard = to_standard_yaml(text, Keep::Spans);
+    let standard = to_standard_yaml(text, Preserve::Spans);
     let (tree, parsed) = tree::build(&standard, 0, tree::Retain::Everything);
     parsed.map_err(|error| Obstacle { offset: error.offset, reason: NOT_STANDARD })?;
 

@@ -30,7 +30,7 @@ spec:
         name: init
 ";
 
-fn targets(input: &str) -> Vec<Target> {
+fn targets(input: &str) -> Vec<ScannedWorkload> {
     read(input.as_bytes(), "belay.dev").unwrap().targets
 }
 

@@ -73,7 +73,7 @@ impl Edit {
 
 /// The result of an edit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum EditOutcome {
     Preserved,
     Stripped,
     /// The field could not be removed, so the live value was written. Holds the reason, as part of
@@ -88,7 +88,7 @@ pub struct Spliced<'a> {
     /// Borrowed if nothing changed.
     pub bytes: Cow<'a, [u8]>,
     /// One per edit, in order.
-    pub outcomes: Vec<Outcome>,
+    pub outcomes: Vec<EditOutcome>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -232,22 +232,22 @@ fn refuse_unwritable_image(edit: &Edit) -> Result<(), SpliceError> {
 }
 
 impl<'a> Splicer<'a> {
-    fn add(&mut self, edit: &Edit) -> Result<Outcome, Obstacle> {
+    fn add(&mut self, edit: &Edit) -> Result<EditOutcome, Obstacle> {
         let Field { document, path, layout, is_image, .. } = &edit.field;
 
         // An absent image is never added.
         if *is_image && !layout.is_present() {
-            return Ok(Outcome::Unchanged);
+            return Ok(EditOutcome::Unchanged);
         }
         if let Some(obstacle) = layout.obstacle {
             // The obstacle does not matter if there is nothing to write.
             if !edit.is_strip() && edit.already_has_value() {
-                return Ok(Outcome::Unchanged);
+                return Ok(EditOutcome::Unchanged);
             }
             return Err(obstacle);
         }
         if edit.is_strip() && !layout.is_present() {
-            return Ok(Outcome::Unchanged);
+            return Ok(EditOutcome::Unchanged);
         }
         let Some(Element::Field(key)) = path.elements().last() else {
             return Err(Obstacle { offset: layout.offset, reason: "it has no key" });
@@ -255,17 +255,17 @@ impl<'a> Splicer<'a> {
 
         let outcome = if edit.is_strip() {
             match self.remove(*document, layout) {
-                Ok(()) => return Ok(Outcome::Stripped),
-                Err(obstacle) => Outcome::PreservedInstead(obstacle.reason),
+                Ok(()) => return Ok(EditOutcome::Stripped),
+                Err(obstacle) => EditOutcome::PreservedInstead(obstacle.reason),
             }
         } else {
-            Outcome::Preserved
+            EditOutcome::Preserved
         };
 
         let changes = preserve::preserve(self.input, layout, key, edit.action.value(), |entry| {
             self.aliases.remaining(*document, entry)
         })?;
-        let Some(changes) = changes else { return Ok(Outcome::Unchanged) };
+        let Some(changes) = changes else { return Ok(EditOutcome::Unchanged) };
         self.writes.extend(changes);
         Ok(outcome)
     }

@@ -16,8 +16,8 @@ use serde_json::Value;
 use self::node::TypedNode;
 use crate::{
     parallel::map_chunks,
-    scan::{self, Form, Manifest, ScanError, Target},
-    splice::{Edit, Outcome, Spliced},
+    scan::{self, Form, Manifest, ScanError, ScannedWorkload},
+    splice::{Edit, EditOutcome, Spliced},
     split::{self, Document},
 };
 
@@ -122,14 +122,14 @@ pub(crate) fn is_readable(text: &str) -> bool {
 /// Groups the edits that changed something by the index of their document.
 fn expected_by_document<'e>(
     edits: &'e [Edit],
-    outcomes: &[Outcome],
+    outcomes: &[EditOutcome],
 ) -> BTreeMap<usize, ExpectedValues<'e>> {
     let mut documents = BTreeMap::<usize, ExpectedValues<'_>>::new();
     for (Edit { field, action }, outcome) in edits.iter().zip(outcomes) {
         let value = match outcome {
-            Outcome::Unchanged => continue,
-            Outcome::Stripped => None,
-            Outcome::Preserved | Outcome::PreservedInstead(_) => Some(action.value()),
+            EditOutcome::Unchanged => continue,
+            EditOutcome::Stripped => None,
+            EditOutcome::Preserved | EditOutcome::PreservedInstead(_) => Some(action.value()),
         };
         let expected = Expected { subject: &field.subject, value };
         documents.entry(field.document).or_default().insert(&field.path, expected);
@@ -183,7 +183,7 @@ fn check_targets(
     manifest: &Manifest<'_>,
     document: usize,
     fields: &ExpectedValues<'_>,
-    rescanned: &[Target],
+    rescanned: &[ScannedWorkload],
 ) -> Result<(), VerifyError> {
     let extra_change = || VerifyError::ExtraChange { document: document + 1, reader: "scan" };
 
@@ -223,7 +223,7 @@ fn check_targets(
     Ok(())
 }
 
-fn same_target(old: &Target, new: &Target) -> bool {
+fn same_target(old: &ScannedWorkload, new: &ScannedWorkload) -> bool {
     old.kind == new.kind
         && old.name == new.name
         && old.namespace == new.namespace

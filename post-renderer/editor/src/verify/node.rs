@@ -8,7 +8,7 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher as _},
 };
 
-use belay_connect::dialect::{Keep, to_standard_yaml};
+use belay_connect::dialect::{Preserve, to_standard_yaml};
 use belay_ownership::{Element, FieldPath};
 use serde::de::{
     Deserialize, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess as _, Visitor,
@@ -30,7 +30,7 @@ impl TypedNode {
         // In concatenated files, a byte order mark may follow a separator.
         let text = text.trim_start_matches(['\r', '\n']).strip_prefix('\u{feff}').unwrap_or(text);
         Self::first_document(text)
-            .or_else(|_| Self::first_document(&to_standard_yaml(text, Keep::Spans)))
+            .or_else(|_| Self::first_document(&to_standard_yaml(text, Preserve::Spans)))
     }
 
     fn first_document(text: &str) -> Result<Self, serde_yaml::Error> {

@@ -29,7 +29,11 @@ spec:
 ";
 
 /// Checks `output` as the result of `action` on the first container of `INPUT`.
-fn check_output(action: Action<&str>, outcome: Outcome, output: &str) -> Result<(), VerifyError> {
+fn check_output(
+    action: Action<&str>,
+    outcome: EditOutcome,
+    output: &str,
+) -> Result<(), VerifyError> {
     let manifest = scan::read(INPUT.as_bytes(), "belay.dev").unwrap();
     let edits = [Edit::image(&manifest, 0, 0, action)];
     let spliced =
@@ -41,7 +45,7 @@ fn check_output(action: Action<&str>, outcome: Outcome, output: &str) -> Result<
 fn check_with_change(from: &str, to: &str) -> Result<(), VerifyError> {
     let output = INPUT.replace("web:1", "web:2");
     assert!(output.contains(from), "{from:?} is not in the output");
-    check_output(Action::Preserve("web:2"), Outcome::Preserved, &output.replacen(from, to, 1))
+    check_output(Action::Preserve("web:2"), EditOutcome::Preserved, &output.replacen(from, to, 1))
 }
 
 /// Edits enough documents that the work is split across cores.
@@ -69,8 +73,8 @@ fn many_edited_documents_are_all_checked() {
 fn the_intended_edit_passes() {
     check_with_change("", "").unwrap();
     let stripped = INPUT.replace("        image: web:1\n", "");
-    check_output(Action::Strip("web:2"), Outcome::Stripped, &stripped).unwrap();
-    check_output(Action::Preserve("web:1"), Outcome::Unchanged, INPUT).unwrap();
+    check_output(Action::Strip("web:2"), EditOutcome::Stripped, &stripped).unwrap();
+    check_output(Action::Preserve("web:1"), EditOutcome::Unchanged, INPUT).unwrap();
 }
 
 #[rstest]
@@ -109,7 +113,7 @@ fn any_change_beyond_the_edit_fails(#[case] from: &str, #[case] to: &str, #[case
 #[test]
 fn a_strip_that_leaves_the_image_fails() {
     let output = INPUT.replace("web:1", "web:2");
-    let strip = check_output(Action::Strip("web:2"), Outcome::Stripped, &output);
+    let strip = check_output(Action::Strip("web:2"), EditOutcome::Stripped, &output);
     assert!(strip.is_err());
 }
 

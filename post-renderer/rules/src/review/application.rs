@@ -14,7 +14,7 @@ use belay_workload::{
 
 use super::{Hint, Topic, followed_image, kind_limit};
 use crate::{
-    chart::{Chart, Runs, Workload},
+    chart::{Chart, ChartWorkload, Runs},
     kept::KeptImage,
     parse_image,
 };
@@ -37,7 +37,7 @@ const INHERITED_SETTINGS: [AnnotationKey; 3] =
 /// A workload, and those of its images that belong to an application.
 #[derive(Debug)]
 pub(crate) struct ApplicationPart<'a> {
-    pub(crate) workload: &'a Workload,
+    pub(crate) workload: &'a ChartWorkload,
     pub(crate) containers: Vec<&'a LiveContainer>,
     /// Images in arguments or variables, which Belay never changes.
     pub(crate) arguments: Vec<&'a str>,
@@ -48,7 +48,7 @@ pub(crate) struct ApplicationPart<'a> {
 pub(crate) struct Application<'a> {
     chart: Chart<'a>,
     /// A followed workload. It is also the first part.
-    pub(crate) leader: &'a Workload,
+    pub(crate) leader: &'a ChartWorkload,
     pub(crate) parts: Vec<ApplicationPart<'a>>,
     /// The name to suggest for its group.
     group: String,
@@ -63,7 +63,7 @@ struct Addition<'a> {
 impl<'a> Application<'a> {
     /// Divides a chart into applications. `leaders` are the followed workloads whose settings fit
     /// their image.
-    pub(crate) fn all(chart: Chart<'a>, mut leaders: Vec<&'a Workload>) -> Vec<Self> {
+    pub(crate) fn all(chart: Chart<'a>, mut leaders: Vec<&'a ChartWorkload>) -> Vec<Self> {
         sort(&mut leaders);
         let followed: BTreeSet<_> = leaders
             .iter()
@@ -126,7 +126,7 @@ impl<'a> Application<'a> {
             .filter(|part| self.can_update(part.workload) && !part.containers.is_empty())
     }
 
-    fn can_update(&self, workload: &Workload) -> bool {
+    fn can_update(&self, workload: &ChartWorkload) -> bool {
         workload.is_followable() && workload.namespace == self.leader.namespace
     }
 
@@ -139,13 +139,13 @@ impl<'a> Application<'a> {
     }
 
     /// The part that has a kept image.
-    pub(crate) fn workload_of(&self, image: &KeptImage) -> Option<&'a Workload> {
+    pub(crate) fn workload_of(&self, image: &KeptImage) -> Option<&'a ChartWorkload> {
         self.parts.iter().map(|part| part.workload).find(|workload| workload.keeps(image))
     }
 
     /// Whether only its folder and its tag say that an image belongs to the application.
-    pub(crate) fn is_guess(&self, workload: &Workload, image: &str) -> bool {
-        let follows = |workload: &Workload| {
+    pub(crate) fn is_guess(&self, workload: &ChartWorkload, image: &str) -> bool {
+        let follows = |workload: &ChartWorkload| {
             workload.followed().iter().any(|container| container.image == image)
         };
         !follows(self.leader) && !follows(workload)
@@ -309,7 +309,7 @@ impl<'a> Application<'a> {
 }
 
 /// The workloads that may belong to an application.
-fn possible_parts(chart: Chart<'_>) -> Vec<&Workload> {
+fn possible_parts(chart: Chart<'_>) -> Vec<&ChartWorkload> {
     // A CronJob that is the template of a migration never runs by itself.
     let migrations: BTreeSet<_> = chart
         .workloads
@@ -328,17 +328,17 @@ fn possible_parts(chart: Chart<'_>) -> Vec<&Workload> {
 
 /// Sorts by name, with CronJobs last. Helm 3 and Helm 4 order a chart's documents differently, and
 /// the messages must not depend on that.
-fn sort(workloads: &mut [&Workload]) {
+fn sort(workloads: &mut [&ChartWorkload]) {
     workloads.sort_by_key(|&workload| (is_cron_job(workload), &workload.name, &workload.kind));
 }
 
-fn is_cron_job(workload: &Workload) -> bool {
+fn is_cron_job(workload: &ChartWorkload) -> bool {
     workload.kind == WorkloadKind::CronJob.as_str()
 }
 
 /// Tells which images belong with those of a followed workload.
 struct Product<'a, 'f> {
-    leader: &'a Workload,
+    leader: &'a ChartWorkload,
     containers: Vec<&'a LiveContainer>,
     image: ImageRef,
     /// Whether images of the same folder and tag count.
@@ -348,7 +348,7 @@ struct Product<'a, 'f> {
 }
 
 impl<'a, 'f> Product<'a, 'f> {
-    fn new(leader: &'a Workload, followed: &'f BTreeSet<&'a str>) -> Option<Self> {
+    fn new(leader: &'a ChartWorkload, followed: &'f BTreeSet<&'a str>) -> Option<Self> {
         let image = followed_image(leader)?;
         let source: Source = leader.setting(AnnotationKey::Repo)?.parse().ok()?;
         // A GitHub repository needs a tag pattern if it releases several products.
@@ -361,7 +361,7 @@ impl<'a, 'f> Product<'a, 'f> {
     }
 
     /// Returns the images of a workload that belong to this product, if there are any.
-    fn part(&self, workload: &'a Workload) -> Option<ApplicationPart<'a>> {
+    fn part(&self, workload: &'a ChartWorkload) -> Option<ApplicationPart<'a>> {
         if self.differs_in(workload, AnnotationKey::TagPattern) {
             return None;
         }
@@ -379,7 +379,7 @@ impl<'a, 'f> Product<'a, 'f> {
         Some(ApplicationPart { workload, containers, arguments })
     }
 
-    fn containers_of(&self, workload: &'a Workload) -> Vec<&'a LiveContainer> {
+    fn containers_of(&self, workload: &'a ChartWorkload) -> Vec<&'a LiveContainer> {
         // A workload that follows the same source at the same tag brings all that it follows.
         let followed = workload.followed();
         let follows_same_version = !self.differs_in(workload, AnnotationKey::Repo)
@@ -401,7 +401,7 @@ impl<'a, 'f> Product<'a, 'f> {
     }
 
     /// Whether an image of this workload belongs to the product.
-    fn includes(&self, workload: &Workload, image: &str) -> bool {
+    fn includes(&self, workload: &ChartWorkload, image: &str) -> bool {
         // A hook of the followed image gets the running version, and has a hint of its own.
         let is_hook = workload.runs != Runs::Always;
         // Whoever gives a workload a source of its own has said that it is another product.
@@ -410,7 +410,7 @@ impl<'a, 'f> Product<'a, 'f> {
     }
 
     /// Whether a workload has a source, and another value of this setting than the leader.
-    fn differs_in(&self, workload: &Workload, key: AnnotationKey) -> bool {
+    fn differs_in(&self, workload: &ChartWorkload, key: AnnotationKey) -> bool {
         workload.setting(AnnotationKey::Repo).is_some()
             && workload.setting(key) != self.leader.setting(key)
     }

@@ -5,7 +5,7 @@
 
 use crate::{
     Settings,
-    chart::{Chart, Runs, Workload},
+    chart::{Chart, ChartWorkload, Runs},
     kept::KeptImage,
     tag_of,
 };
@@ -66,7 +66,7 @@ impl Chart<'_> {
             .iter()
             .filter(|hook| hook.runs == Runs::AtUpgrades)
             .filter(|hook| moving.iter().any(|other| hook.runs_a_version_of(&other.chart)))
-            .map(Workload::short_name)
+            .map(ChartWorkload::short_name)
             .collect();
         if names.is_empty() {
             return "any hook of this image".to_owned();
@@ -112,7 +112,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::{chart::tests::workloads, history::Change, skew::Advice};
+    use crate::{chart::tests::workloads, history::ChartChange, skew::Advice};
 
     /// All followed containers run 4.2, and 4.5 waits for an approval.
     #[rstest]
@@ -149,7 +149,7 @@ mod tests {
             live: workload.containers[0].image.replace("4.5", "4.2"),
             target: Some(workload.name.clone()),
             group: workload.settings.get("group").cloned(),
-            change: Change::Yes,
+            change: ChartChange::Yes,
         });
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: None };

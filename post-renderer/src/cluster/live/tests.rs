@@ -46,7 +46,7 @@ fn state_of(workload: &LiveWorkload, list: ContainerList, container: &str) -> Li
         AfterUpgrade::LeftOut
     };
     match workload.state_of(&name, after_upgrade, |_| false) {
-        Live::Found(object) => object,
+        LiveState::Found(object) => object,
         other => panic!("{other:?}"),
     }
 }

@@ -3,7 +3,7 @@
 //! With that flag, Helm replaces the whole workload, so only the chart's annotations remain.
 
 use belay_api::{annotations::AnnotationKey, shell::quote};
-use belay_render_rules::Apply;
+use belay_render_rules::ApplyMode;
 
 use crate::program::read::{Run, Workload};
 
@@ -12,7 +12,7 @@ const DISPENSABLE: [AnnotationKey; 3] =
     [AnnotationKey::Hold, AnnotationKey::Allow, AnnotationKey::Adopt];
 
 pub(super) fn warnings(run: &Run<'_>) -> Vec<String> {
-    if !run.settings.force || run.settings.apply == Apply::ServerSide {
+    if !run.settings.force || run.settings.apply == ApplyMode::ServerSide {
         return Vec::new();
     }
     run.non_hook_workloads().filter_map(|workload| warning(run, workload)).collect()

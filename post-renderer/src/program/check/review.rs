@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use belay_connect::file;
 use belay_render_rules::{
-    chart::{Chart, Runs, Workload, images_in},
+    chart::{Chart, ChartWorkload, Runs, images_in},
     kept::{self, KeptImage},
     skew::{self, Advice},
 };
@@ -78,7 +78,7 @@ pub(super) fn chart(
 }
 
 /// The objects of this run that have a pod template.
-fn rendered_workloads(run: &Run<'_>) -> Vec<Workload> {
+fn rendered_workloads(run: &Run<'_>) -> Vec<ChartWorkload> {
     let Run { context, manifest, observed, .. } = run;
     let mut workloads: Vec<_> = run.non_hook_workloads().map(from_scanned).collect();
 
@@ -95,7 +95,7 @@ fn rendered_workloads(run: &Run<'_>) -> Vec<Workload> {
     let prefix = &context.cli.annotation_prefix;
     let others = objects
         .iter()
-        .filter_map(|object| Workload::of(&object.value, &observed.namespace, prefix));
+        .filter_map(|object| ChartWorkload::of(&object.value, &observed.namespace, prefix));
     for other in others {
         if other.runs != Runs::Always || matches!(&*other.kind, "ScaledJob" | "Rollout") {
             workloads.push(other);
@@ -106,7 +106,7 @@ fn rendered_workloads(run: &Run<'_>) -> Vec<Workload> {
     workloads
 }
 
-fn from_scanned(workload: &read::Workload<'_>) -> Workload {
+fn from_scanned(workload: &read::Workload<'_>) -> ChartWorkload {
     let target = workload.target;
     let mut settings = target.annotations.clone();
     settings.retain(|name, _| is_setting(name));
@@ -116,7 +116,7 @@ fn from_scanned(workload: &read::Workload<'_>) -> Workload {
         name: container.full_name(),
         image: container.image.clone().unwrap_or_default(),
     });
-    Workload {
+    ChartWorkload {
         kind: target.kind.to_string(),
         namespace: workload.namespace.to_owned(),
         name: target.name.clone().unwrap_or_default(),
@@ -140,15 +140,15 @@ fn set_by_hand(workload: &read::Workload<'_>) -> BTreeMap<String, String> {
     workload.set_by_hand().map(|(key, value)| (key.to_string(), value.to_owned())).collect()
 }
 
-fn parse_hooks(run: &Run<'_>, manifest: &str) -> Vec<Workload> {
+fn parse_hooks(run: &Run<'_>, manifest: &str) -> Vec<ChartWorkload> {
     let objects = file::objects(manifest.as_bytes()).unwrap_or_default();
     let namespace = &run.observed.namespace;
     let prefix = &run.context.cli.annotation_prefix;
-    objects.iter().filter_map(|object| Workload::of(object, namespace, prefix)).collect()
+    objects.iter().filter_map(|object| ChartWorkload::of(object, namespace, prefix)).collect()
 }
 
 /// The chart of the deployed revision, as far as `belay` saw it then.
-fn deployed_workloads(run: &Run<'_>, next: &[Workload]) -> Vec<Workload> {
+fn deployed_workloads(run: &Run<'_>, next: &[ChartWorkload]) -> Vec<ChartWorkload> {
     let Run { context, observed, revisions, settings, .. } = run;
     let Some(record) = observed.deployed_record() else { return Vec::new() };
     if record.status != "deployed" {
@@ -168,7 +168,8 @@ fn deployed_workloads(run: &Run<'_>, next: &[Workload]) -> Vec<Workload> {
         let ObjectRef { kind, name, .. } = ObjectRef::of(previous.object(), "");
         let key = (kind, name);
         let prefix = &context.cli.annotation_prefix;
-        let Some(mut workload) = Workload::of_revision(previous, next.get(&key).copied(), prefix)
+        let Some(mut workload) =
+            ChartWorkload::of_revision(previous, next.get(&key).copied(), prefix)
         else {
             continue;
         };

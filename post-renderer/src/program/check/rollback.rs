@@ -6,8 +6,8 @@
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
-    Apply,
-    history::{History, Previous},
+    ApplyMode,
+    history::{History, PreviousObject},
     hooks::is_hook,
     jobs,
     kept::KeptImage,
@@ -57,7 +57,7 @@ impl RollbackCheck<'_> {
             (Some(restored), _) if is_automatic => restored,
             (_, Ok(history)) => history,
             (_, Err(why)) => {
-                let may_break = settings.apply == Apply::ServerSide
+                let may_break = settings.apply == ApplyMode::ServerSide
                     || (is_automatic && (*is_helm_4 || !self.decisions.kept.is_empty()));
                 if may_break && !observed.is_new() {
                     report.warn([format!(
@@ -80,7 +80,7 @@ impl RollbackCheck<'_> {
             && self.decisions.strips()
         {
             // A failing rollback is only one flag away if the release was applied client-side.
-            if object.record().apply == Apply::ClientSide {
+            if object.record().apply == ApplyMode::ClientSide {
                 report.warn([way_back::FIRST_STRIP.to_owned()]);
             } else {
                 report.notes.push(way_back::FIRST_STRIP.to_owned());
@@ -103,7 +103,7 @@ impl RollbackCheck<'_> {
     fn check_stripped(
         &self,
         history: &History,
-        stripped: &[Previous<'_>],
+        stripped: &[PreviousObject<'_>],
         output: &[u8],
         report: &mut Report,
     ) -> Result<(), RunError> {
@@ -126,7 +126,7 @@ impl RollbackCheck<'_> {
                     .iter()
                     .map(|object| &object.value)
                     .find(|object| history.is_same(object, previous.object())),
-                rolls_back_client_side: settings.apply == Apply::ClientSide
+                rolls_back_client_side: settings.apply == ApplyMode::ClientSide
                     && (is_automatic || settings.force || !is_helm_4),
             };
 
@@ -153,7 +153,7 @@ impl RollbackCheck<'_> {
         Ok(())
     }
 
-    fn report_danger(&self, danger: &Danger, previous: Previous<'_>, report: &mut Report) {
+    fn report_danger(&self, danger: &Danger, previous: PreviousObject<'_>, report: &mut Report) {
         let record = previous.record();
         let advice = way_back::advice(record);
 
@@ -176,7 +176,7 @@ impl RollbackCheck<'_> {
 
     /// Whether admission refuses a dry run of the image that the revision has in place of a kept
     /// one.
-    fn is_refused(&self, previous: Previous<'_>, kept: &KeptImage) -> bool {
+    fn is_refused(&self, previous: PreviousObject<'_>, kept: &KeptImage) -> bool {
         let reference = ObjectRef::of(previous.object(), &self.run.observed.namespace);
         let live = self.reader.objects(self.run.observed, &[reference]).pop();
         let Some(Ok(Some(FetchedObject { path: Some(path), .. }))) = live else { return false };
@@ -197,7 +197,7 @@ impl RollbackCheck<'_> {
 
     /// Returns a warning if the revision has an image that is no longer the live one, unless
     /// Helm can write it and the operator then repairs that.
-    fn outdated_image(&self, previous: Previous<'_>) -> Option<String> {
+    fn outdated_image(&self, previous: PreviousObject<'_>) -> Option<String> {
         let ObjectRef { kind, namespace, name, .. } =
             ObjectRef::of(previous.object(), &self.run.observed.namespace);
         let workload = format!("{kind} {namespace}/{name}");
@@ -210,7 +210,7 @@ impl RollbackCheck<'_> {
         })?;
 
         let conflicts =
-            self.run.settings.apply == Apply::ServerSide && !self.run.settings.force_conflicts;
+            self.run.settings.apply == ApplyMode::ServerSide && !self.run.settings.force_conflicts;
         let annotations = &previous.object()["metadata"]["annotations"];
         let repo = self.run.context.cli.annotation_prefix.key(AnnotationKey::Repo);
         let is_repaired = outdated.target.is_some() || annotations.get(repo).is_some();

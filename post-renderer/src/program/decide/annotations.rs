@@ -1,7 +1,7 @@
 //! Decides which of Belay's annotations go into a workload's manifest, besides the chart's.
 
 use belay_api::annotations::AnnotationKey;
-use belay_render_rules::{Apply, by_hand::Effect, chart_value::ChartValue, mark};
+use belay_render_rules::{ApplyMode, by_hand::Effect, chart_value::ChartValue, mark};
 use belay_workload::UpgradeMark;
 use serde_json::{Map, Value};
 
@@ -21,7 +21,7 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
             let name = prefix.key(setting.key);
             // Server-side apply deletes nothing that a person owns.
             let survives = setting.effect() == Some(Effect::Removes)
-                && run.settings.apply == Apply::ServerSide;
+                && run.settings.apply == ApplyMode::ServerSide;
             if !survives {
                 report.hint(setting.describe(&name).map(|text| format!("{workload}: {text}")));
             }

@@ -20,7 +20,7 @@ use crate::{
         read::{RelatedObjects, Run, ScaledWorkload, SharedObject, may_be_a_job},
     },
     report::{FieldLine, Report},
-    scan::{HOOK_ANNOTATION, Object, Target},
+    scan::{HOOK_ANNOTATION, Object, ScannedWorkload},
 };
 
 /// Where a field is in the manifests.
@@ -37,7 +37,7 @@ impl FieldLocation {
         Self { document: object.document, path: object.in_document(path) }
     }
 
-    fn in_target(target: &Target, path: &FieldPath) -> Self {
+    fn in_target(target: &ScannedWorkload, path: &FieldPath) -> Self {
         Self { document: target.document, path: target.in_document(path) }
     }
 }

@@ -4,10 +4,10 @@ use std::cmp::Ordering;
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
-    Decision, Followed, Live, Verdict,
+    Followed, ImageDecision, ImageVerdict, LiveState,
     accept::{self, AcceptImage},
     chart_value::ChartValue,
-    history::Change,
+    history::ChartChange,
     kept::{self, Following, KeptImage},
     recreated,
 };
@@ -25,17 +25,17 @@ use crate::{
 /// A workload, with one verdict for each of its rendered containers.
 pub(crate) struct PodVerdicts<'a> {
     pub(crate) workload: &'a Workload<'a>,
-    pub(crate) verdicts: Vec<Verdict>,
+    pub(crate) verdicts: Vec<ImageVerdict>,
     /// Whether the workload was deleted, and is created with the version that it ran.
     is_recreated: bool,
 }
 
 impl<'a> PodVerdicts<'a> {
-    pub(crate) fn containers(&self) -> impl Iterator<Item = (&'a Container, &Verdict)> {
+    pub(crate) fn containers(&self) -> impl Iterator<Item = (&'a Container, &ImageVerdict)> {
         self.workload.target.containers.iter().zip(&self.verdicts)
     }
 
-    fn containers_mut(&mut self) -> impl Iterator<Item = (&'a Container, &mut Verdict)> {
+    fn containers_mut(&mut self) -> impl Iterator<Item = (&'a Container, &mut ImageVerdict)> {
         self.workload.target.containers.iter().zip(&mut self.verdicts)
     }
 
@@ -48,7 +48,7 @@ impl<'a> PodVerdicts<'a> {
     }
 
     /// The verdict about the image at this location, if that is in this pod.
-    pub(super) fn verdict_at(&mut self, location: &FieldLocation) -> Option<&mut Verdict> {
+    pub(super) fn verdict_at(&mut self, location: &FieldLocation) -> Option<&mut ImageVerdict> {
         let target = self.workload.target;
         if target.document != location.document {
             return None;
@@ -145,7 +145,7 @@ fn join_group(pod: &mut PodVerdicts<'_>, kept: &[KeptImage]) {
             live.annotation(AnnotationKey::Repo).is_none()
                 || live.annotation(AnnotationKey::Group) != group(workload, container)
         });
-        if verdict.decision == Decision::PASS
+        if verdict.decision == ImageDecision::PASS
             && let Some(joining) = kept::joining(&workload.question(container), is_new, leader)
         {
             *verdict = joining;
@@ -165,7 +165,7 @@ fn align_containers(pod: &mut PodVerdicts<'_>) {
         .collect();
 
     for (container, verdict) in pod.containers_mut() {
-        if !matches!(verdict.decision, Decision::Pass { .. }) || verdict.is_accepted {
+        if !matches!(verdict.decision, ImageDecision::Pass { .. }) || verdict.is_accepted {
             continue;
         }
         let same = kept.iter().find(|(chart, _)| container.image.as_deref() == Some(chart));
@@ -258,12 +258,12 @@ fn kept_image<'a>(
     run: &Run<'_>,
     workload: &Workload<'a>,
     container: &'a Container,
-    verdict: &Verdict,
+    verdict: &ImageVerdict,
 ) -> Option<KeptImage> {
     let live = verdict.decision.image()?;
     let is_followed = matches!(
         workload.question(container).live,
-        Live::Found(object) if object.followed == Followed::Yes
+        LiveState::Found(object) if object.followed == Followed::Yes
     );
     Some(KeptImage {
         kind: workload.target.kind.to_string(),
@@ -285,28 +285,28 @@ fn change_in_chart(
     workload: &Workload<'_>,
     container: &Container,
     live: &str,
-) -> Change {
-    let Some(chart) = container.image.as_deref() else { return Change::No };
+) -> ChartChange {
+    let Some(chart) = container.image.as_deref() else { return ChartChange::No };
     if chart == live {
-        return Change::No;
+        return ChartChange::No;
     }
     if !run.context.is_deploying() && run.observed.newest_record().is_err() {
         // Without Helm, there may never be a revision to compare with. Only a higher version is
         // certainly a change.
         let is_higher = kept::compare(chart, live) == Some(Ordering::Greater);
-        return if is_higher { Change::Yes } else { Change::No };
+        return if is_higher { ChartChange::Yes } else { ChartChange::No };
     }
 
     let previous = match &workload.previous {
         Ok(previous) => previous,
-        Err(why) => return Change::Unknown(why.to_string()),
+        Err(why) => return ChartChange::Unknown(why.to_string()),
     };
     let change_of = |name| previous.change_of(&workload.target.kind.image_path(name), chart);
 
     // A new container has no earlier image. It counts as unchanged if another one in its pod is.
     let is_new = workload.live_image(container).is_none();
-    if is_new && workload.followed_now.iter().any(|name| change_of(name) == Change::No) {
-        return Change::No;
+    if is_new && workload.followed_now.iter().any(|name| change_of(name) == ChartChange::No) {
+        return ChartChange::No;
     }
     change_of(&container.full_name())
 }
@@ -323,7 +323,7 @@ pub(super) fn chart_values(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<(usiz
         for (container, verdict) in pod.containers() {
             let Some(chart) = container.image.as_deref() else { continue };
             let Some(live) = verdict.decision.image() else { continue };
-            if live != chart || matches!(verdict.decision, Decision::Strip { .. }) {
+            if live != chart || matches!(verdict.decision, ImageDecision::Strip { .. }) {
                 let path = target.kind.image_path(&container.full_name());
                 let chart_value = ChartValue::new(
                     target.kind.as_str(),

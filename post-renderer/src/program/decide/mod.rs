@@ -8,7 +8,7 @@ mod reporting;
 mod writes;
 
 use belay_render_rules::{
-    Decision, FieldDecision, FieldVerdict, chart_value::ChartValue, kept::KeptImage,
+    FieldDecision, FieldVerdict, ImageDecision, chart_value::ChartValue, kept::KeptImage,
 };
 use serde_json::{Map, Value};
 
@@ -25,7 +25,7 @@ use crate::{
         read::{RelatedObjects, Run},
     },
     report::Report,
-    scan::Target,
+    scan::ScannedWorkload,
 };
 
 /// Everything that `belay` has decided about a run.
@@ -35,7 +35,7 @@ pub(crate) struct Decisions<'a> {
     pub(crate) fields: Vec<DecidedField>,
     pub(crate) kept: Vec<KeptImage>,
     /// The annotations to set in the manifest of each workload.
-    pub(crate) annotations: Vec<(&'a Target, Map<String, Value>)>,
+    pub(crate) annotations: Vec<(&'a ScannedWorkload, Map<String, Value>)>,
     /// The comments to add, each with the index of its document.
     pub(crate) chart_values: Vec<(usize, ChartValue)>,
     /// What `belay` itself writes to the cluster.
@@ -104,7 +104,7 @@ impl<'a> Decisions<'a> {
     /// Whether any image or field is stripped.
     pub(crate) fn strips(&self) -> bool {
         let mut images = self.pods.iter().flat_map(|pod| &pod.verdicts);
-        images.any(|verdict| matches!(verdict.decision, Decision::Strip { .. }))
+        images.any(|verdict| matches!(verdict.decision, ImageDecision::Strip { .. }))
             || self.fields.iter().any(|field| field.verdict.decision == FieldDecision::Strip)
     }
 
@@ -119,11 +119,11 @@ impl<'a> Decisions<'a> {
             let verdict = self.pods.iter_mut().find_map(|pod| pod.verdict_at(&field.location));
             let Some(verdict) = verdict else { return true };
 
-            if matches!(verdict.decision, Decision::Pass { .. }) {
+            if matches!(verdict.decision, ImageDecision::Pass { .. }) {
                 verdict.sentence.clone_from(&field.line.sentence);
                 verdict.decision = match field.verdict.decision {
-                    FieldDecision::Strip => Decision::Strip { image: image.to_owned() },
-                    _ => Decision::Preserve { image: image.to_owned() },
+                    FieldDecision::Strip => ImageDecision::Strip { image: image.to_owned() },
+                    _ => ImageDecision::Preserve { image: image.to_owned() },
                 };
             }
             false
@@ -142,7 +142,7 @@ impl<'a> Decisions<'a> {
 
         let mut failures: Vec<Failure<'_>> = Vec::new();
         for verdict in self.pods.iter().flat_map(|pod| &pod.verdicts) {
-            let Decision::Fail { why } = &verdict.decision else { continue };
+            let ImageDecision::Fail { why } = &verdict.decision else { continue };
             match failures.iter_mut().find(|failure| failure.why == why) {
                 Some(failure) => failure.others += 1,
                 None => failures.push(Failure { why, sentence: &verdict.sentence, others: 0 }),

@@ -1,6 +1,6 @@
 //! Puts the decisions into the report, with the warnings that concern the whole run.
 
-use belay_render_rules::{Apply, Decision, Settings};
+use belay_render_rules::{ApplyMode, ImageDecision, Settings};
 
 use super::Decisions;
 use crate::{
@@ -23,10 +23,10 @@ impl Decisions<'_> {
     fn report_apply_method(&self, run: &Run<'_>, report: &mut Report) {
         if let Some(DetectedApply { method, source }) = &run.observed.apply {
             let word = match method {
-                Apply::ClientSide => Some("client-side"),
-                Apply::ServerSide => Some("server-side"),
-                Apply::Unknown if self.kept.is_empty() && self.fields.is_empty() => None,
-                Apply::Unknown => Some("unknown"),
+                ApplyMode::ClientSide => Some("client-side"),
+                ApplyMode::ServerSide => Some("server-side"),
+                ApplyMode::Unknown if self.kept.is_empty() && self.fields.is_empty() => None,
+                ApplyMode::Unknown => Some("unknown"),
             };
             report.apply = word.map(|word| Fact::new(word, source));
         }
@@ -52,7 +52,8 @@ impl Decisions<'_> {
             let workload = pod.workload;
             for (container, verdict) in pod.containers() {
                 report.warn(verdict.notes.iter().map(|note| format!("{workload}: {note}")));
-                let is_warned = matches!(verdict.decision, Decision::Pass { warning: Some(_) });
+                let is_warned =
+                    matches!(verdict.decision, ImageDecision::Pass { warning: Some(_) });
                 if is_warned && !verdict.is_accepted {
                     report.alerts.push(verdict.sentence.clone());
                 }

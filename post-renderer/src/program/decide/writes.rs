@@ -2,9 +2,9 @@
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
-    Apply, Decision, Owner,
+    ApplyMode, ImageDecision, Owner,
     by_hand::Effect,
-    handover::Part,
+    handover::HandedPart,
     jobs,
     kept::Following,
     mark::{FollowedImage, WorkloadUpgrade},
@@ -26,7 +26,7 @@ pub(crate) struct WorkloadPatches<'a> {
     /// The annotation `helm-upgrade`.
     pub(crate) mark: Option<UpgradeMark>,
     /// What gets another field manager.
-    pub(crate) parts: Vec<Part>,
+    pub(crate) parts: Vec<HandedPart>,
 }
 
 pub(super) fn decide<'a>(
@@ -41,12 +41,12 @@ pub(super) fn decide<'a>(
 
         let mark = if run.context.is_writing() { mark(run, pod, live) } else { None };
         let mut parts = parts_for_helm(run, pod, live, report);
-        if run.settings.apply == Apply::ClientSide {
+        if run.settings.apply == ApplyMode::ClientSide {
             parts.clear();
         }
         if mark.as_ref().is_some_and(|mark| !mark.unguarded.is_empty()) {
             let name = run.context.cli.annotation_prefix.key(AnnotationKey::HelmUpgrade);
-            parts.push(Part::Mark(name));
+            parts.push(HandedPart::Mark(name));
         }
         writes.push(WorkloadPatches { key, mark, parts });
     }
@@ -72,7 +72,7 @@ fn mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Option<Upg
             is_helms: !owners.is_empty()
                 && owners.iter().all(|owner| run.settings.is_helm_manager(&owner.manager)),
             output: match &verdict.decision {
-                Decision::Strip { .. } => None,
+                ImageDecision::Strip { .. } => None,
                 decision => decision.image().or(container.image.as_deref()).map(str::trim),
             },
             is_accepted: verdict.is_accepted,
@@ -128,7 +128,7 @@ fn parts_for_helm(
     pod: &PodVerdicts<'_>,
     live: &LiveWorkload,
     report: &mut Report,
-) -> Vec<Part> {
+) -> Vec<HandedPart> {
     let Run { context, settings, .. } = run;
     let workload = pod.workload;
     let is_operator = |owner: &Owner| settings.owners.contains(&owner.manager);
@@ -141,7 +141,7 @@ fn parts_for_helm(
         } else if owners.iter().any(|owner| settings.is_helm_manager(&owner.manager))
             && (owners.iter().any(is_operator) || workload.followed_now.contains(name))
         {
-            parts.push(Part::Container(name.clone()));
+            parts.push(HandedPart::Container(name.clone()));
         }
     }
     if settings.force_conflicts {
@@ -150,12 +150,12 @@ fn parts_for_helm(
 
     for (container, verdict) in pod.containers() {
         if verdict.is_accepted && settings.accept_image.is_given() {
-            parts.push(Part::Image(container.full_name()));
+            parts.push(HandedPart::Image(container.full_name()));
         }
     }
     for key in AnnotationKey::of_workloads() {
         if workload.setting(key).is_some_and(|setting| setting.effect() == Some(Effect::Replaces)) {
-            parts.push(Part::Setting(context.cli.annotation_prefix.key(key)));
+            parts.push(HandedPart::Setting(context.cli.annotation_prefix.key(key)));
         }
     }
     parts

@@ -10,7 +10,7 @@ use super::apply_and_verify;
 use crate::{
     program::process::error::RunError,
     report::Report,
-    scan::{Manifest, Target},
+    scan::{Manifest, ScannedWorkload},
     splice::{Action, Edit},
 };
 
@@ -42,14 +42,14 @@ pub(crate) fn copy_from_pods<'i>(
     Ok(apply_and_verify(manifest, &all_edits, advice)?.bytes)
 }
 
-fn short_name(target: &Target) -> String {
+fn short_name(target: &ScannedWorkload) -> String {
     format!("{} {}", target.kind, target.name.as_deref().unwrap_or("(no name)"))
 }
 
 /// Returns the edits that set these annotations on a workload.
 pub(super) fn edits(
     manifest: &Manifest<'_>,
-    target: &Target,
+    target: &ScannedWorkload,
     annotations: Map<String, Value>,
 ) -> Vec<Edit> {
     let workload = short_name(target);

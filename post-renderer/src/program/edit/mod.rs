@@ -5,7 +5,7 @@ mod signature;
 
 use std::borrow::Cow;
 
-use belay_render_rules::{Decision, FieldDecision};
+use belay_render_rules::{FieldDecision, ImageDecision};
 
 use crate::{
     helm::Command,
@@ -17,7 +17,7 @@ use crate::{
     },
     report::{FieldLine, Report},
     scan::Manifest,
-    splice::{self, Action, Edit, Outcome, Spliced},
+    splice::{self, Action, Edit, EditOutcome, Spliced},
     split, verify,
 };
 
@@ -46,7 +46,7 @@ pub(super) fn apply<'i>(
     for (field, outcome) in fields.into_iter().zip(outcomes) {
         let FieldLine { path, name, namespace, sentence, .. } = &field.line;
         report.notes.extend(outcome_note(sentence, outcome));
-        if field.keeps_a_secret() && outcome != Outcome::Stripped && is_printed(run.context) {
+        if field.keeps_a_secret() && outcome != EditOutcome::Stripped && is_printed(run.context) {
             report.warn([format!(
                 "the output has the live value of {path} of Secret {namespace}/{name}; keep it out \
                  of logs"
@@ -80,8 +80,8 @@ pub(super) fn apply<'i>(
 }
 
 /// Returns a note if a field could not be stripped and was preserved instead.
-fn outcome_note(sentence: &str, outcome: Outcome) -> Option<String> {
-    let Outcome::PreservedInstead(why) = outcome else { return None };
+fn outcome_note(sentence: &str, outcome: EditOutcome) -> Option<String> {
+    let EditOutcome::PreservedInstead(why) = outcome else { return None };
     Some(format!("{sentence}: preserved instead of stripped, since {why}"))
 }
 
@@ -113,9 +113,9 @@ fn image_edits<'d>(decisions: &'d Decisions<'_>) -> (Vec<Edit>, Vec<&'d str>) {
     for pod in &decisions.pods {
         for (container, verdict) in pod.containers() {
             let action = match &verdict.decision {
-                Decision::Preserve { image } => Action::Preserve(image.as_str().into()),
-                Decision::Strip { image } => Action::Strip(image.as_str().into()),
-                Decision::Pass { .. } | Decision::Fail { .. } => continue,
+                ImageDecision::Preserve { image } => Action::Preserve(image.as_str().into()),
+                ImageDecision::Strip { image } => Action::Strip(image.as_str().into()),
+                ImageDecision::Pass { .. } | ImageDecision::Fail { .. } => continue,
             };
             let field = pod.workload.target.image(container);
             edits.push(Edit { field, action });

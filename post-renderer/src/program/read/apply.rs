@@ -1,6 +1,6 @@
 //! Works out whether Helm will use client-side or server-side apply.
 
-use belay_render_rules::Apply;
+use belay_render_rules::ApplyMode;
 
 use super::{DetectedApply, Observed};
 use crate::{
@@ -35,27 +35,29 @@ pub(super) fn known_method(
     let contradiction = |ours, helms| Err(RunError::ServerSideContradiction { ours, helms });
     let detected = |method, source: String| Ok(Some(DetectedApply { method, source }));
     match (ours, helms) {
-        (Some(Apply::ServerSide), _) if is_helm_3 && helm.is_some() => {
+        (Some(ApplyMode::ServerSide), _) if is_helm_3 && helm.is_some() => {
             contradiction(true, "this is Helm 3, which applies on the client side")
         }
-        (Some(Apply::ServerSide), Some(Apply::ClientSide)) => {
+        (Some(ApplyMode::ServerSide), Some(ApplyMode::ClientSide)) => {
             contradiction(true, "helm's command line says false")
         }
-        (Some(Apply::ClientSide), Some(Apply::ServerSide)) => {
+        (Some(ApplyMode::ClientSide), Some(ApplyMode::ServerSide)) => {
             contradiction(false, "helm's command line says true")
         }
         (Some(method), _) => detected(method, "--server-side".to_owned()),
-        (None, _) if is_helm_3 => detected(Apply::ClientSide, "the input is Helm 3's".to_owned()),
+        (None, _) if is_helm_3 => {
+            detected(ApplyMode::ClientSide, "the input is Helm 3's".to_owned())
+        }
         (None, Some(method)) => detected(method, Source::HelmCommandLine.to_string()),
         (None, None) => Ok(None),
     }
 }
 
-fn method_of(server_side: ServerSide) -> Option<Apply> {
+fn method_of(server_side: ServerSide) -> Option<ApplyMode> {
     match server_side {
         ServerSide::Auto => None,
-        ServerSide::True => Some(Apply::ServerSide),
-        ServerSide::False => Some(Apply::ClientSide),
+        ServerSide::True => Some(ApplyMode::ServerSide),
+        ServerSide::False => Some(ApplyMode::ClientSide),
     }
 }
 
@@ -65,6 +67,6 @@ pub(super) fn recorded_method(observed: &Observed) -> DetectedApply {
         Ok(NamedRecord { name, record }) => {
             DetectedApply { method: record.apply, source: format!("the record {name}") }
         }
-        Err(why) => DetectedApply { method: Apply::Unknown, source: why },
+        Err(why) => DetectedApply { method: ApplyMode::Unknown, source: why },
     }
 }

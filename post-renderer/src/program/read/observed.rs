@@ -4,26 +4,26 @@ use std::collections::BTreeMap;
 
 use belay_api::{NamedValue as _, annotations::AnnotationKey};
 use belay_connect::file;
-use belay_render_rules::{Apply, history::History, record::Record};
+use belay_render_rules::{ApplyMode, history::History, record::Record};
 use jiff::Timestamp;
 
 use crate::{
     cluster::{
         FetchedObject, LiveWorkload, NamedRecord, ObjectRef, Records, WorkloadKey, WorkloadRead,
     },
-    scan::{Object, Target, WorkloadKind},
+    scan::{Object, ScannedWorkload, WorkloadKind},
 };
 
 /// Whether a workload is read in every run. Belay follows a CronJob only as a member of a group, so
 /// charts without groups need no request, and no permission, for their CronJobs.
-pub(crate) fn is_always_read(target: &Target) -> bool {
+pub(crate) fn is_always_read(target: &ScannedWorkload) -> bool {
     target.kind != WorkloadKind::CronJob
         || target.annotations.contains_key(AnnotationKey::Group.as_str())
 }
 
 /// How Helm will apply the manifests.
 pub(crate) struct DetectedApply {
-    pub(crate) method: Apply,
+    pub(crate) method: ApplyMode,
     /// How that is known, or why it is not.
     pub(crate) source: String,
 }
@@ -61,14 +61,14 @@ impl Default for Observed {
 }
 
 impl Observed {
-    pub(crate) fn namespace_of<'a>(&'a self, target: &'a Target) -> &'a str {
+    pub(crate) fn namespace_of<'a>(&'a self, target: &'a ScannedWorkload) -> &'a str {
         match target.namespace.as_deref() {
             None | Some("") => &self.namespace,
             Some(namespace) => namespace,
         }
     }
 
-    pub(crate) fn key(&self, target: &Target) -> Option<WorkloadKey> {
+    pub(crate) fn key(&self, target: &ScannedWorkload) -> Option<WorkloadKey> {
         let name = target.name.as_deref()?;
         Some(WorkloadKey::new(target.kind, self.namespace_of(target), name))
     }

@@ -17,7 +17,7 @@ use crate::{
     locate::{self, Access, Source, Sourced},
     program::{Context, cli::Fields, process::error::RunError},
     report::{Fact, Report},
-    scan::{Manifest, Target, WorkloadKind},
+    scan::{Manifest, ScannedWorkload, WorkloadKind},
 };
 
 /// A client for the cluster, and the runtime on which its requests run.
@@ -95,7 +95,7 @@ fn already_read(observed: &Observed, wanted: ObjectRef<'_>) -> Option<ObjectRead
 pub(crate) fn observe(
     context: &Context,
     manifest: &Manifest<'_>,
-    targets: &[&Target],
+    targets: &[&ScannedWorkload],
     report: &mut Report,
 ) -> Result<(Reader, Observed), RunError> {
     let configured = locate::release(context.cli.location(), &context.parent)?;
@@ -134,10 +134,10 @@ fn read_records(
 /// if a live workload is in a group, because their annotation may have been set with kubectl.
 fn read_workloads(
     observed: &mut Observed,
-    targets: &[&Target],
+    targets: &[&ScannedWorkload],
     mut read: impl FnMut(&[WorkloadKey]) -> Vec<WorkloadRead>,
 ) {
-    let mut read_new = |observed: &mut Observed, targets: &[&Target]| {
+    let mut read_new = |observed: &mut Observed, targets: &[&ScannedWorkload]| {
         let keys: BTreeSet<_> = targets.iter().filter_map(|target| observed.key(target)).collect();
         let keys: Vec<_> =
             keys.into_iter().filter(|key| !observed.workloads.contains_key(key)).collect();
@@ -176,7 +176,7 @@ fn read_all(
     Ok(())
 }
 
-fn all_name_their_namespace(context: &Context, targets: &[&Target]) -> bool {
+fn all_name_their_namespace(context: &Context, targets: &[&ScannedWorkload]) -> bool {
     !context.cli.keeps(Fields::All)
         && targets
             .iter()
@@ -186,7 +186,7 @@ fn all_name_their_namespace(context: &Context, targets: &[&Target]) -> bool {
 
 fn from_cluster(
     context: &Context,
-    targets: &[&Target],
+    targets: &[&ScannedWorkload],
     report: &mut Report,
 ) -> Result<(Reader, Observed), RunError> {
     let Context { cli, environment, parent, reporter, .. } = context;
@@ -228,7 +228,7 @@ fn kubectl_flags(Access { kubeconfig, context, .. }: Access) -> String {
 fn from_file(
     context: &Context,
     path: &Path,
-    targets: &[&Target],
+    targets: &[&ScannedWorkload],
     report: &mut Report,
 ) -> Result<(Reader, Observed), RunError> {
     let Context { cli, environment, parent, .. } = context;

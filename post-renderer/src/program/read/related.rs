@@ -11,7 +11,7 @@ use belay_render_rules::{
     hooks::is_hook,
     jobs,
     kept::compare,
-    replicas::{self, AUTOSCALERS, Replicas, Search},
+    replicas::{self, AUTOSCALERS, AutoscalerSearch, Replicas},
 };
 use kube::Resource as _;
 use memchr::memmem::{self, Finder};
@@ -29,7 +29,7 @@ use crate::{
 pub(crate) struct ScaledWorkload<'a> {
     pub(crate) workload: &'a Workload<'a>,
     pub(crate) replicas: Replicas,
-    pub(crate) autoscaler: Search,
+    pub(crate) autoscaler: AutoscalerSearch,
 }
 
 /// An object in which a rendered field is owned by a manager that `--keep-owner` selects.
@@ -255,7 +255,7 @@ fn find_autoscaler<'a>(
     workload: &Workload<'a>,
     rendered: &[Object],
     lists: &mut AutoscalerLists<'a>,
-) -> Search {
+) -> AutoscalerSearch {
     let kind = workload.target.kind.as_str();
     let namespace = workload.namespace;
     let name = workload.name();

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use belay_render_rules::{
-    Apply, Settings,
+    ApplyMode, Settings,
     chart_value::MARK,
-    history::{History, Previous, UnknownPrevious},
+    history::{History, PreviousObject, UnknownPrevious},
 };
 use serde_json::Value;
 
@@ -36,12 +36,12 @@ impl Revisions {
 
     /// Looks up a rendered object in the revision that Helm diffs against. An object that only a
     /// failed upgrade created is taken from the newest revision.
-    pub(crate) fn previous(&self, object: &Value) -> Result<Previous<'_>, UnknownPrevious> {
+    pub(crate) fn previous(&self, object: &Value) -> Result<PreviousObject<'_>, UnknownPrevious> {
         self.history.as_ref().map_err(|why| UnknownPrevious::NoRecord(why.clone()))?.of(object)
     }
 
     /// Returns a rendered object as the deployed revision has it, and then a failed one after it.
-    pub(crate) fn each(&self, object: &Value) -> Vec<Previous<'_>> {
+    pub(crate) fn each(&self, object: &Value) -> Vec<PreviousObject<'_>> {
         self.history.iter().flat_map(|history| history.each(object)).collect()
     }
 }
@@ -81,8 +81,8 @@ impl<'a> Run<'a> {
         let cli = &context.cli;
         let helm = context.parent.helm();
         let is_helm_4 = is_from_helm_4(manifest);
-        let apply = observed.apply.as_ref().map_or(Apply::Unknown, |apply| apply.method);
-        let hooks = if apply == Apply::ServerSide {
+        let apply = observed.apply.as_ref().map_or(ApplyMode::Unknown, |apply| apply.method);
+        let hooks = if apply == ApplyMode::ServerSide {
             Hooks::find(context, manifest, observed)
         } else {
             Hooks::default()

@@ -5,13 +5,13 @@ use std::fmt;
 use belay_api::{NamedValue as _, TargetName, annotations::AnnotationKey};
 use belay_ownership::{FieldPath, Operation};
 use belay_render_rules::{
-    Live, Question, Role,
+    ImageQuestion, LiveState, Role,
     by_hand::{Effect, Setting},
-    history::{Previous, UnknownPrevious},
+    history::{PreviousObject, UnknownPrevious},
     kept::Following,
 };
 use belay_workload::{
-    Applied, ContainerChoice, ContainerName, LiveContainer, image::ImageRef, is_helm,
+    AppliedContainers, ContainerChoice, ContainerName, LiveContainer, image::ImageRef, is_helm,
 };
 use serde_json::json;
 
@@ -19,24 +19,24 @@ use super::{Observed, Revisions};
 use crate::{
     cluster::{AfterUpgrade, LiveWorkload, WorkloadKey, WorkloadRead},
     program::Context,
-    scan::{Container, Target},
+    scan::{Container, ScannedWorkload},
 };
 
 /// A workload in the manifest, together with its live and earlier states.
 pub(crate) struct Workload<'a> {
     context: &'a Context,
-    pub(crate) target: &'a Target,
+    pub(crate) target: &'a ScannedWorkload,
     pub(crate) namespace: &'a str,
     /// Absent if the manifest gives it no name.
     pub(crate) key: Option<WorkloadKey>,
     /// The result of reading the live workload. Absent if it was not asked for.
     pub(crate) fetched: Option<&'a WorkloadRead>,
     /// The workload in the revision that Helm diffs against, or else in a failed one after that.
-    pub(crate) previous: Result<Previous<'a>, UnknownPrevious>,
+    pub(crate) previous: Result<PreviousObject<'a>, UnknownPrevious>,
     /// The workload in the deployed revision, and then in a failed one after it.
-    pub(crate) revisions: Vec<Previous<'a>>,
+    pub(crate) revisions: Vec<PreviousObject<'a>>,
     /// The workload in the revision that an automatic rollback restores, if that is another one.
-    pub(crate) restored: Option<Previous<'a>>,
+    pub(crate) restored: Option<PreviousObject<'a>>,
     /// The containers that Belay follows now, by the live images and annotations.
     pub(crate) followed_now: Vec<ContainerName>,
     /// Those that it follows after the upgrade.
@@ -48,7 +48,7 @@ impl<'a> Workload<'a> {
         context: &'a Context,
         observed: &'a Observed,
         revisions: &'a Revisions,
-        target: &'a Target,
+        target: &'a ScannedWorkload,
     ) -> Self {
         let namespace = observed.namespace_of(target);
         let key = observed.key(target);
@@ -91,7 +91,7 @@ impl<'a> Workload<'a> {
 
         // `edited` stays empty, because a person's edit of an image is not in the chart.
         let owned = self.live().map(|live| live.applied().owned).unwrap_or_default();
-        let applied = Applied { owned, edited: Vec::new() };
+        let applied = AppliedContainers { owned, edited: Vec::new() };
         ContainerChoice::of(|key| self.upcoming(key)).possibly_followed(&pod, &applied)
     }
 
@@ -228,8 +228,8 @@ impl<'a> Workload<'a> {
     }
 
     /// Collects what the rules need to know about a container's image.
-    pub(crate) fn question(&self, container: &'a Container) -> Question<'a> {
-        Question {
+    pub(crate) fn question(&self, container: &'a Container) -> ImageQuestion<'a> {
+        ImageQuestion {
             kind: self.target.kind.as_str(),
             namespace: self.namespace,
             name: self.name(),
@@ -242,17 +242,17 @@ impl<'a> Workload<'a> {
         }
     }
 
-    fn live_state(&self, container: &Container) -> Live {
+    fn live_state(&self, container: &Container) -> LiveState {
         if self.target.hook || self.context.cli.offline {
-            return Live::NotFound;
+            return LiveState::NotFound;
         }
         if self.key.is_none() {
-            return Live::Unnamed;
+            return LiveState::Unnamed;
         }
         let workload = match self.fetched {
-            None => return Live::Unknown { why: "it was not asked for".to_owned() },
-            Some(Err(error)) => return Live::Unknown { why: error.to_string() },
-            Some(Ok(None)) => return Live::NotFound,
+            None => return LiveState::Unknown { why: "it was not asked for".to_owned() },
+            Some(Err(error)) => return LiveState::Unknown { why: error.to_string() },
+            Some(Ok(None)) => return LiveState::NotFound,
             Some(Ok(Some(workload))) => workload,
         };
 

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Result, bail};
 use belay_adapters::cluster::{self, ServerClock};
 use belay_engine::settings::Settings;
-use belay_operator::config::Allow;
+use belay_operator::config::AllowRules;
 use belay_testkit::{
     cluster::config,
     fault::{Call, FaultPlan, Outcome, Relay, Rule, Target},
@@ -168,8 +168,8 @@ impl Scene {
         let service = self.plan.kubernetes().layer(cluster::transport(&self.config)?);
         // A rewritten image is on a registry that no workload uses.
         let allow = match self.admission {
-            Some(_) => Allow::new(false, Vec::new(), vec![self.registry.host().parse()?]),
-            None => Allow::default(),
+            Some(_) => AllowRules::new(false, Vec::new(), vec![self.registry.host().parse()?]),
+            None => AllowRules::default(),
         };
 
         let has_faults = matches!(self.disturbance, Some(Disturbance::Fault(_)));

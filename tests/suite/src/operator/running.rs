@@ -6,15 +6,15 @@ use anyhow::Result;
 use belay_adapters::{
     argocd::ArgoCd,
     cluster::{self, ServerClock},
-    forge::{Client as ForgeClient, Credential, Forge, PollerSettings, Settings as ForgeSettings},
-    registry::{HostPolicy, Registry, Settings as RegistrySettings},
+    forge::{Forge, ForgeClient, ForgeCredential, ForgeSettings, PollerSettings},
+    registry::{HostPolicy, Registry, RegistrySettings},
 };
-use belay_engine::settings::{Settings, Windows};
+use belay_engine::settings::{Settings, Timings};
 use belay_operator::{
     admin::Inspect as _,
-    config::{Allow, AnalysisConfig, Options, RegistryConfig},
+    config::{AllowRules, AnalysisConfig, OperatorOptions, RegistryConfig},
     metrics::Metrics,
-    run::{Handle, Parts, operate},
+    run::{OperatorHandle, OperatorParts, operate},
 };
 use belay_testkit::wait;
 use tokio::sync::oneshot;
@@ -37,12 +37,12 @@ pub struct Wiring {
     /// Allowed registries besides the bed's, as `http://HOST:PORT`.
     pub registries: Vec<String>,
     /// What tenants may make the operator contact.
-    pub allow: Allow,
+    pub allow: AllowRules,
     /// Absent while analysis is switched off.
     pub analysis: Option<AnalysisConfig>,
     /// The server of the driver `argocd`.
     pub argocd: Option<ArgoCd>,
-    pub notify: Option<belay_adapters::notify::Settings>,
+    pub notify: Option<belay_adapters::notify::NotifierSettings>,
     /// The watched namespace; by default the bed's, `Some(None)` for all.
     pub only: Option<Option<String>>,
     /// The timeout of one GitHub request.
@@ -59,13 +59,13 @@ impl Default for Wiring {
         let seconds = belay_api::Duration::from_secs;
         Self {
             settings: Settings {
-                windows: Windows {
+                windows: Timings {
                     fast_failure: seconds(1),
                     reassert: seconds(1),
                     attempt: seconds(1),
                     image: seconds(1),
                     running_tag: None,
-                    ..Windows::default()
+                    ..Timings::default()
                 },
                 ..Settings::default()
             },
@@ -75,7 +75,7 @@ impl Default for Wiring {
             clock: ServerClock::new(),
             github: None,
             registries: Vec::new(),
-            allow: Allow::default(),
+            allow: AllowRules::default(),
             analysis: None,
             argocd: None,
             notify: None,
@@ -93,14 +93,14 @@ pub struct Running {
     task: Option<tokio::task::JoinHandle<Result<()>>>,
     stop: Option<oneshot::Sender<()>>,
     /// Exposes the operator's readiness and state.
-    pub handle: Handle,
+    pub handle: OperatorHandle,
 }
 
 impl Running {
     pub fn start(bed: &Bed, wiring: Wiring) -> Result<Self> {
         let parts = parts(bed, wiring)?;
         let (stop, stopped) = oneshot::channel::<()>();
-        let handle = Handle::default();
+        let handle = OperatorHandle::default();
         let running = operate(parts, handle.clone(), async {
             // An operator whose `Running` is gone is aborted anyway.
             let _ = stopped.await;
@@ -143,7 +143,7 @@ impl Drop for Running {
     }
 }
 
-fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
+fn parts(bed: &Bed, wiring: Wiring) -> Result<OperatorParts> {
     let Wiring {
         mut settings,
         interval,
@@ -173,7 +173,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
     };
 
     let base = github.unwrap_or_else(|| bed.github.base_url().to_owned());
-    let token = Credential::TokenFile(bed.token.path().to_owned());
+    let token = ForgeCredential::TokenFile(bed.token.path().to_owned());
     let forge = ForgeClient::new(ForgeSettings {
         timeout: github_timeout,
         clock: clock.clock(),
@@ -188,7 +188,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
     let hosts = std::iter::once(bed_registry).chain(registries).map(|host| host.parse());
     let hosts = HostPolicy::new(hosts.collect::<Result<Vec<_>, _>>()?);
 
-    Ok(Parts {
+    Ok(OperatorParts {
         client,
         clock,
         forge: Forge::new(forge),
@@ -198,7 +198,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
             ..RegistrySettings::new(hosts.clone())
         })?,
         settings,
-        options: Options {
+        options: OperatorOptions {
             only: only.unwrap_or_else(|| Some(bed.namespace.clone())),
             registry: RegistryConfig {
                 read_pull_secrets: true,

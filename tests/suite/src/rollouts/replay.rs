@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, ensure};
 use belay_engine::{
-    judge::{Facts, PodFacts},
+    judge::{PodFacts, RolloutFacts},
     slim,
     workload::{WorkloadKind, WorkloadObject},
 };
@@ -43,7 +43,7 @@ pub struct Sample {
     pub is_write: bool,
     pub deployment: Deployment,
     /// What the engine reads from the Deployment and the pods. The images are the applied ones.
-    pub facts: Facts,
+    pub facts: RolloutFacts,
     pub truth: Truth,
 }
 
@@ -238,7 +238,7 @@ impl ClusterState {
         }
 
         let pods = self.slim_pods.all().zip(self.pods.all());
-        let facts = Facts {
+        let facts = RolloutFacts {
             images_are_stored: image_of(deployment).as_ref() == Some(&applied.image),
             pods: Some(pods.map(|(slim, pod)| PodFacts::of(slim, is_new(pod))).collect()),
             ..WorkloadObject::from_parts(

@@ -4,7 +4,7 @@
 //! A recording that no longer shows its traps proves nothing, so the recorder and the tests reject
 //! it.
 
-use belay_engine::judge::Facts;
+use belay_engine::judge::RolloutFacts;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
@@ -195,11 +195,11 @@ impl Trap {
     }
 }
 
-fn is_progressing_with(facts: &Facts, reason: &str) -> bool {
+fn is_progressing_with(facts: &RolloutFacts, reason: &str) -> bool {
     facts.progressing.as_ref().is_some_and(|condition| condition.reason == reason)
 }
 
-fn deadline(applied: &Applied, facts: &Facts) -> Option<Timestamp> {
+fn deadline(applied: &Applied, facts: &RolloutFacts) -> Option<Timestamp> {
     let duration = SignedDuration::from_secs(facts.progress_deadline?.into());
     applied.time.checked_add(duration).ok()
 }

@@ -13,7 +13,7 @@ use belay_api::{
     },
     target::Gate,
 };
-use belay_operator::config::Allow;
+use belay_operator::config::AllowRules;
 use belay_suite::operator::{Bed, Running, Wiring, condition};
 use jiff::Timestamp;
 use kube::{
@@ -179,7 +179,7 @@ async fn a_status_that_somebody_else_has_written_moves_nothing() -> Result<()> {
     bed.release("v1.0.0").await?;
     let start = || {
         let rule = bed.world.registry.host().parse()?;
-        let allow = Allow::new(false, Vec::new(), vec![rule]);
+        let allow = AllowRules::new(false, Vec::new(), vec![rule]);
         Running::start(&bed, Wiring { allow, ..Wiring::default() })
     };
     let operator = start()?;

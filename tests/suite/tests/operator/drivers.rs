@@ -15,7 +15,7 @@ use belay_api::{
     names,
     rollback::{Driver, RollbackStatus},
 };
-use belay_operator::{config::Allow, metrics::Metrics};
+use belay_operator::{config::AllowRules, metrics::Metrics};
 use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::{
     fault::{Answer, Call, Calls, Fault, FaultPlan, Nth, Relay, Trace, Verb},
@@ -251,7 +251,7 @@ pub(crate) async fn succeeds_at_once(bed: &Bed, target: &str) -> Result<()> {
 
 fn deploys_all(bed: &Bed, github: &str) -> Result<Wiring> {
     let allow =
-        Allow::default().with_deployments(vec![format!("{}=acme/*", bed.namespace).parse()?]);
+        AllowRules::default().with_deployments(vec![format!("{}=acme/*", bed.namespace).parse()?]);
     Ok(Wiring { allow, github: Some(github.to_owned()), ..Wiring::default() })
 }
 

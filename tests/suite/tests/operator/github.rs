@@ -5,7 +5,7 @@ use belay_api::{
     gates::{ForgeBudget, WaitReason},
     target::{Gate, StalledReason},
 };
-use belay_operator::config::Allow;
+use belay_operator::config::AllowRules;
 use belay_suite::operator::{Bed, Wiring, condition};
 use belay_testkit::github::{LimitSettings, Matching, Reply, Rights, Times};
 use rstest::rstest;
@@ -148,7 +148,8 @@ async fn a_private_repository_is_followed_only_while_a_rule_covers_its_present_n
 {
     let bed = Bed::new("transferred").await?;
     bed.github.set_private(REPO, true)?;
-    let allow = Allow::new(true, vec![format!("{}=acme/web*", bed.namespace).parse()?], Vec::new());
+    let allow =
+        AllowRules::new(true, vec![format!("{}=acme/web*", bed.namespace).parse()?], Vec::new());
     let operator = bed.following(Wiring { allow, ..Wiring::default() }).await?;
     bed.github.rename_repository(REPO, "acme/payroll")?;
     bed.push("v1.1.0").await?;

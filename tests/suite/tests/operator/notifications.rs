@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use belay_adapters::{
-    notify::{Settings, Timing},
+    notify::{NotifierSettings, Timing},
     registry::HostPolicy,
 };
 use belay_suite::operator::{Bed, Running, Wiring};
@@ -31,7 +31,10 @@ impl Webhook {
         let hosts = HostPolicy::new([self.receiver.origin().parse()?]);
         let short = Duration::from_millis(100);
         let timing = Timing { gather: short, interval: short, ..Timing::default() };
-        let settings = Settings { timing, ..Settings::new(vec![self.secret.path().into()], hosts) };
+        let settings = NotifierSettings {
+            timing,
+            ..NotifierSettings::new(vec![self.secret.path().into()], hosts)
+        };
         Ok(Wiring { notify: Some(settings), ..Wiring::default() })
     }
 

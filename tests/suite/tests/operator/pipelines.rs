@@ -3,10 +3,10 @@
 use anyhow::{Context as _, Result, ensure};
 use belay_adapters::argocd::ArgoCd;
 use belay_api::rollback::Driver;
-use belay_operator::config::Allow;
+use belay_operator::config::AllowRules;
 use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::github::{DeploymentState, Matching, Reply, Rights, Times};
-use kubectl_release::out::{Out, Terminal};
+use kubectl_release::out::{Console, Terminal};
 use rstest::rstest;
 use serde_json::json;
 
@@ -24,7 +24,7 @@ pub(crate) async fn plugin(bed: &Bed, words: &str) -> String {
 
 pub(crate) async fn run_plugin(bed: &Bed, words: &str) -> (kubectl_release::Exit, String) {
     let (mut out, captured) =
-        Out::captured(jiff::Timestamp::now(), Terminal::default(), [].into(), "");
+        Console::captured(jiff::Timestamp::now(), Terminal::default(), [].into(), "");
     let words = format!("kubectl-release {words} -n {} --kubeconfig", bed.namespace);
     let arguments =
         words.split(' ').map(Into::into).chain([bed.world.cluster.admin_kubeconfig().into()]);
@@ -49,7 +49,7 @@ pub(crate) fn drivers(bed: &Bed, argocd: &str) -> Result<Wiring> {
         http: belay_adapters::egress::builder(&[], None)?.build()?,
     };
     let allow =
-        Allow::default().with_deployments(vec![format!("{}={REPO}", bed.namespace).parse()?]);
+        AllowRules::default().with_deployments(vec![format!("{}={REPO}", bed.namespace).parse()?]);
     Ok(Wiring { allow, argocd: Some(argocd), ..Wiring::default() })
 }
 

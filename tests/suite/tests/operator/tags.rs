@@ -47,7 +47,7 @@ async fn a_deployment_follows_tags_without_github_and_a_rollback_is_announced() 
 
 mod exhaustive {
     use belay_api::target::StalledReason;
-    use belay_operator::config::Allow;
+    use belay_operator::config::AllowRules;
     use belay_suite::operator::condition;
     use k8s_openapi::api::core::v1::Secret;
     use kube::{Api, api::PostParams};
@@ -137,7 +137,7 @@ mod exhaustive {
         bed.create(&web, "helm").await?;
         let wiring = Wiring {
             registries: vec![format!("http://{}", registry.host())],
-            allow: Allow::new(
+            allow: AllowRules::new(
                 false,
                 Vec::new(),
                 vec![format!("{}/other", registry.host()).parse()?],

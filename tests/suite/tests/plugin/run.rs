@@ -12,7 +12,7 @@ use belay_testkit::{Cluster, cluster::identity::Access};
 use jiff::Timestamp;
 use kubectl_release::{
     Exit,
-    out::{Out, Terminal},
+    out::{Console, Terminal},
 };
 use serde_json::Value;
 use tokio::process::Command;
@@ -107,7 +107,7 @@ impl Cli {
     /// Runs it in this process.
     pub(crate) async fn run(self) -> Ran {
         let (mut out, captured) =
-            Out::captured(self.now, self.terminal, self.environment, &self.stdin);
+            Console::captured(self.now, self.terminal, self.environment, &self.stdin);
         let words = std::iter::once("kubectl-release".to_owned()).chain(self.arguments);
         let exit = Box::pin(kubectl_release::run(words.map(Into::into).collect(), &mut out)).await;
         Ran { exit, stdout: captured.stdout.text(), stderr: captured.stderr.text() }

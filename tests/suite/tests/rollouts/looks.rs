@@ -4,7 +4,10 @@
 use belay_api::{Duration, reasons::HealthyReason, release::Progress};
 use belay_engine::{
     annotations::ContainerName,
-    judge::{Facts, Failure, Judgement, RolloutState, Terms, is_environmental, judge},
+    judge::{
+        Judgement, RolloutFacts, RolloutFailure, RolloutLimits, RolloutState, is_environmental,
+        judge,
+    },
 };
 use belay_suite::rollouts::replay::{LAG, Rollout, Truth};
 use jiff::{SignedDuration, Timestamp};
@@ -31,9 +34,9 @@ pub(crate) enum Deadline {
 impl Deadline {
     pub(crate) const ALL: [Self; 2] = [Self::OfKubernetes, Self::Long];
 
-    pub(crate) fn terms(self, rollout: &Rollout) -> Terms {
+    pub(crate) fn terms(self, rollout: &Rollout) -> RolloutLimits {
         let (deadline, fast) = self.seconds();
-        Terms {
+        RolloutLimits {
             is_rollback: false,
             applied: rollout.applied.time,
             deadline: Duration::from_secs(deadline),
@@ -54,7 +57,7 @@ impl Deadline {
     }
 
     /// How long a cause must persist to end a rollout.
-    pub(crate) fn window(self, failure: &Failure) -> SignedDuration {
+    pub(crate) fn window(self, failure: &RolloutFailure) -> SignedDuration {
         let (deadline, fast) = self.seconds();
         let (deadline, fast) = (deadline.cast_signed(), fast.cast_signed());
         let seconds = match failure.reason {
@@ -110,7 +113,7 @@ impl View {
         let see = |number: usize, pods: Option<usize>| Seen {
             at: samples[number].at,
             sample: number,
-            facts: Facts {
+            facts: RolloutFacts {
                 pods: pods.and_then(|pods| samples[pods].facts.pods.clone()),
                 ..samples[number].facts.clone()
             },
@@ -131,7 +134,11 @@ impl View {
             Self::DeploymentLate => Self::late(rollout, |now, before| {
                 let pods = samples[now].facts.pods.clone();
                 let seen = see(before, None);
-                Seen { at: samples[now].at, sample: now, facts: Facts { pods, ..seen.facts } }
+                Seen {
+                    at: samples[now].at,
+                    sample: now,
+                    facts: RolloutFacts { pods, ..seen.facts },
+                }
             }),
         }
     }
@@ -161,7 +168,7 @@ struct Seen {
     at: Timestamp,
     /// The last sample until then.
     sample: usize,
-    facts: Facts,
+    facts: RolloutFacts,
 }
 
 /// One judgement.
@@ -201,7 +208,7 @@ pub(crate) fn looks(rollout: &Rollout, deadline: Deadline, view: View) -> Vec<Ju
     looks_with(rollout, deadline.terms(rollout), view)
 }
 
-pub(crate) fn looks_with(rollout: &Rollout, terms: Terms, view: View) -> Vec<Judged> {
+pub(crate) fn looks_with(rollout: &Rollout, terms: RolloutLimits, view: View) -> Vec<Judged> {
     let mut looker = Looker { terms, progress: Progress::default(), wake: None, looks: Vec::new() };
     let mut before = None;
     for seen in view.of(rollout) {
@@ -225,7 +232,7 @@ pub(crate) fn words(looks: &[Judged]) -> String {
 }
 
 struct Looker {
-    terms: Terms,
+    terms: RolloutLimits,
     progress: Progress,
     wake: Option<Timestamp>,
     looks: Vec<Judged>,

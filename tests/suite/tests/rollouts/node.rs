@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, ensure};
-use belay_engine::judge::{RolloutState, Terms, is_environmental};
+use belay_engine::judge::{RolloutLimits, RolloutState, is_environmental};
 use belay_suite::rollouts::{
     node::{SCENARIOS, Scenario, folder},
     recording::{Recording, What},
@@ -24,8 +24,10 @@ fn recording(scenario: &Scenario) -> Result<Recording> {
 fn every_recording_gets_its_verdict_and_cause_whatever_is_seen_of_it() -> Result<()> {
     for scenario in &SCENARIOS {
         let rollout = rollouts(&recording(scenario)?)?.pop().context("no rollout")?;
-        let terms =
-            Terms { deadline: scenario.deadline(), ..Deadline::OfKubernetes.terms(&rollout) };
+        let terms = RolloutLimits {
+            deadline: scenario.deadline(),
+            ..Deadline::OfKubernetes.terms(&rollout)
+        };
         for view in View::ALL.into_iter().filter(|view| *view != View::WithoutPods) {
             let last = looks_with(&rollout, terms.clone(), view).pop().context("no look")?;
             match last.state {

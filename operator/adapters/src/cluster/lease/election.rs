@@ -29,7 +29,7 @@ use super::{
 use crate::{
     clock::Clock,
     cluster::{
-        WriteError,
+        RequestError,
         send::{ApiSender, describe_operation, json_body, request_builder},
     },
 };
@@ -60,7 +60,7 @@ impl LeaseSettings {
 pub struct Election {
     leadership: Leadership,
     stop: oneshot::Sender<()>,
-    task: JoinSet<Result<(), WriteError>>,
+    task: JoinSet<Result<(), RequestError>>,
 }
 
 impl Election {
@@ -82,7 +82,7 @@ impl Election {
     }
 
     /// Releases the Lease, so that a successor need not wait for it to expire.
-    pub async fn release(mut self) -> Result<(), WriteError> {
+    pub async fn release(mut self) -> Result<(), RequestError> {
         drop(self.stop);
         match self.task.join_next().await {
             Some(Ok(released)) => released,
@@ -109,7 +109,7 @@ struct OtherHolder {
 }
 
 impl Candidate {
-    async fn run(mut self, mut stopped: oneshot::Receiver<()>) -> Result<(), WriteError> {
+    async fn run(mut self, mut stopped: oneshot::Receiver<()>) -> Result<(), RequestError> {
         loop {
             let started = Instant::now();
             let renew_interval = self.settings.renew_interval();
@@ -140,7 +140,7 @@ impl Candidate {
     }
 
     /// Removes this process from the Lease, if it is the holder.
-    async fn release(&self) -> Result<(), WriteError> {
+    async fn release(&self) -> Result<(), RequestError> {
         let Some(lease) = self.read().await? else { return Ok(()) };
         match without_holder(lease, &self.settings) {
             Some(released) => self.write(&released).await,
@@ -149,7 +149,7 @@ impl Candidate {
     }
 
     /// Reads the Lease, and acquires or renews it unless another holder's term is still running.
-    async fn acquire_or_renew(&mut self) -> Result<Role, WriteError> {
+    async fn acquire_or_renew(&mut self) -> Result<Role, RequestError> {
         let lease = self.read().await?.unwrap_or_else(|| self.new_lease());
         let resource_version = &lease.metadata.resource_version;
         let now = Instant::now();
@@ -194,12 +194,12 @@ impl Candidate {
         Lease { metadata: ObjectMeta { name, ..ObjectMeta::default() }, spec: None }
     }
 
-    async fn read(&self) -> Result<Option<Lease>, WriteError> {
+    async fn read(&self) -> Result<Option<Lease>, RequestError> {
         self.sender.get_opt(&self.settings.namespace, &self.settings.name).await
     }
 
     /// Creates the Lease, or replaces it if it has not changed since it was read.
-    async fn write(&self, lease: &Lease) -> Result<(), WriteError> {
+    async fn write(&self, lease: &Lease) -> Result<(), RequestError> {
         let LeaseSettings { namespace, name, .. } = &self.settings;
         let operation = describe_operation::<Lease>("write", namespace, name);
         let body = json_body(&operation, lease)?;

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::cache::{PodCache, Watched};
-use crate::cluster::watch::{Cache, Names, Recovery, watch};
+use crate::cluster::watch::{Cache, ObjectNames, Recovery, watch};
 
 /// The interval between lists when the operator has no permission to watch.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -57,7 +57,7 @@ impl<K: Watched + Clone + DeserializeOwned + fmt::Debug + Send> Cache<K> for Cac
         self.cache.remove(object);
     }
 
-    fn retain(&mut self, _: &Names) {
+    fn retain(&mut self, _: &ObjectNames) {
         if let Some(unfinished_list) = self.unfinished_list.take() {
             self.cache.replace_all(&unfinished_list);
         }

@@ -18,7 +18,7 @@ use kube::{Api, Client, api::ListParams, core::Selector};
 use tokio::task::JoinHandle;
 
 use self::{cache::PodCache, follow::follow};
-use super::{Reader, WriteError};
+use super::{Reader, RequestError};
 use crate::clock::Clock;
 
 /// Identifies the pods of one workload.
@@ -137,7 +137,7 @@ impl PodWatch {
         &self,
         reader: &Reader,
         selector: &PodSelector,
-    ) -> impl Future<Output = Result<(), WriteError>> + use<> {
+    ) -> impl Future<Output = Result<(), RequestError>> + use<> {
         let cache = Arc::clone(&self.cache);
         let sender = reader.sender.clone();
         let selector = selector.clone();

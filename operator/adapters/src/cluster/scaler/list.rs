@@ -6,15 +6,15 @@ use kube::{
     api::{ListParams, ObjectList, Request},
 };
 
-use super::{PauseKeys, ScaledObject, Scalers};
-use crate::cluster::WriteError;
+use super::{PauseKeys, ScaledObject, ScalerReader};
+use crate::cluster::RequestError;
 
 /// The page size of the list.
 const PAGE_SIZE: u32 = 100;
 
 /// A ScaledObject with a claimed pause, or the remains of one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Found {
+pub struct ClaimedScaledObject {
     pub namespace: String,
     pub claim: ClaimFacts,
     /// Whether our field manager owns any of the pause's annotations.
@@ -23,13 +23,16 @@ pub struct Found {
     pub left_over: Vec<String>,
 }
 
-impl Scalers {
+impl ScalerReader {
     /// Lists the ScaledObjects that have a claimed pause, a pause from an earlier operator, or
     /// leftover claim annotations. The list is empty in a cluster without KEDA.
     ///
     /// # Errors
     /// The list request failed.
-    pub async fn claimed(&self, namespace: Option<&str>) -> Result<Vec<Found>, WriteError> {
+    pub async fn claimed(
+        &self,
+        namespace: Option<&str>,
+    ) -> Result<Vec<ClaimedScaledObject>, RequestError> {
         let scaled_objects = Request::new(ScaledObject::url_path(&(), namespace));
         let mut params = ListParams::default().limit(PAGE_SIZE);
         let mut claimed = Vec::new();
@@ -50,12 +53,12 @@ impl Scalers {
 }
 
 impl PauseKeys {
-    fn find_claim(&self, object: &ScaledObject) -> Option<Found> {
+    fn find_claim(&self, object: &ScaledObject) -> Option<ClaimedScaledObject> {
         let metadata = &object.metadata;
         let namespace = metadata.namespace.clone().unwrap_or_default();
         let is_owned = self.owns_any(metadata);
         if let Some(claim) = self.claim(metadata) {
-            return Some(Found { namespace, claim, is_owned, left_over: Vec::new() });
+            return Some(ClaimedScaledObject { namespace, claim, is_owned, left_over: Vec::new() });
         }
 
         let left_over = self.left_over_keys(metadata);
@@ -63,6 +66,6 @@ impl PauseKeys {
         if left_over.is_empty() {
             return None;
         }
-        Some(Found { namespace, claim, is_owned: false, left_over })
+        Some(ClaimedScaledObject { namespace, claim, is_owned: false, left_over })
     }
 }

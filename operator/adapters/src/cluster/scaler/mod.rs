@@ -9,4 +9,6 @@ mod read;
 mod tests;
 
 pub(super) use self::pause_keys::SCALE_IN_PAUSES;
-pub use self::{list::Found, object::ScaledObject, pause_keys::PauseKeys, read::Scalers};
+pub use self::{
+    list::ClaimedScaledObject, object::ScaledObject, pause_keys::PauseKeys, read::ScalerReader,
+};

@@ -11,7 +11,7 @@ use belay_api::{
 };
 use belay_engine::{
     observed::{ClaimFacts, PauseKey, PauseKind},
-    pause::Claim,
+    pause::PauseClaim,
     settings::Settings,
 };
 use belay_ownership::{FieldPath, Identity, Ownership};
@@ -85,7 +85,7 @@ impl PauseKeys {
             scaled_object: metadata.name.clone().unwrap_or_default(),
             uid: metadata.uid.clone().unwrap_or_default(),
             resource_version: metadata.resource_version.clone().unwrap_or_default(),
-            claim: annotations.get(&self.owner).and_then(|text| Claim::parse(text).ok()),
+            claim: annotations.get(&self.owner).and_then(|text| PauseClaim::parse(text).ok()),
             expires: annotations.get(&self.expires).and_then(|text| text.parse().ok()),
             mode,
             marks,

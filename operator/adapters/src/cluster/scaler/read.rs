@@ -13,7 +13,7 @@ use super::{PauseKeys, ScaledObject};
 use crate::{
     clock::Clock,
     cluster::{
-        WriteError,
+        RequestError,
         send::{ApiSender, REQUEST_TIMEOUT, describe_operation, names_an_object, request_builder},
     },
 };
@@ -23,7 +23,7 @@ const MAX_NAME: usize = 253;
 
 /// Reads ScaledObjects and their HPAs.
 #[derive(Debug, Clone)]
-pub struct Scalers {
+pub struct ScalerReader {
     pub(super) sender: ApiSender,
     pub(super) keys: PauseKeys,
 }
@@ -38,7 +38,7 @@ struct UntypedObject {
     status: Value,
 }
 
-impl Scalers {
+impl ScalerReader {
     pub fn new(client: Client, clock: Clock, keys: PauseKeys) -> Self {
         Self { sender: ApiSender::new(client, clock, REQUEST_TIMEOUT), keys }
     }
@@ -48,7 +48,7 @@ impl Scalers {
     ///
     /// # Errors
     /// Either read failed. A failed read is never reported as a missing object.
-    pub async fn read(&self, namespace: &str, name: &str) -> Result<Scaler, WriteError> {
+    pub async fn read(&self, namespace: &str, name: &str) -> Result<Scaler, RequestError> {
         let request = request_builder::<ScaledObject>(namespace).get(name, &GetParams::default());
         let operation = describe_operation::<ScaledObject>("read", namespace, name);
         let object: UntypedObject = match self.sender.send(&operation, request).await {
@@ -67,7 +67,11 @@ impl Scalers {
         Ok(Scaler::Found(Box::new(self.facts(&object, hpa))))
     }
 
-    async fn read_hpa(&self, namespace: &str, name: &str) -> Result<Option<HpaFacts>, WriteError> {
+    async fn read_hpa(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<HpaFacts>, RequestError> {
         let request =
             request_builder::<HorizontalPodAutoscaler>(namespace).get(name, &GetParams::default());
         let operation = describe_operation::<HorizontalPodAutoscaler>("read", namespace, name);

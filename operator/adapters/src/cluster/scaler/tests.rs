@@ -9,11 +9,11 @@ use kube::api::ObjectMeta;
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use super::{PauseKeys, Scalers};
+use super::{PauseKeys, ScalerReader};
 use crate::{
     Clock,
     cluster::{
-        Class, WriteError,
+        ErrorClass, RequestError,
         fake::{Scripted, Server},
     },
 };
@@ -149,9 +149,9 @@ fn a_pause_reports_whether_we_or_others_own_it(
     assert_eq!(keys().pauses(&meta(metadata(&[SCALE_IN, "team"], entries))), [expected]);
 }
 
-async fn read(answers: Vec<Scripted>) -> (Result<Scaler, WriteError>, Vec<String>) {
+async fn read(answers: Vec<Scripted>) -> (Result<Scaler, RequestError>, Vec<String>) {
     let server = Server::answering(answers);
-    let scalers = Scalers::new(server.client(), Clock::system(), keys());
+    let scalers = ScalerReader::new(server.client(), Clock::system(), keys());
     let scaler = scalers.read("shop", "web-scaler").await;
     (scaler, server.lines())
 }
@@ -224,7 +224,7 @@ async fn a_missing_hpa_is_absent_and_a_failed_read_is_an_error() {
     let forbidden = Scripted::refusal(403, "Forbidden", "no", json!({ "name": "keda-hpa-web" }));
     let (scaler, _) = read(vec![Scripted::ok(&scaled_object()), forbidden]).await;
     let error = scaler.unwrap_err();
-    assert_eq!(error.class(), Class::Denied);
+    assert_eq!(error.class(), ErrorClass::Denied);
     assert_eq!(error.to_string(), "read HorizontalPodAutoscaler shop/keda-hpa-web");
 }
 
@@ -239,7 +239,7 @@ async fn a_missing_object_a_missing_crd_and_a_failed_read_are_told_apart() {
 
     let (scaler, _) = read(vec![Scripted::refusal(503, "", "later", json!({}))]).await;
     let error = scaler.unwrap_err();
-    assert_eq!(error.class(), Class::Transient);
+    assert_eq!(error.class(), ErrorClass::Transient);
     assert_eq!(error.to_string(), "read ScaledObject shop/web-scaler");
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use belay_api::{annotations::AnnotationKey, limits};
 use belay_connect::error_chain;
 use belay_engine::{
-    observed::{Refusal, WorkloadFacts},
+    observed::{RefusalCause, WorkloadFacts},
     plan::{Intent, Precondition},
     workload::{WorkloadKind, WorkloadObject},
 };
@@ -15,11 +15,11 @@ use kube::api::{Patch, PatchParams};
 use serde_json::{Map, Value, json};
 
 use super::{
-    Done, Place, Writer,
+    WriteResult, WriteScope, Writer,
     records::{merge_params, metadata_patch},
     refusal::{MAX_MESSAGE, into_refusal},
 };
-use crate::cluster::{WriteError, send::workload_request_builder};
+use crate::cluster::{RequestError, send::workload_request_builder};
 
 /// The field manager of the annotations that are not applied with the images.
 const ANNOTATIONS_FIELD_MANAGER: &str = "belay";
@@ -35,14 +35,18 @@ impl Writer {
     /// Sends an apply through admission without storing it.
     ///
     /// # Errors
-    /// Why it was refused. A request that got no answer is [`Refusal::Failed`].
-    pub async fn dry_run(&self, scope: Place<'_>, intent: &Intent) -> Result<(), Refusal> {
+    /// Why it was refused. A request that got no answer is [`RefusalCause::Failed`].
+    pub async fn dry_run(
+        &self,
+        scope: WriteScope<'_>,
+        intent: &Intent,
+    ) -> Result<(), RefusalCause> {
         match self.apply(scope, intent, ApplyMode::DryRun).await {
-            Ok(Done::Refused(refusal)) => Err(refusal),
+            Ok(WriteResult::Refused(refusal)) => Err(refusal),
             Ok(_) => Ok(()),
-            Err(error) => {
-                Err(Refusal::Failed { message: limits::clip(&error_chain(&error), MAX_MESSAGE) })
-            }
+            Err(error) => Err(RefusalCause::Failed {
+                message: limits::clip(&error_chain(&error), MAX_MESSAGE),
+            }),
         }
     }
 
@@ -55,9 +59,9 @@ impl Writer {
         name: &str,
         precondition: &Precondition,
         annotations: &BTreeMap<String, Option<String>>,
-    ) -> Result<Done, WriteError> {
+    ) -> Result<WriteResult, RequestError> {
         let operation = format!("annotate {kind} {namespace}/{name}");
-        let kind = kind.parse().map_err(|error| WriteError::unsendable(&operation, error))?;
+        let kind = kind.parse().map_err(|error| RequestError::unsendable(&operation, error))?;
 
         let patch = metadata_patch(precondition, "annotations", &json!(annotations));
         let params = merge_params(ANNOTATIONS_FIELD_MANAGER);
@@ -65,19 +69,19 @@ impl Writer {
             workload_request_builder(kind, namespace).patch(name, &params, &Patch::Merge(&patch));
 
         let workload = self.sender.send::<WorkloadObject>(&operation, request).await?;
-        Ok(Done::Annotated(Box::new(workload)))
+        Ok(WriteResult::Annotated(Box::new(workload)))
     }
 
     /// Applies the images and the `release` annotation of `intent`.
     pub(super) async fn apply(
         &self,
-        scope: Place<'_>,
+        scope: WriteScope<'_>,
         intent: &Intent,
         mode: ApplyMode,
-    ) -> Result<Done, WriteError> {
+    ) -> Result<WriteResult, RequestError> {
         let Some(workload) = scope.workload else {
             let operation = format!("apply images in {}", scope.namespace);
-            return Err(WriteError::unsendable(&operation, "there is no workload"));
+            return Err(RequestError::unsendable(&operation, "there is no workload"));
         };
 
         let dry_run = mode == ApplyMode::DryRun;
@@ -85,7 +89,7 @@ impl Writer {
         let operation =
             format!("{action} to {} {}/{}", workload.kind, scope.namespace, workload.name);
         let kind: WorkloadKind =
-            workload.kind.parse().map_err(|error| WriteError::unsendable(&operation, error))?;
+            workload.kind.parse().map_err(|error| RequestError::unsendable(&operation, error))?;
 
         let release_key = self.settings.prefix.key(AnnotationKey::Release);
         let body = apply_body(scope.namespace, kind, workload, intent, &release_key);
@@ -98,10 +102,10 @@ impl Writer {
             Ok(workload) => {
                 let manager = &self.settings.field_manager;
                 let surprise = unexpected_ownership(&workload, intent, &release_key, manager);
-                Ok(Done::Applied { workload: Box::new(workload), surprise })
+                Ok(WriteResult::Applied { workload: Box::new(workload), surprise })
             }
             Err(error) if error.is_denied_creation() => Err(error.into_conflict()),
-            Err(error) => into_refusal(error).map(Done::Refused),
+            Err(error) => into_refusal(error).map(WriteResult::Refused),
         }
     }
 }

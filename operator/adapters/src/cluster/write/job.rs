@@ -9,20 +9,20 @@ use belay_engine::{
 use kube::{Resource as _, api::GetParams};
 use serde_json::{Map, Value, json};
 
-use super::{Done, Writer, refusal::into_refusal};
+use super::{WriteResult, Writer, refusal::into_refusal};
 use crate::cluster::{
-    WriteError,
+    RequestError,
     send::{describe_operation, request_builder},
 };
 
 impl Writer {
     /// Creates or starts a Job. If a quota, RBAC or admission refuses it, the result is
-    /// [`Done::Refused`].
+    /// [`WriteResult::Refused`].
     pub(super) async fn write_job(
         &self,
         namespace: &str,
         write: &JobWrite,
-    ) -> Result<Done, WriteError> {
+    ) -> Result<WriteResult, RequestError> {
         let written = match write {
             JobWrite::Create { job, template, images, release, release_uid } => {
                 let cron_job = self
@@ -43,8 +43,8 @@ impl Writer {
         };
 
         match written {
-            Ok(()) => Ok(Done::Job),
-            Err(error) => into_refusal(error).map(Done::Refused),
+            Ok(()) => Ok(WriteResult::Job),
+            Err(error) => into_refusal(error).map(WriteResult::Refused),
         }
     }
 
@@ -55,13 +55,13 @@ impl Writer {
         namespace: &str,
         name: &str,
         resource_version: &str,
-    ) -> Result<Value, WriteError> {
+    ) -> Result<Value, RequestError> {
         let operation = describe_operation::<CronJob>("read", namespace, name);
         let request = request_builder::<CronJob>(namespace).get(name, &GetParams::default());
         let cron_job: Value = self.sender.send(&operation, request).await?;
 
         if cron_job["metadata"]["resourceVersion"] != resource_version {
-            return Err(WriteError::unsendable(&operation, "it has changed").into_conflict());
+            return Err(RequestError::unsendable(&operation, "it has changed").into_conflict());
         }
         Ok(cron_job)
     }

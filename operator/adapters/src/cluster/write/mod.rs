@@ -18,7 +18,7 @@ use belay_api::{
     annotations::AnnotationKey, names,
 };
 use belay_engine::{
-    observed::{Refusal, WorkloadFacts},
+    observed::{RefusalCause, WorkloadFacts},
     plan::Step,
     settings::Settings,
     slim::Pod,
@@ -28,7 +28,7 @@ use kube::Client;
 use serde_json::json;
 
 use self::apply::ApplyMode;
-use super::{AnalysisRun, PauseKeys, ScaledObject, WriteError, send::ApiSender};
+use super::{AnalysisRun, PauseKeys, RequestError, ScaledObject, send::ApiSender};
 use crate::clock::Clock;
 
 /// The field managers and annotation keys that the operator writes with.
@@ -55,7 +55,7 @@ impl Default for WriterSettings {
 
 /// The target that a step belongs to.
 #[derive(Debug, Clone, Copy)]
-pub struct Place<'a> {
+pub struct WriteScope<'a> {
     pub namespace: &'a str,
     /// The target name, which is the name of the ReleaseTarget.
     pub target: &'a str,
@@ -65,7 +65,7 @@ pub struct Place<'a> {
 
 /// The result of a step. Objects are the API server's response, for the caller's cache.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Done {
+pub enum WriteResult {
     /// A Release was created or updated.
     Release(Box<Release>),
     /// A Rollback was created or updated.
@@ -92,7 +92,7 @@ pub enum Done {
     /// The pause of a ScaledObject was claimed, dropped or removed.
     Paused(Box<ScaledObject>),
     /// The apply was rejected for a reason that the next plan needs to know.
-    Refused(Refusal),
+    Refused(RefusalCause),
     /// The object was deleted, or was already gone.
     Deleted,
 }
@@ -113,48 +113,56 @@ impl Writer {
     /// Carries out one step with exactly one request, and never retries.
     ///
     /// # Errors
-    /// [`WriteError`], whose [`Class`](super::Class) says whether to retry. After
+    /// [`RequestError`], whose [`Class`](super::Class) says whether to retry. After
     /// [`Class::Transient`](super::Class::Transient), the write may have been committed.
-    pub async fn act(&self, scope: Place<'_>, step: &Step) -> Result<Done, WriteError> {
+    pub async fn act(
+        &self,
+        scope: WriteScope<'_>,
+        step: &Step,
+    ) -> Result<WriteResult, RequestError> {
         let namespace = scope.namespace;
         match step {
             Step::CreateRelease(release) => {
                 let created = self.create(namespace, release.as_ref()).await?;
-                Ok(created.map_or(Done::Exists, Done::Release))
+                Ok(created.map_or(WriteResult::Exists, WriteResult::Release))
             }
             Step::CreateRollback(rollback) => {
                 let created = self.create(namespace, rollback.as_ref()).await?;
-                Ok(created.map_or(Done::Exists, Done::Rollback))
+                Ok(created.map_or(WriteResult::Exists, WriteResult::Rollback))
             }
             Step::CreateAnalysisRun(run) => {
                 let name = run["metadata"]["name"].as_str().unwrap_or_default();
                 let created = self.create_named(namespace, name, run).await?;
-                Ok(created.map_or(Done::Exists, Done::AnalysisRun))
+                Ok(created.map_or(WriteResult::Exists, WriteResult::AnalysisRun))
             }
             Step::WriteJob(write) => self.write_job(namespace, write).await,
 
             Step::ReleaseStatus { name, from, status } => {
-                self.write_status(namespace, name, from, status).await.map(Done::Release)
+                self.write_status(namespace, name, from, status).await.map(WriteResult::Release)
             }
             Step::RollbackStatus { name, from, status } => {
-                self.write_status(namespace, name, from, status).await.map(Done::Rollback)
+                self.write_status(namespace, name, from, status).await.map(WriteResult::Rollback)
             }
             Step::PolicyStatus { name, from, status } => {
-                self.write_status(namespace, name, from, status).await.map(Done::Policy)
+                self.write_status(namespace, name, from, status).await.map(WriteResult::Policy)
             }
 
             Step::BlockRelease { name, from, value } => {
                 let key = AnnotationKey::Blocked;
-                self.annotate(namespace, name, from, key, Some(value)).await.map(Done::Release)
+                self.annotate(namespace, name, from, key, Some(value))
+                    .await
+                    .map(WriteResult::Release)
             }
             Step::RecordMigration { name, from, value } => {
                 let key = AnnotationKey::Migration;
-                self.annotate(namespace, name, from, key, Some(value)).await.map(Done::Release)
+                self.annotate(namespace, name, from, key, Some(value))
+                    .await
+                    .map(WriteResult::Release)
             }
             Step::MarkActive { name, from, active } => {
                 let key = AnnotationKey::Active;
                 let value = if *active { Some("true") } else { None };
-                self.annotate(namespace, name, from, key, value).await.map(Done::Release)
+                self.annotate(namespace, name, from, key, value).await.map(WriteResult::Release)
             }
             Step::SaveStatus { kind, name, from, value } => {
                 let key = AnnotationKey::SavedStatus;
@@ -169,7 +177,7 @@ impl Writer {
                 let key = self.settings.prefix.key(AnnotationKey::Sightings);
                 let patch = json!({ "metadata": { "uid": uid, "annotations": { key: value } } });
                 let target = self.merge_patch("annotate", namespace, scope.target, &patch).await?;
-                Ok(Done::Target(target))
+                Ok(WriteResult::Target(target))
             }
 
             Step::Apply(intent) => self.apply(scope, intent, ApplyMode::Store).await,

@@ -8,12 +8,12 @@ use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
 use super::{
-    Done, Place, Writer,
+    WriteResult, WriteScope, Writer,
     records::{merge_params, metadata_patch, object_with_preconditions},
     refusal::into_refusal,
 };
 use crate::cluster::{
-    ScaledObject, WriteError,
+    RequestError, ScaledObject,
     scaler::SCALE_IN_PAUSES,
     send::{describe_operation, request_builder},
 };
@@ -25,11 +25,11 @@ impl Writer {
         &self,
         namespace: &str,
         intent: &PauseIntent,
-    ) -> Result<Done, WriteError> {
+    ) -> Result<WriteResult, RequestError> {
         let name = &intent.scaled_object;
         let operation = describe_operation::<ScaledObject>("claim the pause of", namespace, name);
         let Some(key) = PauseKind::of(intent.mode).map(PauseKind::key) else {
-            return Err(WriteError::unsendable(&operation, "the mode none pauses nothing"));
+            return Err(RequestError::unsendable(&operation, "the mode none pauses nothing"));
         };
 
         let keys = &self.settings.pause;
@@ -39,7 +39,7 @@ impl Writer {
             keys.expires.as_str(): intent.expires.to_string(),
         });
         match self.apply_pause(&operation, namespace, name, &intent.from, Some(annotations)).await {
-            Err(error) => into_refusal(error).map(Done::Refused),
+            Err(error) => into_refusal(error).map(WriteResult::Refused),
             paused => paused,
         }
     }
@@ -51,7 +51,7 @@ impl Writer {
         namespace: &str,
         name: &str,
         precondition: &Precondition,
-    ) -> Result<Done, WriteError> {
+    ) -> Result<WriteResult, RequestError> {
         let operation = describe_operation::<ScaledObject>("drop the pause of", namespace, name);
         self.apply_pause(&operation, namespace, name, precondition, None).await
     }
@@ -63,7 +63,7 @@ impl Writer {
         name: &str,
         precondition: &Precondition,
         annotations: Option<Value>,
-    ) -> Result<Done, WriteError> {
+    ) -> Result<WriteResult, RequestError> {
         let mut body = object_with_preconditions::<ScaledObject>(namespace, name, precondition);
         if let Some(annotations) = annotations {
             body["metadata"]["annotations"] = annotations;
@@ -74,7 +74,7 @@ impl Writer {
             request_builder::<ScaledObject>(namespace).patch(name, &params, &Patch::Apply(&body));
         match self.sender.send(operation, request).await {
             Err(error) if error.is_denied_creation() => Err(error.into_conflict()),
-            result => result.map(Done::Paused),
+            result => result.map(WriteResult::Paused),
         }
     }
 
@@ -82,26 +82,26 @@ impl Writer {
     /// pause stays, because no operator uses it to protect a rollout.
     pub(super) async fn remove_pause(
         &self,
-        scope: Place<'_>,
+        scope: WriteScope<'_>,
         name: &str,
         precondition: &Precondition,
         marks: &[String],
-    ) -> Result<Done, WriteError> {
+    ) -> Result<WriteResult, RequestError> {
         let mut keys = SCALE_IN_PAUSES.map(|kind| kind.key().to_owned()).to_vec();
         keys.extend_from_slice(marks);
 
         let object = self.remove_annotations(scope, name, precondition, &keys).await?;
-        Ok(Done::Paused(Box::new(object)))
+        Ok(WriteResult::Paused(Box::new(object)))
     }
 
     /// Removes annotations from a ScaledObject, whoever owns them.
     pub async fn remove_annotations(
         &self,
-        scope: Place<'_>,
+        scope: WriteScope<'_>,
         name: &str,
         precondition: &Precondition,
         keys: &[String],
-    ) -> Result<ScaledObject, WriteError> {
+    ) -> Result<ScaledObject, RequestError> {
         let operation =
             describe_operation::<ScaledObject>("remove annotations of", scope.namespace, name);
 

@@ -2,19 +2,19 @@
 
 use belay_api::annotations::PauseMode;
 use belay_engine::{
-    observed::Refusal,
-    pause::Claim,
+    observed::RefusalCause,
+    pause::PauseClaim,
     plan::{PauseIntent, Precondition, Step},
     settings::Settings,
 };
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use super::{Done, Place, Writer, WriterSettings};
+use super::{WriteResult, WriteScope, Writer, WriterSettings};
 use crate::{
     Clock,
     cluster::{
-        Class, PauseKeys,
+        ErrorClass, PauseKeys,
         fake::{RecordedRequest, Scripted, Server},
     },
 };
@@ -35,10 +35,10 @@ fn writer(server: &Server) -> Writer {
 async fn act(
     answer: Scripted,
     step: Step,
-) -> (Result<Done, crate::cluster::WriteError>, Option<RecordedRequest>) {
+) -> (Result<WriteResult, crate::cluster::RequestError>, Option<RecordedRequest>) {
     let server = Server::answering([answer]);
     // A claim can outlive its workload.
-    let scope = Place { namespace: "shop", target: "web", workload: None };
+    let scope = WriteScope { namespace: "shop", target: "web", workload: None };
     let result = writer(&server).act(scope, &step).await;
     (result, server.requests().into_iter().next())
 }
@@ -52,7 +52,7 @@ fn claim(mode: PauseMode) -> Step {
         scaled_object: "web-scaler".to_owned(),
         from: precondition(),
         mode,
-        claim: Claim {
+        claim: PauseClaim {
             instance: "belay/op".to_owned(),
             target: "web".to_owned(),
             release: "web-1234567".to_owned(),
@@ -83,7 +83,7 @@ fn metadata(annotations: Option<Value>) -> Value {
 #[tokio::test]
 async fn a_claim_is_three_annotations_and_never_forced(#[case] mode: PauseMode, #[case] key: &str) {
     let (result, request) = act(answer(), claim(mode)).await;
-    let Done::Paused(object) = result.unwrap() else { panic!("another kind") };
+    let WriteResult::Paused(object) = result.unwrap() else { panic!("another kind") };
     assert_eq!(object.metadata.resource_version.as_deref(), Some("13"));
     let request = request.unwrap();
     assert_eq!(request.line, SCALED_OBJECT);
@@ -103,7 +103,7 @@ async fn a_claim_is_three_annotations_and_never_forced(#[case] mode: PauseMode, 
 #[tokio::test]
 async fn a_claim_that_pauses_nothing_is_not_sent() {
     let (result, request) = act(answer(), claim(PauseMode::None)).await;
-    assert_eq!(result.unwrap_err().class(), Class::Bug);
+    assert_eq!(result.unwrap_err().class(), ErrorClass::Bug);
     assert_eq!(request, None);
 }
 
@@ -111,7 +111,7 @@ async fn a_claim_that_pauses_nothing_is_not_sent() {
 async fn dropping_a_pause_applies_only_the_preconditions() {
     let step = Step::DropPause { scaled_object: "web-scaler".to_owned(), from: precondition() };
     let (result, request) = act(answer(), step).await;
-    assert!(matches!(result, Ok(Done::Paused(_))), "{result:?}");
+    assert!(matches!(result, Ok(WriteResult::Paused(_))), "{result:?}");
     let request = request.unwrap();
     assert_eq!((request.line.as_str(), &request.body), (SCALED_OBJECT, &metadata(None)));
     assert_eq!(request.query, ["fieldManager=pauser", "fieldValidation=Strict"]);
@@ -124,7 +124,7 @@ async fn removing_an_earlier_operators_pause_removes_its_marks_too() {
         Step::RemovePause { scaled_object: "web-scaler".to_owned(), from: precondition(), marks };
 
     let (result, request) = act(answer(), step).await;
-    assert!(matches!(result, Ok(Done::Paused(_))), "{result:?}");
+    assert!(matches!(result, Ok(WriteResult::Paused(_))), "{result:?}");
     let request = request.unwrap();
     assert_eq!(request.line, SCALED_OBJECT);
     assert_eq!(request.content_type, "application/merge-patch+json");
@@ -142,10 +142,10 @@ async fn removing_an_earlier_operators_pause_removes_its_marks_too() {
 }
 
 #[rstest]
-#[case::policy(422, "Invalid", "no", json!({}), Some(Refusal::Denied { message: "no".into() }))]
+#[case::policy(422, "Invalid", "no", json!({}), Some(RefusalCause::Denied { message: "no".into() }))]
 #[case::no_permission(
     403, "Forbidden", "cannot patch resource", json!({ "name": "web-scaler" }),
-    Some(Refusal::Denied { message: "cannot patch resource".into() })
+    Some(RefusalCause::Denied { message: "cannot patch resource".into() })
 )]
 #[case::somebody_elses_value(
     409, "Conflict", "",
@@ -153,7 +153,7 @@ async fn removing_an_earlier_operators_pause_removes_its_marks_too() {
         "reason": "FieldManagerConflict", "message": "conflict with \"kubectl\"",
         "field": ".metadata.annotations.autoscaling.keda.sh/paused",
     }] }),
-    Some(Refusal::Conflict { managers: vec!["kubectl".into()] })
+    Some(RefusalCause::Conflict { managers: vec!["kubectl".into()] })
 )]
 #[case::stale(409, "Conflict", "modified", json!({ "name": "web-scaler" }), None)]
 #[case::recreated(409, "Conflict", "uid mismatch", json!({ "name": "web-scaler" }), None)]
@@ -166,15 +166,15 @@ async fn a_refused_claim_is_a_refusal_or_a_conflict(
     #[case] reason: &str,
     #[case] message: &str,
     #[case] details: Value,
-    #[case] expected: Option<Refusal>,
+    #[case] expected: Option<RefusalCause>,
 ) {
     let answer = Scripted::refusal(code, reason, message, details);
     let (result, _) = act(answer, claim(PauseMode::ScaleIn)).await;
     if let Some(refusal) = expected {
-        assert_eq!(result.unwrap(), Done::Refused(refusal));
+        assert_eq!(result.unwrap(), WriteResult::Refused(refusal));
     } else {
         let error = result.unwrap_err();
-        assert_eq!(error.class(), Class::Conflict, "{error}");
+        assert_eq!(error.class(), ErrorClass::Conflict, "{error}");
         assert_eq!(error.to_string(), "claim the pause of ScaledObject shop/web-scaler");
     }
 }
@@ -184,5 +184,5 @@ async fn a_write_without_keda_is_a_transient_error() {
     let answer = Scripted::Response(404, Vec::new(), "404 page not found".to_owned());
     let step = Step::DropPause { scaled_object: "web-scaler".to_owned(), from: precondition() };
     let (result, _) = act(answer, step).await;
-    assert_eq!(result.unwrap_err().class(), Class::Transient);
+    assert_eq!(result.unwrap_err().class(), ErrorClass::Transient);
 }

@@ -6,9 +6,9 @@ use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use serde::{Serialize, de::IgnoredAny};
 use serde_json::{Value, json};
 
-use super::{Done, Writer};
+use super::{WriteResult, Writer};
 use crate::cluster::{
-    WriteError,
+    RequestError,
     send::{Namespaced, describe_operation, json_body, request_builder, with_strict_validation},
 };
 
@@ -56,7 +56,7 @@ impl Writer {
         &self,
         namespace: &str,
         object: &K,
-    ) -> Result<Option<Box<K>>, WriteError> {
+    ) -> Result<Option<Box<K>>, RequestError> {
         let name = object.meta().name.as_deref().unwrap_or_default();
         self.create_named(namespace, name, object).await
     }
@@ -67,7 +67,7 @@ impl Writer {
         namespace: &str,
         name: &str,
         object: &(impl Serialize + Sync),
-    ) -> Result<Option<Box<K>>, WriteError> {
+    ) -> Result<Option<Box<K>>, RequestError> {
         let operation = describe_operation::<K>("create", namespace, name);
         let body = json_body(&operation, object)?;
         let request = request_builder::<K>(namespace).create(&post_params(), body);
@@ -89,11 +89,11 @@ impl Writer {
         name: &str,
         precondition: &Precondition,
         status: &(impl Serialize + Sync),
-    ) -> Result<Box<K>, WriteError> {
+    ) -> Result<Box<K>, RequestError> {
         let operation = describe_operation::<K>("write the status of", namespace, name);
         let mut object = object_with_preconditions::<K>(namespace, name, precondition);
         object["status"] = serde_json::to_value(status)
-            .map_err(|error| WriteError::unsendable(&operation, error))?;
+            .map_err(|error| RequestError::unsendable(&operation, error))?;
 
         let body = json_body(&operation, &object)?;
         let params = post_params();
@@ -110,7 +110,7 @@ impl Writer {
         precondition: &Precondition,
         key: AnnotationKey,
         value: Option<&str>,
-    ) -> Result<Box<K>, WriteError> {
+    ) -> Result<Box<K>, RequestError> {
         let key = self.settings.prefix.key(key);
         let patch = metadata_patch(precondition, "annotations", &json!({ key: value }));
         self.merge_patch("annotate", namespace, name, &patch).await
@@ -125,15 +125,17 @@ impl Writer {
         precondition: &Precondition,
         key: AnnotationKey,
         value: &str,
-    ) -> Result<Done, WriteError> {
+    ) -> Result<WriteResult, RequestError> {
         let value = Some(value);
         match kind {
-            RecordKind::Release => {
-                self.annotate(namespace, name, precondition, key, value).await.map(Done::Release)
-            }
-            RecordKind::Rollback => {
-                self.annotate(namespace, name, precondition, key, value).await.map(Done::Rollback)
-            }
+            RecordKind::Release => self
+                .annotate(namespace, name, precondition, key, value)
+                .await
+                .map(WriteResult::Release),
+            RecordKind::Rollback => self
+                .annotate(namespace, name, precondition, key, value)
+                .await
+                .map(WriteResult::Rollback),
         }
     }
 
@@ -144,7 +146,7 @@ impl Writer {
         namespace: &str,
         name: &str,
         patch: &Value,
-    ) -> Result<Box<K>, WriteError> {
+    ) -> Result<Box<K>, RequestError> {
         let operation = describe_operation::<K>(verb, namespace, name);
         let params = merge_params(STATUS_FIELD_MANAGER).validation_strict();
         let request = request_builder::<K>(namespace).patch(name, &params, &Patch::Merge(patch));
@@ -158,7 +160,7 @@ impl Writer {
         name: &str,
         uid: &str,
         resource_version: Option<&str>,
-    ) -> Result<Done, WriteError> {
+    ) -> Result<WriteResult, RequestError> {
         let operation = describe_operation::<K>("delete", namespace, name);
         let params = DeleteParams::default().preconditions(Preconditions {
             uid: Some(uid.to_owned()),
@@ -166,6 +168,6 @@ impl Writer {
         });
         let request = request_builder::<K>(namespace).delete(name, &params);
         self.sender.send_opt::<IgnoredAny>(&operation, request).await?;
-        Ok(Done::Deleted)
+        Ok(WriteResult::Deleted)
     }
 }

@@ -6,25 +6,25 @@
 use std::collections::BTreeSet;
 
 use belay_api::limits;
-use belay_engine::observed::Refusal;
+use belay_engine::observed::RefusalCause;
 use belay_ownership::conflict::{FIELD_MANAGER_CONFLICT, ReportedConflict};
 use kube::core::Status;
 
-use crate::cluster::{Class, WriteError, send::causes};
+use crate::cluster::{ErrorClass, RequestError, send::causes};
 
 /// Longer messages from the API server are truncated.
 pub(super) const MAX_MESSAGE: usize = 2500;
 
-/// Turns a field conflict or a denial into a [`Refusal`]. Other errors stay errors.
-pub(super) fn into_refusal(error: WriteError) -> Result<Refusal, WriteError> {
+/// Turns a field conflict or a denial into a [`RefusalCause`]. Other errors stay errors.
+pub(super) fn into_refusal(error: RequestError) -> Result<RefusalCause, RequestError> {
     let Some(status) = error.status() else { return Err(error) };
 
     let managers = conflicting_managers(status);
     if !managers.is_empty() {
-        return Ok(Refusal::Conflict { managers });
+        return Ok(RefusalCause::Conflict { managers });
     }
-    if matches!(error.class(), Class::Denied | Class::Invalid) {
-        return Ok(Refusal::Denied { message: limits::clip(&status.message, MAX_MESSAGE) });
+    if matches!(error.class(), ErrorClass::Denied | ErrorClass::Invalid) {
+        return Ok(RefusalCause::Denied { message: limits::clip(&status.message, MAX_MESSAGE) });
     }
     Err(error)
 }

@@ -9,8 +9,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::ObjectMeta;
 use serde_json::json;
 
-use super::{Place, Writer, records::metadata_patch};
-use crate::cluster::{WriteError, send::describe_operation};
+use super::{WriteScope, Writer, records::metadata_patch};
+use crate::cluster::{RequestError, send::describe_operation};
 
 impl Writer {
     /// Replaces the status of the target's ReleaseTarget. If needed, it first creates the object or
@@ -20,18 +20,18 @@ impl Writer {
     /// crash between two writes, the next reconcile writes the status.
     ///
     /// # Errors
-    /// [`WriteError`]. If the object exists although `existing` is `None`, the class is
+    /// [`RequestError`]. If the object exists although `existing` is `None`, the class is
     /// [`Conflict`](super::super::Class::Conflict).
     pub async fn write_target(
         &self,
-        scope: Place<'_>,
+        scope: WriteScope<'_>,
         existing: Option<&ReleaseTarget>,
         status: &TargetStatus,
-    ) -> Result<Box<ReleaseTarget>, WriteError> {
+    ) -> Result<Box<ReleaseTarget>, RequestError> {
         let name = scope.target;
         let Some(workload) = scope.workload else {
             let operation = describe_operation::<ReleaseTarget>("write", scope.namespace, name);
-            return Err(WriteError::unsendable(
+            return Err(RequestError::unsendable(
                 &operation,
                 "there is no workload that could own it",
             ));
@@ -54,10 +54,10 @@ impl Writer {
     /// Hands the ReleaseTarget of an earlier workload over to the one that has replaced it.
     async fn change_owner(
         &self,
-        scope: Place<'_>,
+        scope: WriteScope<'_>,
         target: &ReleaseTarget,
         workload: &WorkloadFacts,
-    ) -> Result<Box<ReleaseTarget>, WriteError> {
+    ) -> Result<Box<ReleaseTarget>, RequestError> {
         let owners = json!([owner_reference(workload)]);
         let patch = metadata_patch(&precondition_of(target), "ownerReferences", &owners);
         self.merge_patch("change the owner of", scope.namespace, scope.target, &patch).await
@@ -65,9 +65,9 @@ impl Writer {
 
     async fn create_target(
         &self,
-        scope: Place<'_>,
+        scope: WriteScope<'_>,
         workload: &WorkloadFacts,
-    ) -> Result<Box<ReleaseTarget>, WriteError> {
+    ) -> Result<Box<ReleaseTarget>, RequestError> {
         let target = ReleaseTarget {
             metadata: ObjectMeta {
                 name: Some(scope.target.to_owned()),
@@ -82,7 +82,8 @@ impl Writer {
         self.create(scope.namespace, &target).await?.ok_or_else(|| {
             let operation =
                 describe_operation::<ReleaseTarget>("create", scope.namespace, scope.target);
-            WriteError::unsendable(&operation, "it exists, although none was seen").into_conflict()
+            RequestError::unsendable(&operation, "it exists, although none was seen")
+                .into_conflict()
         })
     }
 }

@@ -12,18 +12,18 @@ use belay_api::{
 };
 use belay_engine::{
     annotations::ContainerName,
-    observed::{Refusal, WorkloadFacts},
+    observed::{RefusalCause, WorkloadFacts},
     plan::{IntendedImage, Intent, Precondition, Step},
 };
 use kube::api::ObjectMeta;
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use super::{Done, Place, Writer, WriterSettings};
+use super::{WriteResult, WriteScope, Writer, WriterSettings};
 use crate::{
     Clock,
     cluster::{
-        Class,
+        ErrorClass,
         fake::{RecordedRequest, Scripted, Server},
     },
 };
@@ -49,8 +49,8 @@ fn workload() -> WorkloadFacts {
     WorkloadFacts::of(&deployment, "example.com/release")
 }
 
-fn scope(workload: &WorkloadFacts) -> Place<'_> {
-    Place { namespace: "shop", target: "web-target", workload: Some(workload) }
+fn scope(workload: &WorkloadFacts) -> WriteScope<'_> {
+    WriteScope { namespace: "shop", target: "web-target", workload: Some(workload) }
 }
 
 fn precondition() -> Precondition {
@@ -82,12 +82,15 @@ fn intent(force: bool) -> Intent {
         images: vec![image(false, "app", "r/web:2"), image(true, "migrate", "r/web:2")],
         release: "web-target-1234567".into(),
         force,
-        reason: belay_engine::plan::Reason::Update,
+        reason: belay_engine::plan::ApplyReason::Update,
         attempt: None,
     }
 }
 
-async fn act(answer: Scripted, step: Step) -> (Result<Done, super::WriteError>, RecordedRequest) {
+async fn act(
+    answer: Scripted,
+    step: Step,
+) -> (Result<WriteResult, super::RequestError>, RecordedRequest) {
     let server = Server::answering([answer]);
     let workload = workload();
     let result = writer(&server).act(scope(&workload), &step).await;
@@ -109,7 +112,7 @@ async fn a_release_is_created_in_its_namespace_with_strict_validation() {
     assert_eq!(request.line, format!("POST {RELEASES}"));
     assert_eq!(request.query, ["fieldManager=belay-operator-status", "fieldValidation=Strict"]);
     assert_eq!(request.body, serde_json::to_value(release()).unwrap());
-    let Done::Release(created) = result.unwrap() else { panic!("another kind") };
+    let WriteResult::Release(created) = result.unwrap() else { panic!("another kind") };
     assert_eq!(created.metadata.resource_version.as_deref(), Some("13"));
 }
 
@@ -117,7 +120,7 @@ async fn a_release_is_created_in_its_namespace_with_strict_validation() {
 async fn creating_an_existing_release_is_no_error() {
     let answer = Scripted::refusal(409, "AlreadyExists", "exists", json!({}));
     let (result, _) = act(answer, Step::CreateRelease(Box::new(release()))).await;
-    assert_eq!(result.unwrap(), Done::Exists);
+    assert_eq!(result.unwrap(), WriteResult::Exists);
 }
 
 #[tokio::test]
@@ -128,7 +131,7 @@ async fn a_status_is_replaced_whole_with_preconditions() {
     let step = Step::ReleaseStatus { name, from: precondition(), status: Box::new(status) };
 
     let (result, request) = act(Scripted::ok(&release_answer()), step).await;
-    assert!(matches!(result, Ok(Done::Release(_))), "{result:?}");
+    assert!(matches!(result, Ok(WriteResult::Release(_))), "{result:?}");
     assert_eq!(request.line, format!("PUT {RELEASES}/web-target-1234567/status"));
     assert_eq!(request.query, ["fieldManager=belay-operator-status", "fieldValidation=Strict"]);
 
@@ -151,7 +154,7 @@ async fn a_stale_status_is_a_conflict_that_names_the_object() {
     let (result, request) = act(answer, step).await;
 
     let error = result.unwrap_err();
-    assert_eq!(error.class(), Class::Conflict);
+    assert_eq!(error.class(), ErrorClass::Conflict);
     assert_eq!(error.to_string(), "write the status of Rollback shop/back");
     assert!(error.source().unwrap().to_string().contains("has been modified"));
     assert_eq!(request.line.split('/').next_back(), Some("status"));
@@ -162,7 +165,7 @@ async fn a_block_is_one_annotation_under_the_prefix() {
     let step =
         Step::BlockRelease { name: "r".to_owned(), from: precondition(), value: "{}".to_owned() };
     let (result, request) = act(Scripted::ok(&release_answer()), step).await;
-    assert!(matches!(result, Ok(Done::Release(_))), "{result:?}");
+    assert!(matches!(result, Ok(WriteResult::Release(_))), "{result:?}");
     assert_eq!(request.line, format!("PATCH {RELEASES}/r"));
     assert_eq!(request.content_type, "application/merge-patch+json");
     let body = json!({ "metadata": {
@@ -178,7 +181,7 @@ async fn a_block_is_one_annotation_under_the_prefix() {
 async fn a_delete_has_preconditions_and_accepts_a_missing_object(#[case] answer: Scripted) {
     let step = Step::DeleteRelease { name: "r".to_owned(), from: precondition() };
     let (result, request) = act(answer, step).await;
-    assert_eq!(result.unwrap(), Done::Deleted);
+    assert_eq!(result.unwrap(), WriteResult::Deleted);
     assert_eq!(request.line, format!("DELETE {RELEASES}/r"));
     assert_eq!(request.body, json!({ "preconditions": { "uid": "r-1", "resourceVersion": "12" } }));
 }
@@ -187,7 +190,7 @@ async fn a_delete_has_preconditions_and_accepts_a_missing_object(#[case] answer:
 async fn a_target_is_deleted_by_its_uid_alone() {
     let step = Step::DeleteTarget { uid: "t-1".to_owned() };
     let (result, request) = act(Scripted::ok(&json!({})), step).await;
-    assert_eq!(result.unwrap(), Done::Deleted);
+    assert_eq!(result.unwrap(), WriteResult::Deleted);
     assert_eq!(request.line, format!("DELETE {TARGETS}/web-target"));
     assert_eq!(request.body, json!({ "preconditions": { "uid": "t-1" } }));
 }
@@ -259,7 +262,9 @@ fn with_entries(entries: Vec<Value>) -> Value {
 
 async fn surprise_in(answer: &Value) -> Option<String> {
     let (result, _) = act(Scripted::ok(answer), Step::Apply(intent(false))).await;
-    let Done::Applied { workload, surprise } = result.unwrap() else { panic!("not applied") };
+    let WriteResult::Applied { workload, surprise } = result.unwrap() else {
+        panic!("not applied")
+    };
     assert_eq!(workload.metadata.name.as_deref(), Some("web"));
     surprise
 }
@@ -308,31 +313,31 @@ fn conflict_cause(message: &str) -> Value {
         conflict_cause("conflict with \"argocd-controller\""),
         conflict_cause("conflict with \"helm\" with subresource \"status\" using apps/v1"),
     ] }),
-    Some(Refusal::Conflict { managers: vec!["argocd-controller".into(), "helm".into()] })
+    Some(RefusalCause::Conflict { managers: vec!["argocd-controller".into(), "helm".into()] })
 )]
 #[case::unknown_message_format(
     409, "Conflict", "", json!({ "causes": [conflict_cause("someone else has it")] }),
-    Some(Refusal::Conflict { managers: vec!["someone else has it".into()] })
+    Some(RefusalCause::Conflict { managers: vec!["someone else has it".into()] })
 )]
 #[case::a_policy(
     422, "Invalid", "deployments.apps \"web\" is forbidden: ValidatingAdmissionPolicy 'x' says no",
     json!({ "name": "web" }),
-    Some(Refusal::Denied {
+    Some(RefusalCause::Denied {
         message: "deployments.apps \"web\" is forbidden: ValidatingAdmissionPolicy 'x' says no"
             .into(),
     })
 )]
 #[case::a_webhook(
     403, "Forbidden", "admission webhook \"w\" denied the request: no", json!({}),
-    Some(Refusal::Denied { message: "admission webhook \"w\" denied the request: no".into() })
+    Some(RefusalCause::Denied { message: "admission webhook \"w\" denied the request: no".into() })
 )]
 #[case::a_webhook_without_a_code(
     400, "", "admission webhook \"w\" denied the request: no", json!({}),
-    Some(Refusal::Denied { message: "admission webhook \"w\" denied the request: no".into() })
+    Some(RefusalCause::Denied { message: "admission webhook \"w\" denied the request: no".into() })
 )]
 #[case::no_permission(
     403, "Forbidden", "User \"op\" cannot patch resource \"deployments\"", json!({ "name": "web" }),
-    Some(Refusal::Denied { message: "User \"op\" cannot patch resource \"deployments\"".into() })
+    Some(RefusalCause::Denied { message: "User \"op\" cannot patch resource \"deployments\"".into() })
 )]
 #[case::stale(409, "Conflict", "the object has been modified", json!({ "name": "web" }), None)]
 #[case::recreated(
@@ -350,15 +355,15 @@ async fn a_refused_apply_is_a_refusal_or_a_conflict(
     #[case] reason: &str,
     #[case] message: &str,
     #[case] details: Value,
-    #[case] expected: Option<Refusal>,
+    #[case] expected: Option<RefusalCause>,
 ) {
     let answer = Scripted::refusal(code, reason, message, details);
     let (result, _) = act(answer, Step::Apply(intent(false))).await;
     if let Some(refusal) = expected {
-        assert_eq!(result.unwrap(), Done::Refused(refusal));
+        assert_eq!(result.unwrap(), WriteResult::Refused(refusal));
     } else {
         let error = result.unwrap_err();
-        assert_eq!(error.class(), Class::Conflict, "{error}");
+        assert_eq!(error.class(), ErrorClass::Conflict, "{error}");
         assert_eq!(error.to_string(), "apply images to Deployment shop/web");
     }
 }
@@ -377,14 +382,14 @@ async fn a_temporary_failure_of_an_apply_is_an_error(#[case] code: u16, #[case] 
 #[tokio::test]
 async fn without_a_workload_nothing_is_sent() {
     let server = Server::default();
-    let scope = Place { namespace: "shop", target: "web-target", workload: None };
+    let scope = WriteScope { namespace: "shop", target: "web-target", workload: None };
     let writer = writer(&server);
 
     let error = writer.act(scope, &Step::Apply(intent(false))).await.unwrap_err();
-    assert_eq!(error.class(), Class::Bug);
+    assert_eq!(error.class(), ErrorClass::Bug);
     let status = TargetStatus::default();
     let error = writer.write_target(scope, None, &status).await.unwrap_err();
-    assert_eq!(error.class(), Class::Bug);
+    assert_eq!(error.class(), ErrorClass::Bug);
     assert!(server.lines().is_empty());
 }
 
@@ -451,5 +456,5 @@ async fn a_target_that_appears_meanwhile_is_a_conflict() {
     let workload = workload();
     let status = TargetStatus::default();
     let written = writer(&server).write_target(scope(&workload), None, &status).await;
-    assert_eq!(written.unwrap_err().class(), Class::Conflict);
+    assert_eq!(written.unwrap_err().class(), ErrorClass::Conflict);
 }

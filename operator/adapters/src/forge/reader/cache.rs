@@ -6,7 +6,7 @@ use belay_engine::selection::ListedVersion;
 use jiff::Timestamp;
 
 use super::fetched::Fetched;
-use crate::{clock::between, forge::Identity};
+use crate::{clock::between, forge::RepoIdentity};
 
 /// Whatever is cached is checked with GitHub at least this often, even if nothing has changed.
 const RECHECK_INTERVAL: Duration = Duration::from_hours(1);
@@ -16,7 +16,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_hours(1);
 pub(crate) struct RepoCache {
     /// Set if the repository was renamed, and is therefore read by its id.
     pub(super) renamed_id: Option<u64>,
-    pub(super) identity: Option<Identity>,
+    pub(super) identity: Option<RepoIdentity>,
     /// When the identity was looked up. It is `None` if new content has been read since then.
     pub(super) verified_at: Option<Timestamp>,
     /// The smaller page size, if the default was too large or too slow.

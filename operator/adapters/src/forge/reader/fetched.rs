@@ -4,14 +4,14 @@
 //! credential may not see. What a 404 means is therefore settled only at the end of a read, when it
 //! is known whether the repository itself is readable.
 
-use crate::forge::{Identity, Unknown};
+use crate::forge::{ReadFailure, RepoIdentity};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Fetched<T> {
     Found(T),
     /// GitHub responded with 404.
     NotFound,
-    Unknown(Unknown),
+    Unknown(ReadFailure),
 }
 
 impl<T> Fetched<T> {
@@ -34,10 +34,10 @@ impl<T> Fetched<T> {
     /// exist only if the repository itself is readable.
     pub(super) fn into_optional(
         self,
-        identity: &Result<Identity, Unknown>,
-    ) -> Result<Option<T>, Unknown> {
+        identity: &Result<RepoIdentity, ReadFailure>,
+    ) -> Result<Option<T>, ReadFailure> {
         match (self, identity) {
-            (_, Err(Unknown::Hidden)) => Err(Unknown::Hidden),
+            (_, Err(ReadFailure::Hidden)) => Err(ReadFailure::Hidden),
             (Self::Found(value), _) => Ok(Some(value)),
             (Self::Unknown(why), _) => Err(why),
             (Self::NotFound, Err(why)) => Err(why.clone()),
@@ -47,17 +47,20 @@ impl<T> Fetched<T> {
 
     /// Interprets a list. A readable repository always has its lists, even if they are empty, so a
     /// 404 means a missing permission.
-    pub(super) fn into_required(self, identity: &Result<Identity, Unknown>) -> Result<T, Unknown> {
+    pub(super) fn into_required(
+        self,
+        identity: &Result<RepoIdentity, ReadFailure>,
+    ) -> Result<T, ReadFailure> {
         self.into_optional(identity)?.ok_or_else(no_permission)
     }
 }
 
-pub(super) fn no_permission() -> Unknown {
-    Unknown::unexpected(
+pub(super) fn no_permission() -> ReadFailure {
+    ReadFailure::unexpected(
         "the repository is readable, but its releases are not; give the token `Contents: read`",
     )
 }
 
-pub(super) fn unfollowed_redirect() -> Unknown {
-    Unknown::unexpected("GitHub redirects the repository to a place that is not followed")
+pub(super) fn unfollowed_redirect() -> ReadFailure {
+    ReadFailure::unexpected("GitHub redirects the repository to a place that is not followed")
 }

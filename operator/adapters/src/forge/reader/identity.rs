@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::{RepoReader, Restart, fetched::unfollowed_redirect};
 use crate::{
-    forge::{Answer, Identity, Unknown, bodies::RepositoryBody},
+    forge::{ForgeResponse, ReadFailure, RepoIdentity, bodies::RepositoryBody},
     json_object::JsonObject,
 };
 
@@ -16,7 +16,7 @@ impl RepoReader<'_> {
     pub(super) async fn identity(
         &mut self,
         now: Timestamp,
-    ) -> Result<Result<Identity, Unknown>, Restart> {
+    ) -> Result<Result<RepoIdentity, ReadFailure>, Restart> {
         if self.cache.is_verified(now)
             && let Some(identity) = &self.cache.identity
         {
@@ -39,12 +39,12 @@ impl RepoReader<'_> {
         Ok(Ok(identity))
     }
 
-    async fn look_up_name(&mut self) -> Result<Result<Identity, Unknown>, Restart> {
+    async fn look_up_name(&mut self) -> Result<Result<RepoIdentity, ReadFailure>, Restart> {
         let path = format!("/repos/{}", self.repo);
         let response = self.get::<JsonObject<RepositoryBody>>(&path).await;
 
         Ok(match response.into() {
-            Answer::Found { page, .. } => {
+            ForgeResponse::Found { page, .. } => {
                 let JsonObject(repository) = page.value.as_ref();
                 if self.cache.renamed_id.is_some_and(|id| id != repository.id) {
                     // Someone else has the name now, so the content that was read by id is not
@@ -55,40 +55,40 @@ impl RepoReader<'_> {
                 self.cache.renamed_id = None;
                 Ok(identity_of(repository))
             }
-            Answer::Moved(Some(id)) if self.cache.renamed_id != Some(id) => {
+            ForgeResponse::Moved(Some(id)) if self.cache.renamed_id != Some(id) => {
                 self.cache.reset(Some(id));
                 return Err(Restart);
             }
-            Answer::Moved(Some(id)) => self.look_up_id(id).await,
-            Answer::Moved(None) => Err(unfollowed_redirect()),
-            Answer::Missing => match self.cache.renamed_id {
+            ForgeResponse::Moved(Some(id)) => self.look_up_id(id).await,
+            ForgeResponse::Moved(None) => Err(unfollowed_redirect()),
+            ForgeResponse::Missing => match self.cache.renamed_id {
                 Some(id) => self.look_up_id(id).await,
-                None => Err(Unknown::Hidden),
+                None => Err(ReadFailure::Hidden),
             },
-            Answer::Unknown { why, .. } => Err(why),
+            ForgeResponse::Unknown { why, .. } => Err(why),
         })
     }
 
     /// Looks up a repository that was renamed.
-    async fn look_up_id(&mut self, id: u64) -> Result<Identity, Unknown> {
+    async fn look_up_id(&mut self, id: u64) -> Result<RepoIdentity, ReadFailure> {
         let response = self.get::<JsonObject<RepositoryBody>>(&format!("/repositories/{id}")).await;
         let page = match response.into() {
-            Answer::Found { page, .. } => page,
-            Answer::Missing => return Err(Unknown::Hidden),
-            Answer::Moved(_) => return Err(unfollowed_redirect()),
-            Answer::Unknown { why, .. } => return Err(why),
+            ForgeResponse::Found { page, .. } => page,
+            ForgeResponse::Missing => return Err(ReadFailure::Hidden),
+            ForgeResponse::Moved(_) => return Err(unfollowed_redirect()),
+            ForgeResponse::Unknown { why, .. } => return Err(why),
         };
 
         let JsonObject(repository) = page.value.as_ref();
         if repository.id != id {
-            return Err(Unknown::unexpected("GitHub has another repository under the id"));
+            return Err(ReadFailure::unexpected("GitHub has another repository under the id"));
         }
-        Ok(Identity { moved: true, ..identity_of(repository) })
+        Ok(RepoIdentity { moved: true, ..identity_of(repository) })
     }
 }
 
-fn identity_of(repository: &RepositoryBody) -> Identity {
-    Identity {
+fn identity_of(repository: &RepositoryBody) -> RepoIdentity {
+    RepoIdentity {
         id: repository.id,
         full_name: belay_api::limits::clip(&repository.full_name, belay_api::limits::PRINCIPAL),
         private: repository.private,

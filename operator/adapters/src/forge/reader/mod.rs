@@ -17,17 +17,20 @@ use serde::de::DeserializeOwned;
 
 pub(super) use self::cache::RepoCache;
 use self::fetched::{Fetched, unfollowed_redirect};
-use super::{Answer, Client, ForgeError, Page, PollResult, RepoSlug, Requests, Unknown, Wants};
+use super::{
+    ForgeClient, ForgeError, ForgeResponse, Page, PollResult, ReadFailure, RepoSlug, RequestCounts,
+    WantedReleases,
+};
 
 /// The maximum number of pages in a list.
 const MAX_PAGES: u32 = 10;
 
 /// Reads one repository, and counts its requests.
 pub(super) struct RepoReader<'a> {
-    client: &'a Client,
+    client: &'a ForgeClient,
     repo: &'a RepoSlug,
     pub(super) cache: RepoCache,
-    pub(super) requests: Requests,
+    pub(super) requests: RequestCounts,
 }
 
 /// The repository's name now leads somewhere else, so the read must start over.
@@ -54,11 +57,11 @@ impl FetchedReleases {
 }
 
 impl<'a> RepoReader<'a> {
-    pub(super) fn new(client: &'a Client, repo: &'a RepoSlug, cache: RepoCache) -> Self {
-        Self { client, repo, cache, requests: Requests::default() }
+    pub(super) fn new(client: &'a ForgeClient, repo: &'a RepoSlug, cache: RepoCache) -> Self {
+        Self { client, repo, cache, requests: RequestCounts::default() }
     }
 
-    pub(super) async fn read(&mut self, wants: &Wants) -> Result<PollResult, Restart> {
+    pub(super) async fn read(&mut self, wants: &WantedReleases) -> Result<PollResult, Restart> {
         let now = self.client.now();
         // While the repository stays hidden, one request is enough to show that.
         if self.cache.is_hidden
@@ -81,7 +84,7 @@ impl<'a> RepoReader<'a> {
         };
 
         let identity = self.identity(now).await?;
-        self.cache.is_hidden = identity == Err(Unknown::Hidden);
+        self.cache.is_hidden = identity == Err(ReadFailure::Hidden);
 
         let FetchedReleases { latest, list, recent, backport, by_tag } = releases;
         let tags = by_tag.into_iter().map(|(tag, release)| (tag, release.into_optional(&identity)));
@@ -102,7 +105,7 @@ impl<'a> RepoReader<'a> {
     async fn releases(
         &mut self,
         base: &str,
-        wants: &Wants,
+        wants: &WantedReleases,
         now: Timestamp,
     ) -> Result<FetchedReleases, Restart> {
         let mut releases = FetchedReleases::default();
@@ -146,34 +149,34 @@ impl<'a> RepoReader<'a> {
     }
 
     /// Extracts the content of a response, or restarts the read if the repository was renamed.
-    fn content_of<T>(&mut self, response: Answer<T>) -> Result<Fetched<Page<T>>, Restart> {
-        if matches!(response, Answer::Found { fresh: true, .. } | Answer::Missing) {
+    fn content_of<T>(&mut self, response: ForgeResponse<T>) -> Result<Fetched<Page<T>>, Restart> {
+        if matches!(response, ForgeResponse::Found { fresh: true, .. } | ForgeResponse::Missing) {
             // The content may be another repository's. This stays unset until the identity has been
             // looked up again, even if all later responses are 304s.
             self.cache.verified_at = None;
         }
 
         match response {
-            Answer::Found { page, .. } => Ok(Fetched::Found(page)),
-            Answer::Missing => Ok(Fetched::NotFound),
-            Answer::Moved(Some(id)) if self.cache.renamed_id != Some(id) => {
+            ForgeResponse::Found { page, .. } => Ok(Fetched::Found(page)),
+            ForgeResponse::Missing => Ok(Fetched::NotFound),
+            ForgeResponse::Moved(Some(id)) if self.cache.renamed_id != Some(id) => {
                 self.cache.reset(Some(id));
                 Err(Restart)
             }
-            Answer::Moved(_) => Ok(Fetched::Unknown(unfollowed_redirect())),
-            Answer::Unknown { why, .. } => Ok(Fetched::Unknown(why)),
+            ForgeResponse::Moved(_) => Ok(Fetched::Unknown(unfollowed_redirect())),
+            ForgeResponse::Unknown { why, .. } => Ok(Fetched::Unknown(why)),
         }
     }
 
     /// Sends a request, and counts it.
-    async fn get<T>(&mut self, path: &str) -> Result<Answer<T>, ForgeError>
+    async fn get<T>(&mut self, path: &str) -> Result<ForgeResponse<T>, ForgeError>
     where
         T: DeserializeOwned + Send + Sync + 'static,
     {
         let response = self.client.get(path).await;
 
-        let was_sent = !matches!(response, Ok(Answer::Unknown { asked: false, .. }));
-        let is_not_modified = matches!(response, Ok(Answer::Found { fresh: false, .. }));
+        let was_sent = !matches!(response, Ok(ForgeResponse::Unknown { asked: false, .. }));
+        let is_not_modified = matches!(response, Ok(ForgeResponse::Found { fresh: false, .. }));
         self.requests.all += u32::from(was_sent);
         self.requests.not_modified += u32::from(is_not_modified);
         response

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use belay_engine::selection::{ListedVersion, Versions, Wants, is_backport};
+use belay_engine::selection::{ListedVersion, Versions, WantedReleases, is_backport};
 use jiff::Timestamp;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -18,7 +18,7 @@ use super::{
     fetched::{Fetched, no_permission},
 };
 use crate::{
-    forge::{Answer, ForgeError, ReleaseBody, bodies::TagBody},
+    forge::{ForgeError, ForgeResponse, ReleaseBody, bodies::TagBody},
     json_object::JsonObject,
 };
 
@@ -31,7 +31,7 @@ impl RepoReader<'_> {
     pub(super) async fn releases_by_tag(
         &mut self,
         base: &str,
-        wants: &Wants,
+        wants: &WantedReleases,
         latest: Option<&Fetched<ListedVersion>>,
         now: Timestamp,
     ) -> Result<BTreeMap<String, Fetched<ListedVersion>>, Restart> {
@@ -220,7 +220,7 @@ impl RepoReader<'_> {
     }
 }
 
-fn is_too_large_or_slow<T>(response: &Result<Answer<T>, ForgeError>) -> bool {
+fn is_too_large_or_slow<T>(response: &Result<ForgeResponse<T>, ForgeError>) -> bool {
     match response {
         Ok(response) => response.took_too_long(),
         Err(error) => matches!(error, ForgeError::TooLarge { .. }),

@@ -10,7 +10,7 @@ use super::{
     client::{TokenClient, no_token, with_form},
     error::TokenError,
 };
-use crate::registry::{Registry, Stage};
+use crate::registry::{Registry, RequestKind};
 
 const ENTRA: &str = "Microsoft Entra ID";
 /// This user name tells the registry that the password is a refresh token.
@@ -26,7 +26,8 @@ pub(super) async fn fetch_token(
     registry: &Registry,
     host: &str,
 ) -> Result<Token, TokenError> {
-    let mut exchange_url = registry.base_url(host, Stage::Token).map_err(TokenError::Registry)?;
+    let mut exchange_url =
+        registry.base_url(host, RequestKind::Token).map_err(TokenError::Registry)?;
     exchange_url.set_path("/oauth2/exchange");
 
     let authority = client.variable("AZURE_AUTHORITY_HOST")?.trim_end_matches('/');

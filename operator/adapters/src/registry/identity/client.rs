@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::error::TokenError;
-use crate::{Clock, body, credential_file, egress, registry::Settings};
+use crate::{Clock, body, credential_file, egress, registry::RegistrySettings};
 
 /// The size limit of a response.
 const MAX_BYTES: usize = 256 << 10;
@@ -31,7 +31,7 @@ pub(super) struct TokenClient {
 impl TokenClient {
     pub(super) fn new(
         environment: Environment,
-        settings: &Settings,
+        settings: &RegistrySettings,
     ) -> Result<Self, egress::SetupError> {
         Ok(Self {
             local: egress::builder(&settings.ca, None)?.no_proxy().build()?,

@@ -20,7 +20,7 @@ use belay_connect::Environment;
 use jiff::Timestamp;
 
 use self::{client::TokenClient, error::TokenError};
-use super::{Image, PullCredential, Registry, Settings, error::OperatorCredentialError};
+use super::{Image, PullCredential, Registry, RegistrySettings, error::OperatorCredentialError};
 use crate::{
     clock::{after, between},
     egress::SetupError,
@@ -48,13 +48,13 @@ pub enum Cloud {
 
 /// The operator's cloud identity.
 #[derive(Clone)]
-pub struct Identity {
+pub struct CloudIdentity {
     pub cloud: Cloud,
     /// The pod's environment variables.
     pub environment: Environment,
 }
 
-impl fmt::Debug for Identity {
+impl fmt::Debug for CloudIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.cloud.fmt(f)
     }
@@ -126,7 +126,10 @@ pub(super) struct CloudTokens {
 }
 
 impl CloudTokens {
-    pub(super) fn new(identity: &Identity, settings: &Settings) -> Result<Self, SetupError> {
+    pub(super) fn new(
+        identity: &CloudIdentity,
+        settings: &RegistrySettings,
+    ) -> Result<Self, SetupError> {
         Ok(Self {
             cloud: identity.cloud,
             client: TokenClient::new(identity.environment.clone(), settings)?,

@@ -7,12 +7,12 @@ use belay_api::limits::clip;
 use serde_json::{Value, json};
 
 use super::{
-    Action, Baseline, Deployment,
+    ApplicationSync, SyncAction, SyncBaseline,
     sources::{current_revisions, describe_revisions, has_revisions},
     syncs::Syncs,
 };
 use crate::{
-    driver::{Answer, Journal, Request, State},
+    driver::{DeployState, DriverAnswer, DriverRequest, Journal},
     json::{list, text},
 };
 
@@ -21,25 +21,27 @@ const MAX_SYNC_MESSAGE: usize = 300;
 
 /// An attempt whose journal is stored, with the Application as it was just read.
 pub(super) struct Attempt<'a> {
-    pub(super) deployment: &'a Deployment,
-    pub(super) request: &'a Request,
+    pub(super) deployment: &'a ApplicationSync,
+    pub(super) request: &'a DriverRequest,
     pub(super) journal: &'a Journal,
     pub(super) syncs: Syncs<'a>,
 }
 
 impl Attempt<'_> {
     /// Chooses the next step. Once there is a sync, the answer has `id` as the deployment's ID.
-    pub(super) fn next_with_id(&self, id: String) -> Action {
+    pub(super) fn next_with_id(&self, id: String) -> SyncAction {
         match self.next() {
-            Action::Report(answer) if self.has_begun() => {
-                Action::Report(Answer { id: Some(id), ..answer })
+            SyncAction::Report(answer) if self.has_begun() => {
+                SyncAction::Report(DriverAnswer { id: Some(id), ..answer })
             }
-            Action::Sync(body, answer) => Action::Sync(body, Answer { id: Some(id), ..answer }),
+            SyncAction::Sync(body, answer) => {
+                SyncAction::Sync(body, DriverAnswer { id: Some(id), ..answer })
+            }
             action => action,
         }
     }
 
-    fn next(&self) -> Action {
+    fn next(&self) -> SyncAction {
         let is_overwritten = self.is_overwritten();
 
         // Without automated sync, the synced revision keeps running whatever the spec says.
@@ -59,9 +61,9 @@ impl Attempt<'_> {
         } else if !self.has_begun() {
             self.set_and_sync()
         } else if self.syncs.is_last_of_attempt() {
-            self.report(State::Failed, self.syncs.message())
+            self.report(DeployState::Failed, self.syncs.message())
         } else {
-            self.report(State::Superseded, "somebody else has synced something else since")
+            self.report(DeployState::Superseded, "somebody else has synced something else since")
         }
     }
 
@@ -102,22 +104,22 @@ impl Attempt<'_> {
         describe_revisions(&current_revisions(self.syncs.application, self.syncs.wanted))
     }
 
-    fn report(&self, state: State, message: &str) -> Action {
-        Action::Report(self.deployment.answer(state, message))
+    fn report(&self, state: DeployState, message: &str) -> SyncAction {
+        SyncAction::Report(self.deployment.answer(state, message))
     }
 
-    fn report_success(&self) -> Action {
+    fn report_success(&self) -> SyncAction {
         let message = if self.is_set() {
             "it is synced".to_owned()
         } else {
             let current = self.describe_current();
             format!("it is synced, but somebody set targetRevision to {current} for the next sync")
         };
-        let answer = self.deployment.answer(State::Succeeded, &message);
-        Action::Report(Answer { finished: self.syncs.finished(), ..answer })
+        let answer = self.deployment.answer(DeployState::Succeeded, &message);
+        SyncAction::Report(DriverAnswer { finished: self.syncs.finished(), ..answer })
     }
 
-    fn report_overwritten(&self) -> Action {
+    fn report_overwritten(&self) -> SyncAction {
         let owners = list(&self.syncs.application["metadata"]["ownerReferences"]);
         let author = match owners.iter().find(|owner| owner["kind"] == "ApplicationSet") {
             Some(set) => format!("its ApplicationSet {}", text(&set["name"])),
@@ -126,53 +128,53 @@ impl Attempt<'_> {
 
         let current = self.describe_current();
         let message = format!("{author} set its revision to {current}; roll back there");
-        self.report(State::Superseded, &message)
+        self.report(DeployState::Superseded, &message)
     }
 
-    fn wait_for_sync(&self, summary: &str) -> Action {
+    fn wait_for_sync(&self, summary: &str) -> SyncAction {
         let detail = match self.syncs.message() {
             "" => String::new(),
             message => format!(" ({})", clip(message, MAX_SYNC_MESSAGE)),
         };
 
-        let Deployment { application, namespace, .. } = self.deployment;
+        let ApplicationSync { application, namespace, .. } = self.deployment;
         let name = format!("{namespace}/{application}");
         let command = format!("argocd app terminate-op {}", name.trim_start_matches('/'));
 
         let message = format!("{summary}{detail}; if that sync hangs, end it: {command}");
-        self.report(State::Pending, &message)
+        self.report(DeployState::Pending, &message)
     }
 
     /// Takes the next of three steps: set the revisions, store that they are set, and sync.
-    fn set_and_sync(&self) -> Action {
+    fn set_and_sync(&self) -> SyncAction {
         let is_set = self.is_set();
         if is_set && !self.syncs.baseline.was_set {
-            return Action::Report(self.record_as_set());
+            return SyncAction::Report(self.record_as_set());
         }
         if self.syncs.is_busy() {
             return self.wait_for_sync("Belay waits for somebody else's sync to end");
         }
         if !is_set {
             let patch = self.deployment.patch(self.syncs.application, self.syncs.wanted);
-            return Action::Patch(patch, self.record_as_set());
+            return SyncAction::Patch(patch, self.record_as_set());
         }
         self.start_sync()
     }
 
     /// Proposes a journal which says that the revisions are set.
-    fn record_as_set(&self) -> Answer {
+    fn record_as_set(&self) -> DriverAnswer {
         let journal = self.journal.clone();
-        let baseline = Baseline { was_set: true, ..self.syncs.baseline.clone() };
+        let baseline = SyncBaseline { was_set: true, ..self.syncs.baseline.clone() };
         let message = "targetRevision is set";
         self.deployment.propose_journal(journal, baseline, self.syncs.wanted, message)
     }
 
-    fn start_sync(&self) -> Action {
+    fn start_sync(&self) -> SyncAction {
         let automated = self.automated();
         if automated.is_some() && self.syncs.is_comparison_stale() {
             // Wait for the comparison: it usually starts the sync, and it shows what would be
             // pruned.
-            return self.report(State::Pending, "Argo CD has not looked at the revision yet");
+            return self.report(DeployState::Pending, "Argo CD has not looked at the revision yet");
         }
 
         let prune = automated.is_some_and(|automated| automated["prune"] == true);
@@ -181,26 +183,26 @@ impl Attempt<'_> {
         // Argo CD applies `allowEmpty` only to automated syncs, so enforce it here.
         if prune && !allows_empty && requires_pruning_all(list(&status["resources"])) {
             let is_out_of_sync = status["sync"]["status"] == "OutOfSync";
-            let state = if is_out_of_sync { State::Refused } else { State::Pending };
+            let state = if is_out_of_sync { DeployState::Refused } else { DeployState::Pending };
             let message = "Argo CD finds no resources in that revision, and would prune all";
             return self.report(state, message);
         }
 
         let namespace = &self.deployment.namespace;
-        Action::Sync(
+        SyncAction::Sync(
             json!({ "appNamespace": namespace, "prune": prune, "infos": [self.syncs.mark] }),
-            self.deployment.answer(State::Pending, "it is being synced"),
+            self.deployment.answer(DeployState::Pending, "it is being synced"),
         )
     }
 
     /// Reverts Belay's own change, but nobody else's.
-    fn withdraw(&self) -> Action {
+    fn withdraw(&self) -> SyncAction {
         let Syncs { application, wanted, baseline, .. } = self.syncs;
         let mut original = baseline.revisions.clone();
         original.retain(|index, _| wanted.contains_key(index));
         if !self.is_set() || original.is_empty() {
             let message = format!("Belay leaves targetRevision at {}", self.describe_current());
-            return self.report(State::Abandoned, &message);
+            return self.report(DeployState::Abandoned, &message);
         }
 
         let mut message =
@@ -209,7 +211,7 @@ impl Attempt<'_> {
             message.push_str("; what the failed sync applied stays until you sync it");
         }
         let patch = self.deployment.patch(application, &original);
-        Action::Patch(patch, self.deployment.answer(State::Abandoned, &message))
+        SyncAction::Patch(patch, self.deployment.answer(DeployState::Abandoned, &message))
     }
 }
 

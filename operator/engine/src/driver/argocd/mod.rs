@@ -1,7 +1,7 @@
 //! The Argo CD driver: points an Application at the Release's revisions and syncs it.
 //!
 //! People, ApplicationSets and automated sync can all change an Application while Belay works on
-//! it. So Belay first stores the Application's state as a [`Baseline`]. Each later call compares
+//! it. So Belay first stores the Application's state as a [`SyncBaseline`]. Each later call compares
 //! the Application with that, and chooses one step.
 
 mod attempt;
@@ -20,7 +20,7 @@ use self::{
     },
     syncs::{Syncs, history_id},
 };
-use super::{Answer, InvalidOptions, Journal, Request, ResolvedRollback, State};
+use super::{DeployState, DriverAnswer, DriverRequest, InvalidOptions, Journal, ResolvedRollback};
 use crate::json::{list, text};
 
 const APP_NAME: &str = "argocd_app_name";
@@ -33,7 +33,7 @@ const MARK: &str = "belay-rollback";
 
 /// A sync to start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Deployment {
+pub struct ApplicationSync {
     pub application: String,
     /// The Application's namespace. Empty means Argo CD's own.
     pub namespace: String,
@@ -47,7 +47,7 @@ pub struct Deployment {
 /// The Application's state before an attempt. Part of the stored [`Journal`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Baseline {
+pub struct SyncBaseline {
     attempt: i32,
     /// The `targetRevision` of each source that Belay changes, as it was before the first attempt.
     revisions: SourceRevisions,
@@ -61,16 +61,16 @@ pub struct Baseline {
 
 /// The next step for an Application. Each write carries the answer to report if it succeeds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Action {
+pub enum SyncAction {
     /// Write nothing.
-    Report(Answer),
+    Report(DriverAnswer),
     /// Send this body with `PATCH`.
-    Patch(Value, Answer),
+    Patch(Value, DriverAnswer),
     /// Send this body to `POST …/sync`.
-    Sync(Value, Answer),
+    Sync(Value, DriverAnswer),
 }
 
-impl Deployment {
+impl ApplicationSync {
     pub(super) fn for_rollback(resolved: &ResolvedRollback<'_>) -> Result<Self, InvalidOptions> {
         let spec = &resolved.rollback.spec;
         for key in spec.deployment_options.keys() {
@@ -99,12 +99,12 @@ impl Deployment {
     }
 
     /// Chooses the next step. `application` is `null` if Argo CD does not show it.
-    pub fn next(&self, application: &Value, request: &Request) -> Action {
+    pub fn next(&self, application: &Value, request: &DriverRequest) -> SyncAction {
         let wanted = match self.revisions_for(application) {
             Ok(wanted) => wanted,
             Err(why) => {
-                let refusal = self.answer(State::Refused, &why.to_string());
-                return Action::Report(request.read_failed(refusal));
+                let refusal = self.answer(DeployState::Refused, &why.to_string());
+                return SyncAction::Report(request.read_failed(refusal));
             }
         };
 
@@ -120,39 +120,39 @@ impl Deployment {
             return attempt.next_with_id(format!("{}/{attempt_id}", self.application));
         }
 
-        Action::Report(self.begin_attempt(application, &wanted, request))
+        SyncAction::Report(self.begin_attempt(application, &wanted, request))
     }
 
     /// Returns a pending answer if a sync window forbids syncs. `windows` is the response of
     /// `GET …/syncwindows`.
-    pub fn wait_for_window(&self, windows: &Value) -> Option<Answer> {
+    pub fn wait_for_window(&self, windows: &Value) -> Option<DriverAnswer> {
         if windows["canSync"] != false {
             return None;
         }
 
         let message =
             "a sync window forbids syncs; Belay waits for it, or set manualSync on that window";
-        Some(self.answer(State::Pending, message))
+        Some(self.answer(DeployState::Pending, message))
     }
 
     /// Classifies a rejected write. Argo CD returns 400 while a Git host is down, and 403 during a
     /// sync window or when its own Kubernetes read fails. So everything is retried, except a
     /// revision that does not exist.
-    pub fn write_failed(operation: &str, status: u16, body: &Value) -> Answer {
-        let answer = Answer::of_status(operation, status, body);
+    pub fn write_failed(operation: &str, status: u16, body: &Value) -> DriverAnswer {
+        let answer = DriverAnswer::of_status(operation, status, body);
         let detail = text(&body["message"]);
         match status {
             400 if detail.contains("unable to resolve") => answer,
-            403 if detail.contains("sync window") => Answer::new(
-                State::Pending,
+            403 if detail.contains("sync window") => DriverAnswer::new(
+                DeployState::Pending,
                 format!("{operation}: {detail:.500}; Belay waits for it"),
             ),
             _ => answer.retried(),
         }
     }
 
-    fn answer(&self, state: State, message: &str) -> Answer {
-        Answer::new(state, format!("Application {}: {message}", self.application))
+    fn answer(&self, state: DeployState, message: &str) -> DriverAnswer {
+        DriverAnswer::new(state, format!("Application {}: {message}", self.application))
     }
 
     /// The revision that each of the Application's sources must get.
@@ -172,17 +172,17 @@ impl Deployment {
         &self,
         application: &Value,
         wanted: &SourceRevisions,
-        request: &Request,
-    ) -> Answer {
+        request: &DriverRequest,
+    ) -> DriverAnswer {
         let journal = request.journal.clone().unwrap_or_default();
         let status = &application["status"];
         let of_first_attempt = journal.application.clone().unwrap_or_else(|| {
             let mut revisions = current_revisions(application, wanted);
             revisions.retain(|index, id| wanted.get(index) != Some(id));
-            Baseline { was_set: revisions.is_empty(), revisions, ..Baseline::default() }
+            SyncBaseline { was_set: revisions.is_empty(), revisions, ..SyncBaseline::default() }
         });
 
-        let baseline = Baseline {
+        let baseline = SyncBaseline {
             attempt: request.attempt,
             last_sync: text(&status["operationState"]["startedAt"]).to_owned(),
             last_history: list(&status["history"]).last().map(history_id),
@@ -196,10 +196,10 @@ impl Deployment {
     fn propose_journal(
         &self,
         journal: Journal,
-        baseline: Baseline,
+        baseline: SyncBaseline,
         wanted: &SourceRevisions,
         message: &str,
-    ) -> Answer {
+    ) -> DriverAnswer {
         let verb = if baseline.was_set { "keeps" } else { "may have" };
         let instead = if baseline.revisions.is_empty() {
             String::new()
@@ -213,7 +213,7 @@ impl Deployment {
         );
 
         let journal = Journal { left_behind, application: Some(baseline), ..journal };
-        Answer { journal: Some(journal), ..self.answer(State::Pending, message) }
+        DriverAnswer { journal: Some(journal), ..self.answer(DeployState::Pending, message) }
     }
 
     /// Builds a JSON patch that sets these revisions. It fails if the consent annotation or the

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    Baseline,
+    SyncBaseline,
     sources::{SourceRevisions, has_revisions, sources},
 };
 use crate::json::{list, text};
@@ -16,7 +16,7 @@ use crate::json::{list, text};
 pub(super) struct Syncs<'a> {
     pub(super) application: &'a Value,
     pub(super) wanted: &'a SourceRevisions,
-    pub(super) baseline: &'a Baseline,
+    pub(super) baseline: &'a SyncBaseline,
     /// The `info` entry that marks this attempt's own sync.
     pub(super) mark: &'a Value,
 }

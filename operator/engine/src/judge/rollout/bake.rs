@@ -16,7 +16,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::{Judge, failed};
 use crate::{
     judge::{
-        Failure, Judgement, RolloutState, Trouble, TroubleKind,
+        Judgement, RolloutFailure, RolloutState, Trouble, TroubleKind,
         pods::{self, Restart},
     },
     time,
@@ -45,7 +45,7 @@ impl Judge<'_> {
         // Somebody has changed the pod template, and the release's own pods still serve, so only
         // that change can be failing. A rollback would keep the change, and take the working pods
         // away.
-        if pods::own_pods_serve(known) && !self.is_degraded(&progress) {
+        if pods::earlier_template_serves(known) && !self.is_degraded(&progress) {
             let interrupted =
                 Progress { bake_since: None, bake_total: None, broken_since: None, ..progress };
             return self.judge_bake(interrupted, succeeded);
@@ -57,7 +57,7 @@ impl Judge<'_> {
         if !only_few_fail
             && let Some(message) = pods::keeps_restarting(known, succeeded, self.terms)
         {
-            return failed(progress, Failure::new(HealthyReason::BakeFailed, message));
+            return failed(progress, RolloutFailure::new(HealthyReason::BakeFailed, message));
         }
 
         if self.is_success(&progress) {
@@ -78,7 +78,7 @@ impl Judge<'_> {
         {
             let broken_since = progress.broken_since.get_or_insert(Time(self.now)).0;
             if self.now >= time::after(broken_since, self.terms.fast) {
-                return failed(progress, Failure::new(HealthyReason::BakeFailed, message));
+                return failed(progress, RolloutFailure::new(HealthyReason::BakeFailed, message));
             }
         } else {
             progress.broken_since = None;
@@ -182,7 +182,7 @@ impl Judge<'_> {
     }
 
     /// The failure of a rollout whose bake never ended.
-    fn instability_failure(&self, progress: &Progress, succeeded: Timestamp) -> Failure {
+    fn instability_failure(&self, progress: &Progress, succeeded: Timestamp) -> RolloutFailure {
         let bake = self.terms.bake;
         let summary = format!("the pods were never continuously available for {bake}");
         let restart = self.last_restart_after(succeeded);
@@ -191,7 +191,7 @@ impl Judge<'_> {
         let is_restarting =
             restart.as_ref().is_some_and(|restart| self.now < time::after(restart.time, bake));
         if !is_restarting && let Some(disruption) = self.disruption(progress, succeeded) {
-            return Failure {
+            return RolloutFailure {
                 reason: disruption.reason,
                 message: format!("{summary}; {}", disruption.cause),
                 not_started: Some(ContainersStartedReason::EnvironmentNotReady),
@@ -202,7 +202,7 @@ impl Judge<'_> {
             Some(restart) => format!("{summary}; {}", restart.description),
             None => summary,
         };
-        Failure::new(HealthyReason::BakeUnstable, message)
+        RolloutFailure::new(HealthyReason::BakeUnstable, message)
     }
 
     fn disruption(&self, progress: &Progress, succeeded: Timestamp) -> Option<Disruption> {

@@ -14,7 +14,8 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
-    Facts, Failure, Judgement, KindFacts, PodFacts, RolloutState, Terms, Trouble, TroubleKind,
+    Judgement, KindFacts, PodFacts, RolloutFacts, RolloutFailure, RolloutLimits, RolloutState,
+    Trouble, TroubleKind,
     pods::{self, EarlyFailure, Unready},
     stuck,
 };
@@ -25,7 +26,12 @@ const RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 
 /// Judges the rollout of Belay's image at `now`. `progress` comes from the previous judgement of
 /// this activation, and is empty for a new activation.
-pub fn judge(facts: &Facts, terms: &Terms, progress: &Progress, now: Timestamp) -> Judgement {
+pub fn judge(
+    facts: &RolloutFacts,
+    terms: &RolloutLimits,
+    progress: &Progress,
+    now: Timestamp,
+) -> Judgement {
     if facts.kind == KindFacts::CronJob {
         return Judgement {
             state: RolloutState::Healthy,
@@ -48,8 +54,8 @@ pub fn judge(facts: &Facts, terms: &Terms, progress: &Progress, now: Timestamp) 
 }
 
 struct Judge<'a> {
-    facts: &'a Facts,
-    terms: &'a Terms,
+    facts: &'a RolloutFacts,
+    terms: &'a RolloutLimits,
     now: Timestamp,
 }
 
@@ -199,17 +205,17 @@ impl Judge<'_> {
     }
 
     /// The failure of a rollout that has reached its deadline.
-    fn deadline_failure(&self, trouble: Option<Trouble>, progress: &Progress) -> Failure {
+    fn deadline_failure(&self, trouble: Option<Trouble>, progress: &Progress) -> RolloutFailure {
         // A container that is running again after one or two restarts only counts as not ready.
         if let Some(trouble) = trouble
             && (trouble.kind != TroubleKind::Crash
                 || pods::has_crashed_container(self.known_pods()))
         {
-            return Failure::new(trouble.kind.healthy_reason(), trouble.message);
+            return RolloutFailure::new(trouble.kind.healthy_reason(), trouble.message);
         }
 
         let Unready { cause, never_started } = self.why_unready(progress);
-        Failure {
+        RolloutFailure {
             reason: HealthyReason::DeadlineExceeded,
             message: format!("no progress for {}: {cause}", self.terms.deadline),
             not_started: never_started.then_some(ContainersStartedReason::EnvironmentNotReady),
@@ -228,7 +234,7 @@ impl Judge<'_> {
         } else if never_started {
             "no new pod was created; old pods may still be ending".to_owned()
         } else {
-            let Facts { updated, wanted, available, .. } = self.facts;
+            let RolloutFacts { updated, wanted, available, .. } = self.facts;
             format!("{updated} of {wanted} pods are new, {available} available in all")
         };
         Unready { cause, never_started }
@@ -274,6 +280,6 @@ fn paused(progress: &Progress) -> Judgement {
     Judgement { state: RolloutState::Paused, progress, wake: None }
 }
 
-fn failed(progress: Progress, failure: Failure) -> Judgement {
+fn failed(progress: Progress, failure: RolloutFailure) -> Judgement {
     Judgement { state: RolloutState::Failed(failure), progress, wake: None }
 }

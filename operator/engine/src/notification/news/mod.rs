@@ -15,7 +15,7 @@ use belay_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
-use super::{Event, GithubSite, Kind};
+use super::{Event, EventKind, GithubSite};
 use crate::{
     annotations::annotation,
     history::{activations, label, last_activation, name, open_activation, revision, tag},
@@ -29,7 +29,7 @@ const MAX_CAUSE: usize = 500;
 
 /// The target that a write belongs to.
 #[derive(Debug, Clone, Copy)]
-pub struct Subject<'a> {
+pub struct NotifiedTarget<'a> {
     pub namespace: &'a str,
     pub target: &'a str,
     /// `None` if a pipeline deploys the target.
@@ -45,11 +45,11 @@ pub struct Subject<'a> {
     pub now: Timestamp,
 }
 
-impl Subject<'_> {
+impl NotifiedTarget<'_> {
     /// An event whose reason and cause are those of a condition.
     fn event(
         &self,
-        kind: Kind,
+        kind: EventKind,
         from: Option<&str>,
         to: Option<&str>,
         condition: &Condition,
@@ -72,7 +72,7 @@ impl Subject<'_> {
     }
 
     /// An event about the update from the previous version to `release`.
-    fn update_event(&self, kind: Kind, release: &Release, condition: &Condition) -> Event {
+    fn update_event(&self, kind: EventKind, release: &Release, condition: &Condition) -> Event {
         let event = self.event(kind, self.previous_version(release), Some(tag(release)), condition);
         Event { release_notes: self.release_notes(release), ..event }
     }

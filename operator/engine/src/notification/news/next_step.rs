@@ -8,28 +8,31 @@
 
 use belay_api::{Release, annotations::AnnotationKey, shell::quote, target::TargetStatus};
 
-use super::Subject;
+use super::NotifiedTarget;
 use crate::{
-    advice::{Adviser, Holder, Names, WHY, is_command},
+    advice::{Adviser, Holder, Placeholders, WHY, is_command},
     history::tag,
-    notification::{Event, Kind},
+    notification::{Event, EventKind},
 };
 
-impl<'a> Subject<'a> {
+impl<'a> NotifiedTarget<'a> {
     /// The command that shows more about an event. It changes nothing.
-    pub(super) fn command_for_details(&self, kind: Kind) -> String {
+    pub(super) fn command_for_details(&self, kind: EventKind) -> String {
         let verb = match kind {
-            Kind::Succeeded | Kind::RolledBack | Kind::Blocked | Kind::Restored => "history",
-            Kind::Stalled | Kind::Offered => "why",
-            Kind::Failed
-            | Kind::Crashing
-            | Kind::Withdrawn
-            | Kind::RollbackFailed
-            | Kind::Unavailable
-            | Kind::Held
-            | Kind::Unheld
-            | Kind::Resumed
-            | Kind::Available => "status",
+            EventKind::Succeeded
+            | EventKind::RolledBack
+            | EventKind::Blocked
+            | EventKind::Restored => "history",
+            EventKind::Stalled | EventKind::Offered => "why",
+            EventKind::Failed
+            | EventKind::Crashing
+            | EventKind::Withdrawn
+            | EventKind::RollbackFailed
+            | EventKind::Unavailable
+            | EventKind::Held
+            | EventKind::Unheld
+            | EventKind::Resumed
+            | EventKind::Available => "status",
         };
         self.command(verb)
     }
@@ -38,13 +41,13 @@ impl<'a> Subject<'a> {
         format!("kubectl release {verb} {} -n {}", quote(self.target), quote(self.namespace))
     }
 
-    pub(super) fn names(&self) -> Names<'a> {
-        Names {
+    pub(super) fn names(&self) -> Placeholders<'a> {
+        Placeholders {
             target: self.target,
             namespace: Some(self.namespace),
             no_rollback: Some(WHY),
             holder: Holder::Unknown,
-            ..Names::default()
+            ..Placeholders::default()
         }
     }
 

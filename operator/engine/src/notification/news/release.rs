@@ -11,27 +11,27 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{Subject, clip_cause, has_reason, rollback::stated_reason};
+use super::{NotifiedTarget, clip_cause, has_reason, rollback::stated_reason};
 use crate::{
-    advice::{Explanation, Names, failure},
+    advice::{Explanation, Placeholders, failure},
     annotations::{annotation, is_helm},
     approval::pinned_images,
     history::{
         self, Began, activations, began, changed_by, condition, excuse, from_release, has_ended,
         is_unavailable, last_activation, name, open_activation, tag, to_release, verdict,
     },
-    notification::{Event, Kind},
+    notification::{Event, EventKind},
 };
 
 /// How the open activation of a Release has turned out.
 struct ActivationResult<'r> {
     /// `Failed` or `Succeeded`.
-    kind: Kind,
+    kind: EventKind,
     ordinal: i64,
     condition: &'r Condition,
 }
 
-impl Subject<'_> {
+impl NotifiedTarget<'_> {
     pub fn release_written(&self, before: &Release, after: &Release) -> Vec<Event> {
         if before.status.is_none() && self.has_backup(&before.metadata) {
             return Vec::new();
@@ -52,7 +52,7 @@ impl Subject<'_> {
         let was_known = self
             .result_of(before)
             .is_some_and(|old| old.kind == result.kind && old.ordinal == result.ordinal);
-        if was_known || (result.kind == Kind::Succeeded && !self.is_update(after)) {
+        if was_known || (result.kind == EventKind::Succeeded && !self.is_update(after)) {
             return None;
         }
         Some(self.update_event(result.kind, after, result.condition))
@@ -64,12 +64,16 @@ impl Subject<'_> {
         let required = condition(release, "RollbackRequired");
 
         if healthy.status == "False" {
-            return Some(ActivationResult { kind: Kind::Failed, ordinal, condition: healthy });
+            return Some(ActivationResult { kind: EventKind::Failed, ordinal, condition: healthy });
         }
         if let Some(required) = required
             && required.status == "True"
         {
-            return Some(ActivationResult { kind: Kind::Failed, ordinal, condition: required });
+            return Some(ActivationResult {
+                kind: EventKind::Failed,
+                ordinal,
+                condition: required,
+            });
         }
 
         // Without an analysis, a pipeline's deployment has succeeded once it has ended.
@@ -81,7 +85,7 @@ impl Subject<'_> {
         if !is_good || is_being_analysed || self.is_deploying(release) {
             return None;
         }
-        Some(ActivationResult { kind: Kind::Succeeded, ordinal, condition: healthy })
+        Some(ActivationResult { kind: EventKind::Succeeded, ordinal, condition: healthy })
     }
 
     /// Whether a pipeline is still deploying the Release. The end time is read from the status. Its
@@ -135,7 +139,7 @@ impl Subject<'_> {
         let block = new_block(before, after)?;
         let event = Event {
             cause: self.cause_of_block(after, block),
-            ..self.event(Kind::Blocked, self.previous_version(after), Some(tag(after)), block)
+            ..self.event(EventKind::Blocked, self.previous_version(after), Some(tag(after)), block)
         };
 
         // While the version still runs, its rollback or the stall gives the next step. So does the
@@ -186,9 +190,9 @@ impl Subject<'_> {
         let event = Event {
             cause: clip_cause(&request.message),
             release_notes: self.release_notes(after),
-            ..self.event(Kind::Offered, self.active_version(), Some(tag(after)), request)
+            ..self.event(EventKind::Offered, self.active_version(), Some(tag(after)), request)
         };
-        let names = Names { candidate: Some(tag(after)), ..self.names() };
+        let names = Placeholders { candidate: Some(tag(after)), ..self.names() };
         let steps = Explanation::of(Gate::Approval).commands_for(&names);
         Some(self.advise(event, &TargetStatus::default(), steps))
     }
@@ -210,15 +214,15 @@ impl Subject<'_> {
         Some(Event {
             cause: clip_cause(&format!("{manager} replaced the image")),
             advice: Some(advice.to_owned()),
-            ..self.event(Kind::Restored, None, Some(tag(after)), active)
+            ..self.event(EventKind::Restored, None, Some(tag(after)), active)
         })
     }
 
     fn availability_event(&self, before: &Release, after: &Release) -> Option<Event> {
         let available = condition(after, AVAILABLE)?;
         let kind = match (is_unavailable(before), available.status.as_str()) {
-            (false, "False") => Kind::Unavailable,
-            (true, "True") => Kind::Available,
+            (false, "False") => EventKind::Unavailable,
+            (true, "True") => EventKind::Available,
             _ => return None,
         };
         Some(self.event(kind, self.previous_version(after), Some(tag(after)), available))

@@ -2,14 +2,14 @@
 
 use belay_api::{Release, Rollback, conditions::find, reasons::SucceededReason, rollback::Driver};
 
-use super::{Subject, clip_cause};
+use super::{NotifiedTarget, clip_cause};
 use crate::{
     advice::failure_sentence,
     history::{from_release, has_ended, is_system, name, tag, to_release},
-    notification::{Event, Kind},
+    notification::{Event, EventKind},
 };
 
-impl Subject<'_> {
+impl NotifiedTarget<'_> {
     pub fn rollback_written(&self, before: &Rollback, after: &Rollback) -> Option<Event> {
         let is_from_backup = before.status.is_none() && self.has_backup(&before.metadata);
         if has_ended(before) || is_from_backup {
@@ -21,7 +21,7 @@ impl Subject<'_> {
         let from = from_release(after).map(|name| self.version_or_name(name));
         let to = to_release(after).map(|name| self.version_or_name(name));
         let event = self.event(kind, from, to, result);
-        if kind == Kind::RollbackFailed {
+        if kind == EventKind::RollbackFailed {
             return Some(event);
         }
 
@@ -44,17 +44,17 @@ impl Subject<'_> {
     }
 }
 
-fn kind_of_end(rollback: &Rollback, result: SucceededReason) -> Option<Kind> {
+fn kind_of_end(rollback: &Rollback, result: SucceededReason) -> Option<EventKind> {
     match result {
         // The driver `noop` deploys nothing.
         SucceededReason::DeploymentSucceeded if rollback.spec.driver != Driver::Noop => {
-            Some(Kind::RolledBack)
+            Some(EventKind::RolledBack)
         }
         SucceededReason::DeploymentFailed | SucceededReason::DeadlineExceeded => {
-            Some(Kind::RollbackFailed)
+            Some(EventKind::RollbackFailed)
         }
         // A person sees the rejection in the terminal.
-        SucceededReason::Rejected if is_system(rollback) => Some(Kind::RollbackFailed),
+        SucceededReason::Rejected if is_system(rollback) => Some(EventKind::RollbackFailed),
         _ => None,
     }
 }

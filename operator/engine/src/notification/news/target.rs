@@ -9,20 +9,20 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{Subject, clip_cause, has_reason};
+use super::{NotifiedTarget, clip_cause, has_reason};
 use crate::{
     advice::explain,
     history::open_activation,
-    notification::{Event, Kind},
-    plan::Messages,
+    notification::{Event, EventKind},
+    plan::StatusMessages,
 };
 
-impl Subject<'_> {
+impl NotifiedTarget<'_> {
     pub fn target_written(
         &self,
         before: Option<&TargetStatus>,
         after: &TargetStatus,
-        messages: &Messages,
+        messages: &StatusMessages,
     ) -> Vec<Event> {
         let old_conditions = before.map(|status| status.conditions.as_slice()).unwrap_or_default();
         let events = [
@@ -46,7 +46,7 @@ impl Subject<'_> {
         let new = &after.status.as_ref()?.conditions;
         let (kind, blocked) = stall_change("RollbackBlocked", old.unwrap_or_default(), new)?;
         let event = self.event(kind, self.active_version(), None, blocked);
-        if kind == Kind::Resumed {
+        if kind == EventKind::Resumed {
             return Some(event);
         }
 
@@ -60,12 +60,12 @@ impl Subject<'_> {
         &self,
         before: &[Condition],
         after: &TargetStatus,
-        messages: &Messages,
+        messages: &StatusMessages,
     ) -> Option<Event> {
         let (kind, stalled) = stall_change("Stalled", before, &after.conditions)?;
         let wanted = after.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
         let mut event = self.event(kind, running_tag(after), wanted, stalled);
-        if kind == Kind::Resumed {
+        if kind == EventKind::Resumed {
             return Some(event);
         }
 
@@ -85,11 +85,11 @@ impl Subject<'_> {
         &self,
         before: &[Condition],
         after: &TargetStatus,
-        messages: &Messages,
+        messages: &StatusMessages,
     ) -> Option<Event> {
         let note = new_note(Note::Withdrawn, before, after)?;
         let running = self.active_version().or(running_tag(after));
-        let event = self.event(Kind::Withdrawn, running, None, note);
+        let event = self.event(EventKind::Withdrawn, running, None, note);
 
         let Some(message) = &messages.withdrawn else { return Some(event) };
         let event = Event { cause: clip_cause(&message.cause), ..event };
@@ -103,7 +103,7 @@ impl Subject<'_> {
             .releases
             .iter()
             .find(|release| open_activation(release).is_some_and(|run| run.verdict.is_none()))?;
-        Some(self.update_event(Kind::Crashing, unjudged, note))
+        Some(self.update_event(EventKind::Crashing, unjudged, note))
     }
 
     /// Announces that a hold or a freeze has begun or ended.
@@ -116,10 +116,10 @@ impl Subject<'_> {
         let running = running_tag(after);
         match (find(&before.conditions, "Held"), find(&after.conditions, "Held")) {
             (None, Some(held)) => {
-                let event = self.event(Kind::Held, running, None, held);
+                let event = self.event(EventKind::Held, running, None, held);
                 Some(Event { cause: clip_cause(&held.message), ..event })
             }
-            (Some(held), None) => Some(self.event(Kind::Unheld, running, None, held)),
+            (Some(held), None) => Some(self.event(EventKind::Unheld, running, None, held)),
             _ => None,
         }
     }
@@ -146,7 +146,7 @@ impl Subject<'_> {
         Some(Event {
             reason: PassiveReason::Observed.as_str().to_owned(),
             release_notes: self.notes_of_chosen_candidate(after),
-            ..self.event(Kind::Offered, running_tag(after), wanted.tag.as_deref(), ready)
+            ..self.event(EventKind::Offered, running_tag(after), wanted.tag.as_deref(), ready)
         })
     }
 
@@ -182,13 +182,13 @@ fn stall_change<'c>(
     condition_type: &str,
     before: &'c [Condition],
     after: &'c [Condition],
-) -> Option<(Kind, &'c Condition)> {
+) -> Option<(EventKind, &'c Condition)> {
     let old = find(before, condition_type).filter(|stall| stall.status == "True");
     let new = find(after, condition_type).filter(|stall| stall.status == "True");
     match (old, new) {
         (Some(old), Some(new)) if old.reason == new.reason => None,
-        (_, Some(new)) => Some((Kind::Stalled, new)),
-        (Some(old), None) => Some((Kind::Resumed, old)),
+        (_, Some(new)) => Some((EventKind::Stalled, new)),
+        (Some(old), None) => Some((EventKind::Resumed, old)),
         (None, None) => None,
     }
 }

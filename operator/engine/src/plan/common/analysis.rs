@@ -169,7 +169,7 @@ impl History<'_> {
         findings: &mut Findings,
     ) -> Option<&'f str> {
         let (why, retry) = facts.unavailable.as_ref()?;
-        if findings.has_come(*retry, self.now) {
+        if findings.is_due_or_wake(*retry, self.now) {
             return None;
         }
         Some(why)

@@ -3,6 +3,7 @@
 pub(super) mod analysis;
 pub(super) mod backup;
 pub(super) mod cull;
+pub(super) mod denial;
 pub(super) mod objects;
 pub(super) mod policy;
 pub(super) mod rollback_status;

@@ -48,7 +48,7 @@ pub(crate) enum Readiness {
     Unable(String),
 }
 
-pub(crate) const NO_WAY_BACK: &str = "no earlier Release was healthy";
+pub(crate) const NO_DESTINATION: &str = "no earlier Release was healthy";
 
 /// A policy's conditions `Automated` and `RollbackBlocked`.
 struct PolicyConditions {

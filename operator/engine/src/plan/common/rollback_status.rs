@@ -19,7 +19,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use super::objects::put_condition;
 use crate::{
     history::{History, is_group_rollback, is_system, rollback_name, tag},
-    plan::{Notice, Precondition, Step, findings::Findings},
+    plan::{PlannedEvent, Precondition, Step, findings::Findings},
     time,
 };
 
@@ -75,10 +75,10 @@ impl RollbackEnd {
         Self { message: format!("{}: {detail}", self.message.trim_end_matches('.')), ..self }
     }
 
-    fn notice(&self) -> Notice {
+    fn notice(&self) -> PlannedEvent {
         let reason =
             if self.is_success() { EventReason::RolledBack } else { EventReason::RollbackFailed };
-        Notice::of(reason, limits::clip(&self.message, limits::CONDITION_MESSAGE))
+        PlannedEvent::of(reason, limits::clip(&self.message, limits::CONDITION_MESSAGE))
     }
 
     pub(crate) fn recorded() -> Self {

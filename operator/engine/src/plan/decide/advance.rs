@@ -102,7 +102,9 @@ fn report_obstacle(target: &Target<'_>, selection: &Selection, findings: &mut Fi
     };
 
     // An obstacle with a start time may be a push that is still going on.
-    if since.is_none_or(|since| findings.has_come(time::plus(since, LONGEST_PUSH), target.now)) {
+    if since
+        .is_none_or(|since| findings.is_due_or_wake(time::plus(since, LONGEST_PUSH), target.now))
+    {
         findings.stall(Stall::CannotCompare, message);
     }
 }

@@ -27,7 +27,7 @@ use crate::{
         common::{
             analysis::Deployer,
             objects::update_release,
-            policy::{NO_WAY_BACK, PolicySteps, Readiness},
+            policy::{NO_DESTINATION, PolicySteps, Readiness},
         },
         findings::{Findings, Stall},
         rollout::Rollout,
@@ -128,7 +128,7 @@ fn policy_obstacle<'a>(target: &Target<'a>, active: &'a Release) -> Option<&'sta
     if is_written_by_other(active) {
         return Some("another manager wrote its image");
     }
-    target.destinations(active).is_empty().then_some(NO_WAY_BACK)
+    target.destinations(active).is_empty().then_some(NO_DESTINATION)
 }
 
 fn policy_readiness(rollback: &Rollback) -> Readiness {

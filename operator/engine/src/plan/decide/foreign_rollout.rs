@@ -43,7 +43,7 @@ pub(super) fn check(
     findings.progress(Progress::ForeignRollout, FOREIGN_ROLLOUT);
     let deadline = time::after(last_progress(target), target.config.deadline);
     let deadline = time::plus(deadline, facts.planned_waits());
-    if !findings.has_come(deadline, target.now) {
+    if !findings.is_due_or_wake(deadline, target.now) {
         findings.watch_pods();
         return target.failing_pod().is_none().then_some(FOREIGN_ROLLOUT);
     }

@@ -14,7 +14,7 @@ use crate::{
         Began, activations, condition, is_same, last_activation, name, open_activation,
         previous_release, reason, verdict,
     },
-    observed::HeldBy,
+    observed::FieldOwner,
     plan::target::{NOBODY, Replaced, Target},
     time,
     version::Rank,
@@ -62,7 +62,7 @@ pub(super) fn of<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
 
     let owners = target.other_owners();
     // A manifest that names the bare tag says nothing about which digest anybody wants.
-    let is_tool = |owner: &HeldBy| {
+    let is_tool = |owner: &FieldOwner| {
         target.is_tool(owner) || (target.is_unpinned() && owner.is_kubectl_apply())
     };
     Some(if let Some(person) = owners.iter().copied().find(|owner| !is_tool(owner)) {
@@ -158,7 +158,7 @@ fn repeats_a_persons_choice(target: &Target<'_>, replaced: &Replaced<'_>) -> boo
     let Some(manager) = target.history.changed_by(replaced.release, replaced.activation) else {
         return false;
     };
-    let writer = HeldBy { manager: manager.clone(), applies: false, time: None };
+    let writer = FieldOwner { manager: manager.clone(), applies: false, time: None };
     let mut runs = target.active.into_iter().flat_map(activations);
     !target.is_tool(&writer)
         && !target.is_unpinned()

@@ -233,7 +233,7 @@ fn early_outcome(
         until.is_some() || (rollout.awaits_resume && target.workload.rollout.is_settled());
     let waits_for_keda = target.pause().is_some() && is_proven(to);
     let due = if waits_for_keda { time::plus(served, SERVING) } else { timeout };
-    if !is_serving || !findings.has_come(due.min(timeout), target.now) {
+    if !is_serving || !findings.is_due_or_wake(due.min(timeout), target.now) {
         return None;
     }
     Some(RollbackEnd::succeeded(format!("the pods of {} serve", tag(to))))
@@ -252,7 +252,7 @@ fn block_left_versions(target: &Target<'_>, rollback: &Rollback, to: &Release) -
         return None;
     }
 
-    let reason = match (target.block_of(from, last.ordinal), verdict(last)) {
+    let reason = match (target.block_of_run(from, last.ordinal), verdict(last)) {
         (Some(block), _) if is_system(rollback) || block.until.is_none() => block.reason,
         // The Release has failed without a block, so it is proven.
         (None, Some(Verdict::Failed)) if is_system(rollback) => BlockedReason::BlockedTemporarily,

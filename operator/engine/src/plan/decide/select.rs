@@ -15,7 +15,7 @@ use crate::{
         source::{fixed_tag, passed_over, registry, sightings::Sightings, unread},
         target::Target,
     },
-    selection::{Context, Missing, Selection, Versions, select},
+    selection::{MissingImage, Selection, SelectionContext, Versions, select},
     time,
 };
 
@@ -64,7 +64,7 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
     if is_anonymous {
         findings.note(Note::Unauthenticated, "the operator has no GitHub token");
     }
-    if listed.truncated && target.config.lists_all() {
+    if listed.truncated && target.config.needs_release_list() {
         findings.note(Note::ListTruncated, "the repository has more releases than are read");
     }
     if let Some(message) = replaced_repository(target) {
@@ -111,7 +111,7 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
 
     let sightings = Sightings::of(target);
     let blocks: Vec<_> = target.blocks().map(|(_, block)| block.clone()).collect();
-    let context = Context {
+    let context = SelectionContext {
         releases: &sightings.complete(target, versions),
         prefix: &target.settings.prefix,
         namespace: Some(&target.observed.namespace),
@@ -130,7 +130,7 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
     finish_begun_update(target, &context, &selection).unwrap_or(selection)
 }
 
-fn choose(target: &Target<'_>, context: &Context<'_>) -> Selection {
+fn choose(target: &Target<'_>, context: &SelectionContext<'_>) -> Selection {
     select_for_group(target, context).unwrap_or_else(|| select(&target.config, context))
 }
 
@@ -138,13 +138,14 @@ fn choose(target: &Target<'_>, context: &Context<'_>) -> Selection {
 /// `newer` is the selection for the tag's present digest.
 fn finish_begun_update(
     target: &Target<'_>,
-    context: &Context<'_>,
+    context: &SelectionContext<'_>,
     newer: &Selection,
 ) -> Option<Selection> {
     let begun = fixed_tag::begun(target, newer)?;
     let seen =
         begun.items.iter().map(|version| (version.tag.to_string(), Timestamp::MIN)).collect();
-    let mut selection = choose(target, &Context { releases: &begun, seen: &seen, ..*context });
+    let mut selection =
+        choose(target, &SelectionContext { releases: &begun, seen: &seen, ..*context });
     if group::is_refused(target, selection.chosen()?) {
         return None;
     }
@@ -156,7 +157,7 @@ fn finish_begun_update(
 }
 
 /// Chooses among the versions that no member has blocked, so that all members choose the same one.
-fn select_for_group(target: &Target<'_>, own: &Context<'_>) -> Option<Selection> {
+fn select_for_group(target: &Target<'_>, own: &SelectionContext<'_>) -> Option<Selection> {
     if target.peers.is_empty() {
         return None;
     }
@@ -165,14 +166,15 @@ fn select_for_group(target: &Target<'_>, own: &Context<'_>) -> Option<Selection>
     // If nothing can be chosen, return `None`. The caller then selects without the other members'
     // blocks, which gives a better message: which member refuses the version, and why.
     let choose = |releases: &Versions| {
-        let selection = select(&target.config, &Context { releases, blocks: &blocks, ..*own });
+        let selection =
+            select(&target.config, &SelectionContext { releases, blocks: &blocks, ..*own });
         selection.chosen().is_some().then_some(selection)
     };
 
     // If the latest release cannot be chosen, a member that is behind must still catch up with the
     // version that the others run.
     let catch_up = || {
-        if target.config.lists_all() {
+        if target.config.needs_release_list() {
             return None;
         }
         let running = target.live_version().rank;
@@ -206,14 +208,14 @@ fn replaced_repository(target: &Target<'_>) -> Option<String> {
 }
 
 /// Since when each candidate has been waiting for its image, by the stored status.
-pub(super) fn missing_images(target: &Target<'_>) -> BTreeMap<String, Missing> {
+pub(super) fn missing_images(target: &Target<'_>) -> BTreeMap<String, MissingImage> {
     target
         .stored_candidates()
         .iter()
         .filter(|candidate| candidate.known_gate() == Some(Gate::WaitingForImage))
         .filter(|candidate| !has_all_images(target, &candidate.tag))
         .filter_map(|candidate| {
-            Some((candidate.tag.clone(), Missing { since: candidate.since.as_ref()?.0 }))
+            Some((candidate.tag.clone(), MissingImage { since: candidate.since.as_ref()?.0 }))
         })
         .collect()
 }

@@ -53,7 +53,7 @@ fn save(target: &Target<'_>, last: &UpgradeMark) -> Option<Step> {
         return None;
     }
 
-    let keeper = target.keeper_of_mark().or_else(|| target.active_or_last())?;
+    let keeper = target.release_with_mark().or_else(|| target.active_or_last())?;
     Some(annotate_release(keeper, AnnotationKey::HelmUpgrade, value))
 }
 

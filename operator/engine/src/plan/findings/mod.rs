@@ -22,7 +22,7 @@ pub(super) use self::{
     progress::Progress,
     stall::{Stall, gitops_message},
 };
-use super::{Lookup, Messages, Notice, Plan, Step};
+use super::{Lookup, Plan, PlannedEvent, StatusMessages, Step};
 use crate::{
     history::{first_image, name},
     message::Message,
@@ -109,7 +109,7 @@ impl Findings {
 
         let stall = self.stalls.into_iter().min_by_key(|(stall, _)| *stall);
         let withdrawn = self.conclusions.notes.get(Note::Withdrawn.as_str());
-        self.conclusions.plan.messages = Messages {
+        self.conclusions.plan.messages = StatusMessages {
             stall: stall.as_ref().map(|(_, message)| message.clone()),
             withdrawn: withdrawn.map(|(_, message)| message.clone()),
         };
@@ -138,7 +138,7 @@ impl Findings {
     }
 
     /// Whether `now` is `time` or later. If not, this schedules a reconcile for `time`.
-    pub(crate) fn has_come(&mut self, time: Timestamp, now: Timestamp) -> bool {
+    pub(crate) fn is_due_or_wake(&mut self, time: Timestamp, now: Timestamp) -> bool {
         if now < time {
             self.wake(time);
         }
@@ -159,12 +159,12 @@ impl Findings {
         !self.conclusions.plan.lookups.is_empty()
     }
 
-    pub(crate) fn notice(&mut self, notice: Notice) {
+    pub(crate) fn notice(&mut self, notice: PlannedEvent) {
         self.conclusions.plan.notices.push(notice);
     }
 
     pub(crate) fn event(&mut self, reason: EventReason, message: impl Into<String>) {
-        self.notice(Notice::of(reason, message));
+        self.notice(PlannedEvent::of(reason, message));
     }
 
     pub(crate) fn discard_events(&mut self) {

@@ -13,7 +13,7 @@ use super::{Member, migration};
 use crate::{
     block::Block,
     history::must_roll_back,
-    migration::Outcome,
+    migration::MigrationOutcome,
     plan::target::Target,
     selection::{Candidate, Selection},
     text,
@@ -114,7 +114,7 @@ pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
     // A migration's Job keeps running even if the annotation `before` or the group's members
     // change.
     let is_migrating = |peer: &&Member<'_>| {
-        peer.migrations().any(|(_, record)| record.outcome == Outcome::Running)
+        peer.migrations().any(|(_, record)| record.outcome == MigrationOutcome::Running)
     };
     if let Some(peer) = target.peers.iter().find(is_migrating) {
         return Some(describe(peer, "runs a migration"));

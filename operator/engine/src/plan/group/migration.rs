@@ -6,7 +6,7 @@
 use belay_api::Release;
 
 use crate::{
-    migration::{Outcome, Record},
+    migration::{MigrationOutcome, MigrationRecord},
     plan::target::Target,
 };
 
@@ -30,9 +30,9 @@ pub(crate) fn releases<'t>(
 
 /// The record that the migration for `tag` has succeeded. That a member runs `tag` does not prove
 /// this: the member may have been updated before it joined the group.
-pub(crate) fn migrated(target: &Target<'_>, tag: &str) -> Option<Record> {
+pub(crate) fn migrated(target: &Target<'_>, tag: &str) -> Option<MigrationRecord> {
     let mut records = releases(target, tag).filter_map(|release| target.migration(release));
-    records.find(|record| record.outcome == Outcome::Succeeded)
+    records.find(|record| record.outcome == MigrationOutcome::Succeeded)
 }
 
 /// Whether `tag` needs no migration, or its migration has succeeded.

@@ -180,7 +180,7 @@ pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
     let has_run_again = Some(last_run.start_time.0) > created(&rollback.metadata);
     let is_due = target.rank(active).is_downgrade_from(&rank)
         && !has_run_again
-        && target.block_of(left, last_run.ordinal).is_none()
+        && target.block_of_run(left, last_run.ordinal).is_none()
         && !target.is_blocked(left)
         && !target.peers.iter().any(runs_or_blocks_it);
     if !is_due {

@@ -24,7 +24,10 @@ use crate::{
     annotations::LiveContainer,
     history::{first_image, images, is_same, name, tag},
     image::ImageRef,
-    migration::{Decision, JobWrite, Migration, Next, Outcome as JobOutcome, Record, Tags},
+    migration::{
+        JobWrite, Migration, MigrationDecision, MigrationOutcome as JobOutcome, MigrationRecord,
+        MigrationStep, MigrationTags,
+    },
     selection::Selection,
     text,
 };
@@ -44,12 +47,12 @@ pub(super) fn gate(
         return Break(act(target, migrating, decision, findings));
     }
 
-    let own_record = Record::of(release, &target.settings.prefix);
+    let own_record = MigrationRecord::of(release, &target.settings.prefix);
     if let Some(success) = group::migrated(target, tag(release)) {
         // Each member copies the record of success, so that it survives if the member that ran the
         // Job leaves.
         return match own_record {
-            Some(Ok(Record { outcome: JobOutcome::Succeeded, .. })) => Continue(()),
+            Some(Ok(MigrationRecord { outcome: JobOutcome::Succeeded, .. })) => Continue(()),
             _ => Break(StageOutcome::Write(write_record(release, &success))),
         };
     }
@@ -86,8 +89,8 @@ pub(super) fn planned_images(
 
     let decision = begin(target, release, template, release_images);
     match decision.next {
-        Next::Read => Break(act(target, release, decision, findings)),
-        Next::Write(JobWrite::Create { images, .. }) => Continue(Some(images)),
+        MigrationStep::Read => Break(act(target, release, decision, findings)),
+        MigrationStep::Write(JobWrite::Create { images, .. }) => Continue(Some(images)),
         _ => Continue(None),
     }
 }
@@ -99,7 +102,7 @@ fn begin(
     release: &Release,
     template: &str,
     release_images: &[&str],
-) -> Decision {
+) -> MigrationDecision {
     let version = tag(release);
 
     // A failed migration blocks the Release before its failure is recorded. So this code is reached
@@ -122,13 +125,13 @@ fn begin(
 
     let earlier = earlier_tags(target, release);
     let earlier: Vec<_> = earlier.iter().map(|(old, new)| (old.as_str(), new.as_str())).collect();
-    let tags = Tags { images: &pullable, earlier: &earlier };
+    let tags = MigrationTags { images: &pullable, earlier: &earlier };
     migration(target, release).begin(template, attempt, tags)
 }
 
 /// The number of the attempt that follows a record. A postponed attempt never started, so it is
 /// made again under the same number.
-fn next_attempt(record: &Record) -> u32 {
+fn next_attempt(record: &MigrationRecord) -> u32 {
     if record.outcome == JobOutcome::Postponed {
         record.attempt
     } else {
@@ -193,10 +196,18 @@ pub(super) fn follow(target: &Target<'_>, findings: &mut Findings) -> StageOutco
 
 /// Decides the next step of a recorded migration. If its Job has not started and the update cannot
 /// follow (`may_start`), it is postponed.
-fn observe(target: &Target<'_>, release: &Release, record: &Record, may_start: bool) -> Decision {
+fn observe(
+    target: &Target<'_>,
+    release: &Release,
+    record: &MigrationRecord,
+    may_start: bool,
+) -> MigrationDecision {
     let mut decision = migration(target, release).follow(record);
-    if matches!(decision.next, Next::Write(_)) && !may_start {
-        decision.next = Next::Store(Record { outcome: JobOutcome::Postponed, ..record.clone() });
+    if matches!(decision.next, MigrationStep::Write(_)) && !may_start {
+        decision.next = MigrationStep::Store(MigrationRecord {
+            outcome: JobOutcome::Postponed,
+            ..record.clone()
+        });
     }
     decision
 }
@@ -218,7 +229,7 @@ pub(super) fn explain_blocks(target: &Target<'_>, selection: &mut Selection) {
 }
 
 /// The target's own migration that has not ended.
-fn running_migration<'a>(target: &Target<'a>) -> Option<(&'a Release, Record)> {
+fn running_migration<'a>(target: &Target<'a>) -> Option<(&'a Release, MigrationRecord)> {
     target.releases().find_map(|release| {
         let record = target.migration(release)?;
         (record.outcome == JobOutcome::Running).then_some((release, record))
@@ -238,11 +249,11 @@ fn migration<'t>(target: &'t Target<'_>, release: &'t Release) -> Migration<'t> 
 }
 
 /// Shows that the Release waits for the migration.
-fn report_wait(release: &Release, decision: &Decision, findings: &mut Findings) {
+fn report_wait(release: &Release, decision: &MigrationDecision, findings: &mut Findings) {
     let message = match &decision.next {
-        Next::Wait(message) | Next::Overdue(message) => message.clone(),
-        Next::CannotStart(message) => message.to_string(),
-        Next::Read | Next::Write(_) | Next::Store(_) => {
+        MigrationStep::Wait(message) | MigrationStep::Overdue(message) => message.clone(),
+        MigrationStep::CannotStart(message) => message.to_string(),
+        MigrationStep::Read | MigrationStep::Write(_) | MigrationStep::Store(_) => {
             format!("waiting for the migration's Job {}", decision.query.job)
         }
     };
@@ -253,7 +264,7 @@ fn report_wait(release: &Release, decision: &Decision, findings: &mut Findings) 
 fn act(
     target: &Target<'_>,
     release: &Release,
-    decision: Decision,
+    decision: MigrationDecision,
     findings: &mut Findings,
 ) -> StageOutcome {
     if target.settings.migrations {
@@ -264,26 +275,31 @@ fn act(
     }
 
     match decision.next {
-        Next::Read => return StageOutcome::Undecided,
-        Next::Store(record) => {
+        MigrationStep::Read => return StageOutcome::Undecided,
+        MigrationStep::Store(record) => {
             return StageOutcome::Write(store(target, release, &record, findings));
         }
-        Next::Write(write) => {
+        MigrationStep::Write(write) => {
             if let JobWrite::Start { job, .. } = &write {
                 let message = format!("started the Job {job} for {}", tag(release));
                 findings.event(EventReason::Migrating, message);
             }
             return StageOutcome::Write(Step::WriteJob(Box::new(write)));
         }
-        Next::Wait(message) => findings.progress(Progress::Migrating, message),
-        Next::Overdue(message) => findings.stall(Stall::MigrationOverdue, message),
-        Next::CannotStart(message) => findings.stall(Stall::MigrationCannotStart, message),
+        MigrationStep::Wait(message) => findings.progress(Progress::Migrating, message),
+        MigrationStep::Overdue(message) => findings.stall(Stall::MigrationOverdue, message),
+        MigrationStep::CannotStart(message) => findings.stall(Stall::MigrationCannotStart, message),
     }
     StageOutcome::Idle
 }
 
 /// Stores a record. A failure blocks the Release first, so that a crash cannot leave it unblocked.
-fn store(target: &Target<'_>, release: &Release, record: &Record, findings: &mut Findings) -> Step {
+fn store(
+    target: &Target<'_>,
+    release: &Release,
+    record: &MigrationRecord,
+    findings: &mut Findings,
+) -> Step {
     let tag = tag(release);
     match &record.outcome {
         JobOutcome::Postponed | JobOutcome::Running => {}
@@ -302,7 +318,7 @@ fn store(target: &Target<'_>, release: &Release, record: &Record, findings: &mut
     write_record(release, record)
 }
 
-fn write_record(release: &Release, record: &Record) -> Step {
+fn write_record(release: &Release, record: &MigrationRecord) -> Step {
     Step::RecordMigration {
         name: name(release).to_owned(),
         from: Precondition::of(&release.metadata),

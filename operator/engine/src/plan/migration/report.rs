@@ -9,7 +9,7 @@ use belay_api::{
 
 use crate::{
     history::{created, open_activation, tag},
-    migration::{Outcome, Record, newer_schema},
+    migration::{MigrationOutcome, MigrationRecord, newer_schema},
     plan::{
         findings::{Findings, Progress, Stall},
         group,
@@ -20,14 +20,14 @@ use crate::{
 /// A stored record of a migration.
 struct MigrationRun<'t> {
     release: &'t Release,
-    record: Record,
+    record: MigrationRecord,
     /// The member whose Release holds the record; `None` for the target itself.
     member: Option<&'t Member<'t>>,
 }
 
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let runs = started_migrations(target);
-    let running = runs.iter().find(|run| run.record.outcome == Outcome::Running);
+    let running = runs.iter().find(|run| run.record.outcome == MigrationOutcome::Running);
     if let Some(MigrationRun { record, .. }) = running {
         let message = format!("the migration's Job {} has not ended", record.job);
         findings.progress(Progress::MigrationUnread, message);
@@ -59,12 +59,12 @@ fn started_migrations<'t>(target: &'t Target<'_>) -> Vec<MigrationRun<'t>> {
         }
     }
 
-    runs.retain(|run| run.record.outcome != Outcome::Postponed);
+    runs.retain(|run| run.record.outcome != MigrationOutcome::Postponed);
     runs
 }
 
 fn report_newer_schema(target: &Target<'_>, runs: &[MigrationRun<'_>], findings: &mut Findings) {
-    let succeeded = runs.iter().filter(|run| run.record.outcome == Outcome::Succeeded);
+    let succeeded = runs.iter().filter(|run| run.record.outcome == MigrationOutcome::Succeeded);
     let highest = succeeded.max_by(|left, right| {
         by_version(target, left, right).then(left.record.since.cmp(&right.record.since))
     });
@@ -86,7 +86,7 @@ fn report_failure(target: &Target<'_>, runs: &[MigrationRun<'_>], findings: &mut
             .then(left.record.attempt.cmp(&right.record.attempt))
     });
     if let Some(run) = latest
-        && let Outcome::Failed(error) = &run.record.outcome
+        && let MigrationOutcome::Failed(error) = &run.record.outcome
         && needs_attention(target, run)
     {
         let running = target.live_version().tag;

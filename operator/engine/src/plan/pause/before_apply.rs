@@ -19,7 +19,7 @@ use super::{
 use crate::{
     observed::{Fact, Scaler, ScalerFacts},
     plan::{
-        Intent, Lookup, Notice, Precondition, StageOutcome,
+        Intent, Lookup, PlannedEvent, Precondition, StageOutcome,
         findings::{Findings, Progress},
         target::Target,
     },
@@ -29,13 +29,13 @@ use crate::{
 /// How far the pause has come.
 enum PauseState {
     Confirmed,
-    MustClaim { precondition: Precondition, since: Timestamp, event: Option<Notice> },
+    MustClaim { precondition: Precondition, since: Timestamp, event: Option<PlannedEvent> },
     Pending { until: Timestamp, message: String },
     Impossible(String),
 }
 
 impl PauseState {
-    fn must_claim(facts: &ScalerFacts, since: Timestamp, event: Notice) -> Self {
+    fn must_claim(facts: &ScalerFacts, since: Timestamp, event: PlannedEvent) -> Self {
         Self::MustClaim { precondition: claimable::precondition(facts), since, event: Some(event) }
     }
 }
@@ -152,7 +152,8 @@ fn pause_state(
         !has_other_mode && (is_rollback(intent) || claim.release == intent.release)
     });
     let Some(claim) = usable_claim else {
-        let event = Notice::of(EventReason::Pausing, format!("pausing the ScaledObject {name}"));
+        let event =
+            PlannedEvent::of(EventReason::Pausing, format!("pausing the ScaledObject {name}"));
         return PauseState::must_claim(facts, now, event);
     };
 
@@ -163,7 +164,11 @@ fn pause_state(
         }
         let message = format!("somebody removed the pause of the ScaledObject {name}");
         let since = if now < until { claim.since } else { now };
-        return PauseState::must_claim(facts, since, Notice::of(EventReason::PauseLost, message));
+        return PauseState::must_claim(
+            facts,
+            since,
+            PlannedEvent::of(EventReason::PauseLost, message),
+        );
     }
 
     if let Some(current) = &facts.claim

@@ -8,8 +8,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{PauseRequest, fresh_read, request};
 use crate::{
-    observed::{ClaimFacts, Observed, Refusal, Scaler},
-    pause::Claim,
+    observed::{ClaimFacts, Observed, RefusalCause, Scaler},
+    pause::PauseClaim,
     plan::{PauseIntent, Precondition, Step, findings::Findings, target::Target},
     settings::Settings,
     time,
@@ -103,7 +103,11 @@ fn precondition(facts: &ClaimFacts) -> Precondition {
 }
 
 /// An operator that has taken a target over inherits its predecessor's claims.
-fn is_this_operator(claim: &Claim, stored: Option<&TargetStatus>, settings: &Settings) -> bool {
+fn is_this_operator(
+    claim: &PauseClaim,
+    stored: Option<&TargetStatus>,
+    settings: &Settings,
+) -> bool {
     claim.instance == settings.instance
         || stored.is_some_and(|stored| stored.instance.as_ref() == Some(&settings.instance))
 }
@@ -142,7 +146,7 @@ pub(super) fn write(
         scaled_object: request.scaled_object.to_owned(),
         from: precondition,
         mode: request.mode,
-        claim: Claim {
+        claim: PauseClaim {
             instance: target.settings.instance.clone(),
             target: target.config.target.as_str().to_owned(),
             release: release.to_owned(),
@@ -162,7 +166,7 @@ pub(super) fn renewal(
     if let Some(expires) = facts.expires {
         let half_lifetime = SignedDuration::from_secs(lifetime(target).as_secs() / 2);
         let due = time::plus(expires, -half_lifetime);
-        if !findings.has_come(due, target.now) {
+        if !findings.is_due_or_wake(due, target.now) {
             return None;
         }
     }
@@ -188,7 +192,7 @@ pub(super) fn backoff<'a>(
         return None;
     }
 
-    let is_transient = matches!(refused.cause, Refusal::Failed { .. });
+    let is_transient = matches!(refused.cause, RefusalCause::Failed { .. });
     let retry = if is_transient {
         let doublings = refused.times.saturating_sub(1);
         let seconds = 2_u64.saturating_pow(doublings).min(MAX_RETRY_SECONDS);
@@ -201,8 +205,8 @@ pub(super) fn backoff<'a>(
     }
 
     let message = match &refused.cause {
-        Refusal::Failed { message } | Refusal::Denied { message } => message,
-        Refusal::Conflict { .. } => "somebody else owns its annotations",
+        RefusalCause::Failed { message } | RefusalCause::Denied { message } => message,
+        RefusalCause::Conflict { .. } => "somebody else owns its annotations",
     };
     Some(Backoff { message, retry, is_transient })
 }

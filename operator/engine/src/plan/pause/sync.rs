@@ -94,7 +94,7 @@ fn awaits_source(target: &Target<'_>, facts: &ClaimFacts, findings: &mut Finding
     let Some(claim) = &facts.claim else { return false };
     awaits_apply(target, facts)
         && target.observed.source.value().is_none()
-        && !findings.has_come(time::plus(claim.since, SOURCE_TIMEOUT), target.now)
+        && !findings.is_due_or_wake(time::plus(claim.since, SOURCE_TIMEOUT), target.now)
 }
 
 fn announce(step: Step, findings: &mut Findings) -> Step {

@@ -15,7 +15,10 @@ use serde_json::json;
 use super::{Pipeline, mirror::mark_active, route::Route};
 use crate::{
     annotations::annotation,
-    driver::{Answer, Deployment, GaveUp, Journal, Request, ResolvedRollback, State},
+    driver::{
+        DeployState, DriverAnswer, DriverDeployment, DriverRequest, GaveUp, Journal,
+        ResolvedRollback,
+    },
     history::{
         condition, has_started, is_same, is_system, name, named_destination, rollback_name, tag,
     },
@@ -43,7 +46,7 @@ struct RunningRollback<'r> {
     to: &'r Release,
     /// A Release that the pipeline has made active meanwhile.
     newer: Option<&'r Release>,
-    request: Request,
+    request: DriverRequest,
     is_overdue: bool,
 }
 
@@ -117,7 +120,7 @@ impl Pipeline<'_> {
         rollback: &Rollback,
         from: Option<&Release>,
         to: &Release,
-    ) -> Result<Request, RequestError> {
+    ) -> Result<DriverRequest, RequestError> {
         let namespace = self.history.namespace;
         let prefix = &self.history.settings.prefix;
         let request = ResolvedRollback { rollback, from, to, namespace, prefix }.request();
@@ -126,7 +129,7 @@ impl Pipeline<'_> {
             why: error.to_string(),
         })?;
 
-        if let Deployment::Github(github) = &request.deployment
+        if let DriverDeployment::Github(github) = &request.deployment
             && !self.facts.drivers.github.iter().flatten().any(|repo| *repo == github.repo)
         {
             let why = format!("the chart's allowDeployments lacks {namespace}={}", github.repo);
@@ -182,7 +185,8 @@ impl Pipeline<'_> {
             .request(rollback, from, to)
             .map_err(|error| self.cut_short(rollback, error.rejection, &error.why))?;
         let has_given_up = journal.as_ref().is_some_and(|journal| journal.gave_up.is_some());
-        let request = Request { journal, withdraw: has_given_up || newer.is_some(), ..request };
+        let request =
+            DriverRequest { journal, withdraw: has_given_up || newer.is_some(), ..request };
 
         let start = status.start_time.map_or(history.now, |time| time.0);
         let timeout = time::after(start, rollback.spec.timeout);
@@ -228,14 +232,14 @@ impl Pipeline<'_> {
         let mut is_second_opinion = false;
         if let Some((_, answer, read)) = current {
             // A failed attempt is not asked about again. `follow` starts the next one.
-            if answer.state == State::Failed
-                || !findings.has_come(self.history.after_polls(*read, 1), self.history.now)
+            if answer.state == DeployState::Failed
+                || !findings.is_due_or_wake(self.history.after_polls(*read, 1), self.history.now)
             {
                 return Ok(None);
             }
-            is_second_opinion = answer.state == State::Refused || running.is_overdue;
+            is_second_opinion = answer.state == DeployState::Refused || running.is_overdue;
         }
-        let request = Request { is_second_opinion, ..running.request };
+        let request = DriverRequest { is_second_opinion, ..running.request };
         findings.look_up(Lookup::Deployment(Box::new(request)));
         Ok(None)
     }
@@ -244,8 +248,8 @@ impl Pipeline<'_> {
     fn follow(
         &self,
         running: &RunningRollback<'_>,
-        asked: &Request,
-        answer: &Answer,
+        asked: &DriverRequest,
+        answer: &DriverAnswer,
         findings: &mut Findings,
     ) -> NextStep {
         let RunningRollback { rollback, to, newer, request, .. } = running;
@@ -258,11 +262,11 @@ impl Pipeline<'_> {
         let message = limits::clip(&answer.message, limits::ITEM_MESSAGE);
         let status = status_of(rollback);
         match answer.state {
-            State::Succeeded if self.history.is_active(to) => {
+            DeployState::Succeeded if self.history.is_active(to) => {
                 Err(RollbackEnd::succeeded(format!("{} is deployed; {message}", tag(to))))
             }
             // Of two deployments, the one that ended last is what runs.
-            State::Succeeded => match newer {
+            DeployState::Succeeded => match newer {
                 Some(newer)
                     if answer.finished.is_some() && answer.finished <= self.deployed_at(newer) =>
                 {
@@ -270,7 +274,7 @@ impl Pipeline<'_> {
                 }
                 _ => Ok(Some(mark_active(to))),
             },
-            State::Pending | State::Refused if request.withdraw => {
+            DeployState::Pending | DeployState::Refused if request.withdraw => {
                 if !(running.is_overdue && asked.is_second_opinion) {
                     return Ok(None);
                 }
@@ -279,17 +283,18 @@ impl Pipeline<'_> {
                 Err(withdrawn(running, &[&message, left_behind]))
             }
             _ if request.withdraw => Err(withdrawn(running, &[&message])),
-            State::Pending => Ok(None),
-            State::Refused if !asked.is_second_opinion => Ok(None),
-            State::Superseded => Err(RollbackEnd::superseded(message)),
-            State::Failed if request.attempt < MAX_ATTEMPTS => match status.next_attempt_time {
+            DeployState::Pending => Ok(None),
+            DeployState::Refused if !asked.is_second_opinion => Ok(None),
+            DeployState::Superseded => Err(RollbackEnd::superseded(message)),
+            DeployState::Failed if request.attempt < MAX_ATTEMPTS => match status.next_attempt_time
+            {
                 Some(next) if self.history.now < next.0 || running.is_overdue => {
                     findings.wake(next.0);
                     Ok(None)
                 }
                 _ => Ok(Some(self.history.count_attempt(rollback, request.attempt + 1))),
             },
-            State::Failed | State::Refused | State::Abandoned => {
+            DeployState::Failed | DeployState::Refused | DeployState::Abandoned => {
                 give_up(running, GaveUp::Failed(message))
             }
         }
@@ -305,7 +310,7 @@ impl Pipeline<'_> {
 }
 
 /// Copies an answer into the Rollback's status.
-fn store_answer(rollback: &Rollback, answer: &Answer) -> Option<Step> {
+fn store_answer(rollback: &Rollback, answer: &DriverAnswer) -> Option<Step> {
     let mut status = status_of(rollback);
     status.deployment_id = answer.id.clone().or(status.deployment_id);
     let url = answer.url.clone().filter(|url| !url.is_empty() && url.len() <= limits::URL);

@@ -19,8 +19,8 @@ use belay_api::{
 use jiff::Timestamp;
 
 use super::{
-    Foreseen, Plan, Step,
-    common::{analysis::Deployer, policy::NO_WAY_BACK},
+    Plan, RollbackForecast, Step,
+    common::{analysis::Deployer, policy::NO_DESTINATION},
     findings::Findings,
 };
 use crate::{
@@ -71,12 +71,12 @@ pub fn foresee_pipeline_rollback(
     settings: &Settings,
     named: Option<&str>,
     force: bool,
-) -> Foreseen {
+) -> RollbackForecast {
     let pipeline = Pipeline::new(target, facts, settings, Timestamp::UNIX_EPOCH);
     let destinations = pipeline.destinations();
     match pipeline.resolve(named, force, &destinations) {
-        Ok(route) => Foreseen::new(Some(route.from), Ok(route.to), &destinations),
-        Err(rejection) => Foreseen::new(pipeline.current(), Err(rejection), &destinations),
+        Ok(route) => RollbackForecast::new(Some(route.from), Ok(route.to), &destinations),
+        Err(rejection) => RollbackForecast::new(pipeline.current(), Err(rejection), &destinations),
     }
 }
 
@@ -157,7 +157,7 @@ impl<'a> Pipeline<'a> {
         }
 
         let destination = self.earlier_destinations().first().map(|release| name(release));
-        let obstacle = if destination.is_none() { Some(NO_WAY_BACK) } else { None };
+        let obstacle = if destination.is_none() { Some(NO_DESTINATION) } else { None };
         let policies = history.policy_steps(
             &facts.automation,
             Deployer::Pipeline,

@@ -6,7 +6,7 @@ use belay_api::{Rollback, rollback::Driver};
 
 use super::Pipeline;
 use crate::{
-    driver::State,
+    driver::DeployState,
     plan::{Lookup, common::policy::Readiness, findings::Findings},
 };
 
@@ -54,14 +54,14 @@ impl Pipeline<'_> {
             Some((_, answer, answered)) => {
                 let why = answer.message.clone();
                 let readiness = match answer.state {
-                    State::Refused | State::Abandoned => Readiness::Unable(why),
+                    DeployState::Refused | DeployState::Abandoned => Readiness::Unable(why),
                     _ => Readiness::Unreachable(why),
                 };
                 (readiness, self.history.after_polls(*answered, AFTER_PROBLEM))
             }
         };
 
-        if findings.has_come(next_probe, self.history.now) {
+        if findings.is_due_or_wake(next_probe, self.history.now) {
             findings.look_up(Lookup::Deployment(Box::new(request)));
         }
         readiness

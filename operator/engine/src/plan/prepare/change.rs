@@ -8,7 +8,7 @@ use belay_api::{Release, Rollback, target::EventReason};
 use crate::{
     history::tag,
     plan::{
-        IntendedImage, Notice, Reason,
+        ApplyReason, IntendedImage, PlannedEvent,
         decide::{Cleared, Reapply},
         target::Target,
     },
@@ -24,7 +24,7 @@ pub(super) struct RollbackAttempt<'a> {
 
 /// The images that Belay is about to write, and why.
 pub(super) struct ImageChange<'a> {
-    reason: Reason,
+    reason: ApplyReason,
     pub(super) release: &'a Release,
     pub(super) images: Vec<IntendedImage>,
     /// Set if this change carries out a Rollback.
@@ -37,7 +37,7 @@ pub(super) struct ImageChange<'a> {
 impl<'a> ImageChange<'a> {
     /// `release` is that of the version which the gates have cleared.
     pub(super) fn update(target: &Target<'_>, _proof: &Cleared, release: &'a Release) -> Self {
-        Self::new(target, Reason::Update, release)
+        Self::new(target, ApplyReason::Update, release)
     }
 
     pub(super) fn rollback(
@@ -45,35 +45,35 @@ impl<'a> ImageChange<'a> {
         attempt: RollbackAttempt<'a>,
         to: &'a Release,
     ) -> Self {
-        Self { rollback: Some(attempt), ..Self::new(target, Reason::Rollback, to) }
+        Self { rollback: Some(attempt), ..Self::new(target, ApplyReason::Rollback, to) }
     }
 
     pub(super) fn reapply(target: &Target<'_>, why: Reapply, release: &'a Release) -> Self {
         let reason = match why {
-            Reapply::Restore => Reason::Restore,
-            Reapply::Repair => Reason::Repair,
-            Reapply::FirstPin => Reason::FirstPin,
+            Reapply::Restore => ApplyReason::Restore,
+            Reapply::Repair => ApplyReason::Repair,
+            Reapply::FirstPin => ApplyReason::FirstPin,
         };
         Self::new(target, reason, release)
     }
 
-    pub(super) fn reason(&self) -> Reason {
+    pub(super) fn reason(&self) -> ApplyReason {
         self.reason
     }
 
-    fn new(target: &Target<'_>, reason: Reason, release: &'a Release) -> Self {
+    fn new(target: &Target<'_>, reason: ApplyReason, release: &'a Release) -> Self {
         let images = target.images_of(release);
         Self { reason, release, images, rollback: None, force_against: Vec::new() }
     }
 
     /// `None` for a Rollback and a repair, whose events were sent earlier.
-    pub(super) fn event(&self) -> Option<Notice> {
+    pub(super) fn event(&self) -> Option<PlannedEvent> {
         let (reason, verb) = match self.reason {
-            Reason::Update => (EventReason::Applying, "moving to"),
-            Reason::Restore => (EventReason::Restored, "restoring"),
-            Reason::FirstPin => (EventReason::Applying, "pinning"),
-            Reason::Rollback | Reason::Repair => return None,
+            ApplyReason::Update => (EventReason::Applying, "moving to"),
+            ApplyReason::Restore => (EventReason::Restored, "restoring"),
+            ApplyReason::FirstPin => (EventReason::Applying, "pinning"),
+            ApplyReason::Rollback | ApplyReason::Repair => return None,
         };
-        Some(Notice::of(reason, format!("{verb} {}", tag(self.release))))
+        Some(PlannedEvent::of(reason, format!("{verb} {}", tag(self.release))))
     }
 }

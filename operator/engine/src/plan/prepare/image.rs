@@ -27,7 +27,7 @@ use crate::{
         },
         target::Target,
     },
-    selection::{Candidate, Flaw},
+    selection::{Candidate, ImageFlaw},
     time,
     version::{TagTemplate, Version},
 };
@@ -171,7 +171,7 @@ fn check_age(
             (Gate::RegistryUnavailable, date_unknown(throttled(*anonymous)))
         }
         Ok(_) => match passed_over::flaw(target, container, &candidate.tag, answer) {
-            Some(Flaw::Older(message)) => (Gate::Pattern, message),
+            Some(ImageFlaw::Older(message)) => (Gate::Pattern, message),
             _ => return Continue(()),
         },
     };

@@ -1,7 +1,6 @@
 //! Turns a decision into a write. This is the only code that builds an apply.
 
 mod change;
-mod denial;
 mod dry_run;
 mod image;
 mod migration_image;

@@ -7,14 +7,15 @@
 use belay_api::gates::WaitReason;
 use jiff::Timestamp;
 
-use super::{ImageChange, denial};
+use super::ImageChange;
 use crate::{
     annotations::is_gitops,
     history::name,
     message::Message,
-    observed::{Refusal, Refused},
+    observed::{RefusalCause, RefusedApply},
     plan::{
         Intent, StageOutcome,
+        common::denial,
         findings::{Findings, Progress, Stall, gitops_message},
         pause,
         target::Target,
@@ -99,7 +100,7 @@ pub(super) fn last_refusal<'a>(
     target: &Target<'a>,
     release: &str,
     attempt: Option<i32>,
-) -> Option<&'a Refused> {
+) -> Option<&'a RefusedApply> {
     let generation = target.workload.rollout.generation;
     target.refused(release, attempt).filter(|refused| refused.generation == generation)
 }
@@ -107,7 +108,7 @@ pub(super) fn last_refusal<'a>(
 /// How to send a refused apply again, or why not to send it now.
 pub(super) fn retry(
     target: &Target<'_>,
-    refused: &Refused,
+    refused: &RefusedApply,
     force_against: &[&str],
 ) -> Result<Retry, ApplyObstacle> {
     // A Rollback retries by counting a new attempt.
@@ -116,15 +117,15 @@ pub(super) fn retry(
     let is_dry_run = refused.attempt.is_none() && needs_dry_run(target);
 
     match &refused.cause {
-        Refusal::Conflict { managers } if may_force(target, managers, force_against) => {
+        RefusalCause::Conflict { managers } if may_force(target, managers, force_against) => {
             Ok(Retry::Forced)
         }
-        Refusal::Conflict { managers } => Err(ApplyObstacle::Conflict(managers.clone())),
-        Refusal::Denied { .. } | Refusal::Failed { .. } if is_due => Ok(Retry::Unforced),
-        Refusal::Failed { message } if !is_dry_run || refused.times < MAX_FAILURES => {
+        RefusalCause::Conflict { managers } => Err(ApplyObstacle::Conflict(managers.clone())),
+        RefusalCause::Denied { .. } | RefusalCause::Failed { .. } if is_due => Ok(Retry::Unforced),
+        RefusalCause::Failed { message } if !is_dry_run || refused.times < MAX_FAILURES => {
             Err(ApplyObstacle::Failed { message: message.clone(), retry })
         }
-        Refusal::Denied { message } | Refusal::Failed { message } => {
+        RefusalCause::Denied { message } | RefusalCause::Failed { message } => {
             Err(ApplyObstacle::Denied { message: message.clone(), retry })
         }
     }
@@ -206,13 +207,9 @@ pub(super) fn report(
 /// The status keeps showing a refusal while Belay retries the apply.
 pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
     if let Some((stall, message)) = target.refusal(release) {
-        let message = match stall {
-            Stall::ApplyRefused => denial::message(message, &target.settings.instance),
-            _ => message.into(),
-        };
-        findings.stall(stall, message);
+        findings.stall(stall, denial::stall_message(stall, message, &target.settings.instance));
     } else if let Some(refused) = last_refusal(target, release, None)
-        && let Refusal::Failed { message } = &refused.cause
+        && let RefusalCause::Failed { message } = &refused.cause
     {
         findings.progress(Progress::ApplyFailed, message);
     }

@@ -12,7 +12,7 @@ use belay_api::{
 use crate::{
     history::{announced, last_activation, tag},
     plan::{
-        Reason, Step,
+        ApplyReason, Step,
         common::objects::{put_condition, update_release},
         target::Target,
     },
@@ -29,17 +29,25 @@ pub(super) struct Objection {
 pub(super) fn check(
     target: &Target<'_>,
     release: &Release,
-    reason: Reason,
+    reason: ApplyReason,
 ) -> Result<(), Objection> {
     let why = match reason {
-        Reason::Rollback | Reason::Restore if !target.has_run(release) => "it has never run",
-        Reason::Repair if !target.is_last_active(release) && !target.history.is_active(release) => {
+        ApplyReason::Rollback | ApplyReason::Restore if !target.has_run(release) => {
+            "it has never run"
+        }
+        ApplyReason::Repair
+            if !target.is_last_active(release) && !target.history.is_active(release) =>
+        {
             "it is not the Release that was replaced"
         }
-        Reason::FirstPin if !target.is_unpinned() => "the workload is pinned already",
+        ApplyReason::FirstPin if !target.is_unpinned() => "the workload is pinned already",
         // An update needs no check, because `ImageChange::update` demands that the gates have
         // cleared it.
-        Reason::Update | Reason::Rollback | Reason::Restore | Reason::Repair | Reason::FirstPin => {
+        ApplyReason::Update
+        | ApplyReason::Rollback
+        | ApplyReason::Restore
+        | ApplyReason::Repair
+        | ApplyReason::FirstPin => {
             return Ok(());
         }
     };
@@ -49,12 +57,16 @@ pub(super) fn check(
 /// Stores the reason in the Release's condition `Active` before the apply, unless it is there
 /// already. The workload shows only which Release was applied, so without this the activation would
 /// count as an update.
-pub(super) fn announce(target: &Target<'_>, release: &Release, reason: Reason) -> Option<Step> {
+pub(super) fn announce(
+    target: &Target<'_>,
+    release: &Release,
+    reason: ApplyReason,
+) -> Option<Step> {
     let wanted = match reason {
-        Reason::Update | Reason::Rollback => None,
-        Reason::Restore => Some(ActiveReason::Restored),
-        Reason::Repair => Some(ActiveReason::Applied),
-        Reason::FirstPin => Some(ActiveReason::Baseline),
+        ApplyReason::Update | ApplyReason::Rollback => None,
+        ApplyReason::Restore => Some(ActiveReason::Restored),
+        ApplyReason::Repair => Some(ActiveReason::Applied),
+        ApplyReason::FirstPin => Some(ActiveReason::Baseline),
     };
     if announced(release) == wanted || target.history.is_active(release) {
         return None;

@@ -14,7 +14,7 @@ use crate::{
         Step,
         common::objects::{put_condition, update_release},
         findings::Findings,
-        rollout::{Rollout, Service},
+        rollout::{PodHealth, Rollout},
         target::Target,
     },
     time,
@@ -40,9 +40,9 @@ pub(super) fn record(
     target: &Target<'_>,
     rollout: &Rollout,
     findings: &mut Findings,
-) -> (Service, Option<Step>) {
+) -> (PodHealth, Option<Step>) {
     let (Some(active), Some(RolloutState::Healthy)) = (target.active, &rollout.state) else {
-        return (Service::Serving, None);
+        return (PodHealth::Serving, None);
     };
 
     let facts = &target.workload.rollout;
@@ -61,10 +61,10 @@ pub(super) fn record(
 
     let change = match &service {
         // While another tool rolls out its own change, a policy must not blame the image.
-        Service::Failing(message) if !was_lost && !facts.is_unfinished() => {
+        PodHealth::Failing(message) if !was_lost && !facts.is_unfinished() => {
             Some((AvailableReason::MinimumReplicasUnavailable, message.as_str()))
         }
-        Service::Serving if was_lost => Some((AvailableReason::MinimumReplicasAvailable, "")),
+        PodHealth::Serving if was_lost => Some((AvailableReason::MinimumReplicasAvailable, "")),
         _ => None,
     };
     let step = change.and_then(|(reason, message)| {
@@ -75,7 +75,7 @@ pub(super) fn record(
     });
 
     match crash_loop {
-        Some(crash_loop) => (Service::Failing(crash_loop.message), step),
+        Some(crash_loop) => (PodHealth::Failing(crash_loop.message), step),
         None => (service, step),
     }
 }
@@ -110,18 +110,18 @@ fn before_loss(
     active: &Release,
     crash_loop: Option<&CrashLoop>,
     findings: &mut Findings,
-) -> Service {
+) -> PodHealth {
     if let Some(CrashLoop { message, since, is_outage: Some(true) }) = crash_loop
-        && findings.has_come(time::plus(*since, LOST_AFTER), target.now)
+        && findings.is_due_or_wake(time::plus(*since, LOST_AFTER), target.now)
     {
-        return Service::Failing(message.clone());
+        return PodHealth::Failing(message.clone());
     }
 
     let baked = condition(active, "Healthy")
         .map_or(Timestamp::MIN, |healthy| healthy.last_transition_time.0);
-    let Some(lost) = availability_since(target, false) else { return Service::Serving };
-    if !findings.has_come(time::plus(lost.max(baked), LOST_AFTER), target.now) {
-        return Service::Serving;
+    let Some(lost) = availability_since(target, false) else { return PodHealth::Serving };
+    if !findings.is_due_or_wake(time::plus(lost.max(baked), LOST_AFTER), target.now) {
+        return PodHealth::Serving;
     }
 
     let overdue = if target.observed.limitations.pods_pending {
@@ -129,10 +129,10 @@ fn before_loss(
     } else {
         health::starting_until(target.pods().unwrap_or_default(), baked, target.config.deadline)
     };
-    if overdue.is_some_and(|overdue| !findings.has_come(overdue, target.now)) {
-        return Service::Starting;
+    if overdue.is_some_and(|overdue| !findings.is_due_or_wake(overdue, target.now)) {
+        return PodHealth::Starting;
     }
-    Service::Failing(UNAVAILABLE.to_owned())
+    PodHealth::Failing(UNAVAILABLE.to_owned())
 }
 
 /// How the pods are doing, while the Release's `Available` is false.
@@ -140,14 +140,14 @@ fn after_loss(
     target: &Target<'_>,
     crash_loop: Option<&CrashLoop>,
     findings: &mut Findings,
-) -> Service {
+) -> PodHealth {
     if crash_loop.is_none_or(|crash_loop| crash_loop.is_outage == Some(false))
         && let Some(back) = availability_since(target, true)
-        && findings.has_come(time::plus(back, BACK_AFTER), target.now)
+        && findings.is_due_or_wake(time::plus(back, BACK_AFTER), target.now)
     {
-        return Service::Serving;
+        return PodHealth::Serving;
     }
-    Service::Failing(UNAVAILABLE.to_owned())
+    PodHealth::Failing(UNAVAILABLE.to_owned())
 }
 
 /// Since when the workload's current status has said that it is available, or that it is not.

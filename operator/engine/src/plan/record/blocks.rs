@@ -9,7 +9,7 @@ use belay_api::{
 use crate::{
     block::{Block, MIGRATION, Mark, NEEDS_PERSON},
     history::{excuse, is_healthy, must_roll_back, open_activation, version},
-    migration::Outcome,
+    migration::MigrationOutcome,
     plan::{
         Step,
         common::objects::{put_condition, update_release, write_block},
@@ -78,10 +78,10 @@ fn mirror(
 
     let state = ReleaseState::from(if is_in_force { block.reason } else { BlockedReason::Expired });
     let message = match (target.migration(release).map(|record| record.outcome), &block.to) {
-        (Some(Outcome::Failed(error)), _) => error,
+        (Some(MigrationOutcome::Failed(error)), _) => error,
         // A failed migration writes the block before it records the failure. Wait for that record,
         // because the notification is sent when this condition changes and should quote the error.
-        (Some(Outcome::Running), _) if block.ordinal == MIGRATION => return None,
+        (Some(MigrationOutcome::Running), _) if block.ordinal == MIGRATION => return None,
         (_, Some(to)) if block.ordinal != MIGRATION => {
             let mut parts = vec![format!("rolled back to {}", to.tag)];
             parts.extend(excuse(release).map(|excuse| excuse.message.clone()));

@@ -20,7 +20,9 @@ use jiff::Timestamp;
 
 use crate::{
     history::{activations, verdict},
-    judge::{Comparison, Failure, RolloutState, Sample, Terms, is_environmental, pods},
+    judge::{
+        Comparison, PodSample, RolloutFailure, RolloutLimits, RolloutState, is_environmental, pods,
+    },
     plan::{
         Step,
         common::objects::{annotate_release, put_condition},
@@ -34,7 +36,7 @@ use crate::{
 pub(super) struct JudgedRun<'r> {
     pub(super) release: &'r Release,
     pub(super) activation: &'r Activation,
-    pub(super) terms: &'r Terms,
+    pub(super) terms: &'r RolloutLimits,
     pub(super) progress: &'r Progress,
 }
 
@@ -94,11 +96,11 @@ fn crashes_beside_old_pods(
 
     let started = run.terms.applied;
     let old_pods_serve =
-        Sample::of(pods::old(observed, started), |pod| pod.is_failing(started)).serves();
+        PodSample::of(pods::old(observed, started), |pod| pod.is_failing(started)).serves();
     if old_pods_serve || reported.is_some() {
         findings.note(Note::CrashLoop, crash_loop.failure.message);
     }
-    old_pods_serve && findings.has_come(crash_loop.due, target.now)
+    old_pods_serve && findings.is_due_or_wake(crash_loop.due, target.now)
 }
 
 /// A stored comparison that still holds, so that the pods need not be compared again. Only the
@@ -119,18 +121,22 @@ fn earlier_proof(target: &Target<'_>, run: &JudgedRun<'_>) -> Option<Comparison>
 }
 
 /// Compares the pods that exist now.
-fn compare_pods(target: &Target<'_>, run: &JudgedRun<'_>, failure: Option<&Failure>) -> Comparison {
+fn compare_pods(
+    target: &Target<'_>,
+    run: &JudgedRun<'_>,
+    failure: Option<&RolloutFailure>,
+) -> Comparison {
     let observed = target.known_pods();
     let started = run.terms.applied;
     let served = run.progress.succeeded_time.as_ref().map_or(started, |time| time.0);
 
     // Pods that flap are often all Ready at the moment of the verdict.
     let flaps = failure.is_some_and(|failure| failure.reason == HealthyReason::BakeUnstable);
-    let release = Sample::of(pods::new(observed), |pod| {
+    let release = PodSample::of(pods::new(observed), |pod| {
         let is_back_lately = |changed| target.now < time::after(changed, run.terms.bake);
         pod.is_failing(served) || (flaps && pod.ready_changed.is_some_and(is_back_lately))
     });
-    let previous = Sample::of(pods::old(observed, started), |pod| pod.is_failing(started));
+    let previous = PodSample::of(pods::old(observed, started), |pod| pod.is_failing(started));
 
     let is_followed =
         |name: &String| run.terms.followed.iter().any(|followed| followed.to_string() == *name);
@@ -138,7 +144,7 @@ fn compare_pods(target: &Target<'_>, run: &JudgedRun<'_>, failure: Option<&Failu
         Some(AtFaultReason::OtherContainerFailed)
     } else if release.is_small_minority(target.workload.rollout.max_unavailable) {
         Some(AtFaultReason::FewPodsFailed)
-    } else if pods::own_pods_serve(observed) {
+    } else if pods::earlier_template_serves(observed) {
         Some(AtFaultReason::TemplateChanged)
     } else if previous.serves() && pods::old(observed, started).all(|pod| pod.is_previous) {
         Some(AtFaultReason::DidWorse)

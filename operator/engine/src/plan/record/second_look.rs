@@ -22,7 +22,7 @@ use crate::{
         Evidence, end_time, excuse, from_release, has_failed, healthy_since, is_healthy, is_system,
         last_activation, reason, succeeded_time, tag,
     },
-    judge::{Comparison, ContainerFacts, PodFacts, Sample, health, is_environmental, pods},
+    judge::{Comparison, ContainerFacts, PodFacts, PodSample, health, is_environmental, pods},
     plan::{
         Step,
         common::objects::{update_release, write_block},
@@ -40,7 +40,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
     let rollback = target.history.rollback_to(previous).filter(|rollback| is_system(rollback))?;
     let release = target.history.release(from_release(rollback)?)?;
     let run = last_activation(release)?;
-    let block = target.block_of(release, run.ordinal)?;
+    let block = target.block_of_run(release, run.ordinal)?;
     let started = run.start_time.0;
     let rolled_back = end_time(run)?;
     let look = SecondLook { target, release, previous, started, rolled_back };
@@ -101,10 +101,10 @@ impl SecondLook<'_> {
         }
         let target = self.target;
         let observed = target.pods().unwrap_or_default();
-        let at_present = Sample::of(pods::new(observed), |pod| pod.is_failing(self.rolled_back));
+        let at_present = PodSample::of(pods::new(observed), |pod| pod.is_failing(self.rolled_back));
 
         if let Some(healthy) = healthy_since(self.previous)
-            && findings.has_come(time::after(healthy, target.config.bake), target.now)
+            && findings.is_due_or_wake(time::after(healthy, target.config.bake), target.now)
         {
             // Old pods that recover only after the release's pods have gone count against it.
             return Some(if stored.provisional && stored.release_gone.is_none() {
@@ -128,7 +128,7 @@ impl SecondLook<'_> {
         &self,
         stored: &Comparison,
         observed: &[PodFacts],
-        at_present: Sample,
+        at_present: PodSample,
         findings: &mut Findings,
     ) -> Option<Comparison> {
         // If the rollback keeps pods from before the release, only the image had changed.
@@ -141,13 +141,13 @@ impl SecondLook<'_> {
         // The release's pods may have made the old ones fail, for example by overloading a
         // database. So the old ones get time to recover once they are alone.
         let are_alone = keeps_old_pods && self.pods_of_release(observed).next().is_none();
-        let unready = Sample::of(pods::new(observed), |pod| !pod.ready);
+        let unready = PodSample::of(pods::new(observed), |pod| !pod.ready);
         if are_alone && stored.release_gone.is_none() && unready.is_as_bad_as(&stored.release) {
             return Some(Comparison { release_gone: Some(self.target.now), ..stored.clone() });
         }
 
         let lasting =
-            Sample::of(pods::new(observed), |pod| self.keeps_failing(pod, stored, findings));
+            PodSample::of(pods::new(observed), |pod| self.keeps_failing(pod, stored, findings));
         let new = if lasting.is_as_bad_as(&stored.release) {
             let provisional = keeps_old_pods && !are_alone;
             Comparison {
@@ -177,7 +177,7 @@ impl SecondLook<'_> {
     }
 
     /// Whether the previous version's rollout has failed, although its pods could start.
-    fn has_previous_failed(&self, at_present: &Sample, stored: &Comparison) -> bool {
+    fn has_previous_failed(&self, at_present: &PodSample, stored: &Comparison) -> bool {
         let not_started = reason(self.previous, CONTAINERS_STARTED);
         let has_started = reason(self.previous, "Healthy")
             .is_some_and(|cause| !is_environmental(cause, not_started, false));
@@ -199,7 +199,9 @@ impl SecondLook<'_> {
             return match (stored.release_gone, last_run) {
                 (None, _) => true,
                 (Some(gone), Some(last_run)) => last_run > gone,
-                (Some(gone), None) => findings.has_come(time::plus(gone, self.patience()), now),
+                (Some(gone), None) => {
+                    findings.is_due_or_wake(time::plus(gone, self.patience()), now)
+                }
             };
         }
 
@@ -209,7 +211,9 @@ impl SecondLook<'_> {
                     .is_some_and(|healthy| container.started > Some(healthy))
         };
         pod.containers.iter().any(restarts_after_its_bake)
-            || self.overdue_at(pod, stored).is_some_and(|overdue| findings.has_come(overdue, now))
+            || self
+                .overdue_at(pod, stored)
+                .is_some_and(|overdue| findings.is_due_or_wake(overdue, now))
     }
 
     /// When a pod that runs without being Ready counts as failed.
@@ -244,7 +248,7 @@ impl SecondLook<'_> {
 
     /// Whether pods that became unready during the bake are Ready again, and no later than those of
     /// the previous version.
-    fn has_release_recovered(&self, observed: &[PodFacts], at_verdict: &Sample) -> bool {
+    fn has_release_recovered(&self, observed: &[PodFacts], at_verdict: &PodSample) -> bool {
         let was_only_unready = !at_verdict.crashed
             && reason(self.release, "Healthy") == Some(HealthyReason::BakeFailed);
         let has_served_alone = pods::new(observed).any(|pod| {
@@ -261,6 +265,6 @@ impl SecondLook<'_> {
 }
 
 /// The stored comparison with its final finding.
-fn conclude(stored: &Comparison, finding: AtFaultReason, previous: Sample) -> Comparison {
+fn conclude(stored: &Comparison, finding: AtFaultReason, previous: PodSample) -> Comparison {
     Comparison { previous, finding: Some(finding), provisional: false, ..stored.clone() }
 }

@@ -19,7 +19,7 @@ use super::comparison::{self, JudgedRun};
 use crate::{
     history::{condition, is_healthy, open_activation, reason, tag},
     judge::{
-        Failure, RolloutState, Terms, judge,
+        RolloutFailure, RolloutLimits, RolloutState, judge,
         pods::{has_other_template, old_pods_remain},
     },
     plan::{
@@ -43,7 +43,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
             RolloutState::Healthy
         } else {
             let message = open.message.clone().unwrap_or_default();
-            RolloutState::Failed(Failure::new(HealthyReason::DeadlineExceeded, message))
+            RolloutState::Failed(RolloutFailure::new(HealthyReason::DeadlineExceeded, message))
         };
         return (Rollout { state: Some(state), ..Rollout::default() }, None);
     }
@@ -52,7 +52,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
         active.status.as_ref().and_then(|status| status.progress.clone()).unwrap_or_default();
     let succeeded = progress.succeeded_time.as_ref().map_or(target.now, |time| time.0);
     let awaits_resume = pause::awaits_resume(target, succeeded);
-    let terms = Terms { awaits_resume, ..target.terms(open.start_time.0) };
+    let terms = RolloutLimits { awaits_resume, ..target.terms(open.start_time.0) };
     let judgement = judge(&target.rollout_facts(), &terms, &progress, target.now);
     findings.wake_at(judgement.wake);
     let state = judgement.state;
@@ -124,7 +124,7 @@ fn describe(
             findings.event(EventReason::Healthy, format!("{} is healthy", tag(active)));
             String::new()
         }
-        RolloutState::Failed(Failure { message, .. }) => {
+        RolloutState::Failed(RolloutFailure { message, .. }) => {
             findings.event(EventReason::Failed, format!("{} failed: {message}", tag(active)));
             message.clone()
         }

@@ -25,7 +25,7 @@ use crate::{
     plan::{
         StageOutcome,
         findings::{Conclusions, Progress},
-        rollout::{Rollout, Service},
+        rollout::{PodHealth, Rollout},
         target::Target,
     },
     stored::FOREIGN_ROLLOUT,
@@ -173,7 +173,7 @@ pub(super) fn health(
     let is_leaving =
         matches!(conclusions.progress, Some((Progress::RollingBack | Progress::Pausing, _)));
     let ready = if let Some(active) = target.active
-        && let Service::Failing(cause) = &rollout.service
+        && let PodHealth::Failing(cause) = &rollout.service
         && !is_leaving
     {
         let message = format!("{} was healthy, but {cause}", tag(active));
@@ -182,7 +182,7 @@ pub(super) fn health(
         ReadyCondition::new(Unknown, TargetReadyReason::Held, &held.message)
     } else if let Some((_, message)) = &conclusions.progress {
         ReadyCondition::new(Unknown, TargetReadyReason::Progressing, message)
-    } else if matches!(rollout.service, Service::Starting) {
+    } else if matches!(rollout.service, PodHealth::Starting) {
         ReadyCondition::new(
             Unknown,
             TargetReadyReason::Progressing,

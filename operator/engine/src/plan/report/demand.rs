@@ -8,7 +8,7 @@ use crate::{
     history::open_activation,
     judge::RolloutState,
     plan::{
-        Demand, Lookup, Slot, StageOutcome, Step,
+        Lookup, SharedLimitDemand, Slot, StageOutcome, Step,
         findings::{Conclusions, Progress},
         rollout::Rollout,
         target::Target,
@@ -30,10 +30,10 @@ pub(super) fn build(
     outcome: &StageOutcome,
     conclusions: &Conclusions,
     watches_pods: bool,
-) -> Demand {
+) -> SharedLimitDemand {
     let has_verdict =
         matches!(rollout.state, Some(RolloutState::Healthy | RolloutState::Failed(_)));
-    Demand {
+    SharedLimitDemand {
         slot: slot(outcome, conclusions),
         waits_for_slot: conclusions.waits_at(Gate::ConcurrencyLimit),
         waits_for_success: conclusions.waits_at(Gate::FailedElsewhere),

@@ -14,7 +14,7 @@ use crate::{
         version,
     },
     image::ImageRef,
-    migration::Outcome,
+    migration::MigrationOutcome,
     observed::ImageAnswer,
     plan::{
         findings::Findings,
@@ -126,8 +126,9 @@ fn moved_by_peer<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Relea
 fn last_migration<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Release, Timestamp)> {
     let releases = target.releases().chain(target.peers.iter().flat_map(Member::releases));
     let migrations = releases.filter_map(|release| Some((release, target.migration(release)?)));
-    let (release, last) = migrations
-        .max_by_key(|(_, record)| (record.since, matches!(record.outcome, Outcome::Failed(_))))?;
+    let (release, last) = migrations.max_by_key(|(_, record)| {
+        (record.since, matches!(record.outcome, MigrationOutcome::Failed(_)))
+    })?;
     let is_under_way =
         last.outcome.is_under_way() && last.since > since && version(release).is_digest();
     is_under_way.then_some((release, last.since))

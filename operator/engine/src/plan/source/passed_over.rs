@@ -11,7 +11,7 @@ use crate::{
     image::ImageRef,
     observed::ImageAnswer,
     plan::target::Target,
-    selection::Flaw,
+    selection::ImageFlaw,
     time,
 };
 
@@ -23,13 +23,17 @@ const FIRST_REAL_DATE: i64 = 1_356_998_400;
 
 /// The flaws that the registry's answers show, by image tag. An answer of any age counts, so that a
 /// date is not asked for again.
-pub(crate) fn flaws(target: &Target<'_>) -> BTreeMap<String, Flaw> {
+pub(crate) fn flaws(target: &Target<'_>) -> BTreeMap<String, ImageFlaw> {
     let answers = target.observed.images.iter();
     answers.filter_map(|(image, answer)| keyed_flaw(target, image, answer.value()?)).collect()
 }
 
 /// An image's flaw, with the image tag under which selection looks for it.
-fn keyed_flaw(target: &Target<'_>, image: &str, answer: &ImageAnswer) -> Option<(String, Flaw)> {
+fn keyed_flaw(
+    target: &Target<'_>,
+    image: &str,
+    answer: &ImageAnswer,
+) -> Option<(String, ImageFlaw)> {
     if !matches!(answer, ImageAnswer::NoImage { .. }) && old_date(target, answer).is_none() {
         return None;
     }
@@ -55,10 +59,10 @@ pub(crate) fn flaw(
     container: &ContainerName,
     tag: &str,
     answer: &ImageAnswer,
-) -> Option<Flaw> {
+) -> Option<ImageFlaw> {
     if let ImageAnswer::NoImage { is_chart } = answer {
         let kind = if *is_chart { "a Helm chart" } else { "another kind of artifact" };
-        return Some(Flaw::NoImage(format!("it is no image but {kind}")));
+        return Some(ImageFlaw::NoImage(format!("it is no image but {kind}")));
     }
 
     let built = old_date(target, answer)?;
@@ -71,7 +75,7 @@ pub(crate) fn flaw(
         return None;
     }
 
-    Some(Flaw::Older(format!(
+    Some(ImageFlaw::Older(format!(
         "its image was built on {}, and is far older than the running one, built on {}; to run it \
          anyway: {} --allow {}",
         built.strftime("%F"),

@@ -110,7 +110,7 @@ fn report_dropped_pin(
     } else {
         let due = time::plus(since, STALL_DELAY);
         if target.stored_conditions.stalled_by(&[Stall::Withdrawn]).is_none()
-            && !findings.has_come(due, target.now)
+            && !findings.is_due_or_wake(due, target.now)
         {
             return;
         }

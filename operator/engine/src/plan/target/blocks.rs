@@ -14,7 +14,7 @@ use crate::{
         Evidence, activations, created, excuse, has_failed, is_same, is_unavailable,
         last_activation, tag,
     },
-    migration::Record,
+    migration::MigrationRecord,
     plan::{Step, common::objects::write_block},
     time,
     version::Rank,
@@ -34,7 +34,7 @@ impl<'a> Target<'a> {
     }
 
     /// The block that the activation `ordinal` of a Release has caused.
-    pub(crate) fn block_of(&self, release: &Release, ordinal: i64) -> Option<&Block> {
+    pub(crate) fn block_of_run(&self, release: &Release, ordinal: i64) -> Option<&Block> {
         self.block(release).filter(|block| block.ordinal == ordinal)
     }
 
@@ -173,7 +173,7 @@ impl<'a> Target<'a> {
             Evidence::Faulty => BlockedReason::RolloutFailed,
         };
 
-        if self.block_of(release, ordinal).is_some() {
+        if self.block_of_run(release, ordinal).is_some() {
             return None;
         }
         Some(self.new_block(release, ordinal, None, reason))
@@ -187,7 +187,7 @@ impl<'a> Target<'a> {
         to: &str,
         reason: BlockedReason,
     ) -> Option<Step> {
-        if let Some(block) = self.block_of(from, ordinal) {
+        if let Some(block) = self.block_of_run(from, ordinal) {
             let has_same_end = block.to.as_ref().is_some_and(|end| end.tag == to);
             // A person's rollback stays, even if Belay would have tried the version again.
             let must_become_permanent =
@@ -201,8 +201,8 @@ impl<'a> Target<'a> {
     }
 
     /// The readable record of a Release's migration.
-    pub(crate) fn migration(&self, release: &Release) -> Option<Record> {
-        Record::of(release, &self.settings.prefix)?.ok()
+    pub(crate) fn migration(&self, release: &Release) -> Option<MigrationRecord> {
+        MigrationRecord::of(release, &self.settings.prefix)?.ok()
     }
 
     /// Blocks a Release whose migration failed and marks `allow` as used, unless that is done. The
@@ -225,7 +225,7 @@ impl<'a> Target<'a> {
         };
 
         let is_done = self
-            .block_of(release, MIGRATION)
+            .block_of_run(release, MIGRATION)
             .is_some_and(|old| old.count == block.count && old.allowed == block.allowed);
         if is_done { None } else { Some(write_block(release, &block)) }
     }
@@ -240,7 +240,7 @@ impl<'a> Target<'a> {
         reason: BlockedReason,
     ) -> Step {
         let old = self.block(from);
-        let block_of_same_run = self.block_of(from, ordinal);
+        let block_of_same_run = self.block_of_run(from, ordinal);
         let mut count = old.map_or(0, |old| old.count);
         if block_of_same_run.is_none() {
             count = count.saturating_add(1);

@@ -64,7 +64,7 @@ impl<'a> Target<'a> {
     }
 
     /// The Release on which Belay has saved a mark.
-    pub(crate) fn keeper_of_mark(&self) -> Option<&'a Release> {
+    pub(crate) fn release_with_mark(&self) -> Option<&'a Release> {
         self.marks.saved_on
     }
 

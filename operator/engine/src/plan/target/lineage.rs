@@ -103,7 +103,7 @@ impl<'a> Target<'a> {
     /// Whether an update reached the destination of a rollback that had failed, on any member. That
     /// happens when the registry has dropped a digest, and the team pushes it again.
     fn completes_rollback(&self, previous: ReleaseRun<'_>, release: &Release) -> bool {
-        let own_block = self.block_of(previous.release, previous.activation.ordinal);
+        let own_block = self.block_of_run(previous.release, previous.activation.ordinal);
         let peer_blocks = self.peers.iter().flat_map(|peer| &peer.blocks).map(|(_, block)| *block);
         own_block.into_iter().chain(peer_blocks).any(|block| {
             block.from.tag == tag(previous.release) && block.went_back_to(tag(release))

@@ -10,12 +10,12 @@ use belay_api::{
 use crate::{
     annotations::{Source, TargetSettings},
     block::{Block, MIGRATION},
-    group::{Peer, Summary},
+    group::{MemberSummary, Peer},
     history::{
         has_ended, is_healthy, is_same, last_activation, name, open_activation, previous_release,
         reason, tag,
     },
-    migration::Record,
+    migration::MigrationRecord,
     observed::DryRun,
     plan::target::{StoredConditions, Target},
 };
@@ -32,7 +32,7 @@ pub(crate) struct Member<'a> {
     /// out.
     pub(crate) blocks: Vec<(&'a Release, &'a Block)>,
     pub(crate) peer: &'a Peer,
-    pub(crate) summary: &'a Summary,
+    pub(crate) summary: &'a MemberSummary,
     pub(crate) conditions: StoredConditions<'a>,
 }
 
@@ -116,7 +116,9 @@ impl<'a> Member<'a> {
         self.active.is_some() || workloads.any(|workload| workload.uid == self.peer.workload.uid)
     }
 
-    pub(crate) fn migrations(&self) -> impl Iterator<Item = (&'a Release, &'a Record)> + use<'a> {
+    pub(crate) fn migrations(
+        &self,
+    ) -> impl Iterator<Item = (&'a Release, &'a MigrationRecord)> + use<'a> {
         self.summary.migrations.iter().map(|(release, record)| (&**release, record))
     }
 

@@ -30,11 +30,11 @@ use super::{findings::Stall, saved_settings::SavedSettings};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
-    group::View,
+    group::GroupView,
     history::{History, is_proven, name},
     hold::HoldRecord,
-    judge::{Facts, PodFacts, Terms, health},
-    observed::{Neighbours, Observed, Refusal, Refused, WorkloadFacts},
+    judge::{PodFacts, RolloutFacts, RolloutLimits, health},
+    observed::{Neighbours, Observed, RefusalCause, RefusedApply, WorkloadFacts},
     settings::Settings,
 };
 
@@ -64,7 +64,7 @@ pub(super) struct Target<'a> {
     /// The Release that the pod template runs.
     pub(super) active: Option<&'a Release>,
     /// The state of the target's whole group. It is empty if the target is not in a group.
-    pub(super) group: &'a View,
+    pub(super) group: &'a GroupView,
     /// The other members of its group.
     pub(super) peers: Vec<Member<'a>>,
     /// Set if the fixed tag names another index of a Release's image.
@@ -229,7 +229,7 @@ impl<'a> Target<'a> {
     }
 
     /// The last refusal of an update to this Release, or of a Rollback's attempt.
-    pub(super) fn refused(&self, release: &str, attempt: Option<i32>) -> Option<&'a Refused> {
+    pub(super) fn refused(&self, release: &str, attempt: Option<i32>) -> Option<&'a RefusedApply> {
         let mut refusals = self.observed.refused.iter().chain(&self.observed.automation.denied);
         refusals.find(|refused| refused.release == release && refused.attempt == attempt)
     }
@@ -238,11 +238,13 @@ impl<'a> Target<'a> {
     /// generation, or else the stall would seem to end whenever an autoscaler changes the replicas.
     pub(super) fn refusal(&self, release: &str) -> Option<(Stall, &str)> {
         match &self.refused(release, None)?.cause {
-            Refusal::Denied { message } => Some((Stall::ApplyRefused, message)),
+            RefusalCause::Denied { message } => Some((Stall::ApplyRefused, message)),
             // Most conflicts are with Helm, and the next apply forces them. So a conflict counts
             // only if the status already shows it as a stall.
-            Refusal::Conflict { .. } => self.stored_conditions.stalled_by(&[Stall::FieldConflict]),
-            Refusal::Failed { .. } => None,
+            RefusalCause::Conflict { .. } => {
+                self.stored_conditions.stalled_by(&[Stall::FieldConflict])
+            }
+            RefusalCause::Failed { .. } => None,
         }
     }
 
@@ -275,8 +277,8 @@ impl<'a> Target<'a> {
     }
 
     /// The workload's status and pods, for the judge.
-    pub(super) fn rollout_facts(&self) -> Facts {
-        Facts {
+    pub(super) fn rollout_facts(&self) -> RolloutFacts {
+        RolloutFacts {
             images_are_stored: true,
             pods: self.observed.pods.value().cloned(),
             pods_pending: self.observed.limitations.pods_pending,
@@ -285,7 +287,7 @@ impl<'a> Target<'a> {
     }
 
     /// The limits for a rollout that began at `applied`.
-    pub(super) fn terms(&self, applied: Timestamp) -> Terms {
+    pub(super) fn terms(&self, applied: Timestamp) -> RolloutLimits {
         let rolled_back_to =
             self.active.filter(|active| self.history.rollback_to(active).is_some());
         let bake = if rolled_back_to.is_some_and(is_proven) {
@@ -299,7 +301,7 @@ impl<'a> Target<'a> {
             Duration::default()
         };
 
-        Terms {
+        RolloutLimits {
             awaits_resume: false,
             resume,
             applied,

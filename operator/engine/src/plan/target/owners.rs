@@ -8,18 +8,18 @@ use jiff::Timestamp;
 use super::Target;
 use crate::{
     annotations::{Adopt, ContainerName, DeploymentTools, is_gitops},
-    observed::HeldBy,
+    observed::FieldOwner,
 };
 
 /// Stands for the manager of a field that has none.
 pub(crate) const NOBODY: &str = "unknown";
 
 impl<'a> Target<'a> {
-    pub(crate) fn owners(&self, container: &ContainerName) -> &'a [HeldBy] {
+    pub(crate) fn owners(&self, container: &ContainerName) -> &'a [FieldOwner] {
         self.workload.container(container).map(|state| state.held_by.as_slice()).unwrap_or_default()
     }
 
-    pub(crate) fn is_belay(&self, owner: &HeldBy) -> bool {
+    pub(crate) fn is_belay(&self, owner: &FieldOwner) -> bool {
         owner.manager == self.settings.field_manager && owner.applies
     }
 
@@ -42,8 +42,8 @@ impl<'a> Target<'a> {
     }
 
     /// The other managers that own a followed image, each once.
-    pub(crate) fn other_owners(&self) -> Vec<&'a HeldBy> {
-        let mut others: Vec<&HeldBy> = Vec::new();
+    pub(crate) fn other_owners(&self) -> Vec<&'a FieldOwner> {
+        let mut others: Vec<&FieldOwner> = Vec::new();
         for owner in self.config.containers.iter().flat_map(|name| self.owners(name)) {
             let is_listed = others
                 .iter()
@@ -72,7 +72,7 @@ impl<'a> Target<'a> {
     }
 
     /// Whether a manager is a deployment tool, whose image Belay replaces without asking.
-    pub(crate) fn is_tool(&self, owner: &HeldBy) -> bool {
+    pub(crate) fn is_tool(&self, owner: &FieldOwner) -> bool {
         self.deployment_tools().contains(&owner.manager, owner.applies)
     }
 

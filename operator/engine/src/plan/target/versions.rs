@@ -12,7 +12,7 @@ use crate::{
     image::ImageRef,
     observed::SourceAnswer,
     plan::common::objects::FROM_IMAGE,
-    selection::{ListedVersion, Pin, Running, RunningVersion, TagForm, Versions},
+    selection::{ListedVersion, Pin, RunningImage, RunningVersion, TagForm, Versions},
     version::{Rank, VersionId},
 };
 
@@ -73,16 +73,16 @@ impl<'a> Target<'a> {
     }
 
     /// The tags that selection starts from. `image` is [`Self::asked_image`].
-    pub(crate) fn running<'i>(&self, image: Option<&'i ImageRef>) -> Running<'i>
+    pub(crate) fn running<'i>(&self, image: Option<&'i ImageRef>) -> RunningImage<'i>
     where
         'a: 'i,
     {
         // A Release that was named after its image tag does not tell the release tag.
         let release = self.active.filter(|active| !is_named_after_image(active));
-        Running { release_tag: release.map(tag), image_tag: image.and_then(ImageRef::tag) }
+        RunningImage { release_tag: release.map(tag), image_tag: image.and_then(ImageRef::tag) }
     }
 
-    fn version_of(&self, running: Running<'_>) -> RunningVersion {
+    fn version_of(&self, running: RunningImage<'_>) -> RunningVersion {
         let no_versions = Versions::default();
         RunningVersion::of(running, self.versions().unwrap_or(&no_versions), &self.config)
     }
@@ -108,7 +108,7 @@ impl<'a> Target<'a> {
         running: Option<&str>,
         release_tag: &str,
     ) -> Option<String> {
-        let version = self.version_of(Running { release_tag: None, image_tag: running });
+        let version = self.version_of(RunningImage { release_tag: None, image_tag: running });
         let is_published = version.tag.is_some_and(|tag| self.version(&tag).is_some());
         let mut own_ranks =
             self.releases().map(|release| self.rank(release)).chain([self.live_version().rank]);
@@ -134,7 +134,7 @@ impl<'a> Target<'a> {
         let parsed = image.parse::<ImageRef>().ok();
         let image_tag = parsed.as_ref().and_then(ImageRef::tag);
         let pinned = parsed.as_ref().and_then(|image| self.config.repo.pinned_version(image));
-        let version = self.version_of(Running { release_tag: pinned.as_deref(), image_tag });
+        let version = self.version_of(RunningImage { release_tag: pinned.as_deref(), image_tag });
         let tag = version.tag.unwrap_or_else(|| image_tag.unwrap_or(image).to_owned());
         RankedTag { tag, rank: version.rank }
     }

@@ -1,7 +1,7 @@
 //! How the `argocd` driver handles an Application.
 
 use belay_api::rollback::Driver;
-use belay_engine::driver::{Deployment, Request, argocd::Action};
+use belay_engine::driver::{DriverDeployment, DriverRequest, argocd::SyncAction};
 use rstest::rstest;
 use serde_json::{Value, from_value, json};
 
@@ -11,13 +11,13 @@ const OURS: &str = "1234567";
 const URL: &str = "https://git.example/acme/web.git";
 
 /// The first request of a Rollback from `b` to a Release that has `more` revisions.
-fn request(source: &str, more: &Value) -> Request {
+fn request(source: &str, more: &Value) -> DriverRequest {
     let mut case = asked(Driver::Argocd, json!({}));
     let revisions = &mut case.release_mut(OURS).spec.config.revisions;
     revisions[0].source = Some(source.to_owned());
     revisions.extend(from_value::<Vec<_>>(more.clone()).unwrap());
     case.reconcile_until_idle();
-    Request { journal: None, ..case.outside.requests.remove(0) }
+    DriverRequest { journal: None, ..case.outside.requests.remove(0) }
 }
 
 fn application(spec: &Value) -> Value {
@@ -29,10 +29,10 @@ fn source(revision: &str) -> Value {
 }
 
 /// The next action, skipping those that only store a journal.
-fn next(request: &mut Request, application: &Value) -> Action {
-    let Deployment::Argocd(deployment) = &request.deployment else { panic!() };
+fn next(request: &mut DriverRequest, application: &Value) -> SyncAction {
+    let DriverDeployment::Argocd(deployment) = &request.deployment else { panic!() };
     match deployment.next(application, request) {
-        Action::Report(answer) if answer.journal.is_some() => {
+        SyncAction::Report(answer) if answer.journal.is_some() => {
             request.journal = answer.journal;
             next(request, application)
         }
@@ -40,13 +40,13 @@ fn next(request: &mut Request, application: &Value) -> Action {
     }
 }
 
-fn shown(action: &Action) -> String {
+fn shown(action: &SyncAction) -> String {
     match action {
-        Action::Report(answer) => format!("{:?} {}", answer.state, answer.message),
-        Action::Patch(body, answer) => {
+        SyncAction::Report(answer) => format!("{:?} {}", answer.state, answer.message),
+        SyncAction::Patch(body, answer) => {
             format!("Patch {} {}", body["patch"].as_str().unwrap(), answer.message)
         }
-        Action::Sync(body, _) => format!("Sync prune={}", body["prune"]),
+        SyncAction::Sync(body, _) => format!("Sync prune={}", body["prune"]),
     }
 }
 
@@ -130,7 +130,7 @@ fn the_synced_revision_decides_the_outcome(
     #[case] expected: &str,
 ) {
     let mut request = request("acme/web", &json!([]));
-    let Action::Patch(_, done) =
+    let SyncAction::Patch(_, done) =
         next(&mut request, &application(&json!({ "source": source("b") })))
     else {
         panic!()
@@ -187,7 +187,7 @@ fn all_sources_that_the_release_names_go_back_or_none(
     #[case] expected: &str,
 ) {
     match next(&mut request("acme/web", &more), &application(&spec)) {
-        Action::Patch(body, _) => {
+        SyncAction::Patch(body, _) => {
             let patch: Vec<Value> = serde_json::from_str(body["patch"].as_str().unwrap()).unwrap();
             let writes = patch
                 .iter()
@@ -226,7 +226,7 @@ fn addresses_compare_as_in_argo_cd(
 ) {
     let spec = json!({ "sources": [chart("base"), { "repoURL": url }] });
     let action = next(&mut request(recorded, &json!([])), &application(&spec));
-    assert_eq!(matches!(action, Action::Patch(..)), is_same, "{action:?}");
+    assert_eq!(matches!(action, SyncAction::Patch(..)), is_same, "{action:?}");
 }
 
 #[test]

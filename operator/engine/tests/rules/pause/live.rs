@@ -2,7 +2,7 @@
 
 use belay_api::{annotations::AnnotationKey, gates::Verdict, rollback::InitiatorType};
 use belay_engine::{
-    observed::{Fact, PauseKind, Refusal, SourceAnswer},
+    observed::{Fact, PauseKind, RefusalCause, SourceAnswer},
     plan::{Lookup, Step},
 };
 use rstest::rstest;
@@ -276,8 +276,8 @@ fn a_claim_for_what_is_not_applied_after_all_is_dropped(#[case] change: fn(&mut 
 #[test]
 fn a_denied_apply_drops_the_pause_and_a_failed_one_keeps_it() {
     for (refusal, expected) in [
-        (Refusal::Denied { message: "no".to_owned() }, &["apply 1.1.0", "drop"][..]),
-        (Refusal::Failed { message: "no".to_owned() }, &["apply 1.1.0"]),
+        (RefusalCause::Denied { message: "no".to_owned() }, &["apply 1.1.0", "drop"][..]),
+        (RefusalCause::Failed { message: "no".to_owned() }, &["apply 1.1.0"]),
     ] {
         let mut case = Case::scaled();
         case.refusals = vec![refusal.clone()];
@@ -311,7 +311,7 @@ fn until_github_has_answered_a_claim_for_a_candidate_is_kept_for_a_minute() {
 #[test]
 fn a_refused_drop_blocks_nothing_else() {
     let mut case = rolling();
-    case.keda.refusals = vec![Refusal::Denied { message: "no".to_owned() }; 3];
+    case.keda.refusals = vec![RefusalCause::Denied { message: "no".to_owned() }; 3];
     case.fate = Fate::Succeeds;
     case.complete();
     case.changed();

@@ -4,7 +4,7 @@
 use belay_api::{Duration, annotations::AnnotationKey};
 use belay_engine::{
     observed::{ClaimFacts, Observed},
-    pause::Claim,
+    pause::PauseClaim,
     plan::{Step, end_unfollowed_claim, plan},
     settings::Settings,
 };
@@ -121,8 +121,8 @@ fn marks_stay_while_a_claim_of_ours_is_live_and_while_we_only_observe() {
     assert_eq!(brief(&case.work(60)), [] as [&str; 0]);
 }
 
-fn claim(instance: &str) -> Claim {
-    Claim {
+fn claim(instance: &str) -> PauseClaim {
+    PauseClaim {
         instance: instance.to_owned(),
         target: "web".to_owned(),
         release: "web-1".to_owned(),
@@ -143,7 +143,7 @@ fn claim(instance: &str) -> Claim {
 #[case::marked_and_ours(Some(claim(INSTANCE)), Some(2_000), true, &["x/by"], "drop")]
 #[case::marked_and_anothers(Some(claim("ops/other")), Some(2_000), true, &["x/by"], "")]
 fn a_claim_for_a_target_without_a_workload_is_cleaned_up_when_due(
-    #[case] claim: Option<Claim>,
+    #[case] claim: Option<PauseClaim>,
     #[case] expires: Option<i64>,
     #[case] has_key: bool,
     #[case] marks: &[&str],

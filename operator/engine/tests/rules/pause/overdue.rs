@@ -1,6 +1,6 @@
 //! Claims that remain after they expire.
 
-use belay_engine::observed::Refusal;
+use belay_engine::observed::RefusalCause;
 use rstest::rstest;
 
 use super::rolling;
@@ -15,7 +15,7 @@ const CLAIM_SECONDS: i64 = 2 * 600 + 300;
 /// The rollout has succeeded, and the API server refuses `drops` attempts to drop its pause.
 fn refused(drops: usize) -> Case {
     let mut case = rolling();
-    case.keda.refusals = vec![Refusal::Denied { message: "no".to_owned() }; drops];
+    case.keda.refusals = vec![RefusalCause::Denied { message: "no".to_owned() }; drops];
     case.fate = Fate::Succeeds;
     case.complete();
     case.changed();
@@ -88,7 +88,7 @@ fn a_restarted_operator_tries_the_drop_before_it_reports_an_overdue_pause(
 fn a_renewal_that_is_refused_is_told_when_the_time_is_over() {
     let mut case = rolling();
     case.annotate(belay_api::annotations::AnnotationKey::Deadline, "2h");
-    case.keda.refusals = vec![Refusal::Denied { message: "no".to_owned() }; 100];
+    case.keda.refusals = vec![RefusalCause::Denied { message: "no".to_owned() }; 100];
     let steps = brief(&case.work(CLAIM_SECONDS));
     assert!(steps.iter().all(|step| step == "claim scale-in"), "{steps:?}");
     let message = case.message("PauseOverdue");

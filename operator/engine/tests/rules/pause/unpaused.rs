@@ -2,7 +2,7 @@
 
 use belay_api::annotations::AnnotationKey;
 use belay_engine::{
-    observed::{PauseKind, Refusal},
+    observed::{PauseKind, RefusalCause},
     plan::Lookup,
 };
 use rstest::rstest;
@@ -13,16 +13,16 @@ use crate::{
     keda::brief,
 };
 
-fn denied() -> Refusal {
-    Refusal::Denied { message: "admission says no".to_owned() }
+fn denied() -> RefusalCause {
+    RefusalCause::Denied { message: "admission says no".to_owned() }
 }
 
-fn conflict() -> Refusal {
-    Refusal::Conflict { managers: vec!["argocd".to_owned()] }
+fn conflict() -> RefusalCause {
+    RefusalCause::Conflict { managers: vec!["argocd".to_owned()] }
 }
 
-fn failed() -> Refusal {
-    Refusal::Failed { message: "timeout".to_owned() }
+fn failed() -> RefusalCause {
+    RefusalCause::Failed { message: "timeout".to_owned() }
 }
 
 /// Each case gives the obstacle, its message, and the seconds after which the operator stops
@@ -201,7 +201,7 @@ fn a_missing_scaled_object_is_looked_up_again_during_the_rollout() {
 #[rstest]
 #[case::denied(denied(), 300)]
 #[case::failed(failed(), 1)]
-fn a_refused_claim_is_tried_again_later(#[case] refusal: Refusal, #[case] after: i64) {
+fn a_refused_claim_is_tried_again_later(#[case] refusal: RefusalCause, #[case] after: i64) {
     let mut case = Case::scaled();
     case.fate = Fate::Hangs;
     case.annotate(AnnotationKey::Pause, "scale-in");

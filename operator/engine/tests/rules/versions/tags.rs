@@ -3,7 +3,7 @@
 use belay_api::{annotations::AnnotationKey, conditions::find, rollback::InitiatorType};
 use belay_engine::{
     observed::{Fact, ImageAnswer, SourceAnswer},
-    selection::{Query, Shortlist},
+    selection::{Shortlist, SourceQuery},
 };
 use rstest::rstest;
 
@@ -42,7 +42,7 @@ pub(crate) fn list_only(case: &mut Case, all: &[&str]) {
 
 /// The registry lists these tags from now on.
 pub(crate) fn show(case: &mut Case, all: &[&str]) {
-    let Some(Query::Tags(query)) = query(case) else { panic!("no tags are asked for") };
+    let Some(SourceQuery::Tags(query)) = query(case) else { panic!("no tags are asked for") };
     let filter = query.filter.after_checks(case.observed.images.len());
     let mut shortlist = Shortlist::new(&filter);
     for tag in all {

@@ -1,6 +1,6 @@
 //! Parses a target's annotations.
 //!
-//! Annotations are parsed only here. An invalid one gives a [`Problem`] with its key and value, and
+//! Annotations are parsed only here. An invalid one gives a [`AnnotationProblem`] with its key and value, and
 //! stops the target's updates.
 
 mod managers;
@@ -18,8 +18,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 pub use self::{
     managers::Adopt,
     nearest::nearest,
-    problem::Problem,
-    read::{ParsedAnnotations, Subject, Support, read, target_name},
+    problem::AnnotationProblem,
+    read::{AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, read, target_name},
     repo::{InvalidRepo, RepoSlug},
     settings::{Hold, TargetSettings},
     source::{InvalidSource, Source},

@@ -13,11 +13,11 @@ use belay_api::{
 };
 
 use super::{
-    Hold, OWN_ANNOTATIONS, Problem, Source, TargetSettings, Windows, managers,
+    AnnotationProblem, Hold, OWN_ANNOTATIONS, Source, TargetSettings, Windows, managers,
     nearest::nearest_gate,
 };
 use crate::{
-    Applied, ContainerChoice, ContainerName, LiveContainer, WorkloadKind,
+    AppliedContainers, ContainerChoice, ContainerName, LiveContainer, WorkloadKind,
     image::Repository,
     text::{excerpt, has_space_or_control, is_dns_label},
     version::{InvalidRule, Range, TagPattern, TagTemplate, VersionId},
@@ -33,20 +33,20 @@ const EXPECTED_DURATION: &str = "expected a duration such as 90s, 30m or 1h30m";
 
 /// The parts of a workload that its annotations refer to.
 #[derive(Debug, Clone, Copy)]
-pub struct Subject<'a> {
+pub struct AnnotatedWorkload<'a> {
     pub kind: &'a str,
     pub name: &'a str,
     pub annotations: &'a BTreeMap<String, String>,
     /// The containers of the pod template.
     pub containers: &'a [LiveContainer],
-    pub applied: &'a Applied,
+    pub applied: &'a AppliedContainers,
     /// `progressDeadlineSeconds`.
     pub progress_deadline: Option<i32>,
 }
 
 /// The optional features that this operator has enabled.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Support {
+pub struct EnabledFeatures {
     /// Whether ScaledObjects can be paused.
     pub scaled_objects: bool,
     /// Whether targets may set `image-check: skip`.
@@ -65,7 +65,7 @@ pub enum ParsedAnnotations {
     },
     /// The workload has `repo`, but some annotations are invalid. The list is never empty, and has
     /// the same order as the reference of annotations.
-    Problems(Vec<Problem>),
+    Problems(Vec<AnnotationProblem>),
 }
 
 impl fmt::Display for ParsedAnnotations {
@@ -84,8 +84,8 @@ impl fmt::Display for ParsedAnnotations {
 /// Parses a workload's annotations under `prefix`, and applies the defaults.
 pub fn read(
     prefix: &AnnotationPrefix,
-    subject: Subject<'_>,
-    support: Support,
+    subject: AnnotatedWorkload<'_>,
+    support: EnabledFeatures,
 ) -> ParsedAnnotations {
     let annotations = subject
         .annotations
@@ -140,7 +140,7 @@ struct AnnotationReader<'a> {
     prefix: &'a AnnotationPrefix,
     /// The names of Belay's annotations, without the prefix, and their values.
     annotations: Vec<(&'a str, &'a str)>,
-    problems: Vec<Problem>,
+    problems: Vec<AnnotationProblem>,
 }
 
 struct ChosenContainers {
@@ -153,12 +153,16 @@ struct GateSettings {
     approval: Option<Approval>,
     window: Option<Windows>,
     /// These are kept apart from all other problems, because they must not stop a rollback.
-    problems: Vec<Problem>,
+    problems: Vec<AnnotationProblem>,
 }
 
 impl<'a> AnnotationReader<'a> {
     /// The order of the steps is the order in which their problems are reported.
-    fn settings(&mut self, subject: Subject<'_>, support: Support) -> Option<TargetSettings> {
+    fn settings(
+        &mut self,
+        subject: AnnotatedWorkload<'_>,
+        support: EnabledFeatures,
+    ) -> Option<TargetSettings> {
         use AnnotationKey as Key;
 
         // What Belay follows.
@@ -271,7 +275,8 @@ impl<'a> AnnotationReader<'a> {
     }
 
     fn reject(&mut self, key: AnnotationKey, problem: impl fmt::Display) {
-        let problem = Problem::new(self.prefix.key(key), self.value(key), problem.to_string());
+        let problem =
+            AnnotationProblem::new(self.prefix.key(key), self.value(key), problem.to_string());
         self.problems.push(problem);
     }
 
@@ -341,7 +346,7 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    fn containers(&mut self, subject: Subject<'_>) -> Option<ChosenContainers> {
+    fn containers(&mut self, subject: AnnotatedWorkload<'_>) -> Option<ChosenContainers> {
         let choice = ContainerChoice::of(|key| self.value(key));
         match choice.followed(subject.containers, subject.applied) {
             Ok(followed) => {
@@ -355,7 +360,7 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    fn target(&mut self, subject: Subject<'_>) -> Option<TargetName> {
+    fn target(&mut self, subject: AnnotatedWorkload<'_>) -> Option<TargetName> {
         let annotation = self.value(AnnotationKey::Target);
         match parse_target_name(annotation, subject.kind, subject.name) {
             Ok(name) => Some(name),
@@ -366,7 +371,7 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    fn scaled_object(&mut self, support: Support) -> Option<String> {
+    fn scaled_object(&mut self, support: EnabledFeatures) -> Option<String> {
         self.parse(AnnotationKey::ScaledObject, |text| {
             if !is_dns1123_subdomain(text) {
                 return Err("expected the name of a ScaledObject");
@@ -378,7 +383,7 @@ impl<'a> AnnotationReader<'a> {
         })
     }
 
-    fn group(&mut self, subject: Subject<'_>) -> Option<String> {
+    fn group(&mut self, subject: AnnotatedWorkload<'_>) -> Option<String> {
         if subject.kind == WorkloadKind::CronJob.as_str() && !self.has(AnnotationKey::Group) {
             let problem = "a CronJob needs it, because only the other members can test a release";
             self.reject(AnnotationKey::Group, problem);
@@ -438,7 +443,7 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    fn image_check(&mut self, support: Support, wants_digest: bool) -> ImageCheck {
+    fn image_check(&mut self, support: EnabledFeatures, wants_digest: bool) -> ImageCheck {
         let check = self.choice(AnnotationKey::ImageCheck).unwrap_or_default();
         if check == ImageCheck::Skip && !support.image_check_skip {
             let problem = "this operator is not configured to permit skip";
@@ -487,10 +492,10 @@ impl<'a> AnnotationReader<'a> {
 
     /// Returns a problem if an unknown name resembles a gate. Other unknown annotations only cause
     /// a note, but ignoring a misspelt gate would deploy a version that was meant to wait.
-    fn misspelt_gate(&self, name: &str) -> Option<Problem> {
+    fn misspelt_gate(&self, name: &str) -> Option<AnnotationProblem> {
         let meant = self.prefix.key(nearest_gate(name)?);
         let key = format!("{}/{}", self.prefix, excerpt(name));
-        Some(Problem::new(key, None, format!("it is unknown; is {meant} meant?")))
+        Some(AnnotationProblem::new(key, None, format!("it is unknown; is {meant} meant?")))
     }
 }
 

@@ -5,7 +5,7 @@ use belay_api::{
     annotations::{Approval, ImageCheck, Mode, OnFailure, PauseMode},
 };
 
-use super::{Adopt, Problem, Source, Windows};
+use super::{Adopt, AnnotationProblem, Source, Windows};
 use crate::{
     ContainerName,
     image::Repository,
@@ -57,7 +57,7 @@ pub struct TargetSettings {
     pub window: Option<Windows>,
     /// Problems with the annotations that only delay updates, such as `approval` and `window`. They
     /// stop updates, but not rollbacks.
-    pub gate_problems: Vec<Problem>,
+    pub gate_problems: Vec<AnnotationProblem>,
     /// The tag of a blocked Release that may be tried once more.
     pub allow: Option<String>,
     /// The field managers whose images Belay may overwrite.
@@ -81,7 +81,7 @@ impl TargetSettings {
     }
 
     /// Whether releases must be listed, because GitHub's latest release is not enough.
-    pub fn lists_all(&self) -> bool {
+    pub fn needs_release_list(&self) -> bool {
         self.range.is_some() || self.lists_releases
     }
 }

@@ -7,7 +7,7 @@
 use std::{borrow::Cow, fmt};
 
 use super::{
-    Kind, TagPattern,
+    NumberKind, TagPattern,
     pattern::COMMIT,
     suffix::{self, Stage, Token},
 };
@@ -65,10 +65,10 @@ impl Version {
 
     /// Describes the numbering scheme. Returns the suffix with `#` for each build number, and the
     /// kinds of the first `count` numbers followed by those of the build numbers.
-    pub fn shape(&self, count: usize) -> (String, Vec<Kind>) {
+    pub fn shape(&self, count: usize) -> (String, Vec<NumberKind>) {
         let (shape, builds) = suffix::shape(&self.suffix);
         let numbers: Vec<_> = (0..count).map(|index| self.number(index).into()).collect();
-        (shape, Kind::of_all(&numbers, &builds))
+        (shape, NumberKind::of_all(&numbers, &builds))
     }
 
     /// Whether one of the two versions has a date in a position where the other has none.
@@ -106,7 +106,7 @@ impl Version {
         // If the commit or the build has a known place in the tag, this number is something else.
         let has_other_place =
             pattern.has_commit() || pattern.has_build() || self.product.contains(COMMIT);
-        !has_other_place && Kind::of(number.into()).is_commit()
+        !has_other_place && NumberKind::of(number.into()).is_commit()
     }
 
     /// Whether both have the same major and minor number.
@@ -141,11 +141,11 @@ impl Version {
 
     /// Whether the two differ only in their suffixes, or could both be commits. Their order is then
     /// a guess that the publication times must confirm.
-    pub fn is_sibling_of(&self, other: &Self) -> bool {
+    pub fn has_same_numbers_or_is_commit(&self, other: &Self) -> bool {
         self.numbers == other.numbers || (self.may_be_commit() && other.may_be_commit())
     }
 
-    /// Whether the order of the two is a guess. That is so if [`Self::is_sibling_of`] holds, unless
+    /// Whether the order of the two is a guess. That is so if [`Self::has_same_numbers_or_is_commit`] holds, unless
     /// they differ only in the build numbers after `+`.
     pub fn is_order_a_guess(&self, other: &Self) -> bool {
         let are_builds = self.numbers == other.numbers
@@ -153,7 +153,7 @@ impl Version {
             && !self.build.is_empty()
             && !other.build.is_empty()
             && suffix::is_alike(&join(&self.build), &join(&other.build));
-        self.is_sibling_of(other) && !are_builds
+        self.has_same_numbers_or_is_commit(other) && !are_builds
     }
 
     /// The first three numbers, which are all that a range compares.

@@ -13,7 +13,7 @@ mod template;
 pub use self::{
     compare::Version,
     id::{APPLICATION, VersionId},
-    number::Kind,
+    number::NumberKind,
     order::Rank,
     parse::TagParts,
     pattern::TagPattern,

@@ -25,7 +25,7 @@ const UNIX_TIME: [RangeInclusive<u8>; 1] = [10..=40];
 
 /// What a number probably means, and how long it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Kind {
+pub struct NumberKind {
     meaning: Meaning,
     /// The number of digits, but at least 3, so that all counters below 1,000 have the same kind.
     digits: usize,
@@ -42,7 +42,7 @@ enum Meaning {
     Commit,
 }
 
-impl Kind {
+impl NumberKind {
     pub fn of(number: u128) -> Self {
         if number <= MAX_COUNTER {
             return Self { meaning: Meaning::Counter, digits: COUNTER_DIGITS };
@@ -109,7 +109,7 @@ impl Kind {
 
     /// Whether the two numbers can stand in the same position in versions of one numbering scheme.
     /// `is_leading` says that this position is the first of several.
-    pub fn goes_with(self, other: Self, is_leading: bool) -> bool {
+    pub fn is_comparable_with(self, other: Self, is_leading: bool) -> bool {
         let are_short = !self.is_long() && !other.is_long();
         if self.is_date() || other.is_date() {
             // A counter can reach values that look like dates, such as 2026 and 260101.
@@ -121,7 +121,7 @@ impl Kind {
 
     /// Whether one of the two is a date, and the other cannot belong to the same numbering scheme.
     pub(super) fn differs_by_date(self, other: Self, is_leading: bool) -> bool {
-        (self.is_date() || other.is_date()) && !self.goes_with(other, is_leading)
+        (self.is_date() || other.is_date()) && !self.is_comparable_with(other, is_leading)
     }
 }
 

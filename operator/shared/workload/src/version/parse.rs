@@ -106,11 +106,11 @@ impl<'t> TagParts<'t> {
         let word = self.prefix.rsplit(AFTER_PRODUCT).next().unwrap_or_default();
         let is_build = BUILD_PREFIXES.contains(&word)
             && !suffix::is_commit(&format!("{word}{}", self.numbers));
-        self.is_apart() || self.is_dotted() || is_build
+        self.is_separate_word() || self.is_dotted() || is_build
     }
 
     /// Whether the version is a separate word, as in `web-v1.2` but not `python3.12`.
-    pub fn is_apart(&self) -> bool {
+    pub fn is_separate_word(&self) -> bool {
         let name = self.prefix.strip_suffix(['v', 'V']).unwrap_or(self.prefix);
         name.is_empty() || name.ends_with(AFTER_PRODUCT)
     }
@@ -123,7 +123,7 @@ impl<'t> TagParts<'t> {
     /// The name before the version: `cli` in `cli-v3.0.0`, and empty in `v3.0.0`.
     pub fn product(&self) -> &'t str {
         let name = match self.prefix.strip_suffix(['v', 'V']) {
-            Some(without_v) if self.is_apart() => without_v,
+            Some(without_v) if self.is_separate_word() => without_v,
             _ => self.prefix,
         };
         name.trim_end_matches(AFTER_PRODUCT)

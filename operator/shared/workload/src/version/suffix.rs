@@ -7,7 +7,7 @@
 
 use std::fmt;
 
-use super::number::{Kind, has_commit_length};
+use super::number::{NumberKind, has_commit_length};
 use crate::text::{has_only_digits, has_only_hex_digits};
 
 pub const SEPARATORS: [char; 4] = ['-', '.', '_', '+'];
@@ -106,7 +106,7 @@ pub fn may_be_commit(word: &str) -> bool {
 
     match word.parse() {
         // Counters and dates have no leading zero.
-        Ok(number) => word.starts_with('0') || Kind::of(number).is_commit(),
+        Ok(number) => word.starts_with('0') || NumberKind::of(number).is_commit(),
         // Only a full hash is too long to parse.
         Err(_) => true,
     }
@@ -212,7 +212,7 @@ fn starts_with_commit_or_date(tokens: &[Token]) -> bool {
         [Token::Commit, ..]
         // A year, a month and a day.
         | [Token::Number(2000..=2099), Token::Number(1..=12), Token::Number(1..=31), ..] => true,
-        [Token::Number(number), ..] => Kind::of(*number).is_long(),
+        [Token::Number(number), ..] => NumberKind::of(*number).is_long(),
         _ => false,
     }
 }

@@ -19,7 +19,7 @@ use belay_engine::{
 use super::evidence::Evidence;
 use crate::facts::{
     age,
-    obstacle::{TroubledPod, is_held_up, selected, selection_note},
+    obstacle::{TroubledPod, is_held_up, note_message, selected},
     summary::find_true,
 };
 
@@ -38,7 +38,7 @@ pub enum Severity {
 
 /// Where a cause was found.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Origin {
+pub enum CauseOrigin {
     /// The target's condition `Stalled`.
     Stall,
     /// The target's state is `Failed` or `Unknown`.
@@ -62,7 +62,7 @@ pub enum Origin {
 /// Why a target is not simply running its newest version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cause {
-    pub origin: Origin,
+    pub origin: CauseOrigin,
     pub severity: Severity,
     /// The step that the update has reached.
     pub step: UpdateStep,
@@ -76,7 +76,7 @@ pub struct Cause {
 }
 
 impl Cause {
-    fn new(origin: Origin, severity: Severity, step: UpdateStep, reason: &str) -> Self {
+    fn new(origin: CauseOrigin, severity: Severity, step: UpdateStep, reason: &str) -> Self {
         Self {
             origin,
             severity,
@@ -113,7 +113,7 @@ impl Cause {
     pub fn sentence(&self) -> String {
         let text = self.text();
         // The text about a pod already contains the reason.
-        if self.origin == Origin::Pod || text == self.reason {
+        if self.origin == CauseOrigin::Pod || text == self.reason {
             return text;
         }
         format!("{}: {text}", self.reason)
@@ -137,7 +137,7 @@ pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
 fn from_stall(evidence: &Evidence<'_>) -> Option<Cause> {
     let stalled = evidence.state.stalled.as_ref()?;
     let step = stalled.reason.map_or(UpdateStep::Apply, StalledReason::step);
-    let cause = Cause::new(Origin::Stall, Severity::Broken, step, &stalled.word);
+    let cause = Cause::new(CauseOrigin::Stall, Severity::Broken, step, &stalled.word);
     Some(cause.with_message(&stalled.message).explained_by::<StalledReason>())
 }
 
@@ -152,7 +152,7 @@ fn from_state(evidence: &Evidence<'_>) -> Option<Cause> {
         TargetReadyReason::Unknown => (Severity::Unclear, UpdateStep::Policy),
         _ => return None,
     };
-    let cause = Cause::new(Origin::State, severity, step, &state.word);
+    let cause = Cause::new(CauseOrigin::State, severity, step, &state.word);
     Some(cause.with_message(&state.message).explained_by::<TargetReadyReason>())
 }
 
@@ -171,19 +171,19 @@ fn from_progress(evidence: &Evidence<'_>) -> Option<Cause> {
     }
 
     let severity = if is_held_up(evidence.state) { Severity::Broken } else { Severity::Busy };
-    let cause = Cause::new(Origin::Progress, severity, step, &progressing.word);
+    let cause = Cause::new(CauseOrigin::Progress, severity, step, &progressing.word);
     Some(cause.with_message(&progressing.message).explained_by::<ProgressingReason>())
 }
 
 fn from_pod(pod: &TroubledPod) -> Cause {
     let step = if pod.cannot_pull() { UpdateStep::Image } else { UpdateStep::Rollout };
-    let cause = Cause::new(Origin::Pod, Severity::Broken, step, &pod.line.word);
+    let cause = Cause::new(CauseOrigin::Pod, Severity::Broken, step, &pod.line.word);
     Cause { explanation: pod.explanation(), ..cause.with_message(&pod.line.brief()) }
 }
 
 fn from_hold(evidence: &Evidence<'_>) -> Option<Cause> {
     let held = find_true(&evidence.status.conditions, TargetCondition::Held)?;
-    let cause = Cause::new(Origin::Hold, Severity::Waiting, UpdateStep::Release, &held.reason);
+    let cause = Cause::new(CauseOrigin::Hold, Severity::Waiting, UpdateStep::Release, &held.reason);
     Some(cause.with_message(&held.message).explained_by::<HeldReason>())
 }
 
@@ -194,7 +194,7 @@ fn from_rollback(evidence: &Evidence<'_>) -> Option<Cause> {
     }
 
     let reason = &evidence.state.word;
-    let cause = Cause::new(Origin::Rollback, Severity::Broken, UpdateStep::Rollout, reason);
+    let cause = Cause::new(CauseOrigin::Rollback, Severity::Broken, UpdateStep::Rollout, reason);
     Some(cause.with_message(why).explained_by::<TargetReadyReason>())
 }
 
@@ -232,7 +232,7 @@ fn from_candidate(evidence: &Evidence<'_>) -> Option<Cause> {
         gate => gate.map(Explanation::of),
     };
 
-    let origin = Origin::Candidate { tag: candidate.tag.clone(), gate };
+    let origin = CauseOrigin::Candidate { tag: candidate.tag.clone(), gate };
     let message = candidate.message.as_deref().unwrap_or_default();
     let cause = Cause::new(origin, severity, step, reason.as_str());
     Some(Cause { explanation, ..cause.with_message(message) })
@@ -244,8 +244,9 @@ fn from_selection(evidence: &Evidence<'_>) -> Option<Cause> {
     }
 
     let note = Note::NextReleaseUnclear;
-    let message = selection_note(evidence.status, note)?;
-    let cause = Cause::new(Origin::Selection, Severity::Unclear, UpdateStep::Policy, note.as_str());
+    let message = note_message(evidence.status, note)?;
+    let cause =
+        Cause::new(CauseOrigin::Selection, Severity::Unclear, UpdateStep::Policy, note.as_str());
     Some(cause.with_message(message).explained_by::<Note>())
 }
 
@@ -256,7 +257,7 @@ fn from_observe_mode(evidence: &Evidence<'_>) -> Option<Cause> {
     }
 
     let reason = Mode::Observe.as_str();
-    let cause = Cause::new(Origin::Observing, Severity::Waiting, UpdateStep::Release, reason);
+    let cause = Cause::new(CauseOrigin::Observing, Severity::Waiting, UpdateStep::Release, reason);
     Some(cause.with_message("Belay does not change the workload"))
 }
 

@@ -1,14 +1,14 @@
 //! The inputs that the cause, the remarks and the next steps of a diagnosis have in common.
 
 use belay_api::{AnnotationPrefix, target::TargetStatus};
-use belay_engine::advice::Names;
+use belay_engine::advice::Placeholders;
 use jiff::Timestamp;
 
 use crate::{
     facts::{
-        live::Live,
-        obstacle::{Stuck, TroubledPod},
-        summary::Summary,
+        live::LiveWorkload,
+        obstacle::{StuckRelease, TroubledPod},
+        summary::TargetSummary,
     },
     read::Snapshot,
 };
@@ -18,14 +18,14 @@ pub(super) struct Evidence<'a> {
     pub snapshot: &'a Snapshot,
     pub prefix: &'a AnnotationPrefix,
     pub status: &'a TargetStatus,
-    pub state: &'a Summary,
+    pub state: &'a TargetSummary,
     /// `None` if the workload is missing or could not be read.
-    pub live: Option<&'a Live>,
+    pub live: Option<&'a LiveWorkload>,
     /// Why the target is `RolledBack`, if it is.
     pub rolled_back: Option<&'a str>,
-    pub stuck: Option<&'a Stuck>,
+    pub stuck: Option<&'a StuckRelease>,
     pub pod: Option<&'a TroubledPod>,
     /// The names to put into suggested commands.
-    pub names: Names<'a>,
+    pub names: Placeholders<'a>,
     pub now: Timestamp,
 }

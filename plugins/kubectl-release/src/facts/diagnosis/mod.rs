@@ -19,32 +19,32 @@ use jiff::Timestamp;
 
 use self::evidence::Evidence;
 pub use self::{
-    cause::{Cause, Origin, Severity},
+    cause::{Cause, CauseOrigin, Severity},
     remark::Remark,
 };
 use super::{
-    explanation::{Names, names_in},
+    explanation::{Placeholders, names_in},
     history::rollback_cause,
-    live::Live,
-    obstacle::{Stuck, TroubledPod},
-    setup::{self, Problem},
-    summary::Summary,
+    live::LiveWorkload,
+    obstacle::{StuckRelease, TroubledPod},
+    setup::{self, SetupProblem},
+    summary::TargetSummary,
 };
 use crate::read::Snapshot;
 
 #[derive(Debug, Clone)]
 pub struct Diagnosis {
-    pub state: Summary,
+    pub state: TargetSummary,
     /// Why the target is not simply running its newest version. It is `None` if all is well.
     pub cause: Option<Cause>,
     /// Why the target is `RolledBack`. That is also the cause, unless a newer version waits.
     pub rolled_back: Option<String>,
     /// A newer release that does not deploy unless somebody acts.
-    pub stuck: Option<Stuck>,
+    pub stuck: Option<StuckRelease>,
     /// The first pod of the newest revision that has a problem.
     pub pod: Option<TroubledPod>,
     /// What the operator lacks for this target.
-    pub setup: Vec<Problem>,
+    pub setup: Vec<SetupProblem>,
     pub remarks: Vec<Remark>,
     /// What to do, best first. A step is either a sentence or a command that can be pasted.
     pub next: Vec<String>,
@@ -63,10 +63,10 @@ impl Diagnosis {
     ) -> Self {
         let no_status = TargetStatus::default();
         let status = snapshot.status().unwrap_or(&no_status);
-        let state = Summary::of(snapshot.status());
-        let live = snapshot.workload().map(|workload| Live::of(workload, prefix));
+        let state = TargetSummary::of(snapshot.status());
+        let live = snapshot.workload().map(|workload| LiveWorkload::of(workload, prefix));
         let pod = TroubledPod::all(snapshot).into_iter().next();
-        let stuck = Stuck::of(status);
+        let stuck = StuckRelease::of(status);
         let rolled_back = if state.reason == Some(TargetReadyReason::RolledBack) {
             Some(rollback_cause(snapshot).unwrap_or_else(|| state.message.clone()))
         } else {
@@ -82,7 +82,7 @@ impl Diagnosis {
             rolled_back: rolled_back.as_deref(),
             stuck: stuck.as_ref(),
             pod: pod.as_ref(),
-            names: Names {
+            names: Placeholders {
                 pod: pod.as_ref().map(TroubledPod::name),
                 ..names_in(snapshot, prefix, namespace, now)
             },
@@ -98,7 +98,7 @@ impl Diagnosis {
     }
 
     /// The problems of the setup that are known to do harm.
-    pub fn setup_faults(&self) -> impl Iterator<Item = &Problem> {
+    pub fn setup_faults(&self) -> impl Iterator<Item = &SetupProblem> {
         self.setup.iter().filter(|problem| !problem.is_guess)
     }
 }

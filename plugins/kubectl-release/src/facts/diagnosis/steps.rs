@@ -2,23 +2,27 @@
 //! safe, as it does for notifications.
 
 use belay_api::{annotations::AnnotationKey, shell::quote, target::StalledReason};
-use belay_engine::advice::{Adviser, Steps, is_block};
+use belay_engine::advice::{Adviser, Steps, is_block, plugin_verb};
 
 use super::{
-    cause::{Cause, Origin},
+    cause::{Cause, CauseOrigin},
     evidence::Evidence,
 };
 use crate::facts::{
-    helm::{Source, review},
+    helm::{HelmRelease, review},
     history::before,
-    setup::Problem,
+    setup::SetupProblem,
 };
 
 /// Precedes an approval if the update would skip a Helm hook.
 const UPGRADE_WITH_HELM: &str = "if the chart's hook migrates data, set the chart's tag to the \
     new version and upgrade with --post-renderer-args=--accept-image; otherwise:";
 
-pub(super) fn find(evidence: &Evidence<'_>, cause: Option<&Cause>, setup: &[Problem]) -> Steps {
+pub(super) fn find(
+    evidence: &Evidence<'_>,
+    cause: Option<&Cause>,
+    setup: &[SetupProblem],
+) -> Steps {
     if let Some(outage) = evidence.snapshot.outage() {
         let doctor = format!("kubectl release doctor -n {}", quote(&evidence.snapshot.namespace));
         return Steps { next: vec![outage.command.clone(), doctor], retry: None };
@@ -54,18 +58,20 @@ pub(super) fn find(evidence: &Evidence<'_>, cause: Option<&Cause>, setup: &[Prob
 
 fn skips_a_hook(evidence: &Evidence<'_>) -> bool {
     let Some(live) = evidence.live else { return false };
-    let source = Source::of(live, &evidence.snapshot.helm);
+    let source = HelmRelease::of(live, &evidence.snapshot.helm);
     review::skipped_hook(&source, live, evidence.prefix).is_some()
 }
 
 fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> Vec<String> {
     match &cause.origin {
-        Origin::Rollback => {
+        CauseOrigin::Rollback => {
             let active = evidence.snapshot.active_release();
             adviser.after_block(active.and_then(|active| before(adviser.releases, active)))
         }
-        Origin::Candidate { gate: Some(gate), .. } if is_block(*gate) => adviser.after_block(None),
-        Origin::Observing => command_to_end_observing(evidence).into_iter().collect(),
+        CauseOrigin::Candidate { gate: Some(gate), .. } if is_block(*gate) => {
+            adviser.after_block(None)
+        }
+        CauseOrigin::Observing => command_to_end_observing(evidence).into_iter().collect(),
         _ => match cause.explanation {
             Some(explanation) => explanation.commands_for(&evidence.names),
             None => Vec::new(),
@@ -90,7 +96,7 @@ fn for_stuck_release(evidence: &Evidence<'_>, earlier: &[String]) -> Option<Stri
         return None;
     }
     let stuck = evidence.stuck?;
-    let has_advice = earlier.iter().any(|step| !step.starts_with("kubectl release status "));
+    let has_advice = earlier.iter().any(|step| plugin_verb(step) != Some("status"));
     if stuck.is_blocked() && has_advice {
         return None;
     }

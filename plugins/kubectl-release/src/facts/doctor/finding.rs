@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use super::{check::Check, guard::Guard};
 use crate::{
     facts::{
-        helm::{Forecast, Outcome},
-        live::Live,
-        setup::Problem,
+        helm::{Forecast, UpgradeOutcome},
+        live::LiveWorkload,
+        setup::SetupProblem,
     },
     print::Icon,
 };
@@ -111,14 +111,14 @@ impl Finding {
         self
     }
 
-    pub fn of_setup(check: Check, object: String, problem: Problem) -> Self {
+    pub fn of_setup(check: Check, object: String, problem: SetupProblem) -> Self {
         let level = if problem.is_guess { Level::Warning } else { Level::Error };
         let fix = if problem.fixes.is_empty() { None } else { Some(problem.fixes.join(" && ")) };
         Self { fix, ..Self::new(check, level, object, problem.message) }
     }
 
     /// Whether the finding is about the field at `path` of this workload.
-    pub(super) fn is_about_field(&self, workload: &Live, path: &str) -> bool {
+    pub(super) fn is_about_field(&self, workload: &LiveWorkload, path: &str) -> bool {
         let Some(field) = &self.field else { return false };
         field["kind"] == workload.kind && field["name"] == workload.name && field["path"] == path
     }
@@ -161,6 +161,6 @@ fn forecast_report(forecast: &Forecast) -> Value {
     })
 }
 
-fn outcome_report(outcome: &Outcome, live_image: &str) -> Value {
+fn outcome_report(outcome: &UpgradeOutcome, live_image: &str) -> Value {
     json!({ "outcome": outcome.as_str(), "message": outcome.describe(live_image) })
 }

@@ -8,8 +8,8 @@ use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::Value;
 
 use crate::{
-    facts::live::{Live, LiveContainer},
-    read::{Fact, Why},
+    facts::live::{LiveContainer, LiveWorkload},
+    read::{Fact, UnknownReason},
 };
 
 /// What the admission policy does when Helm changes an image.
@@ -72,7 +72,7 @@ impl Guards {
     pub fn guard_for(
         &self,
         namespace: &str,
-        live: &Live,
+        live: &LiveWorkload,
         container: &LiveContainer,
         prefix: &AnnotationPrefix,
     ) -> Guard {
@@ -82,7 +82,7 @@ impl Guards {
 
         let (policies, bindings) = match (self.policies.get(), self.bindings.get()) {
             (Ok(policies), Ok(bindings)) => (policies, bindings),
-            (Err(Why::NotServed(_)), _) => return Guard::Off,
+            (Err(UnknownReason::NotServed(_)), _) => return Guard::Off,
             _ => return Guard::Unknown,
         };
 
@@ -180,15 +180,15 @@ mod tests {
         }));
 
         let prefix = AnnotationPrefix::default();
-        let live = Live::of(&workload, &prefix);
+        let live = LiveWorkload::of(&workload, &prefix);
         let container = &live.containers[0];
         assert_eq!(guards.guard_for("shop", &live, container, &prefix), expected);
 
-        let unguarded = Live { kind: "StatefulSet".to_owned(), ..live.clone() };
+        let unguarded = LiveWorkload { kind: "StatefulSet".to_owned(), ..live.clone() };
         assert_eq!(guards.guard_for("shop", &unguarded, container, &prefix), Guard::Off);
 
         let unreadable =
-            Guards { bindings: Fact::Unknown(Why::Forbidden(String::new())), ..guards };
+            Guards { bindings: Fact::Unknown(UnknownReason::Forbidden(String::new())), ..guards };
         assert_eq!(unreadable.guard_for("shop", &live, container, &prefix), Guard::Unknown);
     }
 }

@@ -14,14 +14,14 @@ use super::{
     target_inputs::{TargetInputs, USE_POST_RENDERER},
 };
 use crate::facts::{
-    live::{Live, LiveContainer},
+    live::{LiveContainer, LiveWorkload},
     setup::operator_of,
 };
 
 /// Checks whether the image's owners will conflict with the operator's next update.
 pub(super) fn check_owners(
     target: &TargetInputs<'_>,
-    live: &Live,
+    live: &LiveWorkload,
     container: &LiveContainer,
 ) -> Option<Finding> {
     if !live.has_owners {
@@ -66,7 +66,7 @@ pub(super) fn check_owners(
 /// Whether the operator takes the image from this owner at the next update.
 fn may_take_from(
     target: &TargetInputs<'_>,
-    live: &Live,
+    live: &LiveWorkload,
     container: &LiveContainer,
     owner: &Identity,
 ) -> bool {
@@ -87,7 +87,7 @@ fn may_take_from(
 /// its image.
 pub(super) fn check_overwritten(
     target: &TargetInputs<'_>,
-    live: &Live,
+    live: &LiveWorkload,
     workload: &DynamicObject,
     container: &LiveContainer,
 ) -> Option<Finding> {

@@ -18,10 +18,10 @@ use super::{
 };
 use crate::{
     facts::{
-        diagnosis::{Diagnosis, Origin, Remark, Severity},
-        helm::{Forecast, Outcome, Source, chart::used_belay, review},
-        live::{Live, LiveContainer, pod_metadata},
-        obstacle::{Reverted, Stuck},
+        diagnosis::{CauseOrigin, Diagnosis, Remark, Severity},
+        helm::{Forecast, HelmRelease, UpgradeOutcome, chart::used_belay, review},
+        live::{LiveContainer, LiveWorkload, pod_metadata},
+        obstacle::{Reverted, StuckRelease},
         plan::followed,
     },
     read::Fact,
@@ -61,7 +61,7 @@ fn check_workload(
     workload: &DynamicObject,
     is_image_accepted: bool,
 ) -> Vec<Finding> {
-    let live = Live::of(workload, target.prefix);
+    let live = LiveWorkload::of(workload, target.prefix);
     let containers = followed(target.snapshot, &live, target.prefix);
 
     let mut findings = Vec::new();
@@ -71,7 +71,7 @@ fn check_workload(
         findings.push(target.finding(Check::Tracking, Level::Warning, message));
     }
 
-    let source = Source::of(&live, &target.snapshot.helm);
+    let source = HelmRelease::of(&live, &target.snapshot.helm);
     if let Some(hook) = review::skipped_hook(&source, &live, target.prefix) {
         let finding = target.finding(Check::SkippedHook, Level::Warning, hook.problem);
         findings.push(finding.fix(hook.fix));
@@ -115,10 +115,9 @@ fn check_version_labels(
 fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
     let state = &diagnosis.state;
     // Another check reports a newer release that is stuck.
-    let cause = diagnosis
-        .cause
-        .as_ref()
-        .filter(|cause| !matches!(cause.origin, Origin::Candidate { .. } | Origin::Selection));
+    let cause = diagnosis.cause.as_ref().filter(|cause| {
+        !matches!(cause.origin, CauseOrigin::Candidate { .. } | CauseOrigin::Selection)
+    });
     let level = match state.reason {
         Some(TargetReadyReason::Stalled | TargetReadyReason::Failed) => Level::Error,
         Some(TargetReadyReason::RolledBack | TargetReadyReason::Unknown) => Level::Warning,
@@ -155,7 +154,7 @@ fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
     }
 }
 
-fn report_stuck(target: &TargetInputs<'_>, stuck: &Stuck) -> Finding {
+fn report_stuck(target: &TargetInputs<'_>, stuck: &StuckRelease) -> Finding {
     let fix = stuck.next_step(&target.snapshot.name, target.namespace);
     let finding = target.finding(Check::Stuck, Level::Warning, &stuck.line);
     finding.fix(fix.unwrap_or_else(|| target.command("why")))
@@ -201,8 +200,8 @@ fn is_image_accepted(
 /// Checks what the next `helm upgrade` does to the image.
 fn check_helm_upgrade(
     target: &TargetInputs<'_>,
-    source: &Source,
-    live: &Live,
+    source: &HelmRelease,
+    live: &LiveWorkload,
     container: &LiveContainer,
 ) -> Option<Finding> {
     let mut forecast = Forecast::of(source, live, container, target.prefix)?;
@@ -211,8 +210,12 @@ fn check_helm_upgrade(
 
     if guard.protects() {
         for outcome in [&mut forecast.three, &mut forecast.four] {
-            if matches!(outcome, Outcome::Resets(_)) {
-                *outcome = if guard == Guard::Keep { Outcome::Keeps } else { Outcome::Denied };
+            if matches!(outcome, UpgradeOutcome::Resets(_)) {
+                *outcome = if guard == Guard::Keep {
+                    UpgradeOutcome::Keeps
+                } else {
+                    UpgradeOutcome::Denied
+                };
             }
         }
     }
@@ -221,9 +224,9 @@ fn check_helm_upgrade(
     let rendered = [&forecast.three_rendered, &forecast.four_rendered];
     let belay_fails = rendered
         .iter()
-        .any(|outcome| !outcome.is_good() && !matches!(outcome, Outcome::Unknown(_)));
+        .any(|outcome| !outcome.is_good() && !matches!(outcome, UpgradeOutcome::Unknown(_)));
     let belay_keeps_it = rendered.iter().all(|outcome| outcome.is_good());
-    let uses_belay = matches!(source, Source::Release(record) if used_belay(record));
+    let uses_belay = matches!(source, HelmRelease::Release(record) if used_belay(record));
     let is_safe = uses_belay || plain.iter().all(|outcome| outcome.is_good());
     let level = if belay_fails {
         Level::Error
@@ -236,7 +239,7 @@ fn check_helm_upgrade(
     let mut finding = target.finding(Check::Helm, level, message);
     if level == Level::Warning && belay_keeps_it {
         finding = finding.fix(USE_POST_RENDERER);
-        if matches!(source, Source::Release(_)) {
+        if matches!(source, HelmRelease::Release(_)) {
             finding = finding
                 .shared("a `helm upgrade` without the post-renderer resets the image or fails");
         }
@@ -273,7 +276,7 @@ mod tests {
     use super::*;
     use crate::{
         facts::doctor::Guards,
-        read::{Object, Snapshot, Why},
+        read::{Object, Snapshot, UnknownReason},
     };
 
     fn at(second: i64) -> Timestamp {
@@ -439,7 +442,7 @@ mod tests {
     #[test]
     fn what_cannot_be_read_is_a_warning_and_no_error() {
         let mut unreadable = snapshot(&[], TargetStatus::default());
-        unreadable.workload = Fact::Unknown(Why::Forbidden("no".to_owned()));
+        unreadable.workload = Fact::Unknown(UnknownReason::Forbidden("no".to_owned()));
         assert_eq!(level_of(&unreadable, Check::Workload), Some(Level::Warning));
         unreadable.workload = Fact::Known(None);
         assert_eq!(level_of(&unreadable, Check::Workload), Some(Level::Error));

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_ownership::Identity;
 use belay_render_rules::{
-    Apply, Settings,
+    ApplyMode, Settings,
     chart::Chart,
     chart_value::ChartValue,
     forecast::Drift,
@@ -32,9 +32,9 @@ use super::{
 use crate::{
     facts::{
         helm::{ApplyMethod, ChartImage, Record, chart, review},
-        live::{Live, LiveContainer},
+        live::{LiveContainer, LiveWorkload},
     },
-    read::{Why, helm_release::Installed},
+    read::{UnknownReason, helm_release::InstalledObject},
 };
 
 /// A simulated upgrade that applies the newest revision's manifests again, by the same method.
@@ -63,8 +63,8 @@ impl<'a> Upgrade<'a> {
         reported_uids: &'a BTreeSet<String>,
     ) -> Self {
         let apply = match record.method {
-            ApplyMethod::ServerSide => Apply::ServerSide,
-            ApplyMethod::ClientSide | ApplyMethod::Unspecified => Apply::ClientSide,
+            ApplyMethod::ServerSide => ApplyMode::ServerSide,
+            ApplyMethod::ClientSide | ApplyMethod::Unspecified => ApplyMode::ClientSide,
         };
         let newest = chart::history(&record.namespace, Some(record));
         let deployed = chart::history(&record.namespace, deployed);
@@ -77,7 +77,7 @@ impl<'a> Upgrade<'a> {
     pub fn findings(
         &self,
         objects: &[Value],
-        installed: &[Result<Option<Installed>, Why>],
+        installed: &[Result<Option<InstalledObject>, UnknownReason>],
         unreadable: &[String],
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
@@ -125,7 +125,7 @@ impl<'a> Upgrade<'a> {
     fn check_object(
         &self,
         object: &Value,
-        installed: &Installed,
+        installed: &InstalledObject,
         suggestion: &mut SuggestedUpgrade,
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
@@ -133,7 +133,7 @@ impl<'a> Upgrade<'a> {
             findings.push(self.report_unknown(&kind_and_name(object), why.describe()));
         }
 
-        let live = Live::of(&installed.live, self.prefix);
+        let live = LiveWorkload::of(&installed.live, self.prefix);
         let kept = self.containers_with_kept_image(&live);
         let reported = match &installed.live.metadata.uid {
             Some(uid) if self.reported_uids.contains(uid) => live.followed(&[], self.prefix),
@@ -166,7 +166,7 @@ impl<'a> Upgrade<'a> {
     /// The controllers that own an image which differs from the chart's. A controller that has only
     /// written the chart's image again, as a restore does, is left out, because `--owner` would
     /// then keep the chart from ever changing that image.
-    fn controllers_of_changed_images(&self, live: &Live) -> Vec<String> {
+    fn controllers_of_changed_images(&self, live: &LiveWorkload) -> Vec<String> {
         let changed = live.containers.iter().filter(|container| {
             ChartImage::of(self.record, chart::ContainerId::of(live, container))
                 != ChartImage::Sets(container.image.clone())
@@ -181,9 +181,12 @@ impl<'a> Upgrade<'a> {
 
     /// Returns the hints that `belay` prints at an install. Those about unsupported kinds and
     /// skipped hooks are left out, because other checks report them in more detail.
-    fn check_chart(&self, installed: &[Result<Option<Installed>, Why>]) -> Vec<Finding> {
+    fn check_chart(
+        &self,
+        installed: &[Result<Option<InstalledObject>, UnknownReason>],
+    ) -> Vec<Finding> {
         let live = installed.iter().flatten().flatten();
-        let live: Vec<_> = live.map(|object| Live::of(&object.live, self.prefix)).collect();
+        let live: Vec<_> = live.map(|object| LiveWorkload::of(&object.live, self.prefix)).collect();
         let workloads = review::workloads(self.record, &Vec::from_iter(&live), self.prefix);
         let chart =
             Chart { workloads: &workloads, prefix: self.prefix, release: Some(&self.record.name) };
@@ -206,7 +209,7 @@ impl<'a> Upgrade<'a> {
     }
 
     /// The containers whose image `belay` keeps.
-    fn containers_with_kept_image<'l>(&self, live: &'l Live) -> Vec<&'l LiveContainer> {
+    fn containers_with_kept_image<'l>(&self, live: &'l LiveWorkload) -> Vec<&'l LiveContainer> {
         if live.annotation(self.prefix, AnnotationKey::Release).is_none() {
             let containers = live.containers.iter();
             return containers.filter(|container| container.is_owned_by(&live.operator)).collect();
@@ -219,8 +222,8 @@ impl<'a> Upgrade<'a> {
         live.followed(&[], self.prefix)
     }
 
-    fn report_drift(&self, object: &Live, drift: &Drift, remedy: &Remedy) -> Finding {
-        let Live { kind, name, .. } = object;
+    fn report_drift(&self, object: &LiveWorkload, drift: &Drift, remedy: &Remedy) -> Finding {
+        let LiveWorkload { kind, name, .. } = object;
         let Drift { path, chart, live, .. } = drift;
         let owners: Vec<_> = drift.owners.iter().map(Identity::manager).collect();
         let (outcome, verb) = match (drift.conflicts, drift.is_refused) {
@@ -267,9 +270,9 @@ impl<'a> Upgrade<'a> {
     fn choose_remedy(
         &self,
         object: &Value,
-        live: &Live,
+        live: &LiveWorkload,
         drift: &Drift,
-        installed: &Installed,
+        installed: &InstalledObject,
     ) -> Remedy {
         let newest = self.newest.of(object);
         let is_changed = match (self.deployed.of(object), newest.clone()) {
@@ -318,7 +321,7 @@ impl<'a> Upgrade<'a> {
 
     /// Finds hooks that run a different version than this container. Only Helm 3 is affected,
     /// because Helm 4 passes hooks to `belay`.
-    fn check_hooks(&self, live: &Live, container: &LiveContainer) -> Vec<Finding> {
+    fn check_hooks(&self, live: &LiveWorkload, container: &LiveContainer) -> Vec<Finding> {
         if self.record.method != ApplyMethod::Unspecified {
             return Vec::new();
         }
@@ -361,7 +364,7 @@ impl Guards {
         workload: &DynamicObject,
         prefix: &AnnotationPrefix,
     ) {
-        let live = Live::of(workload, prefix);
+        let live = LiveWorkload::of(workload, prefix);
         if live.annotation(prefix, AnnotationKey::Repo).is_none() {
             return;
         }
@@ -385,7 +388,7 @@ impl Guards {
     }
 }
 
-fn is_image_of(drift: &Drift, live: &Live, container: &LiveContainer) -> bool {
+fn is_image_of(drift: &Drift, live: &LiveWorkload, container: &LiveContainer) -> bool {
     drift.path == live.layout().image_path(&container.name)
 }
 

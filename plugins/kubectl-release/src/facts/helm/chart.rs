@@ -7,11 +7,11 @@
 use belay_api::AnnotationPrefix;
 use belay_connect::file::{self, FileError};
 use belay_engine::{image::ImageRef, workload::WorkloadKind};
-use belay_render_rules::{chart::Workload, chart_value::MARK, history::History};
+use belay_render_rules::{chart::ChartWorkload, chart_value::MARK, history::History};
 use serde_json::Value;
 
 use super::record::Record;
-use crate::facts::live::{Live, LiveContainer};
+use crate::facts::live::{LiveContainer, LiveWorkload};
 
 /// The image that a chart sets on a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub struct ContainerId<'a> {
 }
 
 impl<'a> ContainerId<'a> {
-    pub fn of(live: &'a Live, container: &'a LiveContainer) -> Self {
+    pub fn of(live: &'a LiveWorkload, container: &'a LiveContainer) -> Self {
         let name = &container.name;
         Self { kind: &live.kind, workload: &live.name, list: name.list(), name: &name.name }
     }
@@ -79,7 +79,7 @@ fn before_post_renderer(record: &Record, wanted: ContainerId<'_>) -> Option<Stri
     let history = history(&record.namespace, Some(record));
     let stored =
         history.current().find(|stored| find_container(stored.object(), wanted).is_some())?;
-    let workload = Workload::of_revision(stored, None, &AnnotationPrefix::default())?;
+    let workload = ChartWorkload::of_revision(stored, None, &AnnotationPrefix::default())?;
     let mut containers = workload.containers.into_iter();
     let rendered = containers.find(|container| {
         container.name.name == wanted.name && container.name.list() == wanted.list

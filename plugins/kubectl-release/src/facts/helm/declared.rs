@@ -4,34 +4,34 @@
 //! start the declared image, so users need to see how far behind it is.
 
 use belay_api::AnnotationPrefix;
-use belay_render_rules::{chart::Workload, history::Change};
+use belay_render_rules::{chart::ChartWorkload, history::ChartChange};
 use serde_json::{Value, json};
 
-use super::{chart::history, record::Record, source::Source};
-use crate::facts::live::{Live, LiveContainer, tag};
+use super::{chart::history, record::Record, source::HelmRelease};
+use crate::facts::live::{LiveContainer, LiveWorkload, tag};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Declared {
+pub struct DeclaredImage {
     /// The name of the Helm release.
     pub release: String,
     /// The image, or why it is unknown.
     pub image: Result<String, String>,
 }
 
-impl Declared {
+impl DeclaredImage {
     /// Returns `None` if Helm did not install the workload.
     pub fn of(
-        source: &Source,
-        live: &Live,
+        source: &HelmRelease,
+        live: &LiveWorkload,
         container: &LiveContainer,
         prefix: &AnnotationPrefix,
     ) -> Option<Self> {
         match source {
-            Source::NotHelm => None,
-            Source::Unread { name, why } => {
+            HelmRelease::NotHelm => None,
+            HelmRelease::Unread { name, why } => {
                 Some(Self { release: name.clone(), image: Err(why.clone()) })
             }
-            Source::Release(record) => {
+            HelmRelease::Release(record) => {
                 let release = record.name.clone();
                 let image = recorded_image(record, live, container, prefix).ok_or_else(|| {
                     format!("the release {release} does not record the chart's image")
@@ -53,7 +53,7 @@ impl Declared {
 /// Returns the container's image in the chart, if Helm's record shows it for certain.
 fn recorded_image(
     record: &Record,
-    live: &Live,
+    live: &LiveWorkload,
     container: &LiveContainer,
     prefix: &AnnotationPrefix,
 ) -> Option<String> {
@@ -62,14 +62,14 @@ fn recorded_image(
         let object = stored.object();
         object["kind"] == *live.kind && object["metadata"]["name"] == *live.name
     })?;
-    let workload = Workload::of_revision(stored, None, prefix)?;
+    let workload = ChartWorkload::of_revision(stored, None, prefix)?;
     let image =
         workload.containers.into_iter().find(|declared| declared.name == container.name)?.image;
 
     // The record may hold the live image instead of the chart's, because the post-renderer kept it
     // or because the chart reads it with `lookup`.
     match stored.change_of(&live.layout().image_path(&container.name), &image) {
-        Change::No if !record.looks_up() || record.mentions(&tag(&image)) => Some(image),
+        ChartChange::No if !record.looks_up() || record.mentions(&tag(&image)) => Some(image),
         _ => None,
     }
 }

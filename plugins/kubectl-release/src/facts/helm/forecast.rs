@@ -7,11 +7,11 @@ use belay_render_rules::hooks::runs_first;
 
 use super::{
     chart::{ChartImage, ContainerId, annotation, readable_objects},
-    predict::{HelmVersion, Outcome, PostRenderer, UpgradeInputs, predict},
+    predict::{HelmVersion, PostRenderer, UpgradeInputs, UpgradeOutcome, predict},
     record::Record,
-    source::Source,
+    source::HelmRelease,
 };
-use crate::facts::live::{Live, LiveContainer, tag};
+use crate::facts::live::{LiveContainer, LiveWorkload, tag};
 
 /// What Helm will do to the image of one container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,20 +20,20 @@ pub struct Forecast {
     /// The live image.
     pub live: String,
     /// Helm 3 without the post-renderer.
-    pub three: Outcome,
+    pub three: UpgradeOutcome,
     /// Helm 4 without the post-renderer.
-    pub four: Outcome,
+    pub four: UpgradeOutcome,
     /// Helm 3 with `--post-renderer belay`.
-    pub three_rendered: Outcome,
+    pub three_rendered: UpgradeOutcome,
     /// Helm 4 with `--post-renderer belay`.
-    pub four_rendered: Outcome,
+    pub four_rendered: UpgradeOutcome,
 }
 
 impl Forecast {
     /// Forecasts for a container with its current image and owners.
     pub fn of(
-        source: &Source,
-        live: &Live,
+        source: &HelmRelease,
+        live: &LiveWorkload,
         container: &LiveContainer,
         prefix: &AnnotationPrefix,
     ) -> Option<Self> {
@@ -43,8 +43,8 @@ impl Forecast {
     /// Forecasts for a container as if it had `image` and `owners`. Returns `None` if Helm did not
     /// install the workload.
     pub fn after(
-        source: &Source,
-        live: &Live,
+        source: &HelmRelease,
+        live: &LiveWorkload,
         container: &LiveContainer,
         image: &str,
         owners: &[Identity],
@@ -52,9 +52,9 @@ impl Forecast {
     ) -> Option<Self> {
         let wanted = ContainerId::of(live, container);
         let (chart, record) = match source {
-            Source::NotHelm => return None,
-            Source::Unread { why, .. } => (Err(why.clone()), None),
-            Source::Release(record) => (Ok(ChartImage::of(record, wanted)), Some(&**record)),
+            HelmRelease::NotHelm => return None,
+            HelmRelease::Unread { why, .. } => (Err(why.clone()), None),
+            HelmRelease::Release(record) => (Ok(ChartImage::of(record, wanted)), Some(&**record)),
         };
         let image_key = prefix.key(AnnotationKey::Image);
         let chart_annotation = record.and_then(|record| annotation(record, wanted, &image_key));
@@ -118,9 +118,9 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use Outcome::{Conflicts, Keeps, Resets};
+    use UpgradeOutcome::{Conflicts, Keeps, Resets};
 
-    fn forecast(outcomes: [Outcome; 4]) -> Forecast {
+    fn forecast(outcomes: [UpgradeOutcome; 4]) -> Forecast {
         let [three, four, three_rendered, four_rendered] = outcomes;
         Forecast {
             container: "app".to_owned(),
@@ -145,7 +145,10 @@ mod tests {
           "next `helm upgrade` of Helm 4 fails: conflict with belay-operator",
           "next `helm upgrade --post-renderer belay` keeps 1.9.2"]
     )]
-    fn equal_outcomes_share_one_line(#[case] outcomes: [Outcome; 4], #[case] lines: &[&str]) {
+    fn equal_outcomes_share_one_line(
+        #[case] outcomes: [UpgradeOutcome; 4],
+        #[case] lines: &[&str],
+    ) {
         assert_eq!(forecast(outcomes).lines(), lines);
     }
 }

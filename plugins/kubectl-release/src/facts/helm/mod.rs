@@ -10,9 +10,9 @@ mod source;
 
 pub use self::{
     chart::ChartImage,
-    declared::Declared,
+    declared::DeclaredImage,
     forecast::Forecast,
-    predict::Outcome,
+    predict::UpgradeOutcome,
     record::{ApplyMethod, Record},
-    source::{RELEASE_NAME, RELEASE_NAMESPACE, Source},
+    source::{HelmRelease, RELEASE_NAME, RELEASE_NAMESPACE},
 };

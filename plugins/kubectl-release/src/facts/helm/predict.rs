@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use belay_engine::annotations::is_helm;
 use belay_ownership::{Identity, Operation};
 use belay_render_rules::{
-    Apply, Decision, Followed, Live, LiveContainer, LiveObject, Owner, Role, Settings,
+    ApplyMode, Followed, ImageDecision, LiveContainer, LiveObject, LiveState, Owner, Role, Settings,
 };
 
 use super::{chart::ChartImage, record::ApplyMethod};
@@ -54,7 +54,7 @@ pub struct UpgradeInputs<'a> {
 
 /// What the upgrade does to the image.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub enum UpgradeOutcome {
     /// The image stays, and Helm gains no ownership.
     Keeps,
     /// The image stays, and Helm becomes a co-owner.
@@ -71,7 +71,7 @@ pub enum Outcome {
     Unknown(String),
 }
 
-impl Outcome {
+impl UpgradeOutcome {
     /// Whether the upgrade succeeds and keeps the live image.
     pub fn is_good(&self) -> bool {
         matches!(self, Self::Keeps | Self::Shares)
@@ -92,16 +92,16 @@ pub fn predict(
     inputs: &UpgradeInputs<'_>,
     version: HelmVersion,
     renderer: PostRenderer,
-) -> Outcome {
+) -> UpgradeOutcome {
     match renderer {
         PostRenderer::Belay => with_post_renderer(inputs, version),
         PostRenderer::None => without_post_renderer(inputs, version),
     }
 }
 
-fn without_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Outcome {
+fn without_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> UpgradeOutcome {
     let manifest_image = match &inputs.chart {
-        Err(why) => return Outcome::Unknown(why.clone()),
+        Err(why) => return UpgradeOutcome::Unknown(why.clone()),
         Ok(ChartImage::Absent) => ManifestImage::Nothing,
         Ok(ChartImage::FollowsLive) => ManifestImage::Live,
         Ok(ChartImage::Sets(image)) if image == inputs.live => ManifestImage::Live,
@@ -113,11 +113,11 @@ fn without_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Ou
 
 /// Returns how Helm applies. Helm 4 continues with the method in the newest record, and assumes
 /// client-side if the record names none.
-fn apply_method(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Apply {
+fn apply_method(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> ApplyMode {
     match (version, inputs.method) {
-        (HelmVersion::Four, None) => Apply::Unknown,
-        (HelmVersion::Four, Some(ApplyMethod::ServerSide)) => Apply::ServerSide,
-        _ => Apply::ClientSide,
+        (HelmVersion::Four, None) => ApplyMode::Unknown,
+        (HelmVersion::Four, Some(ApplyMethod::ServerSide)) => ApplyMode::ServerSide,
+        _ => ApplyMode::ClientSide,
     }
 }
 
@@ -125,34 +125,42 @@ fn predict_apply(
     inputs: &UpgradeInputs<'_>,
     version: HelmVersion,
     manifest_image: &ManifestImage<'_>,
-) -> Outcome {
+) -> UpgradeOutcome {
     let is_server_side = match apply_method(inputs, version) {
-        Apply::ServerSide => true,
-        Apply::ClientSide => false,
+        ApplyMode::ServerSide => true,
+        ApplyMode::ClientSide => false,
         // If the manifest sets no image, the apply method makes no difference.
-        Apply::Unknown if matches!(manifest_image, ManifestImage::Nothing) => {
-            return Outcome::Keeps;
+        ApplyMode::Unknown if matches!(manifest_image, ManifestImage::Nothing) => {
+            return UpgradeOutcome::Keeps;
         }
-        Apply::Unknown => {
-            return Outcome::Unknown("Helm 4's apply method cannot be read".to_owned());
+        ApplyMode::Unknown => {
+            return UpgradeOutcome::Unknown("Helm 4's apply method cannot be read".to_owned());
         }
     };
     let others = owners_besides_helm(inputs);
 
     match (manifest_image, is_server_side) {
         // With client-side apply, an unchanged value is a no-op.
-        (ManifestImage::Nothing, _) | (ManifestImage::Live, false) => Outcome::Keeps,
+        (ManifestImage::Nothing, _) | (ManifestImage::Live, false) => UpgradeOutcome::Keeps,
         // With server-side apply, an unchanged value makes Helm a co-owner.
         (ManifestImage::Live, true) => {
             let helm_applies = inputs
                 .owners
                 .iter()
                 .any(|owner| is_helm(owner.manager()) && owner.operation() == Operation::Apply);
-            if others.is_empty() || helm_applies { Outcome::Keeps } else { Outcome::Shares }
+            if others.is_empty() || helm_applies {
+                UpgradeOutcome::Keeps
+            } else {
+                UpgradeOutcome::Shares
+            }
         }
-        (ManifestImage::Different(_), true) if !others.is_empty() => Outcome::Conflicts(others),
+        (ManifestImage::Different(_), true) if !others.is_empty() => {
+            UpgradeOutcome::Conflicts(others)
+        }
         // A three-way merge overwrites the live value, whoever owns it.
-        (ManifestImage::Different(image), _) => Outcome::Resets(image.map(ToOwned::to_owned)),
+        (ManifestImage::Different(image), _) => {
+            UpgradeOutcome::Resets(image.map(ToOwned::to_owned))
+        }
     }
 }
 
@@ -164,7 +172,7 @@ fn owners_besides_helm(inputs: &UpgradeInputs<'_>) -> Vec<String> {
 }
 
 /// Runs the post-renderer's own decision, then predicts how Helm applies the result.
-fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Outcome {
+fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> UpgradeOutcome {
     let chart_image = match &inputs.chart {
         Ok(ChartImage::Sets(image)) => Some(image.as_str()),
         _ => None,
@@ -174,7 +182,7 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Outco
         owners: inputs.owners.iter().map(Owner::from).collect(),
     };
     // The names appear only in the post-renderer's messages.
-    let question = belay_render_rules::Question {
+    let question = belay_render_rules::ImageQuestion {
         kind: "",
         namespace: "",
         name: "",
@@ -183,7 +191,7 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Outco
         chart_image,
         has_image: inputs.chart != Ok(ChartImage::Absent),
         chart_annotation: inputs.chart_annotation,
-        live: Live::Found(LiveObject {
+        live: LiveState::Found(LiveObject {
             followed: Followed::of(inputs.has_release, inputs.has_repo),
             release_name: None,
             release_namespace: None,
@@ -201,16 +209,16 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Outco
     };
 
     match belay_render_rules::decide(&question, &settings).decision {
-        Decision::Fail { why } => Outcome::Refuses(why),
-        Decision::Pass { .. } => without_post_renderer(inputs, version),
-        Decision::Preserve { .. } if method != Apply::Unknown => {
+        ImageDecision::Fail { why } => UpgradeOutcome::Refuses(why),
+        ImageDecision::Pass { .. } => without_post_renderer(inputs, version),
+        ImageDecision::Preserve { .. } if method != ApplyMode::Unknown => {
             predict_apply(inputs, version, &ManifestImage::Live)
         }
-        Decision::Preserve { .. } | Decision::Strip { .. } => Outcome::Keeps,
+        ImageDecision::Preserve { .. } | ImageDecision::Strip { .. } => UpgradeOutcome::Keeps,
     }
 }
 
-impl Outcome {
+impl UpgradeOutcome {
     /// Describes the outcome as the rest of a sentence that begins with `helm upgrade`.
     pub fn describe(&self, live: &str) -> String {
         match self {
@@ -261,18 +269,18 @@ mod tests {
         ChartImage::Sets(format!("acme/web:{tag}"))
     }
 
-    fn resets() -> Outcome {
-        Outcome::Resets(Some("acme/web:1.0.0".to_owned()))
+    fn resets() -> UpgradeOutcome {
+        UpgradeOutcome::Resets(Some("acme/web:1.0.0".to_owned()))
     }
 
-    fn conflict(with: &str) -> Outcome {
-        Outcome::Conflicts(vec![with.to_owned()])
+    fn conflict(with: &str) -> UpgradeOutcome {
+        UpgradeOutcome::Conflicts(vec![with.to_owned()])
     }
 
     use ApplyMethod::{ClientSide, ServerSide, Unspecified};
     use HelmVersion::{Four, Three};
-    use Outcome::{Keeps, Shares};
     use PostRenderer::{Belay, None as Plain};
+    use UpgradeOutcome::{Keeps, Shares};
 
     #[rstest]
     #[case(sets("1.0.0"), Unspecified, &["OP"], Three, Plain, resets())]
@@ -290,7 +298,7 @@ mod tests {
     #[case(sets("1.0.0"), Unspecified, &["OP"], Four, Belay, Keeps)]
     #[case(sets("1.0.0"), Unspecified, &["h/U"], Three, Belay, Keeps)]
     #[case(sets("1.0.0"), Unspecified, &["OP"], Three, Belay, Keeps)]
-    #[case(ChartImage::Hidden, Unspecified, &["OP"], Three, Plain, Outcome::Resets(None))]
+    #[case(ChartImage::Hidden, Unspecified, &["OP"], Three, Plain, UpgradeOutcome::Resets(None))]
     #[case::helm_alone(sets("1.0.0"), ServerSide, &["h/A"], Four, Belay, Keeps)]
     #[case::helm_alone_without(sets("1.0.0"), ServerSide, &["h/A"], Four, Plain, resets())]
     #[case::nobody(sets("1.0.0"), ServerSide, &[], Four, Plain, resets())]
@@ -310,7 +318,7 @@ mod tests {
         #[case] owners: &[&str],
         #[case] version: HelmVersion,
         #[case] renderer: PostRenderer,
-        #[case] expected: Outcome,
+        #[case] expected: UpgradeOutcome,
     ) {
         let owners: Vec<Identity> = owners.iter().map(|name| owner(name)).collect();
         let inputs = UpgradeInputs { chart: Ok(chart), method: Some(method), ..inputs(&owners) };
@@ -358,7 +366,7 @@ mod tests {
         let owners = [owner("OP")];
         let moved = ChartImage::Sets("acme/other:1.0.0".to_owned());
         let moved = UpgradeInputs { chart: Ok(moved), ..inputs(&owners) };
-        assert!(matches!(predict(&moved, Four, Belay), Outcome::Refuses(_)));
+        assert!(matches!(predict(&moved, Four, Belay), UpgradeOutcome::Refuses(_)));
         let by_the_chart = UpgradeInputs { chart_annotation: Some("acme/other"), ..moved.clone() };
         assert_eq!(predict(&by_the_chart, Four, Belay), Keeps);
         let spelled_out = UpgradeInputs { live: "docker.io/acme/other:2", ..moved.clone() };
@@ -372,8 +380,8 @@ mod tests {
         let owners = [owner("OP")];
         let blind =
             UpgradeInputs { chart: Err("forbidden".to_owned()), method: None, ..inputs(&owners) };
-        assert_eq!(predict(&blind, Three, Plain), Outcome::Unknown("forbidden".to_owned()));
-        assert_eq!(predict(&blind, Four, Plain), Outcome::Unknown("forbidden".to_owned()));
+        assert_eq!(predict(&blind, Three, Plain), UpgradeOutcome::Unknown("forbidden".to_owned()));
+        assert_eq!(predict(&blind, Four, Plain), UpgradeOutcome::Unknown("forbidden".to_owned()));
         assert_eq!(predict(&blind, Four, Belay), Keeps);
     }
 }

@@ -2,20 +2,24 @@
 
 use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
 use belay_render_rules::{
-    chart::{Chart, Workload},
+    chart::{Chart, ChartWorkload},
     review::Hint,
 };
 
-use super::{chart, record::Record, source::Source};
-use crate::facts::live::Live;
+use super::{chart, record::Record, source::HelmRelease};
+use crate::facts::live::LiveWorkload;
 
 /// Returns the record's workloads and upgrade hooks. A workload that is in `live` gets its settings
 /// from there, because somebody may have changed them with kubectl.
-pub fn workloads(record: &Record, live: &[&Live], prefix: &AnnotationPrefix) -> Vec<Workload> {
+pub fn workloads(
+    record: &Record,
+    live: &[&LiveWorkload],
+    prefix: &AnnotationPrefix,
+) -> Vec<ChartWorkload> {
     let history = chart::history(&record.namespace, Some(record));
     let mut workloads: Vec<_> = history
         .current()
-        .filter_map(|previous| Workload::of_revision(previous, None, prefix))
+        .filter_map(|previous| ChartWorkload::of_revision(previous, None, prefix))
         .collect();
 
     for workload in &mut workloads {
@@ -25,15 +29,15 @@ pub fn workloads(record: &Record, live: &[&Live], prefix: &AnnotationPrefix) -> 
     }
 
     let hooks = record.upgrade_hooks.iter().flat_map(|hook| chart::readable_objects(hook));
-    workloads.extend(hooks.filter_map(|hook| Workload::of(&hook, &record.namespace, prefix)));
+    workloads.extend(hooks.filter_map(|hook| ChartWorkload::of(&hook, &record.namespace, prefix)));
     workloads
 }
 
-fn is_same_workload(workload: &Workload, live: &Live) -> bool {
+fn is_same_workload(workload: &ChartWorkload, live: &LiveWorkload) -> bool {
     workload.kind == live.kind && workload.name == live.name
 }
 
-fn add_live_state(workload: &mut Workload, live: &Live, prefix: &AnnotationPrefix) {
+fn add_live_state(workload: &mut ChartWorkload, live: &LiveWorkload, prefix: &AnnotationPrefix) {
     for key in AnnotationKey::of_workloads() {
         if let Some(value) = live.annotation(prefix, key) {
             workload.settings.insert(key.as_str().to_owned(), value.to_owned());
@@ -51,8 +55,12 @@ fn add_live_state(workload: &mut Workload, live: &Live, prefix: &AnnotationPrefi
 
 /// Returns a hint if `helm upgrade` runs a hook with a followed image. Belay's updates do not run
 /// that hook.
-pub fn skipped_hook(source: &Source, live: &Live, prefix: &AnnotationPrefix) -> Option<Hint> {
-    let Source::Release(record) = source else { return None };
+pub fn skipped_hook(
+    source: &HelmRelease,
+    live: &LiveWorkload,
+    prefix: &AnnotationPrefix,
+) -> Option<Hint> {
+    let HelmRelease::Release(record) = source else { return None };
     if record.upgrade_hooks.is_empty() {
         return None;
     }

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Secret;
 
 use super::record::{self, Record};
-use crate::{facts::live::Live, read::Fact};
+use crate::{facts::live::LiveWorkload, read::Fact};
 
 /// Helm's annotation for the release that an object belongs to.
 pub const RELEASE_NAME: &str = "meta.helm.sh/release-name";
@@ -13,7 +13,7 @@ pub const RELEASE_NAMESPACE: &str = "meta.helm.sh/release-namespace";
 
 /// The Helm release that a workload belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Source {
+pub enum HelmRelease {
     /// Helm did not install the workload.
     NotHelm,
     /// The release's newest record.
@@ -22,9 +22,9 @@ pub enum Source {
     Unread { name: String, why: String },
 }
 
-impl Source {
+impl HelmRelease {
     /// `secrets` are Helm's release Secrets, newest first.
-    pub fn of(live: &Live, secrets: &Fact<Vec<Secret>>) -> Self {
+    pub fn of(live: &LiveWorkload, secrets: &Fact<Vec<Secret>>) -> Self {
         let Some(name) = live.annotations.get(RELEASE_NAME) else { return Self::NotHelm };
         let unread = |why: String| Self::Unread { name: name.clone(), why };
 

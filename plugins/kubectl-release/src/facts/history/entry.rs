@@ -22,7 +22,7 @@ use crate::{
 
 /// One row of `history`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry {
+pub struct HistoryEntry {
     pub name: String,
     /// The short image name, such as `web:1.9.2`, or the release tag if there is no image yet.
     pub image: String,
@@ -44,7 +44,7 @@ pub struct Entry {
     pub note: Option<String>,
 }
 
-impl Entry {
+impl HistoryEntry {
     /// Summarizes a Release. `rollbacks` are the Rollbacks of its target.
     pub fn of<'r>(release: &Release, rollbacks: impl Iterator<Item = &'r Rollback>) -> Self {
         let last = last_activation(release);
@@ -73,7 +73,7 @@ impl Entry {
         }
     }
 
-    /// Like [`Entry::of`], but the note does not mention a Rollback.
+    /// Like [`HistoryEntry::of`], but the note does not mention a Rollback.
     pub fn without_rollbacks(release: &Release) -> Self {
         Self::of(release, std::iter::empty())
     }

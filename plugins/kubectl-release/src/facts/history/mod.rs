@@ -19,16 +19,18 @@ use belay_engine::{
 use jiff::Timestamp;
 
 pub use self::{
-    entry::{Entry, actor, image_tag, is_active},
+    entry::{HistoryEntry, actor, image_tag, is_active},
     rollback::{DEFAULT_REASON, given_reason, rollback_to, signature},
 };
-use super::summary::Summary;
+use super::summary::TargetSummary;
 use crate::read::Snapshot;
 
 /// Summarizes all Releases, most recently activated first.
-pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<Entry> {
-    let mut all: Vec<Entry> =
-        releases.iter().map(|release| Entry::of(release, rollbacks.iter().copied())).collect();
+pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<HistoryEntry> {
+    let mut all: Vec<HistoryEntry> = releases
+        .iter()
+        .map(|release| HistoryEntry::of(release, rollbacks.iter().copied()))
+        .collect();
     all.sort_by(|left, right| right.when.cmp(&left.when).then_with(|| left.name.cmp(&right.name)));
     all
 }
@@ -58,8 +60,8 @@ pub fn newer_schema(status: &TargetStatus) -> Option<&str> {
 
 /// Adds what the target's status says about migrations. The Releases alone are not enough, because
 /// in a group only the member that runs the migration records it.
-pub fn add_migrations(entries: &mut [Entry], releases: &[&Release], status: &TargetStatus) {
-    let summary = Summary::of(Some(status));
+pub fn add_migrations(entries: &mut [HistoryEntry], releases: &[&Release], status: &TargetStatus) {
+    let summary = TargetSummary::of(Some(status));
 
     for entry in entries.iter_mut().filter(|entry| entry.note.is_none() && !entry.is_active) {
         let Some(release) = find_by_name(releases, &entry.name) else { continue };
@@ -81,7 +83,7 @@ pub fn add_migrations(entries: &mut [Entry], releases: &[&Release], status: &Tar
 
 /// Adds who has approved or rejected each Release, and marks those that wait.
 pub fn add_reviews(
-    entries: &mut [Entry],
+    entries: &mut [HistoryEntry],
     releases: &[&Release],
     status: &TargetStatus,
     prefix: &AnnotationPrefix,
@@ -152,7 +154,7 @@ pub fn rollback_cause(snapshot: &Snapshot) -> Option<String> {
         return Some(failure);
     }
 
-    let abandoned = Entry::without_rollbacks(before(&releases, active)?);
+    let abandoned = HistoryEntry::without_rollbacks(before(&releases, active)?);
     let activation = last_activation(active)?;
     let rollback = rollback_to(active, activation, snapshot.rollbacks.values().rev())?;
     Some(format!("{} was rolled back {}", abandoned.labelled(&abandoned.tag), signature(rollback)))
@@ -161,7 +163,7 @@ pub fn rollback_cause(snapshot: &Snapshot) -> Option<String> {
 /// Describes the failure that led back to `active`: `2.0.0 failed: no such image`.
 fn previous_failure(releases: &[&Release], active: &Release) -> Option<String> {
     let previous = before(releases, active)?;
-    let entry = Entry::without_rollbacks(previous);
+    let entry = HistoryEntry::without_rollbacks(previous);
     failure_sentence(&entry.labelled(&entry.tag), previous)
 }
 

@@ -15,9 +15,9 @@ use super::preview::ImageChange;
 use crate::{
     facts::{
         age,
-        helm::{Forecast, Source},
+        helm::{Forecast, HelmRelease},
         history::image_tag,
-        live::{Live, LiveContainer, short_digest},
+        live::{LiveContainer, LiveWorkload, short_digest},
     },
     read::Snapshot,
 };
@@ -72,7 +72,7 @@ pub(super) fn digest_change(from: &Release, to: &Release) -> Option<(String, Str
 
 /// Says which update follows the rollback. `will_hold` is set if the user gave `--hold`.
 pub(super) fn next_update(
-    live: &Live,
+    live: &LiveWorkload,
     prefix: &AnnotationPrefix,
     from: &Release,
     to: &Release,
@@ -105,7 +105,7 @@ pub(super) fn next_update(
 }
 
 /// Says who owns the images of these containers, and what the rollback does about that.
-pub(super) fn ownership(live: &Live, containers: &[&LiveContainer]) -> String {
+pub(super) fn ownership(live: &LiveWorkload, containers: &[&LiveContainer]) -> String {
     if !live.has_owners {
         return "the workload has no managedFields: the operator takes the image over".to_owned();
     }
@@ -137,12 +137,12 @@ pub(super) fn ownership(live: &Live, containers: &[&LiveContainer]) -> String {
 /// Describes what the next `helm upgrade` will do after the rollback.
 pub(super) fn helm_forecast(
     snapshot: &Snapshot,
-    live: &Live,
+    live: &LiveWorkload,
     prefix: &AnnotationPrefix,
     containers: &[&LiveContainer],
     changes: &[ImageChange],
 ) -> Vec<String> {
-    let source = Source::of(live, &snapshot.helm);
+    let source = HelmRelease::of(live, &snapshot.helm);
     let owners = [Identity::applier(&live.operator)];
 
     let mut lines: Vec<String> = Vec::new();

@@ -14,14 +14,14 @@ use belay_engine::{
 };
 use jiff::Timestamp;
 
-use super::preview::PlanError;
+use super::preview::RollbackPreviewError;
 use crate::{
-    facts::live::{Live, workload},
-    read::{Fact, Snapshot, Why},
+    facts::live::{LiveWorkload, workload},
+    read::{Fact, Snapshot, UnknownReason},
 };
 
 /// Returns the settings that the workload's operator is assumed to have.
-pub(super) fn settings(live: &Live, prefix: &AnnotationPrefix) -> Settings {
+pub(super) fn settings(live: &LiveWorkload, prefix: &AnnotationPrefix) -> Settings {
     Settings {
         prefix: prefix.clone(),
         field_manager: live.operator.clone(),
@@ -39,14 +39,18 @@ pub(super) fn observed(
     members: &[Snapshot],
     prefix: &AnnotationPrefix,
     now: Timestamp,
-) -> Result<Observed, PlanError> {
+) -> Result<Observed, RollbackPreviewError> {
     let object = match &snapshot.workload {
         Fact::Known(Some(object)) => object,
-        Fact::Known(None) => return Err(PlanError::Unknown("the workload is gone".to_owned())),
-        Fact::Unknown(why) => return Err(PlanError::Unknown(why.describe().to_owned())),
+        Fact::Known(None) => {
+            return Err(RollbackPreviewError::Unknown("the workload is gone".to_owned()));
+        }
+        Fact::Unknown(why) => return Err(RollbackPreviewError::Unknown(why.describe().to_owned())),
     };
-    let releases =
-        snapshot.releases.get().map_err(|why| PlanError::Unknown(why.describe().to_owned()))?;
+    let releases = snapshot
+        .releases
+        .get()
+        .map_err(|why| RollbackPreviewError::Unknown(why.describe().to_owned()))?;
 
     let release_key = prefix.key(AnnotationKey::Release);
     let facts = WorkloadFacts::of(&workload(object), &release_key);
@@ -88,5 +92,5 @@ fn peer(member: &Snapshot, release_key: &str) -> Option<Peer> {
 }
 
 fn not_read<T>(now: Timestamp) -> EngineFact<T> {
-    EngineFact::Unknown { why: Why::NotAsked.describe().to_owned(), read: now }
+    EngineFact::Unknown { why: UnknownReason::NotAsked.describe().to_owned(), read: now }
 }

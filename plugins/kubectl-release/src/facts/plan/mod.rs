@@ -23,18 +23,18 @@ use jiff::Timestamp;
 use self::route::Route;
 pub(super) use self::route::choose_route;
 pub use self::{
-    preview::{ImageChange, Plan, PlanError},
+    preview::{ImageChange, RollbackPreview, RollbackPreviewError},
     request::{Destination, RollbackRequest},
-    running::{active, followed, in_step, running},
+    running::{active, followed, members_on_same_version, running},
 };
 pub use super::history::image_tag;
-use super::live::Live;
+use super::live::LiveWorkload;
 use crate::read::Snapshot;
 
 /// How a target is rolled back.
-pub enum Way<'s> {
+pub enum RollbackMethod<'s> {
     /// The target gets a Rollback of its own.
-    Own(Box<Plan>),
+    Own(Box<RollbackPreview>),
     /// The target joined its group later and lacks the earlier Release, so it follows the rollback
     /// of the member with this name.
     Behind(&'s str),
@@ -44,49 +44,53 @@ pub enum Way<'s> {
 /// suggests it call this function, so that no hint suggests a command that would fail.
 pub fn way_back<'s>(
     snapshot: &'s Snapshot,
-    live: &Live,
+    live: &LiveWorkload,
     prefix: &AnnotationPrefix,
     request: &RollbackRequest<'_>,
     now: Timestamp,
-) -> Result<Way<'s>, PlanError> {
+) -> Result<RollbackMethod<'s>, RollbackPreviewError> {
     // A group that cannot be read must not stop a rollback. The operator checks it again.
     let members = snapshot.members().unwrap_or_default();
 
     let planned = plan_member(snapshot, members, live, prefix, request, now);
     let lacks_release = matches!(
         planned,
-        Err(PlanError::Rejected(Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound, _))
+        Err(RollbackPreviewError::Rejected(
+            Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound,
+            _
+        ))
     );
     if lacks_release {
-        for other in in_step(snapshot).filter(|member| member.name != snapshot.name) {
+        for other in members_on_same_version(snapshot).filter(|member| member.name != snapshot.name)
+        {
             if plan_member(other, members, live, prefix, request, now).is_ok() {
-                return Ok(Way::Behind(&other.name));
+                return Ok(RollbackMethod::Behind(&other.name));
             }
         }
     }
-    Ok(Way::Own(Box::new(planned?)))
+    Ok(RollbackMethod::Own(Box::new(planned?)))
 }
 
 /// Plans the rollback of one target. `members` are all targets of its group.
 fn plan_member(
     snapshot: &Snapshot,
     members: &[Snapshot],
-    live: &Live,
+    live: &LiveWorkload,
     prefix: &AnnotationPrefix,
     request: &RollbackRequest<'_>,
     now: Timestamp,
-) -> Result<Plan, PlanError> {
+) -> Result<RollbackPreview, RollbackPreviewError> {
     let settings = engine_input::settings(live, prefix);
     let observed = engine_input::observed(snapshot, members, prefix, now)?;
     let Route { plan, from, to } = choose_route(snapshot, request.to, |release| {
         foresee_rollback(&observed, &settings, now, release, request.force)
-            .map_err(PlanError::Unknown)
+            .map_err(RollbackPreviewError::Unknown)
     })?;
 
     let containers = followed(snapshot, live, prefix);
     let changes = describe::image_changes(&containers, to);
     let helm = describe::helm_forecast(snapshot, live, prefix, &containers, &changes);
-    Ok(Plan {
+    Ok(RollbackPreview {
         about: describe::destination(to, now),
         changes,
         digest: describe::digest_change(from, to),
@@ -106,7 +110,7 @@ pub fn gate_after_approval(
     now: Timestamp,
 ) -> Option<(Gate, String)> {
     let instance = member.status()?.instance.clone()?;
-    let live = Live::of(member.workload()?, prefix);
+    let live = LiveWorkload::of(member.workload()?, prefix);
     let settings = Settings { instance, ..engine_input::settings(&live, prefix) };
 
     let mut observed = engine_input::observed(member, members, prefix, now).ok()?;

@@ -4,7 +4,7 @@ use belay_api::reasons::Rejection;
 
 /// What a rollback would do.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Plan {
+pub struct RollbackPreview {
     /// The name of the active Release.
     pub from: String,
     pub from_tag: String,
@@ -40,7 +40,7 @@ pub struct ImageChange {
 
 /// Why a rollback cannot be planned.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PlanError {
+pub enum RollbackPreviewError {
     /// The requested version already runs. Holds its tag or image.
     Unchanged(String),
     /// The operator would reject it.

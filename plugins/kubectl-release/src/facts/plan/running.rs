@@ -4,7 +4,7 @@ use belay_api::{AnnotationPrefix, Release};
 use belay_engine::history;
 
 use crate::{
-    facts::live::{Live, LiveContainer},
+    facts::live::{LiveContainer, LiveWorkload},
     read::Snapshot,
 };
 
@@ -23,7 +23,7 @@ pub fn running(member: &Snapshot) -> &str {
 }
 
 /// Returns the members of the target's group that run the same version, and so roll back with it.
-pub fn in_step(snapshot: &Snapshot) -> impl Iterator<Item = &Snapshot> {
+pub fn members_on_same_version(snapshot: &Snapshot) -> impl Iterator<Item = &Snapshot> {
     let members = snapshot.members().unwrap_or_default();
     members.iter().filter(|member| running(member) == running(snapshot))
 }
@@ -31,7 +31,7 @@ pub fn in_step(snapshot: &Snapshot) -> impl Iterator<Item = &Snapshot> {
 /// Returns the containers whose images Belay updates.
 pub fn followed<'l>(
     snapshot: &Snapshot,
-    live: &'l Live,
+    live: &'l LiveWorkload,
     prefix: &AnnotationPrefix,
 ) -> Vec<&'l LiveContainer> {
     let names = snapshot.status().map(|status| status.containers.as_slice()).unwrap_or_default();

@@ -6,11 +6,14 @@
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
 use kube::{ResourceExt as _, api::DynamicObject};
 
-use super::problem::Problem;
+use super::problem::SetupProblem;
 use crate::facts::live::{pod_metadata, workload};
 
 /// Reports the annotations that are on the pod template, but not on the workload.
-pub fn misplaced_annotations(object: &DynamicObject, prefix: &AnnotationPrefix) -> Option<Problem> {
+pub fn misplaced_annotations(
+    object: &DynamicObject,
+    prefix: &AnnotationPrefix,
+) -> Option<SetupProblem> {
     let kind = workload(object).kind;
     let annotations = &pod_metadata(object)?["annotations"];
 
@@ -42,5 +45,5 @@ pub fn misplaced_annotations(object: &DynamicObject, prefix: &AnnotationPrefix) 
         object.namespace()?,
         assignments.join(" ")
     );
-    Some(Problem::certain(message, vec![fix]))
+    Some(SetupProblem::certain(message, vec![fix]))
 }

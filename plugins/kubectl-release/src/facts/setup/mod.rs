@@ -16,7 +16,7 @@ use self::operator::OperatorName;
 pub use self::{
     misplaced::misplaced_annotations,
     operator::{INSTALL, OperatorDeployment},
-    problem::Problem,
+    problem::SetupProblem,
 };
 use crate::read::Snapshot;
 
@@ -30,7 +30,7 @@ pub fn operator_of(snapshot: &Snapshot) -> Option<OperatorDeployment<'_>> {
 }
 
 /// Returns the problems of one target.
-pub fn problems(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<Problem> {
+pub fn problems(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<SetupProblem> {
     let (Some(object), Some(status)) = (snapshot.workload(), snapshot.status()) else {
         return Vec::new();
     };
@@ -48,7 +48,7 @@ fn migrations_disabled(
     object: &DynamicObject,
     operator: Option<OperatorDeployment<'_>>,
     prefix: &AnnotationPrefix,
-) -> Option<Problem> {
+) -> Option<SetupProblem> {
     let operator = operator?;
     let key = prefix.key(AnnotationKey::Before);
     if !object.annotations().contains_key(&key) || operator.has_option("migrations") {
@@ -58,5 +58,5 @@ fn migrations_disabled(
     let message = format!(
         "it has {key}, but the chart's migrations.enabled is false, so no update can start"
     );
-    Some(Problem::certain(message, vec![operator.command_to_enable("migrations.enabled")]))
+    Some(SetupProblem::certain(message, vec![operator.command_to_enable("migrations.enabled")]))
 }

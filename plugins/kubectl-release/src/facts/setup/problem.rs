@@ -1,7 +1,7 @@
 //! A fault in the setup, with the commands that correct it.
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Problem {
+pub struct SetupProblem {
     pub message: String,
     /// The commands that correct it, to be run in this order.
     pub fixes: Vec<String>,
@@ -9,7 +9,7 @@ pub struct Problem {
     pub is_guess: bool,
 }
 
-impl Problem {
+impl SetupProblem {
     pub(super) fn certain(message: String, fixes: Vec<String>) -> Self {
         Self { message, fixes, is_guess: false }
     }

@@ -12,7 +12,7 @@ use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::{
     operator::{OperatorDeployment, OperatorName},
-    problem::Problem,
+    problem::SetupProblem,
 };
 use crate::facts::live::workload;
 
@@ -21,11 +21,11 @@ pub(super) fn problem(
     object: &DynamicObject,
     status: &TargetStatus,
     operator: Option<OperatorDeployment<'_>>,
-) -> Option<Problem> {
+) -> Option<SetupProblem> {
     let RoleBinding { role, command } = RoleBinding::new(&object.namespace()?, status, operator);
     if registry_message_contains(status, "RoleBinding") {
         let message = format!("its namespace lacks a RoleBinding to the ClusterRole {role}");
-        return Some(Problem::certain(message, vec![command]));
+        return Some(SetupProblem::certain(message, vec![command]));
     }
 
     let is_denied = registry_message_contains(status, "without a pull secret");
@@ -49,7 +49,7 @@ pub(super) fn problem(
         if !operator.values("scope").contains(&"namespace") {
             fixes.push(command);
         }
-        return Some(Problem { message, fixes, is_guess: !is_denied });
+        return Some(SetupProblem { message, fixes, is_guess: !is_denied });
     }
 
     if !is_denied {
@@ -68,7 +68,7 @@ pub(super) fn problem(
              ClusterRole {role}"
         )
     };
-    Some(Problem::certain(message, Vec::new()))
+    Some(SetupProblem::certain(message, Vec::new()))
 }
 
 /// The RoleBinding that lets the operator read the pull secrets of one namespace.

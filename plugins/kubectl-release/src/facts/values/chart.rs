@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::AnnotationPrefix;
 use belay_engine::{annotations::ContainerName, image::ImageRef};
-use belay_render_rules::chart::Workload;
+use belay_render_rules::chart::ChartWorkload;
 use k8s_openapi::ByteString;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -82,7 +82,7 @@ pub fn containers(record: &Record) -> Vec<ChartContainer> {
 
     let mut containers = Vec::new();
     for stored in history.current() {
-        let Some(workload) = Workload::of_revision(stored, None, &AnnotationPrefix::default())
+        let Some(workload) = ChartWorkload::of_revision(stored, None, &AnnotationPrefix::default())
         else {
             continue;
         };

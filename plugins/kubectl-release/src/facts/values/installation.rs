@@ -13,9 +13,9 @@ use super::{
 use crate::{
     Error,
     facts::{
-        helm::{Declared, Record, Source},
-        live::{Live, short},
-        summary::Summary,
+        helm::{DeclaredImage, HelmRelease, Record},
+        live::{LiveWorkload, short},
+        summary::TargetSummary,
     },
     read::Snapshot,
 };
@@ -78,7 +78,7 @@ impl Installation {
         let name = record.name.clone();
         let mut installation = Self { name, chart, images: images.collect(), notes: Vec::new() };
 
-        let source = Source::Release(Box::new(record));
+        let source = HelmRelease::Release(Box::new(record));
         for snapshot in targets {
             installation.add_target(snapshot, &source, &snapshot.prefix(prefix))?;
         }
@@ -95,7 +95,7 @@ impl Installation {
     fn add_target(
         &mut self,
         snapshot: &Snapshot,
-        source: &Source,
+        source: &HelmRelease,
         prefix: &AnnotationPrefix,
     ) -> Result<(), Error> {
         let target = &snapshot.name;
@@ -110,7 +110,7 @@ impl Installation {
             return Err(unknown("its workload does not exist"));
         };
 
-        if Summary::of(Some(status)).is_observed() {
+        if TargetSummary::of(Some(status)).is_observed() {
             self.notes.push(format!("{target} is left out, because Belay only observes it"));
             return Ok(());
         }
@@ -118,7 +118,7 @@ impl Installation {
             self.notes.push(format!("{}, so what is healthy may have changed", outage.fact));
         }
 
-        let live = Live::of(workload, prefix);
+        let live = LiveWorkload::of(workload, prefix);
         let release = healthy::release(status, snapshot.releases.values());
         for running in live.followed(&status.containers, prefix) {
             let in_chart = self.images.iter_mut().find(|ContainerImage { container, .. }| {
@@ -130,7 +130,7 @@ impl Installation {
             // A container that a webhook has added is none of the chart's.
             let Some(image) = in_chart else { continue };
 
-            let declared = Declared::of(source, &live, running, prefix);
+            let declared = DeclaredImage::of(source, &live, running, prefix);
             let live_image = running.image.parse::<ImageRef>().ok();
             image.container.rendered = declared.and_then(|chart| chart.image.ok()?.parse().ok());
             image.followed = Some(FollowedImage {

@@ -32,11 +32,11 @@ use crate::{
     cli::change::ChangeArgs,
     facts::{
         chain::is_same_tag,
-        helm::{Source, review::skipped_hook},
+        helm::{HelmRelease, review::skipped_hook},
         plan::running,
     },
     print::Line,
-    read::{Parts, Snapshot},
+    read::{Snapshot, SnapshotParts},
 };
 
 const REFUSAL: &str = "refusing to approve without confirmation; pass --yes";
@@ -64,7 +64,7 @@ struct PendingUpdate<'a> {
 }
 
 pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = Parts { rollbacks: true, lease: true, helm: true, ..approval::parts() };
+    let parts = SnapshotParts { rollbacks: true, lease: true, helm: true, ..approval::parts() };
     let target = Target::read(&args.name, None, parts, session).await?;
     target.warn_of_outage(session)?;
 
@@ -291,7 +291,7 @@ fn plan_lines(target: &Target, updates: &[PendingUpdate<'_>], starts: String) ->
         ));
     }
 
-    let source = Source::of(&target.live, &target.snapshot.helm);
+    let source = HelmRelease::of(&target.live, &target.snapshot.helm);
     if let Some(hook) = skipped_hook(&source, &target.live, &target.prefix) {
         lines.push(row("warning", format!("{}. {}", hook.problem, hook.fix)));
     }

@@ -12,7 +12,7 @@ use crate::{
     cli::{Cli, cluster},
     connect::KubeconfigEntry,
     facts::history,
-    read::{Parts, api::kind_of, fleet::Depth},
+    read::{SnapshotParts, api::kind_of, fleet::Depth},
 };
 
 /// A kind of name.
@@ -192,9 +192,9 @@ async fn targets(cluster: &Cluster) -> Vec<Completion> {
 async fn releases(
     cluster: &Cluster,
     target: &str,
-    value: fn(history::Entry) -> String,
+    value: fn(history::HistoryEntry) -> String,
 ) -> Vec<Completion> {
-    let parts = Parts { releases: true, ..Parts::default() };
+    let parts = SnapshotParts { releases: true, ..SnapshotParts::default() };
     let snapshot = cluster.snapshot(&cluster.namespace, target, parts).await;
     let releases: Vec<_> = snapshot.releases.values().collect();
 
@@ -207,7 +207,7 @@ async fn releases(
 }
 
 async fn managers(cluster: &Cluster, target: &str) -> Vec<Completion> {
-    let snapshot = cluster.snapshot(&cluster.namespace, target, Parts::default()).await;
+    let snapshot = cluster.snapshot(&cluster.namespace, target, SnapshotParts::default()).await;
     let entries = snapshot.workload().map(ResourceExt::managed_fields).unwrap_or_default();
     let names: BTreeSet<_> = entries.iter().filter_map(|entry| entry.manager.clone()).collect();
     names.into_iter().map(Completion::bare).collect()

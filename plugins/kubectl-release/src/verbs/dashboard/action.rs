@@ -16,7 +16,7 @@ use super::{
     links::{TargetId, encode},
 };
 use crate::{
-    Cluster, Error, Exit, Out, Session,
+    Cluster, Console, Error, Exit, Session,
     cli::{self, Cli, cluster::ClusterArgs},
     out::Terminal,
     session::Review,
@@ -197,7 +197,7 @@ impl Action {
 
         let environment = dashboard.environment.clone();
         let (mut out, captured) =
-            Out::captured(Timestamp::now(), Terminal::default(), environment, "");
+            Console::captured(Timestamp::now(), Terminal::default(), environment, "");
         let mut session = self.session(dashboard, &mut out, Review { agreed, plan: None });
         let result = run_verb(&arguments, &mut session).await;
         let review = session.review.unwrap_or_default();
@@ -221,7 +221,12 @@ impl Action {
     }
 
     /// Starts a session in the target's namespace, as if it had been given with `-n`.
-    fn session<'o>(&self, dashboard: &Dashboard, out: &'o mut Out, review: Review) -> Session<'o> {
+    fn session<'o>(
+        &self,
+        dashboard: &Dashboard,
+        out: &'o mut Console,
+        review: Review,
+    ) -> Session<'o> {
         let namespace = self.target.namespace.clone();
         let mut global = dashboard.global.clone();
         global.cluster.namespace = Some(namespace.clone());

@@ -22,8 +22,8 @@ use super::{
     target::TargetPage,
 };
 use crate::{
-    Class, Error,
-    read::{Fact, Snapshot, Why, api::kind_of, fleet::Member},
+    Error, ErrorClass,
+    read::{Fact, Snapshot, UnknownReason, api::kind_of, fleet::ListedTarget},
     verbs::status::{
         parts,
         refresh::{Rate, Refresh, Signal, Tick, changes, target_signals},
@@ -166,7 +166,7 @@ impl LivePage {
                 self.failure = None;
             }
             Err(error) => {
-                if error.class == Class::NotFound {
+                if error.class == ErrorClass::NotFound {
                     self.data = None;
                 }
                 self.failure = Some(error);
@@ -189,7 +189,7 @@ impl LivePage {
     async fn check_operators(&mut self) {
         let statuses: Vec<&TargetStatus> = match &self.data {
             Some(PageData::Overview(overview)) => {
-                overview.fleet.members.iter().filter_map(Member::status).collect()
+                overview.fleet.members.iter().filter_map(ListedTarget::status).collect()
             }
             Some(PageData::Target(snapshot)) => snapshot.status().into_iter().collect(),
             None => return,
@@ -201,7 +201,9 @@ impl LivePage {
         let operators = self.dashboard.cluster.operators_of(statuses.iter().copied()).await;
 
         for status in statuses {
-            if let Some(Why::Unreachable(error)) = operators.of(Some(status)).and_then(Fact::why) {
+            if let Some(UnknownReason::Unreachable(error)) =
+                operators.of(Some(status)).and_then(Fact::why)
+            {
                 self.failure = Some(error.clone());
                 return;
             }
@@ -226,7 +228,8 @@ impl LivePage {
             snapshot.rollbacks.why(),
             snapshot.pods.why(),
         ];
-        self.failure.is_some() || whys.iter().any(|why| matches!(why, Some(Why::Unreachable(_))))
+        self.failure.is_some()
+            || whys.iter().any(|why| matches!(why, Some(UnknownReason::Unreachable(_))))
     }
 
     fn watch_key(&self) -> WatchKey {

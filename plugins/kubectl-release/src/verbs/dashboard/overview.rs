@@ -11,11 +11,11 @@ use super::{
 };
 use crate::{
     Error,
-    facts::{history::Entry, obstacle::is_block, summary::Summary},
+    facts::{history::HistoryEntry, obstacle::is_block, summary::TargetSummary},
     print::Icon,
     read::{
         Fact,
-        fleet::{Depth, Fleet, Member},
+        fleet::{Depth, Fleet, ListedTarget},
         lease::Outage,
         snapshot::installed,
     },
@@ -58,9 +58,9 @@ impl OverviewData {
 }
 
 /// Whether the row depends on the workload: on its pods, or on its `tag-pattern`.
-fn needs_workload(member: &Member) -> bool {
+fn needs_workload(member: &ListedTarget) -> bool {
     let Some(status) = member.status() else { return false };
-    Summary::of(Some(status)).is_first_rollout()
+    TargetSummary::of(Some(status)).is_first_rollout()
         || status.candidates.iter().any(|candidate| candidate.known_gate() == Some(Gate::Range))
 }
 
@@ -160,13 +160,13 @@ impl Overview {
     }
 }
 
-fn unread_workload(member: &Member) -> Option<&str> {
+fn unread_workload(member: &ListedTarget) -> Option<&str> {
     let why = member.live.why()?;
     if why.should_report() { Some(why.describe()) } else { None }
 }
 
 impl TargetRow {
-    fn new(fleet: &Fleet, member: &Member, options: &DisplayOptions) -> Self {
+    fn new(fleet: &Fleet, member: &ListedTarget, options: &DisplayOptions) -> Self {
         let summary = fleet.summary(member);
         let problem = backlog::problem(member, &summary);
         let newer = backlog::newer_versions(member, options);
@@ -225,7 +225,7 @@ impl TargetRow {
     }
 
     fn of_pipeline(release: &Release, options: &DisplayOptions) -> Self {
-        let entry = Entry::of(release, [].into_iter());
+        let entry = HistoryEntry::of(release, [].into_iter());
         let (urgency, icon) = match icon_of(entry.paint()) {
             Icon::Bad => (Urgency::NeedsPerson, Icon::Bad),
             Icon::Warn => (Urgency::InProgress, Icon::Busy),
@@ -259,7 +259,7 @@ mod tests {
     use super::{super::target::tests::options, *};
     use crate::read::Object;
 
-    fn member(state: &str, gate: Option<&str>) -> Member {
+    fn member(state: &str, gate: Option<&str>) -> ListedTarget {
         let condition = |kind: &str, reason: &str| {
             json!({
                 "type": kind, "status": "True", "reason": reason, "message": "",
@@ -277,7 +277,7 @@ mod tests {
             "status": { "conditions": conditions, "candidates": candidates },
         });
         let target = Object { value: serde_json::from_value(target).unwrap(), raw: Value::Null };
-        Member { target, live: Fact::default(), chart: None }
+        ListedTarget { target, live: Fact::default(), chart: None }
     }
 
     #[rstest]

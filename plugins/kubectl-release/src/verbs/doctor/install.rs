@@ -25,7 +25,7 @@ use crate::{
         version::{Build, Skew, skew},
     },
     read::{
-        Fact, Why,
+        Fact, UnknownReason,
         api::{kind_of, resource},
         slim::Deployment,
     },
@@ -93,10 +93,10 @@ async fn check_served(cluster: &Cluster) -> Finding {
     let mut missing = Vec::new();
     let mut unknown = Vec::new();
     for (name, answer) in answers {
-        match answer.map_err(Why::from) {
-            Err(Why::NotServed(_)) => missing.push(name),
+        match answer.map_err(UnknownReason::from) {
+            Err(UnknownReason::NotServed(_)) => missing.push(name),
             // The permissions check reports what the user may not list.
-            Ok(_) | Err(Why::Forbidden(_)) => {}
+            Ok(_) | Err(UnknownReason::Forbidden(_)) => {}
             Err(why) => unknown.push(format!("{name}: {}", why.describe())),
         }
     }
@@ -132,7 +132,7 @@ async fn check_schemas(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<F
                     older.push(name);
                 }
             }
-            Err(error) => unread = Some(Why::from(error)),
+            Err(error) => unread = Some(UnknownReason::from(error)),
         }
     }
 
@@ -143,7 +143,7 @@ async fn check_schemas(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<F
     }
     match unread {
         // The check for served kinds has already reported these.
-        Some(Why::Failed(_) | Why::NotServed(_)) => None,
+        Some(UnknownReason::Failed(_) | UnknownReason::NotServed(_)) => None,
         Some(why) => {
             let message = format!("schemas of the CRDs: unknown: {}", why.describe());
             Some(warning(Check::Schema, message))

@@ -8,12 +8,12 @@ use futures::{StreamExt as _, stream};
 use super::{args::DoctorArgs, targets::CheckedTargets};
 use crate::{
     Cluster, Error,
-    error::Class,
+    error::ErrorClass,
     facts::{
         doctor::{Check, Finding, Guards, Level, Upgrade},
         helm::{chart, record},
     },
-    read::helm_release::Autoscalers,
+    read::helm_release::AutoscalerCache,
 };
 
 /// How many releases are read concurrently.
@@ -24,7 +24,7 @@ pub(super) struct ReleaseChecker<'a> {
     cluster: &'a Cluster,
     prefix: &'a AnnotationPrefix,
     guards: &'a Guards,
-    autoscalers: Autoscalers,
+    autoscalers: AutoscalerCache,
 }
 
 impl<'a> ReleaseChecker<'a> {
@@ -33,7 +33,7 @@ impl<'a> ReleaseChecker<'a> {
         prefix: &'a AnnotationPrefix,
         guards: &'a Guards,
     ) -> Self {
-        Self { cluster, prefix, guards, autoscalers: Autoscalers::default() }
+        Self { cluster, prefix, guards, autoscalers: AutoscalerCache::default() }
     }
 
     /// Checks the Helm releases of the selected targets, or all releases if none are selected.
@@ -75,7 +75,7 @@ impl<'a> ReleaseChecker<'a> {
         let Some(newest) = records.first().filter(|record| record.status != "uninstalled") else {
             let message = format!("Helm release \"{name}\" not found in namespace {namespace}");
             let hint = format!("helm list -n {}", quote(namespace));
-            return Err(Error::new(Class::NotFound, message).hint(hint));
+            return Err(Error::new(ErrorClass::NotFound, message).hint(hint));
         };
 
         let (objects, unreadable) = chart::objects(&newest.manifest);

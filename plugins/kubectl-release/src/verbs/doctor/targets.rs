@@ -16,16 +16,16 @@ use kube::{
 use super::args::DoctorArgs;
 use crate::{
     Cluster, Error,
-    error::Class,
+    error::ErrorClass,
     facts::{
         doctor::{Check, Finding, Guards, Level, TargetInputs, check_target},
-        summary::Summary,
+        summary::TargetSummary,
     },
     read::{
-        Fact, Parts, Snapshot,
+        Fact, Snapshot, SnapshotParts,
         api::{kind_of, typed},
         slim::Deployment,
-        unsupported::Unsupported,
+        unsupported::UnfollowedWorkload,
     },
 };
 
@@ -109,7 +109,7 @@ async fn explain_missing_target(
     if workloads.is_empty() {
         let message =
             format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}");
-        return Err(Error::new(Class::NotFound, message).reason("NotFound"));
+        return Err(Error::new(ErrorClass::NotFound, message).reason("NotFound"));
     }
 
     let findings = workloads.into_iter().map(unsupported_finding).collect();
@@ -130,14 +130,14 @@ async fn check_operators(cluster: &Cluster, targets: &[DynamicObject]) -> Vec<Fi
 }
 
 async fn read_target(cluster: &Cluster, namespace: &str, name: &str) -> Snapshot {
-    let parts = Parts { helm: true, ..Parts::default() };
+    let parts = SnapshotParts { helm: true, ..SnapshotParts::default() };
     let snapshot = cluster.snapshot(namespace, name, parts).await;
-    if Summary::of(snapshot.status()).is_ready() {
+    if TargetSummary::of(snapshot.status()).is_ready() {
         return snapshot;
     }
 
     // Only a target that is not Ready needs its pods and its history for the diagnosis.
-    let parts = Parts {
+    let parts = SnapshotParts {
         replica_sets: true,
         pods: true,
         releases: true,
@@ -190,8 +190,8 @@ async fn find_unsupported(
     findings
 }
 
-fn unsupported_finding(workload: Unsupported) -> Finding {
-    let Unsupported { namespace, name, message, fix } = workload;
+fn unsupported_finding(workload: UnfollowedWorkload) -> Finding {
+    let UnfollowedWorkload { namespace, name, message, fix } = workload;
     Finding::new(Check::Unfollowed, Level::Error, format!("{namespace}/{name}"), message).fix(fix)
 }
 

@@ -12,8 +12,8 @@ use similar::{ChangeTag, TextDiff};
 use super::args::HistoryArgs;
 use crate::{
     Error, Exit, Session,
-    error::Class,
-    facts::history::Entry,
+    error::ErrorClass,
+    facts::history::HistoryEntry,
     print::{Line, Paint, object},
     read::{Snapshot, slim::ReplicaSet},
 };
@@ -38,7 +38,7 @@ pub(super) fn run(
     pair: &str,
     args: &HistoryArgs,
     snapshot: &Snapshot,
-    entries: &[Entry],
+    entries: &[HistoryEntry],
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     let Some((first, second)) = pair.split_once(',') else {
@@ -72,7 +72,7 @@ pub(super) fn run(
 }
 
 /// Returns the index of the Release that an argument names. `-1` is the newest.
-fn index_of(word: &str, entries: &[Entry]) -> Result<usize, Error> {
+fn index_of(word: &str, entries: &[HistoryEntry]) -> Result<usize, Error> {
     if let Some(back) = word.strip_prefix('-').and_then(|back| back.parse::<usize>().ok()) {
         if back == 0 || back > entries.len() {
             let count = entries.len();
@@ -88,12 +88,16 @@ fn index_of(word: &str, entries: &[Entry]) -> Result<usize, Error> {
     });
     index.ok_or_else(|| {
         let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();
-        Error::new(Class::NotFound, format!("no Release {word:?}"))
+        Error::new(ErrorClass::NotFound, format!("no Release {word:?}"))
             .hint(format!("known: {}", names.join(", ")))
     })
 }
 
-fn sides<'e>(snapshot: &Snapshot, old: &'e Entry, new: &'e Entry) -> Result<Sides<'e>, Error> {
+fn sides<'e>(
+    snapshot: &Snapshot,
+    old: &'e HistoryEntry,
+    new: &'e HistoryEntry,
+) -> Result<Sides<'e>, Error> {
     let old_images = images_of(snapshot, old);
     let new_images = images_of(snapshot, new);
     let sets = snapshot.replica_sets.items();
@@ -112,7 +116,7 @@ fn sides<'e>(snapshot: &Snapshot, old: &'e Entry, new: &'e Entry) -> Result<Side
     })
 }
 
-fn images_of<'s>(snapshot: &'s Snapshot, entry: &Entry) -> &'s [ContainerImage] {
+fn images_of<'s>(snapshot: &'s Snapshot, entry: &HistoryEntry) -> &'s [ContainerImage] {
     let release = snapshot.releases.values().find(|release| release.name_any() == entry.name);
     let status = release.and_then(|release| release.status.as_ref());
     status.map(|status| status.images.as_slice()).unwrap_or_default()

@@ -14,7 +14,7 @@ use kube::ResourceExt as _;
 
 use crate::{
     Cluster,
-    facts::{live::Live, timeline::Change},
+    facts::{live::LiveWorkload, timeline::TimelineRow},
     read::{
         api::kind_of,
         fleet::{Fleet, prefix_of},
@@ -23,7 +23,7 @@ use crate::{
 
 #[derive(Default)]
 pub(super) struct CurrentHolds {
-    pub(super) rows: Vec<Change>,
+    pub(super) rows: Vec<TimelineRow>,
     /// What could not be read, and why.
     pub(super) unknown: Vec<String>,
 }
@@ -33,13 +33,13 @@ pub(crate) fn own_hold(
     namespace: &str,
     name: &str,
     status: &TargetStatus,
-    workload: Option<&Live>,
+    workload: Option<&LiveWorkload>,
     prefix: &AnnotationPrefix,
-) -> Option<Change> {
+) -> Option<TimelineRow> {
     status.hold.as_ref()?;
     let since = held_since(status)?;
     let record = workload.and_then(|workload| workload.hold_record(prefix));
-    Some(Change::of_hold(namespace.to_owned(), Some(name.to_owned()), record, since))
+    Some(TimelineRow::of_hold(namespace.to_owned(), Some(name.to_owned()), record, since))
 }
 
 fn held_since(status: &TargetStatus) -> Option<Timestamp> {
@@ -68,7 +68,7 @@ impl CurrentHolds {
                 own_hold(&namespace, &target.name_any(), status, member.live(), &prefix)
             {
                 let version = status.current.as_ref().and_then(|current| current.tag.clone());
-                holds.rows.push(Change { version, ..row });
+                holds.rows.push(TimelineRow { version, ..row });
                 if let Some(why) = member.live.why() {
                     holds.unknown.push(format!("who set a hold is unknown: {}", why.describe()));
                 }
@@ -84,7 +84,7 @@ impl CurrentHolds {
                     let hold = annotation(&namespace.metadata, &prefix, AnnotationKey::Hold);
                     if hold.is_some_and(|hold| hold != "false") {
                         let record = HoldRecord::of_namespace(&namespace.metadata, &prefix);
-                        holds.rows.push(Change::of_hold(name, None, record, since));
+                        holds.rows.push(TimelineRow::of_hold(name, None, record, since));
                     }
                 }
                 Ok(None) => {}

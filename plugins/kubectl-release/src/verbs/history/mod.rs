@@ -15,10 +15,10 @@ use crate::{
     Error, Exit, Session,
     facts::{
         age,
-        history::{Entry, add_migrations, add_reviews, entries, newer_schema, removed},
+        history::{HistoryEntry, add_migrations, add_reviews, entries, newer_schema, removed},
     },
     print::{Line, Table, object},
-    read::{Parts, Snapshot},
+    read::{Snapshot, SnapshotParts},
 };
 
 const COLUMNS: &[&str] = &["RELEASE", "IMAGE", "STATUS", "WHEN", "TOOK", "BY", "NOTE"];
@@ -32,11 +32,11 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
 
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.clone();
-    let parts = Parts {
+    let parts = SnapshotParts {
         replica_sets: args.diff.is_some(),
         releases: true,
         rollbacks: true,
-        ..Parts::default()
+        ..SnapshotParts::default()
     };
     let snapshot = cluster.snapshot(&namespace, name, parts).await;
 
@@ -90,7 +90,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     Ok(Exit::Done)
 }
 
-fn rows(snapshot: &Snapshot, releases: &[&Release], session: &Session<'_>) -> Vec<Entry> {
+fn rows(snapshot: &Snapshot, releases: &[&Release], session: &Session<'_>) -> Vec<HistoryEntry> {
     // Reverse to oldest first, because an entry's note uses the last Rollback that matches.
     let rollbacks: Vec<_> = snapshot.rollbacks.values().rev().collect();
     let mut rows = entries(releases, &rollbacks);
@@ -104,7 +104,7 @@ fn rows(snapshot: &Snapshot, releases: &[&Release], session: &Session<'_>) -> Ve
 }
 
 /// Appends the operator's note about a newer schema to the note of the active Release.
-fn note_newer_schema(rows: &mut [Entry], message: &str) {
+fn note_newer_schema(rows: &mut [HistoryEntry], message: &str) {
     for active in rows.iter_mut().filter(|entry| entry.is_active) {
         active.note = Some(match &active.note {
             Some(note) => format!("{note}; {message}"),
@@ -113,7 +113,11 @@ fn note_newer_schema(rows: &mut [Entry], message: &str) {
     }
 }
 
-fn print_table(args: &HistoryArgs, rows: &[Entry], session: &mut Session<'_>) -> Result<(), Error> {
+fn print_table(
+    args: &HistoryArgs,
+    rows: &[HistoryEntry],
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
     let options = DisplayOptions::new(&session.global, session.out.now());
     let wide = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
     let mut table = Table::new(&[COLUMNS, wide].concat()).with_headers(!args.no_headers);

@@ -14,7 +14,7 @@ use crate::{
     facts::{
         age,
         history::actor,
-        timeline::{Change, timeline},
+        timeline::{TimelineRow, timeline},
     },
     print::{
         Line, Table,
@@ -112,7 +112,7 @@ async fn list<K: Resource<DynamicType = ()> + DeserializeOwned>(
 
 fn print_table(
     args: &HistoryArgs,
-    changes: &[Change],
+    changes: &[TimelineRow],
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     let options = DisplayOptions::new(&session.global, session.out.now());

@@ -8,7 +8,7 @@ use kube::{
     },
 };
 
-use crate::{Cluster, Error, error::Class};
+use crate::{Cluster, Error, error::ErrorClass};
 
 /// A kind that the API server serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,8 +34,11 @@ pub async fn discover(cluster: &Cluster, word: &str) -> Result<ServedKind, Error
     let groups = groups?;
     let core = core?;
     find(word, &[&core, &groups]).ok_or_else(|| {
-        Error::new(Class::NotFound, format!("the server does not have a resource type \"{word}\""))
-            .hint("kubectl api-resources lists them")
+        Error::new(
+            ErrorClass::NotFound,
+            format!("the server does not have a resource type \"{word}\""),
+        )
+        .hint("kubectl api-resources lists them")
     })
 }
 

@@ -16,10 +16,10 @@ use super::{
 };
 use crate::{
     Error, Session,
-    error::Class,
+    error::ErrorClass,
     read::{
         api::{kind_of, resource},
-        helm_release::Autoscalers,
+        helm_release::AutoscalerCache,
     },
 };
 
@@ -63,7 +63,7 @@ pub(super) async fn unrecorded_autoscaler(
     let namespace = object.text("/metadata/namespace");
     let kind = object.text("/kind");
     let name = object.text("/metadata/name");
-    cluster.autoscaler(namespace, kind, name, &Autoscalers::default()).await?.ok()?
+    cluster.autoscaler(namespace, kind, name, &AutoscalerCache::default()).await?.ok()?
 }
 
 fn read_file(path: &Path, session: &mut Session<'_>) -> Result<Vec<Value>, FileError> {
@@ -112,7 +112,7 @@ async fn load_live(words: &[String], session: &mut Session<'_>) -> Result<OwnedO
     let scope = if kind.namespaced { Some(namespace) } else { None };
     let Some(object) = cluster.get(&kind.resource, scope, name).await? else {
         let message = format!("{} \"{name}\" not found", resource(&kind.resource));
-        let error = Error::new(Class::NotFound, message).reason("NotFound");
+        let error = Error::new(ErrorClass::NotFound, message).reason("NotFound");
         return Err(match given_kind {
             Some(_) => error,
             None => error.hint("for another kind: kubectl release owners KIND/NAME"),

@@ -10,7 +10,7 @@ use super::args::RollbackArgs;
 use crate::{
     Error, Session,
     cli::change::DryRun,
-    facts::{history::DEFAULT_REASON, plan::Plan},
+    facts::{history::DEFAULT_REASON, plan::RollbackPreview},
     read::api::kind_of,
     verbs::{change::post_params, identity, target::TargetRef},
 };
@@ -27,7 +27,7 @@ pub(super) struct StartedRollback {
 /// Creates the Rollback, or joins one in progress to the same Release.
 pub(super) async fn create(
     target: TargetRef<'_>,
-    plan: &Plan,
+    plan: &RollbackPreview,
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<StartedRollback, Error> {
@@ -74,7 +74,7 @@ pub(super) async fn create(
 /// Returns the Rollback called `name`, if it is in progress and goes to the same Release.
 async fn join(
     target: TargetRef<'_>,
-    plan: &Plan,
+    plan: &RollbackPreview,
     name: &str,
 ) -> Result<Option<StartedRollback>, Error> {
     let kind = kind_of::<Rollback>();
@@ -100,7 +100,7 @@ async fn join(
 
 fn body(
     target: TargetRef<'_>,
-    plan: &Plan,
+    plan: &RollbackPreview,
     args: &RollbackArgs,
     name: &str,
     principal: &str,

@@ -14,7 +14,7 @@ use kube::runtime::{WatchStreamExt as _, watcher};
 
 use crate::{
     Error, Exit, Session,
-    error::Class,
+    error::ErrorClass,
     facts::explanation::explain,
     read::{Object, Snapshot, api::kind_of},
     verbs::target::TargetRef,
@@ -32,7 +32,8 @@ pub(super) async fn follow(
     }
 
     let message = format!("rollback.belay.dev/{name} has not ended within {}s", timeout.as_secs());
-    Err(Error::new(Class::Timeout, message).hint(format!("it goes on: {}", target.watch_command())))
+    Err(Error::new(ErrorClass::Timeout, message)
+        .hint(format!("it goes on: {}", target.watch_command())))
 }
 
 async fn watch(
@@ -52,7 +53,7 @@ async fn watch(
             Err(
                 watcher::Error::InitialListFailed(error) | watcher::Error::WatchStartFailed(error),
             ) => {
-                return Err(Error::of_kube("watch rollbacks.belay.dev", &error));
+                return Err(Error::from_kube("watch rollbacks.belay.dev", &error));
             }
             // The watcher reopens an interrupted watch.
             Err(_) => continue,
@@ -61,7 +62,7 @@ async fn watch(
         let Some(rollback) = rollback else {
             if has_existed {
                 return Err(Error::new(
-                    Class::NotFound,
+                    ErrorClass::NotFound,
                     format!("the Rollback {name} was deleted"),
                 ));
             }

@@ -22,10 +22,13 @@ use crate::{
         explanation::Explanation,
         live::version,
         pipeline,
-        plan::{Destination, Plan, PlanError, RollbackRequest, Way, in_step, way_back},
+        plan::{
+            Destination, RollbackMethod, RollbackPreview, RollbackPreviewError, RollbackRequest,
+            members_on_same_version, way_back,
+        },
     },
     print::{Line, Paint, object},
-    read::Parts,
+    read::SnapshotParts,
 };
 
 const REFUSAL: &str = "refusing to roll back without confirmation; pass --yes";
@@ -101,13 +104,13 @@ async fn roll_back(
     followers: &mut Vec<String>,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let parts = Parts {
+    let parts = SnapshotParts {
         releases: true,
         rollbacks: true,
         helm: true,
         members: true,
         lease: true,
-        ..Parts::default()
+        ..SnapshotParts::default()
     };
     let cluster = session.cluster()?;
     let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
@@ -127,14 +130,14 @@ async fn roll_back(
     let target = Target::from_snapshot(cluster, snapshot, session).await?;
     let now = session.out.now();
     let plan = match way_back(&target.snapshot, &target.live, &target.prefix, &request, now) {
-        Ok(Way::Own(plan)) => plan,
-        Ok(Way::Behind(other)) => {
+        Ok(RollbackMethod::Own(plan)) => plan,
+        Ok(RollbackMethod::Behind(other)) => {
             session.out.note(format!(
                 "note: {name} has no such earlier Release, so {other} leads its group back"
             ))?;
             return Box::pin(roll_back(args, destination, other, followers, session)).await;
         }
-        Err(PlanError::Unchanged(tag)) => {
+        Err(RollbackPreviewError::Unchanged(tag)) => {
             print_line(unchanged(name, &tag), args, session)?;
             if args.hold {
                 hold(&target, &tag, args, session).await?;
@@ -142,7 +145,10 @@ async fn roll_back(
             return Ok(Exit::Done);
         }
         Err(
-            why @ PlanError::Rejected(Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound, _),
+            why @ RollbackPreviewError::Rejected(
+                Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound,
+                _,
+            ),
         ) if matches!(destination, Destination::Named(_)) => {
             return Err(plan_error(target.to_ref(), why)
                 .hint("to run a version that never ran, hold updates and use `kubectl set image`")
@@ -157,7 +163,7 @@ async fn roll_back(
 /// Asks the user to confirm the plan, creates the Rollback, and sets the hold of `--hold`.
 async fn carry_out(
     target: &Target,
-    plan: &Plan,
+    plan: &RollbackPreview,
     args: &RollbackArgs,
     followers: &mut Vec<String>,
     session: &mut Session<'_>,
@@ -174,7 +180,7 @@ async fn carry_out(
     }
 
     let started = create::create(target.to_ref(), plan, args, session).await?;
-    followers.extend(in_step(&target.snapshot).map(|member| member.name.clone()));
+    followers.extend(members_on_same_version(&target.snapshot).map(|member| member.name.clone()));
     print_started(&started, args, session)?;
 
     if args.hold {
@@ -190,7 +196,7 @@ async fn carry_out(
 }
 
 /// Returns the command with which users can roll back by hand while no operator runs.
-fn set_image_command(target: &Target, plan: &Plan) -> String {
+fn set_image_command(target: &Target, plan: &RollbackPreview) -> String {
     let images = plan.changes.iter().map(|change| {
         let container = change.container.trim_start_matches("init:");
         quote(&format!("{container}={}", change.to)).into_owned()
@@ -234,7 +240,7 @@ async fn roll_back_pipeline(
     let prefix = target.snapshot.prefix(session.global.annotation_prefix.as_ref());
     let plan = match pipeline::plan(target.snapshot, prefix, request) {
         Ok(plan) => plan,
-        Err(PlanError::Unchanged(tag)) => {
+        Err(RollbackPreviewError::Unchanged(tag)) => {
             print_line(unchanged(name, &tag), &args, session)?;
             return Ok(Exit::Done);
         }
@@ -293,12 +299,12 @@ fn unchanged(name: &str, tag: &str) -> String {
     format!("unchanged: {name} already runs {tag}")
 }
 
-fn plan_error(target: TargetRef<'_>, why: PlanError) -> Error {
+fn plan_error(target: TargetRef<'_>, why: RollbackPreviewError) -> Error {
     let name = &target.snapshot.name;
     match why {
-        PlanError::Unchanged(tag) => Error::other(format!("{name} already runs {tag}")),
-        PlanError::Unknown(why) => Error::other(format!("roll back {name}: {why}")),
-        PlanError::Rejected(rejection, detail) => {
+        RollbackPreviewError::Unchanged(tag) => Error::other(format!("{name} already runs {tag}")),
+        RollbackPreviewError::Unknown(why) => Error::other(format!("roll back {name}: {why}")),
+        RollbackPreviewError::Rejected(rejection, detail) => {
             let explanation = Explanation::of(rejection);
             let error = Error::other(format!("roll back {name}: {}", explanation.why()));
             let error = if detail == rejection.describe() { error } else { error.cause(detail) };
@@ -308,7 +314,7 @@ fn plan_error(target: TargetRef<'_>, why: PlanError) -> Error {
 }
 
 /// Formats the plan for the confirmation prompt.
-fn plan_lines(target: &Target, plan: &Plan) -> Vec<Line> {
+fn plan_lines(target: &Target, plan: &RollbackPreview) -> Vec<Line> {
     let mut lines = vec![target.heading("Roll back"), Line::new()];
     let source = target.live.source(&target.prefix);
     for (index, change) in plan.changes.iter().enumerate() {

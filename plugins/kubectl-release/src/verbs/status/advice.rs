@@ -1,12 +1,13 @@
 //! The lines of `status` that present the diagnosis: the cause, the next steps, and notes.
 
 use belay_api::target::{Gate, UpdateStep};
+use belay_engine::advice::plugin_verb;
 
 use super::view::TargetView;
 use crate::{
     facts::{
-        diagnosis::{Cause, Diagnosis, Origin, Severity},
-        explanation::Names,
+        diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
+        explanation::Placeholders,
         obstacle::{outside_range, waiting},
     },
     print::{Line, Paint},
@@ -48,7 +49,7 @@ impl TargetView<'_> {
 
     fn step_lines(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<Line> {
         let mut steps = diagnosis.next.clone();
-        steps.retain(|step| !step.starts_with("kubectl release status "));
+        steps.retain(|step| plugin_verb(step) != Some("status"));
         steps.truncate(MAX_STEPS);
 
         let mut lines = Vec::new();
@@ -70,10 +71,10 @@ impl TargetView<'_> {
     /// The label of the line that shows the cause. It is `None` if another line already shows it.
     fn cause_label(&self, cause: &Cause) -> Option<&'static str> {
         match cause.origin {
-            Origin::Candidate { .. } | Origin::Selection | Origin::Observing => None,
-            Origin::Progress if self.summary.migrating().is_some() => Some("Migration"),
+            CauseOrigin::Candidate { .. } | CauseOrigin::Selection | CauseOrigin::Observing => None,
+            CauseOrigin::Progress if self.summary.migrating().is_some() => Some("Migration"),
             // The table of pods shows how a rollout goes.
-            Origin::Progress if cause.severity == Severity::Busy => {
+            CauseOrigin::Progress if cause.severity == Severity::Busy => {
                 let has_table = self.snapshot.pods.value().is_some();
                 if has_table || cause.message.is_empty() { None } else { Some("Cause") }
             }
@@ -102,7 +103,8 @@ impl TargetView<'_> {
 
     fn further_reading(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<String> {
         let namespace = options.namespace.as_deref();
-        let names = Names { target: &self.snapshot.name, namespace, ..Names::default() };
+        let names =
+            Placeholders { target: &self.snapshot.name, namespace, ..Placeholders::default() };
         let first = match diagnosis.cause.as_ref().map(|cause| cause.step) {
             Some(UpdateStep::Apply) => "kubectl release owners {t} --path image",
             _ => "kubectl release history {t}",
@@ -156,8 +158,8 @@ fn step_label(diagnosis: &Diagnosis) -> &'static str {
     match (&cause.origin, cause.severity) {
         (_, Severity::Broken | Severity::Unclear) => "Fix",
         _ if has_fault => "Fix",
-        (Origin::Progress, _) if diagnosis.stuck.is_some() => "Fix",
-        (Origin::Candidate { gate: Some(Gate::Window), .. }, _) => "Or now",
+        (CauseOrigin::Progress, _) if diagnosis.stuck.is_some() => "Fix",
+        (CauseOrigin::Candidate { gate: Some(Gate::Window), .. }, _) => "Or now",
         _ => "Next",
     }
 }

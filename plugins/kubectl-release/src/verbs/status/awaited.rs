@@ -32,9 +32,9 @@ use crate::{
     Error,
     facts::{
         chain::is_same_tag,
-        obstacle::{selected, selection_note},
+        obstacle::{note_message, selected},
         plan::image_tag,
-        summary::Summary,
+        summary::TargetSummary,
     },
     read::Fact,
 };
@@ -169,7 +169,7 @@ impl AwaitedVersion {
     ) -> Arrival {
         let snapshot = view.snapshot;
         let status = &view.status;
-        if snapshot.outage().is_some() || selection_note(status, Note::SourceUnread).is_some() {
+        if snapshot.outage().is_some() || note_message(status, Note::SourceUnread).is_some() {
             self.polled_since = None;
         }
 
@@ -215,7 +215,7 @@ impl AwaitedVersion {
             return view.summary.sentence();
         }
 
-        match (selection_note(status, Note::SourceUnread), status.candidates.first()) {
+        match (note_message(status, Note::SourceUnread), status.candidates.first()) {
             (Some(why), _) => format!("Belay has not seen it; {why}"),
             (None, Some(newest)) => format!("Belay has not seen it; the newest is {}", newest.tag),
             (None, None) => "Belay has not seen it".to_owned(),
@@ -281,7 +281,7 @@ impl AwaitedVersion {
         others: &[OtherMember<'_>],
         progress: WaitProgress,
     ) -> Arrival {
-        let summary = Summary::of(Some(status));
+        let summary = TargetSummary::of(Some(status));
         let mut matching = releases.iter().copied().filter(|release| self.matches_release(release));
         let is_active =
             |release: &&Release| status.active.as_deref() == Some(history::name(release));
@@ -398,7 +398,7 @@ impl AwaitedVersion {
     }
 
     /// Judges the rollout of the awaited version, once the workload has its image.
-    fn judge_rollout(&self, summary: &Summary, active: Option<&Release>) -> Arrival {
+    fn judge_rollout(&self, summary: &TargetSummary, active: Option<&Release>) -> Arrival {
         let active = active.filter(|release| open_activation(release).is_some());
         if summary.reason == Some(TargetReadyReason::Failed) || active.is_some_and(must_roll_back) {
             return Arrival::Never("failed".to_owned());
@@ -463,7 +463,7 @@ fn refusal(candidate: &CandidateStatus) -> Option<String> {
 
 /// Describes a stall that keeps the awaited version from being deployed. Other stalls concern the
 /// version that ran before, and the push may end them.
-fn describe_stall(summary: &Summary, candidate: Option<&CandidateStatus>) -> Option<String> {
+fn describe_stall(summary: &TargetSummary, candidate: Option<&CandidateStatus>) -> Option<String> {
     let cause = summary.stalled.as_ref()?;
     let stops_version = match cause.reason {
         Some(StalledReason::InvalidConfig) => true,

@@ -5,11 +5,11 @@ use belay_api::target::{Attention, Gate, Note};
 
 use crate::{
     facts::{
-        obstacle::{Newer, Stuck, is_held_up, outside_range, selection_note, waiting},
-        summary::Summary,
+        obstacle::{GatedVersion, StuckRelease, is_held_up, note_message, outside_range, waiting},
+        summary::TargetSummary,
     },
     print::Icon,
-    read::fleet::{Member, prefix_of},
+    read::fleet::{ListedTarget, prefix_of},
     verbs::display::DisplayOptions,
 };
 
@@ -22,8 +22,8 @@ pub(crate) struct NewerVersion {
     pub(crate) message: String,
 }
 
-impl From<Newer<'_>> for NewerVersion {
-    fn from((gate, tag, message): Newer<'_>) -> Self {
+impl From<GatedVersion<'_>> for NewerVersion {
+    fn from((gate, tag, message): GatedVersion<'_>) -> Self {
         Self { gate, tag: tag.to_owned(), message }
     }
 }
@@ -34,7 +34,11 @@ pub(crate) fn needs_person(gate: Gate) -> bool {
 }
 
 /// Whether a newer version does not run, or a person must act. A rollout that goes well is neither.
-pub(crate) fn is_behind(member: &Member, summary: &Summary, options: &DisplayOptions) -> bool {
+pub(crate) fn is_behind(
+    member: &ListedTarget,
+    summary: &TargetSummary,
+    options: &DisplayOptions,
+) -> bool {
     let Some(status) = member.status() else { return true };
     let current = status.current.as_ref().and_then(|current| current.tag.as_ref());
     let wanted = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_ref());
@@ -45,7 +49,7 @@ pub(crate) fn is_behind(member: &Member, summary: &Summary, options: &DisplayOpt
 }
 
 /// Describes what is wrong with the target itself, whatever newer versions there are.
-pub(crate) fn problem(member: &Member, summary: &Summary) -> Option<String> {
+pub(crate) fn problem(member: &ListedTarget, summary: &TargetSummary) -> Option<String> {
     const URGENT: [Note; 4] =
         [Note::CrashLoop, Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue];
 
@@ -53,13 +57,16 @@ pub(crate) fn problem(member: &Member, summary: &Summary) -> Option<String> {
         return Some(summary.sentence());
     }
     let status = member.status()?;
-    let urgent_note = URGENT.into_iter().find_map(|note| selection_note(status, note));
+    let urgent_note = URGENT.into_iter().find_map(|note| note_message(status, note));
     incomplete_first_rollout(member, summary).or(urgent_note.map(str::to_owned))
 }
 
 /// Describes a first rollout that lacks pods. Belay has no Release to judge it by, and no earlier
 /// version may be serving.
-pub(super) fn incomplete_first_rollout(member: &Member, summary: &Summary) -> Option<String> {
+pub(super) fn incomplete_first_rollout(
+    member: &ListedTarget,
+    summary: &TargetSummary,
+) -> Option<String> {
     let live = member.live()?;
     if !live.has_replicas() || !summary.is_first_rollout() {
         return None;
@@ -74,13 +81,13 @@ pub(super) fn incomplete_first_rollout(member: &Member, summary: &Summary) -> Op
 }
 
 /// The newer versions that do not run. Those that wait for a person come first.
-pub(crate) fn newer_versions(member: &Member, options: &DisplayOptions) -> Vec<NewerVersion> {
+pub(crate) fn newer_versions(member: &ListedTarget, options: &DisplayOptions) -> Vec<NewerVersion> {
     let Some(status) = member.status() else { return Vec::new() };
     let prefix = prefix_of(&member.target.value, options.prefix.as_ref());
 
     let mut versions: Vec<_> = waiting(status).map(NewerVersion::from).collect();
     versions.sort_by_key(|version| version.gate.attention() != Attention::Requested);
-    if let Some(stuck) = Stuck::of(status)
+    if let Some(stuck) = StuckRelease::of(status)
         && let Some((gate, tag)) = stuck.gated
     {
         versions.push(NewerVersion { gate, tag, message: stuck.line });
@@ -92,8 +99,8 @@ pub(crate) fn newer_versions(member: &Member, options: &DisplayOptions) -> Vec<N
 /// The version that the column WANTED shows in place of the one that runs. A rollout or a stall
 /// matters more than most gates, so it usually hides that version.
 pub(crate) fn waiting_version(
-    member: &Member,
-    summary: &Summary,
+    member: &ListedTarget,
+    summary: &TargetSummary,
     options: &DisplayOptions,
 ) -> Option<NewerVersion> {
     let first = newer_versions(member, options).into_iter().next()?;
@@ -108,7 +115,10 @@ pub(crate) fn waiting_version(
 }
 
 /// The tag that Belay would deploy, if it did not only observe the target.
-pub(super) fn observed_update<'m>(member: &'m Member, summary: &Summary) -> Option<&'m str> {
+pub(super) fn observed_update<'m>(
+    member: &'m ListedTarget,
+    summary: &TargetSummary,
+) -> Option<&'m str> {
     let wanted = member.status()?.wanted.as_ref()?;
     if summary.is_observed() && wanted.release.is_none() { wanted.tag.as_deref() } else { None }
 }

@@ -7,8 +7,8 @@ use super::view::TargetView;
 use crate::{
     facts::{
         live::short_as,
-        obstacle::{Stuck, waiting},
-        summary::Summary,
+        obstacle::{StuckRelease, waiting},
+        summary::TargetSummary,
     },
     print::{Line, Paint, Table},
     verbs::display::{DisplayOptions, field, unknown},
@@ -31,8 +31,8 @@ impl TargetView<'_> {
             let target = &member.target.value;
             let status = target.status.clone().unwrap_or_default();
             let summary = match self.snapshot.lease.outage(Some(&status)) {
-                Some(outage) => Summary::unknown(&outage.fact),
-                None => Summary::of(Some(&status)),
+                Some(outage) => TargetSummary::unknown(&outage.fact),
+                None => TargetSummary::of(Some(&status)),
             };
             let current = status.current.clone().unwrap_or_default();
             let tag = current.tag.unwrap_or_default();
@@ -61,12 +61,12 @@ impl TargetView<'_> {
 }
 
 /// Says what a member is doing or waiting for.
-fn message(status: &TargetStatus, summary: &Summary) -> String {
+fn message(status: &TargetStatus, summary: &TargetSummary) -> String {
     if summary.stalled.is_some() || summary.progressing.is_some() {
         return summary.sentence();
     }
     if let Some((.., line)) = waiting(status).next() {
         return line;
     }
-    Stuck::of(status).map(|stuck| stuck.line).unwrap_or_default()
+    StuckRelease::of(status).map(|stuck| stuck.line).unwrap_or_default()
 }

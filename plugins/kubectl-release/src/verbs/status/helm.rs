@@ -5,13 +5,13 @@ use super::view::TargetView;
 use crate::{
     facts::{
         helm::{
-            ApplyMethod, ChartImage, Declared, Forecast, Outcome, Record, Source,
+            ApplyMethod, ChartImage, DeclaredImage, Forecast, HelmRelease, Record, UpgradeOutcome,
             chart::{ContainerId, used_belay},
         },
         live::{LiveContainer, tag},
     },
     print::{Icon, Line, Paint},
-    read::{Fact, Why},
+    read::{Fact, UnknownReason},
     verbs::display::{DisplayOptions, field, unknown},
 };
 
@@ -21,13 +21,13 @@ impl TargetView<'_> {
     pub(super) fn helm_line(&self, options: &DisplayOptions) -> Option<Line> {
         let live = self.live.as_ref()?;
         // A watch reads Helm's records only for its last frame.
-        if matches!(self.snapshot.helm, Fact::Unknown(Why::NotAsked)) {
+        if matches!(self.snapshot.helm, Fact::Unknown(UnknownReason::NotAsked)) {
             return None;
         }
 
-        let source = Source::of(live, &self.snapshot.helm);
+        let source = HelmRelease::of(live, &self.snapshot.helm);
         let (release, detail) = match &source {
-            Source::Release(record)
+            HelmRelease::Release(record)
                 if record.status == "failed" || record.status.starts_with("pending") =>
             {
                 let Record { name, namespace, revision, status, .. } = &**record;
@@ -36,9 +36,9 @@ impl TargetView<'_> {
                 (record.chart_name(), detail)
             }
             _ if !self.is_idle() => return None,
-            Source::NotHelm => return None,
-            Source::Unread { name, why } => (name.clone(), unknown(why)),
-            Source::Release(record) => (
+            HelmRelease::NotHelm => return None,
+            HelmRelease::Unread { name, why } => (name.clone(), unknown(why)),
+            HelmRelease::Release(record) => (
                 format!("{}, revision {}", record.chart_name(), record.revision),
                 next_upgrade(self, &source, record).unwrap_or_default(),
             ),
@@ -54,18 +54,18 @@ impl TargetView<'_> {
         })
     }
 
-    pub(super) fn declared(&self) -> Option<Declared> {
-        if matches!(self.snapshot.helm, Fact::Unknown(Why::NotAsked)) {
+    pub(super) fn declared(&self) -> Option<DeclaredImage> {
+        if matches!(self.snapshot.helm, Fact::Unknown(UnknownReason::NotAsked)) {
             return None;
         }
         let live = self.live.as_ref()?;
-        let source = Source::of(live, &self.snapshot.helm);
-        Declared::of(&source, live, self.first_followed()?, &self.prefix)
+        let source = HelmRelease::of(live, &self.snapshot.helm);
+        DeclaredImage::of(&source, live, self.first_followed()?, &self.prefix)
     }
 }
 
 /// Says whether the next `helm upgrade` keeps the image.
-fn next_upgrade(view: &TargetView<'_>, source: &Source, record: &Record) -> Option<Line> {
+fn next_upgrade(view: &TargetView<'_>, source: &HelmRelease, record: &Record) -> Option<Line> {
     let live = view.live.as_ref()?;
     let container = view.first_followed()?;
     let forecast = Forecast::of(source, live, container, &view.prefix)?;
@@ -95,8 +95,8 @@ fn next_upgrade(view: &TargetView<'_>, source: &Source, record: &Record) -> Opti
     }
 
     let words = match without_belay {
-        Outcome::Unknown(why) => return Some(unknown(why)),
-        Outcome::Resets(Some(image)) => format!("resets it to {}", tag(image)),
+        UpgradeOutcome::Unknown(why) => return Some(unknown(why)),
+        UpgradeOutcome::Resets(Some(image)) => format!("resets it to {}", tag(image)),
         _ => without_belay.describe(&tag(&container.image)),
     };
     Some(warning(&format!("helm upgrade {words}")).plain("  (use --post-renderer belay)"))

@@ -7,7 +7,7 @@ use super::view::TargetView;
 use crate::{
     facts::{
         history,
-        live::{self, Live, LiveContainer, short_digest},
+        live::{self, LiveContainer, LiveWorkload, short_digest},
     },
     print::{Line, Paint},
     read::Fact,
@@ -93,7 +93,7 @@ impl TargetView<'_> {
     fn labelled(&self, version: &str, text: &str) -> String {
         let mut releases = self.snapshot.releases.values();
         match releases.find(|release| belay_engine::history::tag(release) == version) {
-            Some(release) => history::Entry::of(release, [].into_iter()).labelled(text),
+            Some(release) => history::HistoryEntry::of(release, [].into_iter()).labelled(text),
             None => text.to_owned(),
         }
     }
@@ -147,7 +147,7 @@ impl TargetView<'_> {
     }
 }
 
-fn owners(live: &Live, container: &LiveContainer) -> Line {
+fn owners(live: &LiveWorkload, container: &LiveContainer) -> Line {
     let mut line = Line::from("owner: ");
     if !live.has_owners {
         return line.append(unknown("the object has no managedFields"));

@@ -14,14 +14,14 @@ use super::{
 };
 use crate::{
     facts::{
-        helm::{Declared, RELEASE_NAME},
-        live::{Live, LiveContainer, short_as, tag},
-        obstacle::Stuck,
+        helm::{DeclaredImage, RELEASE_NAME},
+        live::{LiveContainer, LiveWorkload, short_as, tag},
+        obstacle::StuckRelease,
     },
     print::{Line, Paint, Table, table::Shrink},
     read::{
         Fact,
-        fleet::{Fleet, Member, prefix_of},
+        fleet::{Fleet, ListedTarget, prefix_of},
     },
     verbs::display::DisplayOptions,
 };
@@ -111,7 +111,7 @@ pub(super) fn notes(fleet: &Fleet, options: &DisplayOptions) -> Vec<String> {
             notes.push(format!("{heading} {text}; run: kubectl release why {name} -n {namespace}"));
         }
         // Without a gate, Belay is unsure which version is next, so none of the above names it.
-        if let Some(stuck) = member.status().and_then(Stuck::of)
+        if let Some(stuck) = member.status().and_then(StuckRelease::of)
             && stuck.gated.is_none()
         {
             notes.push(format!("{heading} {}", stuck.line));
@@ -121,7 +121,7 @@ pub(super) fn notes(fleet: &Fleet, options: &DisplayOptions) -> Vec<String> {
 }
 
 /// Returns all cells of a target's row, including the wide ones.
-pub(super) fn row(fleet: &Fleet, member: &Member, options: &DisplayOptions) -> Vec<Line> {
+pub(super) fn row(fleet: &Fleet, member: &ListedTarget, options: &DisplayOptions) -> Vec<Line> {
     let target = &member.target.value;
     let status = target.status.clone().unwrap_or_default();
     let summary = fleet.summary(member);
@@ -175,25 +175,25 @@ pub(super) fn row(fleet: &Fleet, member: &Member, options: &DisplayOptions) -> V
 }
 
 /// A value is empty if the workload has none, but unknown if the workload could not be read.
-fn missing_cell(member: &Member) -> Line {
+fn missing_cell(member: &ListedTarget) -> Line {
     match member.live {
         Fact::Known(_) => Line::new(),
         Fact::Unknown(_) => Line::styled(Paint::Warn, UNKNOWN),
     }
 }
 
-fn helm_release_cell(live: &Live) -> Line {
+fn helm_release_cell(live: &LiveWorkload) -> Line {
     live.annotations.get(RELEASE_NAME).cloned().unwrap_or_default().into()
 }
 
-fn chart_tag_cell(chart: &Declared) -> Line {
+fn chart_tag_cell(chart: &DeclaredImage) -> Line {
     match &chart.image {
         Ok(image) => tag(image).into(),
         Err(_) => Line::styled(Paint::Warn, UNKNOWN),
     }
 }
 
-fn ready_cell(live: &Live) -> Line {
+fn ready_cell(live: &LiveWorkload) -> Line {
     if !live.has_replicas() {
         return "-".into();
     }
@@ -204,7 +204,7 @@ fn ready_cell(live: &Live) -> Line {
 }
 
 /// Returns the OWNER cell: the operator if it owns the image, otherwise the first other owner.
-fn owner_cell(live: &Live, container: &LiveContainer) -> Line {
+fn owner_cell(live: &LiveWorkload, container: &LiveContainer) -> Line {
     let shown = if container.is_owned_by(&live.operator) {
         Some(live.operator.as_str())
     } else {

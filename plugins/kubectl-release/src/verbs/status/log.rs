@@ -4,7 +4,7 @@ use belay_api::target::ProgressingReason;
 
 use super::{image::VersionChange, tree, view::TargetView};
 use crate::{
-    facts::summary::Summary,
+    facts::summary::TargetSummary,
     print::Line,
     verbs::display::{DisplayOptions, rfc3339},
 };
@@ -23,7 +23,7 @@ pub(super) struct ChangeLog {
 impl ChangeLog {
     /// Returns the next line, unless it repeats the previous one.
     pub(super) fn next(&mut self, view: &TargetView<'_>, options: &DisplayOptions) -> Option<Line> {
-        let unknown = view.snapshot.outage().map(|outage| Summary::unknown(&outage.fact));
+        let unknown = view.snapshot.outage().map(|outage| TargetSummary::unknown(&outage.fact));
         let change = if unknown.is_none() { describe_change(view) } else { None };
         let summary = unknown.as_ref().unwrap_or(&view.summary);
         let text = describe(view, summary);
@@ -61,7 +61,7 @@ fn describe_change(view: &TargetView<'_>) -> Option<String> {
 }
 
 /// Describes the progress or the problem, without anything that changes merely with time.
-fn describe(view: &TargetView<'_>, summary: &Summary) -> String {
+fn describe(view: &TargetView<'_>, summary: &TargetSummary) -> String {
     let mut text = describe_state(view, summary);
     for pod in tree::troubled_pods(view) {
         if !text.is_empty() {
@@ -72,7 +72,7 @@ fn describe(view: &TargetView<'_>, summary: &Summary) -> String {
     text
 }
 
-fn describe_state(view: &TargetView<'_>, summary: &Summary) -> String {
+fn describe_state(view: &TargetView<'_>, summary: &TargetSummary) -> String {
     if let Some(cause) = &summary.stalled {
         return cause.sentence();
     }

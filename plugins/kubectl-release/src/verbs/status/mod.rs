@@ -31,11 +31,11 @@ pub(super) use self::view::TargetView;
 use super::display::note_unparsed;
 use crate::{
     Cluster, Error, Exit, Session,
-    facts::{automation, helm::Declared, version::of_operator},
+    facts::{automation, helm::DeclaredImage, version::of_operator},
     print::object,
     read::{
-        Parts, Snapshot, Why,
-        fleet::{Fleet, Member},
+        Snapshot, SnapshotParts, UnknownReason,
+        fleet::{Fleet, ListedTarget},
         lease::{Operators, Outage},
         snapshot::installed,
     },
@@ -62,7 +62,7 @@ async fn show_target(
 ) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let parts = if args.output.machine_format().is_some() {
-        Parts { lease: true, helm: args.shows_chart(), ..Parts::default() }
+        SnapshotParts { lease: true, helm: args.shows_chart(), ..SnapshotParts::default() }
     } else {
         parts::FULL
     };
@@ -108,7 +108,10 @@ async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit,
     list::select(&mut fleet, args, &options);
     // A name that is not in the list may be filtered out or missing. Only the latter is an error.
     if let Some(name) = args.names().find(|name| !is_listed(&fleet, name)) {
-        cluster.snapshot(&cluster.namespace, name, Parts::default()).await.required_target()?;
+        cluster
+            .snapshot(&cluster.namespace, name, SnapshotParts::default())
+            .await
+            .required_target()?;
     }
 
     let pipelines = pipelines::table(args, &cluster, session).await?;
@@ -142,7 +145,7 @@ fn is_listed(fleet: &Fleet, name: &str) -> bool {
     fleet.members.iter().any(|member| member.target.value.metadata.name.as_deref() == Some(name))
 }
 
-fn list_item(member: &Member) -> Value {
+fn list_item(member: &ListedTarget) -> Value {
     with_chart(member.target.raw.clone(), member.chart.as_ref())
 }
 
@@ -193,7 +196,8 @@ fn empty_list_message(args: &StatusArgs, namespace: Option<&str>) -> String {
 /// Prints what could not be read, each cause once.
 fn note_unreadable(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error> {
     let whys = fleet.members.iter().filter_map(|member| member.live.why());
-    let whys: BTreeSet<&str> = whys.filter(|why| why.should_report()).map(Why::describe).collect();
+    let whys: BTreeSet<&str> =
+        whys.filter(|why| why.should_report()).map(UnknownReason::describe).collect();
     for why in whys {
         session.out.note(format!("note: READY and OWNER are unknown (?): {why}"))?;
     }
@@ -221,7 +225,7 @@ fn warn_of_skew(snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Er
 }
 
 /// Adds what only Helm's record knows to a ReleaseTarget.
-fn with_chart(mut target: Value, chart: Option<&Declared>) -> Value {
+fn with_chart(mut target: Value, chart: Option<&DeclaredImage>) -> Value {
     let status = target.get_mut("status").and_then(Value::as_object_mut);
     if let (Some(status), Some(chart)) = (status, chart) {
         status.insert("chart".to_owned(), chart.to_json());

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     facts::{
         age,
-        diagnosis::{Diagnosis, Origin},
+        diagnosis::{CauseOrigin, Diagnosis},
         history, pause,
     },
     print::{Line, Paint},
@@ -110,7 +110,7 @@ impl TargetView<'_> {
     fn rollback_line(&self, diagnosis: &Diagnosis) -> Option<Line> {
         let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
         if let Some(why) = &diagnosis.rolled_back
-            && origin != Some(&Origin::Rollback)
+            && origin != Some(&CauseOrigin::Rollback)
         {
             return Some(field("Rollback", why.as_str()));
         }
@@ -135,9 +135,9 @@ impl TargetView<'_> {
     fn last_change_line(&self, options: &DisplayOptions) -> Option<Line> {
         let active = self.snapshot.active_release()?;
         let started = last_activation(active)?.start_time.0;
-        let entry = history::Entry::of(active, [].into_iter());
+        let entry = history::HistoryEntry::of(active, [].into_iter());
         let tag_before = history::before(&self.releases(), active)
-            .map(|before| history::Entry::of(before, [].into_iter()).tag);
+            .map(|before| history::HistoryEntry::of(before, [].into_iter()).tag);
 
         let change = match tag_before {
             Some(before) if before != entry.tag => format!("{before} → {}", entry.tag),

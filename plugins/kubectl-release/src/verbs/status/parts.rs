@@ -1,9 +1,9 @@
 //! What `status` reads for one target.
 
-use crate::read::Parts;
+use crate::read::SnapshotParts;
 
 /// The parts that describe the target itself. A watch reads these.
-pub(super) const BASIC: Parts = Parts {
+pub(super) const BASIC: SnapshotParts = SnapshotParts {
     releases: true,
     rollbacks: false,
     policies: false,
@@ -18,7 +18,7 @@ pub(super) const BASIC: Parts = Parts {
 };
 
 /// All that a diagnosis may need.
-pub(crate) const FULL: Parts = Parts {
+pub(crate) const FULL: SnapshotParts = SnapshotParts {
     operator: true,
     rollbacks: true,
     policies: true,

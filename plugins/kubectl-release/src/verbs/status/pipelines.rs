@@ -5,7 +5,7 @@ use kube::ResourceExt as _;
 use super::args::StatusArgs;
 use crate::{
     Cluster, Error, Exit, Session,
-    facts::{automation, history::Entry, pipeline},
+    facts::{automation, history::HistoryEntry, pipeline},
     print::{Icon, Line, Table, object},
     read::Snapshot,
     verbs,
@@ -54,7 +54,7 @@ pub(super) async fn table(
     }
 
     for release in listed.into_iter().flatten() {
-        let entry = Entry::of(&release, [].into_iter());
+        let entry = HistoryEntry::of(&release, [].into_iter());
         let namespace = release.namespace().unwrap_or_default();
         let target = release.spec.config.target_name;
         let status = Line::styled(entry.paint(), entry.word);

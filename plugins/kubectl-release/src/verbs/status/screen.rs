@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::{
-    out::Out,
+    out::Console,
     print::{Line, Style},
 };
 
@@ -20,7 +20,7 @@ pub(super) struct Screen {
 impl Screen {
     /// Draws a frame over the previous one. Lines are wrapped or clipped to the terminal's width,
     /// so that each takes one row. Excess lines are dropped from the bottom.
-    pub(super) fn draw(&mut self, lines: &[Line], out: &mut Out) -> io::Result<()> {
+    pub(super) fn draw(&mut self, lines: &[Line], out: &mut Console) -> io::Result<()> {
         let size = out.size();
         let (text, rows) = frame(lines, out.style, self.drawn_rows, size.columns, Some(size.rows));
         self.drawn_rows = rows;
@@ -29,7 +29,7 @@ impl Screen {
     }
 
     /// Draws the final frame at its full height.
-    pub(super) fn finish(&mut self, lines: &[Line], out: &mut Out) -> io::Result<()> {
+    pub(super) fn finish(&mut self, lines: &[Line], out: &mut Console) -> io::Result<()> {
         let (text, _) = frame(lines, out.style, self.drawn_rows, out.size().columns, None);
         self.drawn_rows = 0;
         out.raw(&text)?;

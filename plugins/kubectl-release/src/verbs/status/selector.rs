@@ -7,7 +7,7 @@ use belay_api::{
     reasons::{PassiveReason, TargetReadyReason},
 };
 
-use crate::facts::summary::Summary;
+use crate::facts::summary::TargetSummary;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StatusSelector {
@@ -52,7 +52,7 @@ impl FromStr for StatusSelector {
 }
 
 impl StatusSelector {
-    pub(super) fn shows(&self, summary: &Summary) -> bool {
+    pub(super) fn shows(&self, summary: &TargetSummary) -> bool {
         self.statuses.contains(&summary.word.as_str()) != self.is_excluding
     }
 }
@@ -75,7 +75,7 @@ mod tests {
         #[case] word: &str,
         #[case] shown: bool,
     ) {
-        let summary = Summary { word: word.to_owned(), ..Summary::unknown("") };
+        let summary = TargetSummary { word: word.to_owned(), ..TargetSummary::unknown("") };
         assert_eq!(selector.parse::<StatusSelector>().unwrap().shows(&summary), shown);
     }
 

@@ -4,9 +4,9 @@ use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, target::T
 
 use crate::{
     facts::{
-        live::{Live, LiveContainer},
+        live::{LiveContainer, LiveWorkload},
         obstacle::Reverted,
-        summary::Summary,
+        summary::TargetSummary,
     },
     print::object,
     read::Snapshot,
@@ -15,8 +15,8 @@ use crate::{
 /// A snapshot, with the derived values that all lines share.
 pub(crate) struct TargetView<'s> {
     pub(super) snapshot: &'s Snapshot,
-    pub(super) summary: Summary,
-    pub(super) live: Option<Live>,
+    pub(super) summary: TargetSummary,
+    pub(super) live: Option<LiveWorkload>,
     pub(super) status: TargetStatus,
     pub(super) prefix: AnnotationPrefix,
 }
@@ -27,8 +27,8 @@ impl<'s> TargetView<'s> {
         let status = snapshot.status().cloned();
         let prefix = snapshot.prefix(prefix);
         Self {
-            summary: Summary::of(status.as_ref()),
-            live: snapshot.workload().map(|workload| Live::of(workload, &prefix)),
+            summary: TargetSummary::of(status.as_ref()),
+            live: snapshot.workload().map(|workload| LiveWorkload::of(workload, &prefix)),
             status: status.unwrap_or_default(),
             snapshot,
             prefix,

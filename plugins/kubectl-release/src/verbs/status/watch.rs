@@ -20,10 +20,10 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::output::Format,
-    error::Class,
-    facts::{diagnosis::Diagnosis, summary::Summary},
+    error::ErrorClass,
+    facts::{diagnosis::Diagnosis, summary::TargetSummary},
     print::object,
-    read::{Fact, Parts, Snapshot, lease::Outage},
+    read::{Fact, Snapshot, SnapshotParts, lease::Outage},
 };
 
 /// At most five frames a second.
@@ -53,7 +53,7 @@ pub(super) async fn run(
 ) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.clone();
-    let parts = Parts { helm: false, group: args.awaited.is_some(), ..BASIC };
+    let parts = SnapshotParts { helm: false, group: args.awaited.is_some(), ..BASIC };
     let mut snapshot = cluster.snapshot(&namespace, name, parts).await;
     snapshot.required_target()?;
     warn_unchecked(&snapshot.lease, args, session)?;
@@ -87,7 +87,8 @@ pub(super) async fn run(
         if ending.is_some() && matches!(presentation, Presentation::Frames(_)) {
             // The final frame includes the parts that earlier frames skip, because its advice
             // depends on the other members and on a freeze.
-            let parts = Parts { members: true, surroundings: true, rollbacks: true, ..BASIC };
+            let parts =
+                SnapshotParts { members: true, surroundings: true, rollbacks: true, ..BASIC };
             let whole = cluster.snapshot(&namespace, name, parts).await;
             if whole.target().is_some() {
                 snapshot = whole;
@@ -132,7 +133,10 @@ pub(super) async fn run(
                 snapshot = Snapshot { lease: snapshot.lease, ..next };
             }
             Fact::Known(None) => {
-                return Err(Error::new(Class::NotFound, format!("{namespace}/{name} was deleted")));
+                return Err(Error::new(
+                    ErrorClass::NotFound,
+                    format!("{namespace}/{name} was deleted"),
+                ));
             }
             // Keep the last snapshot until a read succeeds again.
             Fact::Unknown(_) => refresh.start_polling(),
@@ -213,7 +217,7 @@ fn ending(
 }
 
 /// Returns the exit code if the target's state ends the watch.
-fn exit_code(summary: &Summary, until: Option<Until>) -> Option<Exit> {
+fn exit_code(summary: &TargetSummary, until: Option<Until>) -> Option<Exit> {
     let is_held = summary.word == "Held" && summary.progressing.is_none();
     match until {
         Some(Until::Ready) if summary.is_ready() => Some(Exit::Done),
@@ -253,7 +257,7 @@ fn timeout_error(
             None => diagnosis.state.sentence(),
         },
     };
-    let error = Error::new(Class::Timeout, message);
+    let error = Error::new(ErrorClass::Timeout, message);
     let error = if cause.is_empty() { error } else { error.cause(cause) };
     error.hint(format!("kubectl release why {name} -n {namespace}"))
 }
@@ -265,7 +269,7 @@ mod tests {
 
     use super::*;
 
-    fn summary(word: &str, progressing: Option<&str>) -> Summary {
+    fn summary(word: &str, progressing: Option<&str>) -> TargetSummary {
         let condition = |kind: &str, status: &str, reason: &str| -> Value {
             json!({
                 "type": kind, "status": status, "reason": reason, "message": "",
@@ -274,7 +278,7 @@ mod tests {
         };
         let mut conditions = vec![condition("Ready", "Unknown", word)];
         conditions.extend(progressing.map(|reason| condition("Progressing", "True", reason)));
-        Summary::of(Some(&serde_json::from_value(json!({"conditions": conditions})).unwrap()))
+        TargetSummary::of(Some(&serde_json::from_value(json!({"conditions": conditions})).unwrap()))
     }
 
     #[rstest]

@@ -19,7 +19,7 @@ use crate::{
     print::object,
     read::{
         api::kind_of,
-        fleet::{Fleet, Member},
+        fleet::{Fleet, ListedTarget},
         snapshot::installed,
     },
     verbs::display::outage_lines,
@@ -174,7 +174,7 @@ impl ListPrinter {
     fn comparable_row(
         &self,
         fleet: &Fleet,
-        member: &Member,
+        member: &ListedTarget,
         args: &StatusArgs,
         session: &Session<'_>,
     ) -> String {

@@ -10,7 +10,7 @@ use similar::{ChangeTag, TextDiff};
 
 use self::save::FileEdit;
 use crate::{
-    Error, Exit, Out, Session,
+    Console, Error, Exit, Session,
     facts::values::{NamedKey, ValuesFile},
     print::{Line, Paint},
 };
@@ -122,7 +122,7 @@ fn read(path: &Path) -> Result<ValuesFile, Error> {
 }
 
 /// The diff has no lines of context, because they may hold passwords and end up in a job's log.
-fn print_diff(out: &mut Out, edit: &FileEdit<'_>) -> Result<(), Error> {
+fn print_diff(out: &mut Console, edit: &FileEdit<'_>) -> Result<(), Error> {
     let before: Vec<_> = edit.before.text.lines().collect();
     let after: Vec<_> = edit.after.text.lines().collect();
     out.line(format!("--- {}", edit.before.name))?;

@@ -16,8 +16,8 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use belay_components::Binary;
 use belay_post_renderer::{
-    scan::{self, ContainerList, Manifest, Target},
-    splice::{self, Action, Edit, Outcome},
+    scan::{self, ContainerList, Manifest, ScannedWorkload},
+    splice::{self, Action, Edit, EditOutcome},
     split, verify,
 };
 use belay_testkit::{Cluster, exhaustive};
@@ -65,18 +65,18 @@ impl Verb {
     }
 }
 
-fn outcome(outcome: Outcome) -> &'static str {
+fn outcome(outcome: EditOutcome) -> &'static str {
     match outcome {
-        Outcome::Preserved => "preserved",
-        Outcome::Stripped => "stripped",
-        Outcome::PreservedInstead(_) => "preserved instead",
-        Outcome::Unchanged => "unchanged",
+        EditOutcome::Preserved => "preserved",
+        EditOutcome::Stripped => "stripped",
+        EditOutcome::PreservedInstead(_) => "preserved instead",
+        EditOutcome::Unchanged => "unchanged",
     }
 }
 
 /// Where the owned container is among the targets.
 fn place(manifest: &Manifest<'_>, owned: &Owned) -> Result<(usize, usize)> {
-    let is_target = |target: &Target| {
+    let is_target = |target: &ScannedWorkload| {
         target.kind.as_str() == owned.kind
             && target.name.as_deref() == Some(&owned.name)
             && target.namespace == owned.namespace
@@ -158,7 +158,7 @@ impl Run {
             expected.filter(|target| target.only.is_none_or(|only| only == self.major)).collect();
         ensure!(expected.len() == manifest.targets.len(), "found {:?}", manifest.targets);
         for target in expected {
-            let is_it = |found: &&Target| {
+            let is_it = |found: &&ScannedWorkload| {
                 found.kind.as_str() == target.kind
                     && found.name.as_deref() == Some(&target.name)
                     && found.namespace == target.namespace

@@ -12,7 +12,7 @@ use belay_api::{
 
 use super::{Deployer, analysis_started, has_reason};
 use crate::{
-    analysis::{AnalysisFacts, CheckState, Checks, Run, RunResult, TemplateCheck},
+    analysis::{AnalysisFacts, AnalysisRunFacts, CheckState, Checks, RunResult, TemplateCheck},
     history::{History, condition, last_activation, tag},
     plan::{
         Step,
@@ -174,7 +174,7 @@ fn combine(
     release: &Release,
     kind: &str,
     checks: Option<&Checks>,
-    runs: &[&Run],
+    runs: &[&AnalysisRunFacts],
 ) -> Option<CombinedResult> {
     use HealthyReason::{AnalysisError, AnalysisFailed, AnalysisInProgress, AnalysisSuccessful};
 
@@ -220,7 +220,11 @@ fn checks_for<'c>(
 
 /// The result and the message of everything that counts towards the condition `kind`. A check
 /// without a run counts as an error.
-fn results(kind: &str, checks: Option<&Checks>, runs: &[&Run]) -> Vec<(RunResult, String)> {
+fn results(
+    kind: &str,
+    checks: Option<&Checks>,
+    runs: &[&AnalysisRunFacts],
+) -> Vec<(RunResult, String)> {
     let mut results = Vec::new();
     for check in checks_for(kind, checks) {
         let why = match &check.state {
@@ -248,7 +252,7 @@ fn results(kind: &str, checks: Option<&Checks>, runs: &[&Run]) -> Vec<(RunResult
     results
 }
 
-fn describe(run: &Run) -> String {
+fn describe(run: &AnalysisRunFacts) -> String {
     format!("AnalysisRun {}: {}", run.name, run.message).trim_end_matches([':', ' ']).to_owned()
 }
 

@@ -129,7 +129,7 @@ pub(crate) fn head<'a>(
 
     if let Some(interval) = interval {
         let due = time::after(answer.read(), interval);
-        if findings.has_come(due, target.now) {
+        if findings.is_due_or_wake(due, target.now) {
             findings.look_up(Lookup::Head(image.to_owned()));
         }
     }

@@ -1,11 +1,12 @@
 //! The diagnosis at the top of a target's page, and the remarks below it.
 
 use belay_api::target::Gate;
+use belay_engine::advice::{is_command, plugin_verb};
 
 use super::{Badge, PageInputs};
 use crate::{
     facts::{
-        diagnosis::{Diagnosis, Origin, Severity},
+        diagnosis::{CauseOrigin, Diagnosis, Severity},
         obstacle::Reverted,
     },
     print::Icon,
@@ -25,12 +26,8 @@ pub(super) struct NextStep {
 
 impl PageInputs<'_> {
     pub(super) fn diagnosis_text(&self, diagnosis: &Diagnosis) -> DiagnosisText {
-        let steps =
-            diagnosis.next.iter().filter(|step| !step.starts_with("kubectl release status "));
-        let steps = steps.map(|step| NextStep {
-            text: step.clone(),
-            is_command: step.starts_with("kubectl ") || step.starts_with("helm "),
-        });
+        let steps = diagnosis.next.iter().filter(|step| plugin_verb(step) != Some("status"));
+        let steps = steps.map(|step| NextStep { text: step.clone(), is_command: is_command(step) });
         let steps = steps.collect();
 
         if self.snapshot.outage().is_some() {
@@ -52,18 +49,20 @@ impl PageInputs<'_> {
             Severity::Broken => Icon::Bad,
         };
         let heading = match &cause.origin {
-            Origin::Candidate { tag, gate: Some(Gate::Approval) } => {
+            CauseOrigin::Candidate { tag, gate: Some(Gate::Approval) } => {
                 Badge::new(Icon::Warn, format!("{tag} waits for an approval"))
             }
-            Origin::Candidate { tag, .. } => Badge::new(icon, format!("{tag}: {}", cause.reason)),
-            Origin::Rollback => Badge::new(icon, "The last update was rolled back"),
-            Origin::Hold => Badge::new(icon, "Updates are on hold"),
+            CauseOrigin::Candidate { tag, .. } => {
+                Badge::new(icon, format!("{tag}: {}", cause.reason))
+            }
+            CauseOrigin::Rollback => Badge::new(icon, "The last update was rolled back"),
+            CauseOrigin::Hold => Badge::new(icon, "Updates are on hold"),
             _ => Badge::new(icon, &cause.reason),
         };
 
         let mut sentences = Vec::new();
         // The heading and the steps say all about an approval.
-        if !matches!(cause.origin, Origin::Candidate { gate: Some(Gate::Approval), .. }) {
+        if !matches!(cause.origin, CauseOrigin::Candidate { gate: Some(Gate::Approval), .. }) {
             sentences.push(cause.text());
         }
         if diagnosis.state.progressing.is_some() {
@@ -81,7 +80,7 @@ impl PageInputs<'_> {
         let reverted = snapshot.status().and_then(|status| Reverted::of(&snapshot.name, status));
 
         let mut warnings = Vec::new();
-        if origin != Some(&Origin::Rollback) {
+        if origin != Some(&CauseOrigin::Rollback) {
             warnings.extend(diagnosis.rolled_back.clone());
         }
         warnings.extend(reverted.map(|reverted| reverted.line));

@@ -5,7 +5,7 @@ use crate::{
     facts::{
         history::actor,
         plan::running,
-        timeline::{Change, timeline},
+        timeline::{TimelineRow, timeline},
     },
     print::Icon,
     verbs::{
@@ -29,7 +29,7 @@ pub(super) struct TimelineEvent {
 }
 
 impl PageInputs<'_> {
-    fn hold(&self) -> Option<Change> {
+    fn hold(&self) -> Option<TimelineRow> {
         let snapshot = self.snapshot;
         let status = snapshot.status()?;
         own_hold(&snapshot.namespace, &snapshot.name, status, self.live.as_ref(), &self.prefix)

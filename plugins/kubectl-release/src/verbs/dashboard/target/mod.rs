@@ -26,10 +26,10 @@ use crate::{
         automation,
         diagnosis::Diagnosis,
         explanation::{can_roll_back, lacks_driver},
-        live::{Live, LiveContainer},
+        live::{LiveContainer, LiveWorkload},
         pipeline,
         plan::Destination,
-        summary::Summary,
+        summary::TargetSummary,
     },
     print::Icon,
     read::{Snapshot, lease::Outage},
@@ -79,7 +79,7 @@ impl From<&automation::Row> for Badge {
 struct PageInputs<'a> {
     snapshot: &'a Snapshot,
     prefix: AnnotationPrefix,
-    live: Option<Live>,
+    live: Option<LiveWorkload>,
     can_act: bool,
     options: &'a DisplayOptions,
 }
@@ -87,7 +87,7 @@ struct PageInputs<'a> {
 impl TargetPage {
     pub(super) fn new(snapshot: &Snapshot, can_act: bool, options: &DisplayOptions) -> Self {
         let prefix = snapshot.prefix(options.prefix.as_ref());
-        let live = snapshot.workload().map(|workload| Live::of(workload, &prefix));
+        let live = snapshot.workload().map(|workload| LiveWorkload::of(workload, &prefix));
         let inputs = PageInputs { snapshot, prefix, live, can_act, options };
 
         let mut page = Self {
@@ -174,7 +174,8 @@ impl PageInputs<'_> {
             && self.snapshot.target().is_some()
         {
             let is_held = live.is_held(&self.prefix);
-            let stall = Summary::of(self.snapshot.status()).stalled.and_then(|stall| stall.reason);
+            let stall =
+                TargetSummary::of(self.snapshot.status()).stalled.and_then(|stall| stall.reason);
             if is_held || stall == Some(StalledReason::ChangedByPerson) {
                 buttons.extend(self.button(ActionVerb::Resume, None));
             }

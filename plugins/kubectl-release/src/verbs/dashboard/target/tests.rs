@@ -4,7 +4,7 @@ use serde_json::{Value, from_value, json};
 use super::{super::html::render, *};
 use crate::{
     print::Style,
-    read::{Fact, Object, Why},
+    read::{Fact, Object, UnknownReason},
 };
 
 const TIME: &str = "2026-01-01T00:00:00Z";
@@ -64,7 +64,7 @@ fn snapshot(text: &str, gate: &str) -> Snapshot {
         target: Fact::Known(Some(object(target))),
         workload: Fact::Known(Some(from_value(workload).unwrap())),
         releases: Fact::Known(vec![object(release)]),
-        pods: Fact::Unknown(Why::Forbidden(text.to_owned())),
+        pods: Fact::Unknown(UnknownReason::Forbidden(text.to_owned())),
         ..Snapshot::default()
     }
 }
