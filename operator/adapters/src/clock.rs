@@ -11,10 +11,10 @@ pub struct Clock(Arc<dyn Fn() -> Timestamp + Send + Sync>);
 impl Clock {
     /// The system clock.
     pub fn system() -> Self {
-        Self::of(Timestamp::now)
+        Self::from_fn(Timestamp::now)
     }
 
-    pub fn of(now: impl Fn() -> Timestamp + Send + Sync + 'static) -> Self {
+    pub fn from_fn(now: impl Fn() -> Timestamp + Send + Sync + 'static) -> Self {
         Self(Arc::new(now))
     }
 

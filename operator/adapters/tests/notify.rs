@@ -77,7 +77,7 @@ impl Scene {
         }
         let hosts = HostPolicy::new(origins.iter().map(|origin| origin.parse().unwrap()));
         let settings = NotifierSettings {
-            lookup: DnsLookup::of(|_| async { Ok(vec![Ipv4Addr::LOCALHOST.into()]) }),
+            lookup: DnsLookup::from_fn(|_| async { Ok(vec![Ipv4Addr::LOCALHOST.into()]) }),
             timing: Timing {
                 gather: SHORT,
                 interval: SHORT,

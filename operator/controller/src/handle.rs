@@ -71,7 +71,7 @@ impl OperatorHandle {
         let Some(operator) = self.operator() else { return Sample::default() };
         let now = operator.clock.now();
         let mut sample = Sample {
-            is_leader: operator.leadership.holds(),
+            is_leader: operator.leadership.is_leader(),
             targets: u64::try_from(operator.stores.workload_count()).unwrap_or(u64::MAX),
             statuses: operator.stores.all_targets(),
             rollbacks: operator.stores.all_rollbacks(),
@@ -123,7 +123,7 @@ impl Inspect for OperatorHandle {
         let observation = operator.observe(&key, &mut snapshot, &Prefetched::default(), &request);
         let Observation::Workload { observed, .. } = observation else { return None };
 
-        let file = DebugFile::of(*observed, operator.settings.clone(), operator.clock.now());
+        let file = DebugFile::record(*observed, operator.settings.clone(), operator.clock.now());
         serde_json::to_value(file).ok()
     }
 }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use belay_adapters::{
-    cluster::{ServerClock, keyring},
+    cluster::{ServerClock, read_keyring},
     registry::{
         Access, Content, HostRefusal, Image, ImagePresence, IndexMember, Platform, Registry,
         RegistryError, WorkloadCredentials,
@@ -130,7 +130,8 @@ impl ImageChecker {
     ) -> Result<WorkloadCredentials, String> {
         let PullIdentity { namespace, pull_secrets, service_account } = identity;
         let pod = if self.config.read_pull_secrets {
-            let keyring = keyring(&self.client, namespace, pull_secrets, service_account).await;
+            let keyring =
+                read_keyring(&self.client, namespace, pull_secrets, service_account).await;
             keyring.map_err(|error| error_chain(&error))?.lookup(contacted)
         } else {
             Vec::new()

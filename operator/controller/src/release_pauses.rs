@@ -112,7 +112,7 @@ async fn release_all(
     out: &mut (dyn Write + Send),
 ) -> Result<Round> {
     let mut round = Round::default();
-    let pauses = match scalers.claimed(options.namespace.as_deref()).await {
+    let pauses = match scalers.list_claimed(options.namespace.as_deref()).await {
         Ok(pauses) => pauses,
         Err(error) => {
             round.note_throttling(&error);

@@ -52,7 +52,7 @@ pub enum Agreement {
 
 impl DebugFile {
     /// Records the inputs together with their plan.
-    pub fn of(observed: Observed, settings: Settings, now: Timestamp) -> Self {
+    pub fn record(observed: Observed, settings: Settings, now: Timestamp) -> Self {
         let plan = Some(plan(&observed, &settings, now));
         Self { observed, settings, now, plan }
     }

@@ -87,7 +87,7 @@ pub async fn operate(
     let instance = parts.settings.instance.clone();
     let election =
         Election::start(parts.client.clone(), parts.clock.clock(), lease_settings(&parts));
-    let leadership = election.lead();
+    let leadership = election.leadership();
     handle.set_unready(format!("reading the Lease {instance}"));
 
     let work = async {
@@ -113,7 +113,7 @@ pub async fn operate(
 
 /// Waits until another replica has taken the Lease, and returns the error that ends this one.
 async fn lost_leadership(leadership: &Leadership, instance: &str) -> anyhow::Error {
-    match leadership.until(|role| matches!(role, Role::Replaced { .. })).await {
+    match leadership.wait_for(|role| matches!(role, Role::Replaced { .. })).await {
         Some(Role::Replaced { by }) => {
             anyhow!("{by} has taken the Lease {instance}; after a restart this replica stands by")
         }
@@ -141,12 +141,12 @@ fn lease_settings(parts: &OperatorParts) -> LeaseSettings {
 /// Waits until this replica leads. A standby watches and polls nothing, but reports that it is
 /// ready, because otherwise a rolling update of the operator would never complete.
 async fn stand_by(leadership: &Leadership, handle: &OperatorHandle) -> Option<Role> {
-    let role = leadership.until(|role| *role != Role::Unknown).await?;
+    let role = leadership.wait_for(|role| *role != Role::Unknown).await?;
     if role == Role::Standby {
         tracing::info!("another replica leads; standing by");
         handle.set_ready();
     }
-    leadership.until(|role| matches!(role, Role::Leader { .. })).await
+    leadership.wait_for(|role| matches!(role, Role::Leader { .. })).await
 }
 
 /// Does the leader's work until `stop`: it builds the [`Operator`], starts the watches and the
@@ -257,7 +257,7 @@ fn build_operator(
 
     let operator = Arc::new(Operator {
         events,
-        leases: LeaseObserver::new(client.clone()).at_least(options.absence),
+        leases: LeaseObserver::new(client.clone()).with_min_duration(options.absence),
         leadership,
         reader: Reader::new(client.clone(), clock.clock()),
         scalers: ScalerReader::new(client.clone(), clock.clock(), PauseKeys::of(&settings)),

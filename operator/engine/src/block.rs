@@ -120,7 +120,7 @@ impl Block {
         });
 
         let left = if block.ordinal == MIGRATION {
-            MigrationRecord::of(release, prefix).and_then(Result::ok).map(|record| record.since)
+            MigrationRecord::read(release, prefix).and_then(Result::ok).map(|record| record.since)
         } else {
             let activation = activations(release).iter().find(|run| run.ordinal == block.ordinal);
             activation.and_then(end_time)
@@ -191,7 +191,7 @@ impl Block {
 
         let Some(last_patch) = &self.last_patch else { return false };
         let last_patch = Rank::of(last_patch, pattern, None);
-        rank.versions(&last_patch).is_some_and(|(own, last)| {
+        rank.comparable_versions(&last_patch).is_some_and(|(own, last)| {
             own.is_same_minor_as(last)
                 && own > last
                 && !own.has_same_numbers_or_is_commit(last)

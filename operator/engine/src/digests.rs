@@ -36,7 +36,7 @@ pub struct Digests {
 impl Digests {
     /// Empty if the annotation is missing or damaged. Another index then counts as a new image, and
     /// an approval that covered a migration's image is void.
-    pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Self {
+    pub fn read(release: &Release, prefix: &AnnotationPrefix) -> Self {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Digests);
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
     }

@@ -33,7 +33,7 @@ pub(crate) fn unsigned(duration: SignedDuration) -> Duration {
 }
 
 /// Moves `wake` to `time` if that is earlier.
-pub(crate) fn earlier(wake: &mut Option<Timestamp>, time: Timestamp) {
+pub(crate) fn keep_earliest(wake: &mut Option<Timestamp>, time: Timestamp) {
     *wake = Some(wake.map_or(time, |wake| wake.min(time)));
 }
 

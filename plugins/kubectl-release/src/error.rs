@@ -96,7 +96,7 @@ impl Error {
 
     /// Converts an error response of the API server. `attempt` names the request, such as
     /// `get deployments.apps "web"`.
-    pub fn of_status(attempt: &str, status: &Status) -> Self {
+    pub fn from_status(attempt: &str, status: &Status) -> Self {
         let class = match (status.code, status.reason.as_str()) {
             (404, _) => ErrorClass::NotFound,
             (401 | 403, _) => ErrorClass::Forbidden,
@@ -128,7 +128,7 @@ impl Error {
 
         match error {
             kube::Error::Api(status) => {
-                let mut error = Self::of_status(attempt, status);
+                let mut error = Self::from_status(attempt, status);
                 error.detail = Some(format!("{attempt}: {status:?}"));
                 error
             }
@@ -284,7 +284,7 @@ mod tests {
         #[case] exit: u8,
     ) {
         let status = Status::failure("no", reason).with_code(code);
-        let error = Error::of_status("get it", &status);
+        let error = Error::from_status("get it", &status);
         assert_eq!((error.class, error.exit().code()), (class, exit));
         assert_eq!(error.to_string(), format!("Error from server ({reason}): no"));
     }

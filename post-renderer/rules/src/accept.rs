@@ -7,12 +7,10 @@
 
 use std::cmp::Ordering;
 
-use belay_api::shell::quote;
-
 use super::{
     ImageDecision, ImageQuestion, ImageVerdict, Settings,
     history::ChartChange,
-    kept::{Following, compare, is_pinned},
+    kept::{Following, accept_option, compare, is_pinned},
     parse_image,
 };
 
@@ -34,18 +32,13 @@ impl AcceptImage {
 }
 
 /// Whether a value of the option names this workload.
-pub fn names(value: &str, kind: &str, name: &str) -> bool {
+pub fn names_workload(value: &str, kind: &str, name: &str) -> bool {
     match value.split_once('/') {
         Some((given_kind, given_name)) => {
             given_kind.eq_ignore_ascii_case(kind) && given_name == name
         }
         None => value == name,
     }
-}
-
-/// Formats the option of Helm that accepts the image of one workload.
-pub(crate) fn option_for(workload: &str) -> String {
-    quote(&format!("--post-renderer-args=--accept-image={workload}")).into_owned()
 }
 
 /// Lets the chart's image pass if the option accepts it in place of the running image. The running
@@ -75,7 +68,9 @@ pub fn decide(
 
     match &settings.accept_image {
         AcceptImage::No => return None,
-        AcceptImage::Of(values) if !values.iter().any(|value| names(value, kind, name)) => {
+        AcceptImage::Of(values)
+            if !values.iter().any(|value| names_workload(value, kind, name)) =>
+        {
             return None;
         }
         AcceptImage::Of(_) => {}
@@ -86,7 +81,7 @@ pub fn decide(
                 return Some(format!(
                     "{kind} {namespace}/{name} stays on {kept}, because this upgrade does not \
                      change its tag. To take it back to the chart's {chart}, upgrade with `{}`",
-                    option_for(name)
+                    accept_option(name)
                 ));
             }
         }

@@ -1,5 +1,5 @@
 //! The objects of a chart that run images, reduced to what [`review`](crate::review) and
-//! [`skew`](crate::skew) compare.
+//! [`skew`](crate::review::skew) compare.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -51,7 +51,7 @@ pub struct ChartWorkload {
 
 impl ChartWorkload {
     /// `namespace` is the default for an object that does not set one.
-    pub fn of(object: &Value, namespace: &str, prefix: &AnnotationPrefix) -> Option<Self> {
+    pub fn from_object(object: &Value, namespace: &str, prefix: &AnnotationPrefix) -> Option<Self> {
         let template_path = jobs::pod_spec_path(object)?.strip_suffix("spec")?;
         let (kind, name) = kind_and_name(object);
         let runs = if hooks::runs_in_upgrade(object) {
@@ -83,7 +83,7 @@ impl ChartWorkload {
     /// Returns an object of an earlier revision as the chart rendered it, before `belay` kept any
     /// image. `belay`'s comment holds only the digest of a long image, so such an image is looked
     /// for in `next`, the same object in the new revision.
-    pub fn of_revision(
+    pub fn from_revision(
         previous: PreviousObject<'_>,
         next: Option<&Self>,
         prefix: &AnnotationPrefix,
@@ -96,14 +96,14 @@ impl ChartWorkload {
                 None => next_containers
                     .iter()
                     .map(|container| Value::from(container.image.as_str()))
-                    .find(|image| chart_value.is(image)),
+                    .find(|image| chart_value.matches(image)),
             };
             if let Some(rendered @ Value::String(_)) = rendered {
                 put(&mut object, path.elements(), rendered);
             }
         }
 
-        Self::of(&object, &previous.record().namespace, prefix)
+        Self::from_object(&object, &previous.record().namespace, prefix)
     }
 
     /// Whether the kept image belongs to one of its containers.
@@ -116,7 +116,7 @@ impl ChartWorkload {
     }
 
     /// Whether both describe the same object.
-    pub fn is(&self, other: &Self) -> bool {
+    pub fn is_same_object(&self, other: &Self) -> bool {
         self.kind == other.kind && self.namespace == other.namespace && self.name == other.name
     }
 
@@ -331,6 +331,6 @@ pub(crate) mod tests {
         let metadata = json!({ "name": words[1], "annotations": annotations });
         let object =
             json!({ "apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec });
-        ChartWorkload::of(&object, "shop", &AnnotationPrefix::default()).unwrap()
+        ChartWorkload::from_object(&object, "shop", &AnnotationPrefix::default()).unwrap()
     }
 }

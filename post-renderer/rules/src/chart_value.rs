@@ -93,7 +93,7 @@ impl ChartValue {
     }
 
     /// Whether the chart rendered this value.
-    pub fn is(&self, value: &Value) -> bool {
+    pub fn matches(&self, value: &Value) -> bool {
         match &self.chart {
             StoredValue::Value(stored) => stored == value,
             StoredValue::Sha256(stored) => *stored == digest(&self.object, &self.path, value),
@@ -186,7 +186,7 @@ mod tests {
         let chart_value =
             ChartValue::new(kind, "web", &FieldPath::of_fields(["spec", "size"]), &value);
         assert_eq!(chart_value.comment(), format!("# belay-chart-value: {line}"));
-        assert!(ChartValue::parse(line).unwrap().is(&value));
+        assert!(ChartValue::parse(line).unwrap().matches(&value));
     }
 
     #[test]
@@ -211,7 +211,7 @@ mod tests {
         assert!(kind != "Secret" || !line.contains("hunter2"), "{line}");
 
         let chart_value = read(&line).unwrap();
-        assert!(chart_value.is(&value) && !chart_value.is(&json!("other")));
+        assert!(chart_value.matches(&value) && !chart_value.matches(&json!("other")));
         assert_eq!(
             (chart_value.path_in(kind, "web"), chart_value.path_in(kind, "api")),
             (Some(path), None)

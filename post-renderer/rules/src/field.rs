@@ -94,7 +94,7 @@ impl FieldVerdict {
         let object = display_name(kind, namespace, name);
         let field = self.container.clone().unwrap_or_else(|| self.path.to_string());
         let values = if self.decision.keeps() {
-            shown(kind, [&self.chart, &self.live]).join(" -> ")
+            format_values(kind, [&self.chart, &self.live]).join(" -> ")
         } else {
             shorten(&format_value(kind, &self.chart), 0)
         };
@@ -138,7 +138,7 @@ pub fn is_secret(kind: &str) -> bool {
 
 /// Formats two values of a field, hiding them if `kind` is Secret. Long ones start shortly before
 /// their first difference.
-pub fn shown(kind: &str, values: [&Value; 2]) -> [String; 2] {
+pub fn format_values(kind: &str, values: [&Value; 2]) -> [String; 2] {
     let [left, right] = values.map(|value| format_value(kind, value));
     let is_long = |text: &str| text.chars().count() > MAX_SHOWN_CHARS;
 
@@ -181,8 +181,8 @@ mod tests {
             ["1", "2"].map(|digit| Value::from(format!("{0}{digit}{0}", "é".repeat(200))));
         let expected =
             ["1", "2"].map(|digit| format!("...{}{digit}{}...", "é".repeat(30), "é".repeat(89)));
-        assert_eq!(shown("ConfigMap", [&left, &right]), expected);
-        assert_eq!(shown("Secret", [&left, &right]), ["(hidden)"; 2]);
-        assert_eq!(shown("ConfigMap", [&"a".into(), &Value::Null]), ["a", "(none)"]);
+        assert_eq!(format_values("ConfigMap", [&left, &right]), expected);
+        assert_eq!(format_values("Secret", [&left, &right]), ["(hidden)"; 2]);
+        assert_eq!(format_values("ConfigMap", [&"a".into(), &Value::Null]), ["a", "(none)"]);
     }
 }

@@ -63,8 +63,9 @@ impl Drift {
 
         // Do not use `self.chart`, which the API server has normalized.
         let field = CurrentField { path, chart: newest.stored(path), owners: &self.owners };
-        let was_the_same =
-            older.rendered(field, settings).is_ok_and(|chart_value| chart_value.is(field.chart));
+        let was_the_same = older
+            .rendered(field, settings)
+            .is_ok_and(|chart_value| chart_value.matches(field.chart));
         !was_the_same
             && (older.stored(path) != field.chart || older.chart_values().contains_key(path))
     }
@@ -100,7 +101,7 @@ impl Comparison {
             drift.conflicts = server_side && !drift.owners.is_empty();
             // Server-side apply deletes a field that the chart drops only if nobody else owns it.
             let stays = drift.chart.is_null() && drift.conflicts;
-            if !stays && !chart_value.is(&drift.live) {
+            if !stays && !chart_value.matches(&drift.live) {
                 hidden.push(drift);
             }
         }

@@ -163,14 +163,14 @@ impl History {
     }
 
     /// Looks an object up in the first record that contains it.
-    pub fn of(&self, object: &Value) -> Result<PreviousObject<'_>, UnknownPrevious> {
-        self.each(object).next().ok_or_else(|| {
+    pub fn find(&self, object: &Value) -> Result<PreviousObject<'_>, UnknownPrevious> {
+        self.find_all(object).next().ok_or_else(|| {
             UnknownPrevious::NoRecord("the release's record lacks this object".to_owned())
         })
     }
 
     /// Looks an object up in every record.
-    pub fn each(&self, object: &Value) -> impl Iterator<Item = PreviousObject<'_>> + use<'_> {
+    pub fn find_all(&self, object: &Value) -> impl Iterator<Item = PreviousObject<'_>> + use<'_> {
         let key = ObjectKey::new(object, &self.namespace);
         self.revisions.iter().filter_map(move |revision| {
             Some(PreviousObject { revision, stored: revision.objects.get(&key)? })
@@ -241,7 +241,7 @@ impl<'h> PreviousObject<'h> {
     /// edited without leaving a comment.
     pub fn has_rendered(self, path: &FieldPath, value: &Value) -> bool {
         match self.chart_values().get(path) {
-            Some(chart_value) => chart_value.is(value),
+            Some(chart_value) => chart_value.matches(value),
             None => self.stored(path) == value,
         }
     }
@@ -280,7 +280,7 @@ impl<'h> PreviousObject<'h> {
     pub fn change_of(self, path: &FieldPath, image: &str) -> ChartChange {
         let record = self.record();
         if let Some(chart_value) = self.chart_values().get(path) {
-            return ChartChange::unless(chart_value.is(&image.into()));
+            return ChartChange::unless(chart_value.matches(&image.into()));
         }
         if self.stored.has_damaged_chart_value {
             return ChartChange::Unknown(UnknownPrevious::Damaged(record.revision).to_string());
@@ -374,9 +374,9 @@ mod tests {
         let chart = json!(chart);
         let field = CurrentField { path: &path, chart: &chart, owners: &[] };
 
-        let rendered = history.of(&object).unwrap().rendered(field, &Settings::default());
+        let rendered = history.find(&object).unwrap().rendered(field, &Settings::default());
 
-        assert_eq!(rendered.map(|chart_value| chart_value.is(&chart)), expected);
+        assert_eq!(rendered.map(|chart_value| chart_value.matches(&chart)), expected);
     }
 
     /// The chart's default is 3.0.0, and `set` is the tag that the user set in the revision.
@@ -406,7 +406,7 @@ mod tests {
         let history = History::new("shop", records, |_| vec![object.clone()]);
 
         let change =
-            history.of(&object).unwrap().change_of(&FieldPath::of_fields(["image"]), chart);
+            history.find(&object).unwrap().change_of(&FieldPath::of_fields(["image"]), chart);
 
         let is_known = !matches!(change, ChartChange::Unknown(_));
         assert_eq!(is_known.then_some(change == ChartChange::Yes), expected);

@@ -34,7 +34,7 @@ pub struct Image<'o> {
 }
 
 /// Whether an object takes its image from a workload.
-pub fn follows(object: &Value) -> bool {
+pub fn takes_image_from_workload(object: &Value) -> bool {
     is_hook(object) || object["apiVersion"] == "batch/v1"
 }
 
@@ -89,7 +89,7 @@ impl<'a> Follower<'a> {
     /// Whether the object needs a decision. It does if the chart gives it the same image as a
     /// workload whose live image is kept, or if it is a Job that may already exist with another
     /// image than the chart's.
-    pub fn matters(self) -> bool {
+    pub fn needs_decision(self) -> bool {
         images(self.object).iter().any(|image| {
             leader(image.image, self.namespace, self.kept).is_some()
                 || (is_immutable(self.object) && self.may_have_had_another_image(image))
@@ -426,9 +426,9 @@ mod tests {
             change,
             ..KeptImage::default()
         }));
-        let revisions = &history.each(&rendered).collect::<Vec<_>>();
+        let revisions = &history.find_all(&rendered).collect::<Vec<_>>();
         let follower = Follower { object: &rendered, namespace: "shop", revisions, kept: &kept };
-        assert!(follower.matters());
+        assert!(follower.needs_decision());
 
         let verdicts = follower.decide(Ok(stored.as_ref().filter(|job| is_immutable(job))));
 
@@ -461,7 +461,7 @@ mod tests {
         let records = [serde_json::from_value(failed).unwrap()];
         let history = History::new("shop", records, |_| vec![object.clone()]);
 
-        for revisions in [&[][..], &[history.of(object).unwrap()]] {
+        for revisions in [&[][..], &[history.find(object).unwrap()]] {
             let verdicts = Follower { object, namespace: "shop", revisions, kept }.decide(Ok(None));
             assert_eq!((verdicts[0].decision, verdicts[0].warning.is_some()), (expected, true));
         }

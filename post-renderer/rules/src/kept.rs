@@ -18,8 +18,7 @@ pub use self::versions::compare;
 use self::versions::version_of;
 pub(crate) use self::versions::{is_pinned, is_same_version, without_needless_digest};
 use super::{
-    ImageDecision, ImageQuestion, ImageVerdict, Settings, accept, history::ChartChange,
-    parse_image, tag_of,
+    ImageDecision, ImageQuestion, ImageVerdict, Settings, history::ChartChange, parse_image, tag_of,
 };
 
 /// A workload's live image that is kept instead of the chart's.
@@ -103,7 +102,7 @@ impl KeptImage {
         let flags = format!("-n {}{}", quote(&self.namespace), settings.cluster_flags);
         // Among several images, the bare option lowers only a tag that the same upgrade changes.
         let accept = if settings.has_several_images && !self.is_behind_chart() {
-            format!("upgrade once with `{}`", accept::option_for(&self.name))
+            format!("upgrade once with `{}`", accept_option(&self.name))
         } else {
             ACCEPT_ADVICE.to_owned()
         };
@@ -157,7 +156,7 @@ pub fn leader<'k>(
 ///
 /// A member that this upgrade adds starts on the leader's image, because the group's migrations
 /// have run. From then on it keeps what it runs, and the operator moves it.
-pub fn joining(
+pub fn decide_group_member(
     question: &ImageQuestion<'_>,
     is_new: bool,
     leader: &KeptImage,
@@ -191,7 +190,7 @@ pub enum Following {
 
 /// Decides whether a container that would get the chart's image gets `leader` instead, which the
 /// rest of its pod keeps. The container may be new, renamed, or left behind by an earlier update.
-pub fn beside(
+pub fn decide_like_rest_of_pod(
     question: &ImageQuestion<'_>,
     following: Following,
     is_init: bool,
@@ -216,7 +215,7 @@ pub fn beside(
 
 /// Formats the message about an accepted image that replaces `running`. `migration` is the CronJob
 /// that the workload, or a member of its group, names in the annotation `before`.
-pub fn acceptance(
+pub fn describe_acceptance(
     question: &ImageQuestion<'_>,
     running: &str,
     migration: Option<&str>,
@@ -254,6 +253,11 @@ fn job_name(cron_job: &str, image: &str) -> String {
     let tag = image.rsplit(':').next().unwrap_or_default();
     let name = format!("{cron_job:.40}-{tag:.20}").to_lowercase();
     name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-").trim_matches('-').to_owned()
+}
+
+/// Formats the option of Helm that accepts the image of one workload.
+pub(crate) fn accept_option(workload: &str) -> String {
+    quote(&format!("--post-renderer-args=--accept-image={workload}")).into_owned()
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 //! - Other fields have their own rules: [`jobs`], [`replicas`], [`by_hand`], and
 //!   [`Comparison::decide`] for any field that a controller owns. They ask [`history`] whether the
 //!   chart has changed the field.
-//! - [`review`] and [`skew`] look at a [`chart`] as a whole, and [`way_back`] at a later rollback.
+//! - [`review`] looks at a [`chart`] as a whole, and [`way_back`] at a later rollback.
 //!   They only give advice.
 //! - [`mark`] and [`handover`] say what `belay` itself writes to the cluster.
 //!
@@ -37,14 +37,13 @@ pub mod replicas;
 mod report;
 pub mod review;
 mod settings;
-pub mod skew;
 pub mod way_back;
 
 use belay_workload::image::ImageRef;
 
 pub use self::{
     comparison::Comparison,
-    field::{FetchError, FieldDecision, FieldVerdict, is_secret, shown},
+    field::{FetchError, FieldDecision, FieldVerdict, format_values, is_secret},
     image::decide,
     object::item_index,
     owned::SharedFields,

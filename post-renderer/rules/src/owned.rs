@@ -240,7 +240,7 @@ impl Comparison {
             return Ok(false);
         }
 
-        let is_same = rendered?.is(&field.chart);
+        let is_same = rendered?.matches(&field.chart);
         if is_same {
             previous.check_applied(path)?;
         }
@@ -249,7 +249,7 @@ impl Comparison {
 
     /// Returns the rendered object with live values in the `kept` fields. The paths in `kept` are
     /// spelled as in the verdicts, so they may be under `stringData`.
-    pub fn keeping(&self, shared: &SharedFields, kept: &[&FieldPath]) -> Value {
+    pub fn with_kept_values(&self, shared: &SharedFields, kept: &[&FieldPath]) -> Value {
         let mut object = self.body.clone();
         for (path, field) in &shared.0 {
             if kept.contains(&&self.rendered_path(path)) {

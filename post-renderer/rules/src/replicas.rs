@@ -19,11 +19,22 @@ use super::{
     way_back::survives,
 };
 
-/// The API version, kind and resource of each autoscaler. ScaledObjects are listed because a paused
-/// one has no HPA.
-pub const AUTOSCALERS: [(&str, &str, &str); 2] = [
-    ("autoscaling/v2", "HorizontalPodAutoscaler", "horizontalpodautoscalers"),
-    ("keda.sh/v1alpha1", "ScaledObject", "scaledobjects"),
+/// A kind of object, by the names that the API server knows it by.
+#[derive(Debug, Clone, Copy)]
+pub struct ApiKind<'a> {
+    pub api_version: &'a str,
+    pub kind: &'a str,
+    pub plural: &'a str,
+}
+
+/// The kinds of autoscaler. ScaledObjects are listed because a paused one has no HPA.
+pub const AUTOSCALERS: [ApiKind<'static>; 2] = [
+    ApiKind {
+        api_version: "autoscaling/v2",
+        kind: "HorizontalPodAutoscaler",
+        plural: "horizontalpodautoscalers",
+    },
+    ApiKind { api_version: "keda.sh/v1alpha1", kind: "ScaledObject", plural: "scaledobjects" },
 ];
 
 /// The field managers under which HPAs and KEDA set the replicas.
@@ -111,7 +122,7 @@ impl Replicas {
         let mut unknown = deployed.and_then(|deployed| deployed.check_applied(field.path).err());
         for revision in revisions {
             match revision.rendered(field, settings) {
-                Ok(chart_value) if chart_value.is(&0.into()) != stops => return Ok(true),
+                Ok(chart_value) if chart_value.matches(&0.into()) != stops => return Ok(true),
                 Ok(_) => {}
                 Err(why) => unknown = unknown.or(Some(why)),
             }
@@ -173,7 +184,7 @@ fn as_autoscaler(object: &Value, kind: &str, name: &str) -> Option<Autoscaler> {
     let own_kind = object["kind"].as_str()?;
     let is_autoscaler = AUTOSCALERS
         .iter()
-        .any(|(api_version, kind, _)| own_group == group_of(api_version) && own_kind == *kind);
+        .any(|known| own_group == group_of(known.api_version) && own_kind == known.kind);
 
     let reference = &object["spec"]["scaleTargetRef"];
     let target = |key: &str| reference[key].as_str().filter(|text| !text.is_empty());
@@ -235,7 +246,7 @@ pub fn is_outgoing<'h>(
 
 /// Combines two searches. An autoscaler found by either counts. The result is "none" only if both
 /// succeeded.
-pub fn either(left: AutoscalerSearch, right: AutoscalerSearch) -> AutoscalerSearch {
+pub fn combine_searches(left: AutoscalerSearch, right: AutoscalerSearch) -> AutoscalerSearch {
     match (left, right) {
         (Ok(Some(autoscaler)), _) | (_, Ok(Some(autoscaler))) => Ok(Some(autoscaler)),
         (Err(FetchError::Forbidden(left)), Err(FetchError::Forbidden(right))) => {
@@ -345,7 +356,10 @@ fn decide_after_failed_search(replicas: &Replicas, error: &FetchError) -> FieldV
 
 /// Whether `belay` wrote a count into this revision although the chart rendered none.
 fn has_count_added_by_belay(revision: PreviousObject<'_>) -> bool {
-    revision.chart_values().get(&path()).is_some_and(|chart_value| chart_value.is(&Value::Null))
+    revision
+        .chart_values()
+        .get(&path())
+        .is_some_and(|chart_value| chart_value.matches(&Value::Null))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 
 mod application;
 mod overrides;
+pub mod skew;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,13 +18,12 @@ use belay_workload::{
     version::Version,
 };
 
-pub(crate) use self::application::Application;
 pub use self::overrides::Override;
+use self::{application::Application, skew::Advice};
 use super::{
     chart::{Chart, ChartWorkload, Runs},
     kept::KeptImage,
     parse_image,
-    skew::{self, Advice},
 };
 
 /// What a hint is about.

@@ -59,7 +59,7 @@ fn stripped_with_comment(previous: PreviousObject<'_>) -> impl Iterator<Item = &
     let chart_values = previous.chart_values().iter();
     chart_values
         .filter(move |(path, chart_value)| {
-            previous.stored(path).is_null() && !chart_value.is(&Value::Null)
+            previous.stored(path).is_null() && !chart_value.matches(&Value::Null)
         })
         .map(|(path, _)| path)
 }

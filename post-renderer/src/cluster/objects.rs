@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_ownership::conflict::ReportedConflict;
-use belay_render_rules::{FetchError, is_secret};
+use belay_render_rules::{FetchError, is_secret, replicas::ApiKind};
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::{Request, StatusCode, header};
@@ -142,7 +142,7 @@ impl Cluster {
     /// Lists a kind in a namespace. The list is empty if the API server does not serve the kind.
     pub(crate) async fn list(
         &self,
-        (api_version, kind, resource): (&str, &str, &str),
+        ApiKind { api_version, kind, plural: resource }: ApiKind<'_>,
         namespace: &str,
         field_selector: Option<&str>,
     ) -> Result<Vec<Value>, FetchError> {

@@ -21,7 +21,7 @@ const READ_TIMEOUT: Duration = Duration::from_mins(1);
 /// # Errors
 /// The credentials or certificates cannot be used.
 pub fn client(config: &kube::Config, clock: &ServerClock) -> kube::Result<kube::Client> {
-    Ok(over(config, clock, transport(config)?))
+    Ok(client_with_transport(config, clock, transport(config)?))
 }
 
 /// Builds the connection to the API server. It does not retry, because the reconciler decides when
@@ -46,7 +46,11 @@ pub fn transport(config: &kube::Config) -> kube::Result<Transport> {
 }
 
 /// Builds a client on top of `transport` that updates `clock` from the `Date` of every response.
-pub fn over<S, B>(config: &kube::Config, clock: &ServerClock, transport: S) -> kube::Client
+pub fn client_with_transport<S, B>(
+    config: &kube::Config,
+    clock: &ServerClock,
+    transport: S,
+) -> kube::Client
 where
     S: Service<Request<Body>, Response = Response<B>> + Clone + Send + 'static,
     S::Future: Send + 'static,
@@ -61,7 +65,7 @@ where
         async move {
             let response: Response<B> = response.await?;
             if let Some(date) = retry_after::date(response.headers()) {
-                clock.note(date, sent_at);
+                clock.record_date(date, sent_at);
             }
             Ok::<_, S::Error>(response)
         }
@@ -95,7 +99,7 @@ mod tests {
         let config = kube::Config::new("https://proxy.example/clusters/one".parse().unwrap());
         let served = server.clone();
         let send = tower::service_fn(move |request| served.clone().serve(request));
-        let client = over(&config, &clock, send);
+        let client = client_with_transport(&config, &clock, send);
         let api: Api<ConfigMap> = Api::namespaced(client, "shop");
         let time = |text: &str| text.parse::<jiff::Timestamp>().unwrap();
 

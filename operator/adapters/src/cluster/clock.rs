@@ -85,7 +85,7 @@ impl ServerClock {
     }
 
     /// Records the `Date` of a response whose request was sent at `sent_at`.
-    pub fn note(&self, date: Timestamp, sent_at: Instant) {
+    pub fn record_date(&self, date: Timestamp, sent_at: Instant) {
         let mut state = self.state();
         let now = Instant::now();
         let new = Anchor::updated(state.anchor, date, sent_at, now);
@@ -103,7 +103,7 @@ impl ServerClock {
     }
 
     /// Keeps the clock from jumping until the guard is dropped. Hold it while judging a rollout.
-    pub fn steady(&self) -> JumpGuard {
+    pub fn ignore_jumps(&self) -> JumpGuard {
         self.state().jump_guard.clone()
     }
 
@@ -122,7 +122,7 @@ impl ServerClock {
     /// Returns a [`Clock`] that follows this one.
     pub fn clock(&self) -> Clock {
         let server_clock = self.clone();
-        Clock::of(move || server_clock.now())
+        Clock::from_fn(move || server_clock.now())
     }
 }
 
@@ -196,7 +196,7 @@ mod tests {
         let other = clock.clone();
         let derived = clock.clock();
         let date = time("2031-01-01T00:00:00Z");
-        other.note(date, Instant::now());
+        other.record_date(date, Instant::now());
         assert!(clock.now() >= date);
         assert!(derived.now() >= date);
     }

@@ -70,7 +70,7 @@ impl Events {
 }
 
 /// Returns the reference to a workload that its events carry.
-pub fn regarding(namespace: &str, workload: &WorkloadFacts) -> ObjectReference {
+pub fn workload_reference(namespace: &str, workload: &WorkloadFacts) -> ObjectReference {
     ObjectReference {
         api_version: Some(workload.api_version.clone()),
         kind: Some(workload.kind.clone()),
@@ -136,18 +136,18 @@ mod tests {
     use crate::cluster::fake::{Scripted, Server};
 
     fn notice(message: &str) -> PlannedEvent {
-        PlannedEvent::of(EventReason::Failed, message)
+        PlannedEvent::new(EventReason::Failed, message)
     }
 
     fn workload() -> WorkloadFacts {
         let metadata = json!({ "name": "web", "namespace": "shop", "uid": "u-1" });
         let deployment = serde_json::from_value(json!({ "metadata": metadata })).unwrap();
-        WorkloadFacts::of(&deployment, "belay.dev/release")
+        WorkloadFacts::from_object(&deployment, "belay.dev/release")
     }
 
     async fn send(server: &Server, notices: Vec<PlannedEvent>) {
         let (events, publish) = Events::new(server.client(), "belay-operator", "pod-1");
-        events.queue(regarding("shop", &workload()), notices);
+        events.queue(workload_reference("shop", &workload()), notices);
         drop(events);
         publish.await;
     }

@@ -35,7 +35,7 @@ pub enum SecretsError {
 /// # Errors
 /// [`SecretsError`] if any of them cannot be read. Going on with the rest would query the registry
 /// with fewer credentials than the pod has.
-pub async fn keyring(
+pub async fn read_keyring(
     client: &Client,
     namespace: &str,
     pull_secrets: &[String],
@@ -126,7 +126,7 @@ mod tests {
     ) -> (Result<Keyring, SecretsError>, Vec<String>) {
         let server = Server::answering(answers);
         let named: Vec<String> = named.iter().map(ToString::to_string).collect();
-        let keyring = keyring(&server.client(), "shop", &named, account).await;
+        let keyring = read_keyring(&server.client(), "shop", &named, account).await;
         let lines = server.lines();
         let prefix = "GET /api/v1/namespaces/shop/";
         let short = lines.iter().map(|line| line.strip_prefix(prefix).unwrap().to_owned());

@@ -255,7 +255,7 @@ mod tests {
 
     async fn send(answer: Scripted) -> Result<Value, RequestError> {
         let server = Server::answering([answer]);
-        let sender = ApiSender::new(server.client(), Clock::of(now), Duration::from_secs(40));
+        let sender = ApiSender::new(server.client(), Clock::from_fn(now), Duration::from_secs(40));
         let request = request::Request::new("/a").get("b", &GetParams::default());
         sender.send("read b", request).await
     }
@@ -358,7 +358,7 @@ mod tests {
             ))
         };
         let client = Client::new(tower::service_fn(broken), "default");
-        let sender = ApiSender::new(client, Clock::of(now), Duration::from_secs(40));
+        let sender = ApiSender::new(client, Clock::from_fn(now), Duration::from_secs(40));
         let request = request::Request::new("/a").get("b", &GetParams::default());
         let error = sender.send::<Value>("read b", request).await.unwrap_err();
         assert_eq!((error.class(), error.category()), (ErrorClass::Transient, "transport"));
@@ -373,7 +373,7 @@ mod tests {
     #[tokio::test]
     async fn a_request_that_cannot_be_built_is_a_bug() {
         let server = Server::default();
-        let sender = ApiSender::new(server.client(), Clock::of(now), Duration::from_secs(40));
+        let sender = ApiSender::new(server.client(), Clock::from_fn(now), Duration::from_secs(40));
         let request = request::Request::new("/a").get("", &GetParams::default());
         let error = sender.send::<Value>("read nothing", request).await.unwrap_err();
         assert_eq!((error.class(), error.category()), (ErrorClass::Bug, "bug"));

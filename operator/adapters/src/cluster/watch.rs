@@ -99,9 +99,8 @@ mod tests {
 
     use super::*;
     use crate::cluster::{
-        ServerClock,
+        ServerClock, client_with_transport,
         fake::{Scripted, Server},
-        over,
     };
 
     impl Cache<ConfigMap> for &mut ObjectNames {
@@ -138,7 +137,7 @@ mod tests {
         let served = server.clone();
         let send = tower::service_fn(move |request| served.clone().serve(request));
         let config = kube::Config::new("https://api.example".parse().unwrap());
-        let api = Api::<ConfigMap>::all(over(&config, &ServerClock::new(), send));
+        let api = Api::<ConfigMap>::all(client_with_transport(&config, &ServerClock::new(), send));
 
         let mut listed = ObjectNames::new();
         let watching = watch(api, watcher::Config::default(), &mut listed);

@@ -118,7 +118,8 @@ async fn find_or_create(
     let git_ref = deployment.body["ref"].as_str().unwrap_or_default();
     let git_ref = utf8_percent_encode(git_ref, NON_ALPHANUMERIC).to_string();
     let listed = list(client, &format!("{path}?ref={git_ref}&per_page=100"), request).await?;
-    if let Some(existing) = listed.iter().find(|candidate| deployment.is(candidate)) {
+    if let Some(existing) = listed.iter().find(|candidate| deployment.is_same_deployment(candidate))
+    {
         return existing["id"].as_u64().ok_or_else(|| unreadable(path));
     }
 

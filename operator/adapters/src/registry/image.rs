@@ -60,7 +60,7 @@ impl Image {
 
     /// Returns the same image on the mirror `HOST[:PORT][/PATH]`.
     #[must_use]
-    pub fn on(&self, mirror: &str) -> Self {
+    pub fn on_mirror(&self, mirror: &str) -> Self {
         let (host, repository) = match mirror.split_once('/') {
             Some((host, path)) => (host, format!("{path}/{}", self.repository)),
             None => (mirror, self.repository.clone()),
@@ -166,7 +166,7 @@ mod tests {
         let digest = format!("sha256:{}", "a".repeat(64));
         let image = Image::parse(&format!("ghcr.io/acme/web:v1@{digest}")).unwrap();
         assert_eq!((image.version(), image.digest()), (digest.as_str(), Some(digest.as_str())));
-        assert_eq!(image.on("mirror.example:5000").host(), "mirror.example:5000");
+        assert_eq!(image.on_mirror("mirror.example:5000").host(), "mirror.example:5000");
     }
 
     #[rstest]

@@ -26,13 +26,13 @@ pub struct DnsLookup(Arc<dyn Fn(String) -> AddressesFuture + Send + Sync>);
 impl DnsLookup {
     /// The system's resolver.
     pub fn system() -> Self {
-        Self::of(|name| async move {
+        Self::from_fn(|name| async move {
             let resolved = tokio::net::lookup_host((name, 0)).await?;
             Ok(resolved.map(|address| address.ip()).collect())
         })
     }
 
-    pub fn of<F>(lookup: impl Fn(String) -> F + Send + Sync + 'static) -> Self
+    pub fn from_fn<F>(lookup: impl Fn(String) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = io::Result<Vec<IpAddr>>> + Send + 'static,
     {

@@ -191,7 +191,7 @@ pub(crate) async fn applied(bed: &Bed, done: WriteResult) -> Result<(Deployment,
 }
 
 pub(crate) fn facts(deployment: &Deployment) -> WorkloadFacts {
-    WorkloadFacts::of(&parsed(deployment), RELEASE)
+    WorkloadFacts::from_object(&parsed(deployment), RELEASE)
 }
 
 /// A Deployment without pods: an init container and two containers, and fields that nobody but its

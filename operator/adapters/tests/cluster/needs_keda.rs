@@ -324,7 +324,7 @@ async fn a_forbidden_scaled_object_is_not_reported_as_absent() -> Result<()> {
 #[tokio::test]
 async fn all_claims_of_a_namespace_are_found_at_once() -> Result<()> {
     let paused = Paused::new().await?;
-    let of = || paused.scalers.claimed(Some(&paused.bed.namespace));
+    let of = || paused.scalers.list_claimed(Some(&paused.bed.namespace));
     assert_eq!(of().await?, []);
     paused.claim(PauseMode::ScaleIn).await?;
     let found = of().await?;

@@ -3,7 +3,8 @@
 use anyhow::{Result, bail};
 use belay_adapters::{
     cluster::{
-        self, Events, SchemaProblem, SecretsError, ServerClock, check_crds, keyring, regarding,
+        self, Events, SchemaProblem, SecretsError, ServerClock, check_crds, read_keyring,
+        workload_reference,
     },
     registry::{Image, PullCredential},
 };
@@ -57,7 +58,7 @@ async fn pull_secrets_are_read_by_the_kubelets_rules() -> Result<()> {
     let image = Image::parse("r.example/web:1")?;
     let of_pod = ["two".to_owned(), "missing".to_owned(), "one".to_owned()];
     for (named, expected) in [(&of_pod[..], &["two", "one"][..]), (&[][..], &["three"][..])] {
-        let keyring = keyring(&bed.client, &bed.namespace, named, "").await?;
+        let keyring = read_keyring(&bed.client, &bed.namespace, named, "").await?;
         let found = keyring.lookup(&image);
         let found: Vec<_> = found.iter().map(PullCredential::secret).collect();
         assert_eq!(found, expected);
@@ -70,12 +71,12 @@ async fn a_secret_that_may_not_be_read_is_named() -> Result<()> {
     let bed = Bed::new().await?;
     pull_secret(&bed, "one").await?;
     let robot = client(&bed.with_rights(&[("get", "/serviceaccounts")]).await?)?;
-    let error = keyring(&robot, &bed.namespace, &["one".to_owned()], "").await.err();
+    let error = read_keyring(&robot, &bed.namespace, &["one".to_owned()], "").await.err();
     let Some(SecretsError::Unread { attempt, why }) = &error else { bail!("{error:?}") };
     assert_eq!(*attempt, format!("read Secret {}/one", bed.namespace));
     assert!(why.starts_with("the operator lacks the permission") && why.contains("RoleBinding"));
     // No permissions are needed if the pod names no pull secret.
-    keyring(&robot, &bed.namespace, &[], "").await?;
+    read_keyring(&robot, &bed.namespace, &[], "").await?;
     Ok(())
 }
 
@@ -86,9 +87,9 @@ async fn notices_become_events_of_the_workload() -> Result<()> {
     let workload = bed.facts().await?;
     let access = bed.with_rights(&[("create,patch", "events.k8s.io/events")]).await?;
     let (events, publish) = Events::new(client(&access)?, "belay-operator", "pod-1");
-    let moving = || PlannedEvent::of(EventReason::Applying, "to v2");
-    let notices = vec![moving(), moving(), PlannedEvent::of(EventReason::Failed, "to v3")];
-    events.queue(regarding(&bed.namespace, &workload), notices);
+    let moving = || PlannedEvent::new(EventReason::Applying, "to v2");
+    let notices = vec![moving(), moving(), PlannedEvent::new(EventReason::Failed, "to v3")];
+    events.queue(workload_reference(&bed.namespace, &workload), notices);
     drop(events);
     publish.await;
     let params = ListParams::default().fields("reportingController=belay-operator");
@@ -118,7 +119,7 @@ async fn the_clock_follows_the_answers_of_the_server() -> Result<()> {
     let bed = Bed::new().await?;
     let clock = ServerClock::new();
     // Start far in the future. The first response from the API server must correct that.
-    clock.note("2031-01-01T00:00:00Z".parse()?, std::time::Instant::now());
+    clock.record_date("2031-01-01T00:00:00Z".parse()?, std::time::Instant::now());
     let config = belay_testkit::cluster::config(bed.cluster.admin_access())?;
     let client = cluster::client(&config, &clock)?;
     client.apiserver_version().await?;

@@ -25,8 +25,10 @@ impl Polled {
         github.create_repository("acme/empty").unwrap();
         let token = TokenFile::new(&github.create_token("ci", &Rights::public()).unwrap());
         let (settings, time) = (settings(&github, token.credential()), github.clone());
-        let client =
-            ForgeClient::new(ForgeSettings { clock: Clock::of(move || time.now()), ..settings });
+        let client = ForgeClient::new(ForgeSettings {
+            clock: Clock::from_fn(move || time.now()),
+            ..settings
+        });
         Self { github, forge: Forge::new(client.unwrap()), token }
     }
 

@@ -37,8 +37,10 @@ impl World {
             (TokenFile::new(&app.private_key.pem().replace('\n', "\r\n")), github.clone());
         let credential =
             ForgeCredential::App(AppKey { app: app.id, installation: None, key_file: key.path() });
-        let settings =
-            ForgeSettings { clock: Clock::of(move || time.now()), ..settings(&github, credential) };
+        let settings = ForgeSettings {
+            clock: Clock::from_fn(move || time.now()),
+            ..settings(&github, credential)
+        };
         Self { github, settings, _key: key }
     }
 

@@ -29,7 +29,7 @@ impl Timed {
         let github = Arc::new(github);
         let clock = github.clone();
         let settings = ForgeSettings {
-            clock: Clock::of(move || clock.now()),
+            clock: Clock::from_fn(move || clock.now()),
             ..settings(&github, ForgeCredential::Anonymous)
         };
         Self { github, client: ForgeClient::new(settings).unwrap() }

@@ -59,7 +59,7 @@ fn timed(fake: &Fake) -> (Registry, Timestamp, std::sync::Arc<std::sync::Mutex<T
     let start: Timestamp = "2026-03-01T12:00:00Z".parse().unwrap();
     let now = std::sync::Arc::new(std::sync::Mutex::new(start));
     let clock = now.clone();
-    let clock = Clock::of(move || *clock.lock().unwrap());
+    let clock = Clock::from_fn(move || *clock.lock().unwrap());
     (Registry::new(RegistrySettings { clock, ..fake.settings() }).unwrap(), start, now)
 }
 
@@ -231,7 +231,7 @@ async fn a_registry_that_is_not_there_is_a_transport_failure() {
     let hosts =
         belay_adapters::registry::HostPolicy::new([format!("http://{gone}").parse().unwrap()]);
     let client = Registry::new(RegistrySettings { hosts, ..settings }).unwrap();
-    let image = image.on(&gone.to_string());
+    let image = image.on_mirror(&gone.to_string());
     assert_eq!(word(&client.head(&image, None).await), "transport");
 }
 

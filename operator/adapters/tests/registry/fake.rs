@@ -93,7 +93,7 @@ impl Trap {
 pub(crate) fn settings(allowed: &[&str]) -> RegistrySettings {
     let hosts = HostPolicy::new(allowed.iter().map(|host| host.parse().unwrap()));
     RegistrySettings {
-        lookup: DnsLookup::of(|name| async move {
+        lookup: DnsLookup::from_fn(|name| async move {
             assert_eq!(name.rsplit('.').next(), Some("test"), "{name} is resolved for real");
             Ok(vec![IpAddr::V4(Ipv4Addr::LOCALHOST)])
         }),

@@ -45,7 +45,7 @@ async fn a_name_is_connected_to_at_the_address_that_was_checked() {
     let (trap, lookups) = (Trap::new().await, Arc::new(AtomicUsize::new(0)));
     // DNS rebinding: the name resolves to a different address on each lookup.
     let counted = lookups.clone();
-    let lookup = DnsLookup::of(move |_| {
+    let lookup = DnsLookup::from_fn(move |_| {
         let first = counted.fetch_add(1, Ordering::SeqCst) == 0;
         let public = IpAddr::V4(Ipv4Addr::new(203, 1, 113, 1));
         let local = IpAddr::V4(Ipv4Addr::LOCALHOST);

@@ -151,7 +151,7 @@ async fn a_list_is_whole_or_unknown(
 #[tokio::test]
 async fn a_mirror_is_told_its_upstream_with_every_page() {
     let fake = Fake::start(|seen| paged(seen, 250, 100, Some(PATH))).await;
-    let image = Image::parse("ghcr.io/acme/web").unwrap().on(&fake.address.to_string());
+    let image = Image::parse("ghcr.io/acme/web").unwrap().on_mirror(&fake.address.to_string());
     assert_eq!(highest(&fake.client(), &image, &[]).await, "1.0.249");
     assert!(fake.seen().iter().all(|seen| parameter(seen, "ns").unwrap() == "ghcr.io"));
 }

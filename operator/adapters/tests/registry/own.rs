@@ -65,8 +65,8 @@ impl Pod {
             name != "AWS_WEB_IDENTITY_TOKEN_FILE" || way.endpoints == IRSA.endpoints
         });
         let mut settings = RegistrySettings {
-            lookup: DnsLookup::of(|_| async { Ok(vec![Ipv4Addr::LOCALHOST.into()]) }),
-            clock: Clock::of(move || time.state().now()),
+            lookup: DnsLookup::from_fn(|_| async { Ok(vec![Ipv4Addr::LOCALHOST.into()]) }),
+            clock: Clock::from_fn(move || time.state().now()),
             identity: Some(CloudIdentity { cloud: way.cloud, environment }),
             timeout: Duration::from_secs(6),
             ..RegistrySettings::new(HostPolicy::new([format!("http://{host}").parse().unwrap()]))

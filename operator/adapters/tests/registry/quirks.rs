@@ -59,7 +59,8 @@ async fn another_host_gets_its_own_token_and_never_the_pull_secret() {
 #[tokio::test]
 async fn a_mirror_gets_its_path_and_the_name_of_the_registry() {
     let fake = Fake::start(|_| found()).await;
-    let image = Image::parse("upstream.test/web:1").unwrap().on(&format!("{}/hub", fake.address));
+    let image =
+        Image::parse("upstream.test/web:1").unwrap().on_mirror(&format!("{}/hub", fake.address));
     fake.client().head(&image, None).await.unwrap();
     let seen = &fake.seen()[0];
     assert_eq!((&*seen.path, &*seen.query), ("/v2/hub/web/manifests/1", "ns=upstream.test"));

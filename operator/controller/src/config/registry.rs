@@ -58,7 +58,7 @@ impl RegistryConfig {
     /// Returns the image to check: the one on the mirror, if its registry has one.
     pub fn mirrored(&self, image: &Image) -> Image {
         match self.mirrors.get(image.registry()) {
-            Some(mirror) => image.on(mirror),
+            Some(mirror) => image.on_mirror(mirror),
             None => image.clone(),
         }
     }

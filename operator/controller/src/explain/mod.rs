@@ -28,7 +28,8 @@ pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanati
         ParsedAnnotations::NotFollowed => bail!("read the annotations: the repository is missing"),
     };
 
-    let query_with = |latest| SourceQuery::of(&workload, [], &settings, |_| latest, clock.now());
+    let query_with =
+        |latest| SourceQuery::for_workload(&workload, [], &settings, |_| latest, clock.now());
     let query = query_with(None).context("read the annotations: they name no repository")?;
     let (repository, versions) = match query {
         SourceQuery::Releases(first) => {

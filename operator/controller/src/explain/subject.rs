@@ -44,7 +44,7 @@ pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> Workloa
     let data = json!({ "spec": { "template": { "spec": pod } } });
     let deployment = WorkloadObject::from_parts(WorkloadKind::Deployment, metadata, &data);
     let release = prefix.key(AnnotationKey::Release);
-    WorkloadFacts::of(&deployment, &release)
+    WorkloadFacts::from_object(&deployment, &release)
 }
 
 /// Builds a pod with every container that the annotation `container` names, such as

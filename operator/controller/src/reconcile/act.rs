@@ -205,7 +205,7 @@ impl Operator {
             }
             WriteResult::Deleted if matches!(step, Step::DeletePod { .. }) => {
                 let message = format!("deleted the stuck pod {}", object_name(step));
-                let notice = PlannedEvent::of(EventReason::PodDeleted, message);
+                let notice = PlannedEvent::new(EventReason::PodDeleted, message);
                 self.record_events(key, destination.workload, vec![notice]);
                 // The pod watch queues the key when it sees the deletion. Reconciling before that
                 // would delete the pod again.
@@ -242,7 +242,7 @@ impl Operator {
 
         if let Some(surprise) = surprise {
             let message = clip(&surprise, MAX_OWNERSHIP_MESSAGE);
-            let notice = PlannedEvent::of(EventReason::UnexpectedOwnership, message);
+            let notice = PlannedEvent::new(EventReason::UnexpectedOwnership, message);
             tracing::error!(surprise, "fields that belay owns");
             self.record_events(key, destination.workload, vec![notice]);
         }

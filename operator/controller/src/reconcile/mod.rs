@@ -36,7 +36,7 @@ use crate::{key::Key, operator::Operator};
 impl Operator {
     /// Reconciles one key, with at most one write.
     pub(crate) async fn reconcile(self: Arc<Self>, key: Key) {
-        if !self.leadership.holds() {
+        if !self.leadership.is_leader() {
             self.queue.enqueue_after(&key, LEASE_RETRY);
             return;
         }

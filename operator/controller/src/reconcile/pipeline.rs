@@ -71,12 +71,12 @@ impl Operator {
                     let github = operator.github_poller.forge();
                     operator
                         .leadership
-                        .during(github.deploy(deployment, &request, may_deploy))
+                        .while_leading(github.deploy(deployment, &request, may_deploy))
                         .await?
                 }
                 DriverDeployment::Argocd(deployment) => {
                     let argocd = operator.argocd.as_ref()?;
-                    operator.leadership.during(argocd.deploy(deployment, &request)).await?
+                    operator.leadership.while_leading(argocd.deploy(deployment, &request)).await?
                 }
             };
             Some((request, answer, operator.clock.now()))

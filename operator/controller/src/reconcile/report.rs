@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use belay_adapters::cluster::{WriteScope, regarding};
+use belay_adapters::cluster::{WriteScope, workload_reference};
 use belay_api::{
     ReleaseTarget,
     conditions::find,
@@ -126,8 +126,8 @@ impl Operator {
         });
 
         if let (Some(message), Some(workload)) = (limitation, workload) {
-            let notice = PlannedEvent::of(EventReason::PodsNotWatched, message);
-            self.events.queue(regarding(key.namespace(), workload), vec![notice]);
+            let notice = PlannedEvent::new(EventReason::PodsNotWatched, message);
+            self.events.queue(workload_reference(key.namespace(), workload), vec![notice]);
         }
     }
 
@@ -198,7 +198,7 @@ impl Operator {
         log_events(&new_events);
 
         let Some(workload) = workload else { return };
-        self.events.queue(regarding(key.namespace(), workload), new_events);
+        self.events.queue(workload_reference(key.namespace(), workload), new_events);
     }
 }
 

@@ -127,7 +127,7 @@ impl Operator {
             state.pods = Some(WatchedPods {
                 selector: selector.clone(),
                 watch,
-                _jump_guard: self.clock.steady(),
+                _jump_guard: self.clock.ignore_jumps(),
             });
         });
     }

@@ -37,7 +37,13 @@ impl Operator {
         let releases = snapshot.releases.iter().map(|release| &**release);
         let latest = |repo: &_| self.github_poller.view(repo)?.reading.latest_version();
 
-        match SourceQuery::of(&workload.facts, releases, &self.settings, latest, self.clock.now()) {
+        match SourceQuery::for_workload(
+            &workload.facts,
+            releases,
+            &self.settings,
+            latest,
+            self.clock.now(),
+        ) {
             None => SourceRequest::None,
             Some(SourceQuery::Releases(query)) => {
                 let query = query.with_group(&snapshot.group);

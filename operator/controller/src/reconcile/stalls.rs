@@ -17,7 +17,7 @@ pub(super) fn stall_events(old: Option<&TargetStatus>, new: &TargetStatus) -> Ve
         },
         (Some(before), None) => {
             let message = format!("not stalled any more (was {})", before.reason);
-            vec![PlannedEvent::of(EventReason::Resumed, message)]
+            vec![PlannedEvent::new(EventReason::Resumed, message)]
         }
         (None, None) => Vec::new(),
     }

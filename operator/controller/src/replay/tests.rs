@@ -45,7 +45,10 @@ fn file() -> DebugFile {
 
     let observed = Observed {
         namespace: "shop".to_owned(),
-        workload: Fact::known(Some(WorkloadFacts::of(&deployment, "belay.dev/release")), now),
+        workload: Fact::known(
+            Some(WorkloadFacts::from_object(&deployment, "belay.dev/release")),
+            now,
+        ),
         target: Fact::known(None, now),
         releases: Fact::known(Vec::new(), now),
         rollbacks: Fact::known(Vec::new(), now),
@@ -69,7 +72,7 @@ fn file() -> DebugFile {
     let target =
         Fact::known(Some(TargetRecord { uid: "t".to_owned(), status, sightings: None }), now);
     let later = now + jiff::SignedDuration::from_secs(60);
-    DebugFile::of(Observed { target, ..observed }, settings, later)
+    DebugFile::record(Observed { target, ..observed }, settings, later)
 }
 
 fn file_text(change: impl FnOnce(&mut Value)) -> String {

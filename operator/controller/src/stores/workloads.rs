@@ -56,7 +56,7 @@ impl Workload {
 
     /// Reads a workload, whether it is followed or not.
     pub(crate) fn from_object(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Self {
-        let mut facts = WorkloadFacts::of(object, &prefix.key(AnnotationKey::Release));
+        let mut facts = WorkloadFacts::from_object(object, &prefix.key(AnnotationKey::Release));
         let is_from_helm = facts.annotations.contains_key(HELM_RELEASE);
         // Other annotations may be large or secret: `last-applied-configuration` holds a whole
         // manifest.

@@ -36,7 +36,7 @@ fn file() -> Value {
         limitations: Limitations::default(),
         automation: Automation::default(),
     };
-    serde_json::to_value(DebugFile::of(observed, Settings::default(), now)).unwrap()
+    serde_json::to_value(DebugFile::record(observed, Settings::default(), now)).unwrap()
 }
 
 fn replay(text: &str) -> Output {

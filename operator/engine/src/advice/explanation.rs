@@ -23,7 +23,7 @@ impl Explanation {
 
     /// Returns the description as a clause: in lower case, and without the condition's status or a
     /// full stop.
-    pub fn why(self) -> String {
+    pub fn clause(self) -> String {
         let description = match self.sentence.split_once(": ") {
             Some(("True" | "False" | "Unknown", description)) => description,
             _ => self.sentence,

@@ -48,7 +48,7 @@ impl Approved {
     }
 
     /// Reads the Release's approval. An annotation that cannot be parsed counts as no approval.
-    pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
+    pub fn read(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Approved)?;
         let approved: Self = serde_json::from_str(text).ok()?;
         let by = text::one_line(&approved.by, limits::PRINCIPAL)?;
@@ -57,8 +57,8 @@ impl Approved {
 
     /// Reads the Release's approval, if it is unused and the Release still has the images that the
     /// approver was shown.
-    pub fn valid(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
-        let approved = Self::of(release, prefix)?;
+    pub fn read_valid(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
+        let approved = Self::read(release, prefix)?;
         if approved.is_used(release, prefix) || approved.images.is_empty() {
             return None;
         }
@@ -104,7 +104,7 @@ impl Approved {
 
 /// The number of the last attempt at the Release's migration, if that attempt has failed.
 fn failed_migration(release: &Release, prefix: &AnnotationPrefix) -> Option<u32> {
-    let record = MigrationRecord::of(release, prefix)?.ok()?;
+    let record = MigrationRecord::read(release, prefix)?.ok()?;
     match record.outcome {
         MigrationOutcome::Failed(_) => Some(record.attempt),
         MigrationOutcome::Postponed | MigrationOutcome::Running | MigrationOutcome::Succeeded => {
@@ -123,7 +123,7 @@ pub fn pinned_images(release: &Release, prefix: &AnnotationPrefix) -> Vec<String
         })
         .collect();
     if !pinned.is_empty() {
-        pinned.extend(Digests::of(release, prefix).migration);
+        pinned.extend(Digests::read(release, prefix).migration);
     }
 
     pinned.sort();

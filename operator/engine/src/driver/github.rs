@@ -64,7 +64,7 @@ impl GithubDeployment {
     }
 
     /// Whether an entry in GitHub's list of deployments is this one.
-    pub fn is(&self, listed: &Value) -> bool {
+    pub fn is_same_deployment(&self, listed: &Value) -> bool {
         ["rollback_uid", "attempt"]
             .iter()
             .all(|key| listed["payload"][key] == self.body["payload"][key])

@@ -1,8 +1,8 @@
 //! The state of a group, which is derived from its members' stored objects alone.
 //!
 //! Every member's plan needs the state of all others, which would be slow to work out again in each
-//! plan. So a [`Peer`] is parsed once after its objects change, the [`GroupView`] is combined once after
-//! any member changes, and all members plan from the same [`Group`].
+//! plan. So a [`Peer`] is parsed once after its objects change, the [`GroupView`] is combined once
+//! after any member changes, and all members plan from the same [`Group`].
 
 mod fingerprint;
 mod peer;

@@ -102,7 +102,7 @@ impl Peer {
             if let Some(block) = Block::of(release, prefix) {
                 blocks.push((Arc::clone(release), block));
             }
-            if let Some(Ok(record)) = MigrationRecord::of(release, prefix) {
+            if let Some(Ok(record)) = MigrationRecord::read(release, prefix) {
                 migrations.push((Arc::clone(release), record));
             }
         }

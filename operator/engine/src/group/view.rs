@@ -65,7 +65,7 @@ impl GroupView {
             for rejected in Rejected::all(release, prefix) {
                 self.rejections.insert(rejected.tag.to_owned(), rejected.by.to_owned());
             }
-            if let Some(approved) = Approved::valid(release, prefix) {
+            if let Some(approved) = Approved::read_valid(release, prefix) {
                 self.approvals.entry(tag(release).to_owned()).or_default().push(approved);
             }
         }

@@ -70,7 +70,7 @@ fn abbreviate(label: &str) -> &str {
 pub fn is_digest_called(release: &Release, text: &str) -> bool {
     let is_abbreviation_of =
         |label: &str| is_full_commit(label) && text.len() >= 7 && label.starts_with(text);
-    version(release).is_called(text)
+    version(release).matches_typed_digest(text)
         || labels(release).any(|label| label == text || is_abbreviation_of(label))
 }
 

@@ -9,7 +9,7 @@ use crate::time;
 
 /// The restarts after which a container counts as crashing. One restart is common while a pod
 /// starts, for example before its sidecar listens.
-pub(crate) const RESTARTS: i32 = 2;
+pub(crate) const REPEATED_RESTARTS: i32 = 2;
 /// How soon the kubelet restarts a container, unless that has crashed shortly before.
 const IMMEDIATE_RESTART: SignedDuration = SignedDuration::from_secs(5);
 /// The kubelet forgets a container's crashes once it has run for this long.
@@ -35,7 +35,7 @@ pub(crate) fn crash_loops(
     now: Timestamp,
 ) -> CrashLoops {
     let mut crash_loops = CrashLoops::default();
-    for pod in pods::new(observed) {
+    for pod in pods::new_pods(observed) {
         let looping = pod
             .containers
             .iter()
@@ -55,7 +55,7 @@ fn is_looping(
     now: Timestamp,
     wake: &mut Option<Timestamp>,
 ) -> bool {
-    if container.restarts < RESTARTS {
+    if container.restarts < REPEATED_RESTARTS {
         return false;
     }
     if container.running {
@@ -79,7 +79,7 @@ fn is_looping(
 fn wake_if_ahead(moment: Option<Timestamp>, now: Timestamp, wake: &mut Option<Timestamp>) -> bool {
     match moment {
         Some(moment) if now < moment => {
-            time::earlier(wake, moment);
+            time::keep_earliest(wake, moment);
             true
         }
         _ => false,
@@ -109,13 +109,13 @@ pub(crate) fn starting_until(
     served: Timestamp,
     deadline: Duration,
 ) -> Option<Timestamp> {
-    let unready = pods::new(observed).filter(|pod| !pod.ready);
+    let unready = pods::new_pods(observed).filter(|pod| !pod.ready);
     if unready.clone().any(pods::is_broken) {
         return None;
     }
 
     // If all are Ready, the newest waits for `minReadySeconds`.
-    let newest = pods::new(observed).map(|pod| pod.created).max();
+    let newest = pods::new_pods(observed).map(|pod| pod.created).max();
     let created = unready.map(|pod| pod.created).min().or(newest)?;
     if created < served {
         return None;
@@ -127,7 +127,7 @@ pub(crate) fn starting_until(
 pub(crate) fn cannot_run(observed: &[PodFacts]) -> Option<String> {
     pods::new_containers(observed).find_map(|(pod, container)| match container.problem()? {
         Problem::Config | Problem::Runtime => None,
-        Problem::Crash if container.restarts < RESTARTS => None,
+        Problem::Crash if container.restarts < REPEATED_RESTARTS => None,
         _ => pods::describe(pod, container),
     })
 }

@@ -21,7 +21,7 @@ const DISRUPTIONS: [&str; 6] =
 
 impl PodFacts {
     /// `is_new` says whether the pod was created from the workload's current template.
-    pub fn of(pod: &Pod, is_new: bool) -> Self {
+    pub fn from_pod(pod: &Pod, is_new: bool) -> Self {
         let metadata = &pod.metadata;
         let status = pod.status.as_ref();
         let conditions = status.and_then(|status| status.conditions.as_deref()).unwrap_or_default();
@@ -223,7 +223,7 @@ mod tests {
             "metadata": {"name": "web-1", "creationTimestamp": "2026-01-01T00:00:00Z"},
             "status": status,
         });
-        PodFacts::of(&serde_json::from_value(pod).unwrap(), true)
+        PodFacts::from_pod(&serde_json::from_value(pod).unwrap(), true)
     }
 
     fn condition(kind: &str, status: &str, reason: Option<&str>, message: Option<&str>) -> Value {
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn an_empty_pod_has_default_facts() {
-        let pod = PodFacts::of(&Pod::default(), false);
+        let pod = PodFacts::from_pod(&Pod::default(), false);
         assert_eq!(pod, PodFacts { created: Timestamp::MIN, ..PodFacts::default() });
     }
 
@@ -267,7 +267,7 @@ mod tests {
     #[test]
     fn a_pod_with_a_deletion_timestamp_is_deleting() {
         let pod = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
-        assert!(PodFacts::of(&serde_json::from_value(pod).unwrap(), true).deleting);
+        assert!(PodFacts::from_pod(&serde_json::from_value(pod).unwrap(), true).deleting);
     }
 
     #[rstest]

@@ -44,12 +44,12 @@ pub(crate) struct EarlyFailure {
 /// error qualifies.
 pub(super) fn early_failure(
     pods: &[PodFacts],
-    terms: &RolloutLimits,
+    limits: &RolloutLimits,
     is_degraded: bool,
 ) -> Option<EarlyFailure> {
     let failures = new_containers(pods).filter_map(|(pod, container)| {
-        let failure = container_failure(pods, pod, container, terms, is_degraded)?;
-        Some((container, EarlyFailure { due: due_time(pod, container, terms), failure }))
+        let failure = container_failure(pods, pod, container, limits, is_degraded)?;
+        Some((container, EarlyFailure { due: due_time(pod, container, limits), failure }))
     });
 
     // Among problems that are due together, prefer one whose message can name an exit code.
@@ -63,7 +63,7 @@ fn container_failure(
     pods: &[PodFacts],
     pod: &PodFacts,
     container: &ContainerFacts,
-    terms: &RolloutLimits,
+    limits: &RolloutLimits,
     is_degraded: bool,
 ) -> Option<RolloutFailure> {
     let problem = container.problem()?;
@@ -74,7 +74,7 @@ fn container_failure(
         }
         Problem::ImagePull if has_no_image(pods, container) => HealthyReason::ImagePullFailed,
         Problem::ImagePull if is_degraded => HealthyReason::ImagePullTimedOut,
-        Problem::Crash if is_in_crash_loop(pod, container, terms) => {
+        Problem::Crash if is_in_crash_loop(pod, container, limits) => {
             HealthyReason::CrashLoopBackOff
         }
         Problem::ImagePull | Problem::Crash => return None,
@@ -90,30 +90,30 @@ fn container_failure(
 
 /// When a container's problem will have lasted long enough. The time that its pod spent waiting for
 /// a node does not count.
-fn due_time(pod: &PodFacts, container: &ContainerFacts, terms: &RolloutLimits) -> Timestamp {
-    let since = pod.started.unwrap_or(pod.created).max(terms.applied);
-    time::plus(since, container.grace_period(time::signed(terms.fast)))
+fn due_time(pod: &PodFacts, container: &ContainerFacts, limits: &RolloutLimits) -> Timestamp {
+    let since = pod.started.unwrap_or(pod.created).max(limits.applied);
+    time::plus(since, container.grace_period(time::signed(limits.fast)))
 }
 
 /// Finds a container that has restarted three times without becoming ready, whether or not it runs
 /// at this moment.
-pub(crate) fn crash_loop(pods: &[PodFacts], terms: &RolloutLimits) -> Option<EarlyFailure> {
+pub(crate) fn crash_loop(pods: &[PodFacts], limits: &RolloutLimits) -> Option<EarlyFailure> {
     let (pod, container) = new_containers(pods).find(|(pod, container)| {
         container.problem() == Some(Problem::Crash)
             && container.restarts >= CRASH_LOOP_RESTARTS
-            && pod.created >= terms.applied
+            && pod.created >= limits.applied
     })?;
     let failure = RolloutFailure::new(HealthyReason::CrashLoopBackOff, describe(pod, container)?);
-    Some(EarlyFailure { due: due_time(pod, container, terms), failure })
+    Some(EarlyFailure { due: due_time(pod, container, limits), failure })
 }
 
 /// Whether the container is in a crash loop. A running container is allowed one more restart,
 /// because its current run may still become ready. Only pods created since Belay's apply count,
 /// because the restarts of older pods may have had other causes.
-fn is_in_crash_loop(pod: &PodFacts, container: &ContainerFacts, terms: &RolloutLimits) -> bool {
+fn is_in_crash_loop(pod: &PodFacts, container: &ContainerFacts, limits: &RolloutLimits) -> bool {
     container.problem() == Some(Problem::Crash)
         && container.restarts >= CRASH_LOOP_RESTARTS + i32::from(container.running)
-        && pod.created >= terms.applied
+        && pod.created >= limits.applied
 }
 
 /// Whether a container of the pod cannot start, or crashes again and again.
@@ -146,7 +146,7 @@ pub(super) fn trouble(facts: &RolloutFacts) -> Option<Trouble> {
     }
 
     let pods = facts.pods.as_deref()?;
-    new(pods).find_map(pod_trouble)
+    new_pods(pods).find_map(pod_trouble)
 }
 
 fn pod_trouble(pod: &PodFacts) -> Option<Trouble> {
@@ -193,9 +193,9 @@ pub(super) struct Unready {
 }
 
 /// Explains why new pods are not ready, preferring a pod in which the release has started.
-pub(super) fn unready(pods: &[PodFacts], terms: &RolloutLimits) -> Option<Unready> {
-    let mut unready = new(pods).filter(|pod| !pod.ready);
-    if let Some(pod) = unready.clone().find(|pod| has_release_started(pod, terms)) {
+pub(super) fn unready(pods: &[PodFacts], limits: &RolloutLimits) -> Option<Unready> {
+    let mut unready = new_pods(pods).filter(|pod| !pod.ready);
+    if let Some(pod) = unready.clone().find(|pod| has_release_started(pod, limits)) {
         return Some(Unready { cause: why_not_ready(pod), never_started: false });
     }
 
@@ -205,9 +205,9 @@ pub(super) fn unready(pods: &[PodFacts], terms: &RolloutLimits) -> Option<Unread
 
 /// Whether a followed container has run in this pod. It does not count if the only containers that
 /// have run are init containers, and they have all succeeded.
-fn has_release_started(pod: &PodFacts, terms: &RolloutLimits) -> bool {
+fn has_release_started(pod: &PodFacts, limits: &RolloutLimits) -> bool {
     let mut started = pod.containers.iter().filter(|container| container.has_run());
-    started.clone().any(|container| terms.followed.contains(&container.name))
+    started.clone().any(|container| limits.followed.contains(&container.name))
         && started.any(|container| !container.has_completed())
 }
 
@@ -242,21 +242,21 @@ fn why_not_started(pod: &PodFacts) -> String {
 pub(super) fn evidence_against(
     pods: &[PodFacts],
     succeeded: Timestamp,
-    terms: &RolloutLimits,
+    limits: &RolloutLimits,
 ) -> Option<String> {
-    let pod = new(pods).find(|pod| {
+    let pod = new_pods(pods).find(|pod| {
         !pod.ready
             && pod.unschedulable.is_none()
-            && (existed_before(pod, succeeded) || has_followed_crash_loop(pod, terms))
+            && (existed_before(pod, succeeded) || has_followed_crash_loop(pod, limits))
     })?;
 
     let problem = pod.containers.iter().find_map(|container| describe(pod, container));
     Some(problem.unwrap_or_else(|| why_not_ready(pod)))
 }
 
-fn has_followed_crash_loop(pod: &PodFacts, terms: &RolloutLimits) -> bool {
+fn has_followed_crash_loop(pod: &PodFacts, limits: &RolloutLimits) -> bool {
     pod.containers.iter().any(|container| {
-        terms.followed.contains(&container.name) && is_in_crash_loop(pod, container, terms)
+        limits.followed.contains(&container.name) && is_in_crash_loop(pod, container, limits)
     })
 }
 
@@ -264,7 +264,7 @@ fn has_followed_crash_loop(pod: &PodFacts, terms: &RolloutLimits) -> bool {
 /// `succeeded` and is still starting counts for neither side.
 pub(super) fn only_few_fail(pods: &[PodFacts], succeeded: Timestamp, max_unavailable: i32) -> bool {
     let started =
-        new(pods).filter(|pod| pod.ready || existed_before(pod, succeeded) || is_broken(pod));
+        new_pods(pods).filter(|pod| pod.ready || existed_before(pod, succeeded) || is_broken(pod));
     PodSample::of(started, |pod| pod.is_failing(succeeded)).is_small_minority(max_unavailable)
 }
 
@@ -276,7 +276,7 @@ fn existed_before(pod: &PodFacts, succeeded: Timestamp) -> bool {
 
 /// The pods that run the release from an earlier template, because somebody has changed a setting.
 fn with_earlier_settings(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> {
-    let images = new(pods).find_map(|pod| pod.images);
+    let images = new_pods(pods).find_map(|pod| pod.images);
     pods.iter().filter(move |pod| !pod.is_new && images.is_some() && pod.images == images)
 }
 
@@ -311,7 +311,7 @@ fn is_old_and_ending(pod: &PodFacts) -> bool {
 
 /// The latest start time among the pods that were created after `succeeded`.
 pub(super) fn last_replacement(pods: &[PodFacts], succeeded: Timestamp) -> Option<Timestamp> {
-    new(pods).filter(|pod| !existed_before(pod, succeeded)).filter_map(|pod| pod.started).max()
+    new_pods(pods).filter(|pod| !existed_before(pod, succeeded)).filter_map(|pod| pod.started).max()
 }
 
 /// Finds a Ready pod that has restarted too often, most recently after `succeeded`. Without a
@@ -319,15 +319,15 @@ pub(super) fn last_replacement(pods: &[PodFacts], succeeded: Timestamp) -> Optio
 pub(super) fn keeps_restarting(
     pods: &[PodFacts],
     succeeded: Timestamp,
-    terms: &RolloutLimits,
+    limits: &RolloutLimits,
 ) -> Option<String> {
     let restarting = new_containers(pods).filter(|(pod, container)| {
         let stopped = container.exit.as_ref().and_then(|exit| exit.finished).or(container.started);
         pod.ready
-            && pod.created >= terms.applied
+            && pod.created >= limits.applied
             && container.restarts >= CRASH_LOOP_RESTARTS
             && stopped > Some(succeeded)
-            && (terms.followed.contains(&container.name) || existed_before(pod, succeeded))
+            && (limits.followed.contains(&container.name) || existed_before(pod, succeeded))
     });
 
     // Prefer a container whose message can name an exit code.
@@ -357,13 +357,13 @@ fn describe_restarts(pod: &PodFacts, container: &ContainerFacts) -> String {
 
 /// The pods of the current template that count as evidence. Evicted pods do not, although they
 /// remain with their containers terminated.
-pub(crate) fn new(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> + Clone {
+pub(crate) fn new_pods(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> + Clone {
     pods.iter().filter(|pod| pod.is_new && !pod.deleting && !pod.disrupted)
 }
 
 /// The pods of earlier versions that were there when a run began at `started`, and still are.
-pub(crate) fn old(pods: &[PodFacts], started: Timestamp) -> impl Iterator<Item = &PodFacts> {
-    let images = new(pods).find_map(|pod| pod.images);
+pub(crate) fn old_pods(pods: &[PodFacts], started: Timestamp) -> impl Iterator<Item = &PodFacts> {
+    let images = new_pods(pods).find_map(|pod| pod.images);
     pods.iter().filter(move |pod| {
         let has_other_images = images.is_none() || pod.images != images;
         !pod.is_new && !pod.deleting && !pod.disrupted && pod.created <= started && has_other_images
@@ -374,7 +374,7 @@ pub(crate) fn old(pods: &[PodFacts], started: Timestamp) -> impl Iterator<Item =
 pub(super) fn new_containers(
     pods: &[PodFacts],
 ) -> impl Iterator<Item = (&PodFacts, &ContainerFacts)> {
-    new(pods).flat_map(|pod| pod.containers.iter().map(move |container| (pod, container)))
+    new_pods(pods).flat_map(|pod| pod.containers.iter().map(move |container| (pod, container)))
 }
 
 /// Describes a container's problem, if it has one.

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{ContainerFacts, PodFacts, health::RESTARTS, pods::CRASH_LOOP_RESTARTS};
+use super::{ContainerFacts, PodFacts, health::REPEATED_RESTARTS, pods::CRASH_LOOP_RESTARTS};
 
 /// How the pods of one version did at one moment. It is part of a stored format.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +37,7 @@ impl PodSample {
             sample.failed += 1;
             for container in failing_containers(pod) {
                 sample.containers.insert(container.name.to_string());
-                sample.crashed |= container.restarts >= RESTARTS;
+                sample.crashed |= container.restarts >= REPEATED_RESTARTS;
             }
         }
         sample

@@ -19,13 +19,13 @@ use crate::time;
 /// that broke after a new one started is evidence against the new release.
 pub fn stuck_pods<'f>(
     facts: &'f RolloutFacts,
-    terms: &RolloutLimits,
+    limits: &RolloutLimits,
     now: Timestamp,
 ) -> Vec<&'f PodFacts> {
     let observed = facts.pods.as_deref().unwrap_or_default();
-    let has_begun = observed.iter().any(|pod| pod.is_new && pod.created >= terms.applied);
-    let mut stuck: Vec<_> = unready_old_pods(facts, terms, now)
-        .filter(|pod| terms.is_rollback || (!has_begun && pods::is_broken(pod)))
+    let has_begun = observed.iter().any(|pod| pod.is_new && pod.created >= limits.applied);
+    let mut stuck: Vec<_> = unready_old_pods(facts, limits, now)
+        .filter(|pod| limits.is_rollback || (!has_begun && pods::is_broken(pod)))
         .collect();
 
     // The names differ only in their ordinals, so a longer name has a higher one.
@@ -34,9 +34,9 @@ pub fn stuck_pods<'f>(
 }
 
 /// Whether the rollout waits only for stuck pods, which says nothing about the new image.
-pub(super) fn is_blocked(facts: &RolloutFacts, terms: &RolloutLimits, now: Timestamp) -> bool {
+pub(super) fn is_blocked(facts: &RolloutFacts, limits: &RolloutLimits, now: Timestamp) -> bool {
     facts.pods.iter().flatten().all(|pod| !pod.is_new || pod.ready)
-        && !stuck_pods(facts, terms, now).is_empty()
+        && !stuck_pods(facts, limits, now).is_empty()
 }
 
 /// The time by which a `Parallel` StatefulSet should have replaced its unready old pods during a
@@ -44,28 +44,28 @@ pub(super) fn is_blocked(facts: &RolloutFacts, terms: &RolloutLimits, now: Times
 /// pod is not ready.
 pub(super) fn parallel_stuck_time(
     facts: &RolloutFacts,
-    terms: &RolloutLimits,
+    limits: &RolloutLimits,
 ) -> Option<Timestamp> {
     let observed = facts.pods.as_deref()?;
     let is_parallel = matches!(&facts.kind, KindFacts::StatefulSet(set) if !set.is_ordered);
     let is_busy = observed.iter().any(|pod| pod.deleting || (pod.is_new && !pod.ready));
-    if !terms.is_rollback || !is_parallel || is_busy {
+    if !limits.is_rollback || !is_parallel || is_busy {
         return None;
     }
 
     let created = observed.iter().filter(|pod| pod.is_new).map(|pod| pod.created);
-    let last_change = created.fold(terms.applied, Ord::max);
-    Some(time::plus(time::after(last_change, terms.fast), facts.min_ready()))
+    let last_change = created.fold(limits.applied, Ord::max);
+    Some(time::plus(time::after(last_change, limits.fast), facts.min_ready()))
 }
 
 /// The unready pods of an earlier template that the StatefulSet's controller is waiting for.
 pub(super) fn unready_old_pods<'f>(
     facts: &'f RolloutFacts,
-    terms: &RolloutLimits,
+    limits: &RolloutLimits,
     now: Timestamp,
 ) -> impl Iterator<Item = &'f PodFacts> + use<'f> {
     let is_ordered = matches!(&facts.kind, KindFacts::StatefulSet(set) if set.is_ordered);
-    let is_overdue = parallel_stuck_time(facts, terms).is_some_and(|time| now >= time);
+    let is_overdue = parallel_stuck_time(facts, limits).is_some_and(|time| now >= time);
     // Until the controller has seen the new template, it would recreate a deleted pod from the old
     // template.
     let is_waiting = (is_ordered || is_overdue) && facts.is_observed() && !facts.paused;

@@ -141,7 +141,8 @@ fn describe_repositories(images: &[ImageRef]) -> String {
     repositories.join(" or ")
 }
 
-/// Returns a further entry for [`MigrationTags::earlier`], if `old` is a followed image with a version.
+/// Returns a further entry for [`MigrationTags::earlier`], if `old` is a followed image with a
+/// version.
 ///
 /// A chart gives all images of a template the same version. So the tag that a followed image has in
 /// the template counts as an earlier version too, however old it is.

@@ -48,7 +48,7 @@ impl MigrationOutcome {
 impl MigrationRecord {
     /// `None` if the migration never began. A damaged annotation is an error, because the migration
     /// may have run.
-    pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Result<Self, String>> {
+    pub fn read(release: &Release, prefix: &AnnotationPrefix) -> Option<Result<Self, String>> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Migration)?;
         if text.len() <= MAX_LENGTH
             && let Ok(record) = serde_json::from_str::<Self>(text)
@@ -74,7 +74,7 @@ impl MigrationRecord {
 /// Whether the migration of this Release has succeeded.
 pub fn has_succeeded(release: &Release, prefix: &AnnotationPrefix) -> bool {
     matches!(
-        MigrationRecord::of(release, prefix),
+        MigrationRecord::read(release, prefix),
         Some(Ok(MigrationRecord { outcome: MigrationOutcome::Succeeded, .. }))
     )
 }

@@ -19,7 +19,7 @@ const KILLED: [i32; 2] = [137, 143];
 /// Describes the problem of the newest pod that has one. `listed` is the Job's annotation
 /// `container`, which lists the containers that run the release.
 pub(super) fn describe_pods(pods: &[Pod], listed: Option<&str>) -> Option<String> {
-    let mut pods: Vec<_> = pods.iter().map(|pod| (PodFacts::of(pod, true), pod)).collect();
+    let mut pods: Vec<_> = pods.iter().map(|pod| (PodFacts::from_pod(pod, true), pod)).collect();
     pods.sort_by_key(|(facts, _)| Reverse(facts.created));
     pods.iter().find_map(|(facts, pod)| {
         let problem = describe_pod(facts, pod, listed)?;

@@ -5,7 +5,7 @@ use std::mem;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{intent::Intent, selection::FALLBACKS, time};
+use crate::{intent::Intent, selection::MAX_FALLBACKS, time};
 
 /// The delay after a refusal doubles from this one. It is short because admission often denies an
 /// image only until its signature is pushed.
@@ -54,7 +54,7 @@ impl RefusedApply {
         denied.retain(|old| old.release != refused.release);
         let is_update = attempt.is_none();
         if is_update && matches!(refused.cause, RefusalCause::Denied { .. }) {
-            denied.truncate(FALLBACKS);
+            denied.truncate(MAX_FALLBACKS);
             denied.insert(0, refused.clone());
         }
         refused

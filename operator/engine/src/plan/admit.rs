@@ -114,7 +114,7 @@ impl Admission<'_> {
         }
 
         let notice =
-            correction.message.map(|message| PlannedEvent::of(EventReason::Restored, message));
+            correction.message.map(|message| PlannedEvent::new(EventReason::Restored, message));
         Some(Plan {
             step: Some(correction.step),
             notices: notice.into_iter().collect(),

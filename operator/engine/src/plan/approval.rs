@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// What is known about each version's approval, keyed by release tag.
-pub(super) fn of(target: &Target<'_>) -> BTreeMap<String, ApprovalState> {
+pub(super) fn states(target: &Target<'_>) -> BTreeMap<String, ApprovalState> {
     let mut by_version = BTreeMap::<String, ApprovalState>::new();
     if target.config.has_waiting_releases() || target.config.is_frozen {
         let approved_in_group = target.group.approvals.keys().map(String::as_str);
@@ -48,7 +48,7 @@ pub(super) fn of(target: &Target<'_>) -> BTreeMap<String, ApprovalState> {
 fn version_state(target: &Target<'_>, version: &str, release: Option<&Release>) -> ApprovalState {
     let prefix = &target.settings.prefix;
     let approved = release
-        .and_then(|release| Approved::valid(release, prefix))
+        .and_then(|release| Approved::read_valid(release, prefix))
         .or_else(|| group_approval(target, version, release));
 
     ApprovalState {
@@ -86,7 +86,7 @@ fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Op
     }
 
     let release = release?;
-    let Some(approved) = Approved::of(release, prefix) else {
+    let Some(approved) = Approved::read(release, prefix) else {
         let key = AnnotationKey::Approved;
         annotation(&release.metadata, prefix, key)?;
         return Some(format!("its Release's {} cannot be read", prefix.key(key)));
@@ -110,7 +110,9 @@ fn overtaken<'a>(target: &Target<'a>) -> Option<(&'a Release, Approved)> {
                 && last_activation(release).is_none()
                 && created(&release.metadata) >= Some(active_since)
         })
-        .filter_map(|release| Some((release, Approved::valid(release, &target.settings.prefix)?)))
+        .filter_map(|release| {
+            Some((release, Approved::read_valid(release, &target.settings.prefix)?))
+        })
         .filter(|(release, _)| !has_begun(target, release))
         .max_by_key(|(release, _)| created(&release.metadata))
 }
@@ -159,7 +161,7 @@ pub(super) fn is_needed(target: &Target<'_>, release: &Release) -> bool {
         return true;
     }
 
-    let has_useful_approval = Approved::valid(release, prefix).is_some()
+    let has_useful_approval = Approved::read_valid(release, prefix).is_some()
         && (may_be_deployed(target, tag(release))
             || overtaken(target).is_some_and(|(overtaken, _)| is_same(overtaken, release)));
     has_useful_approval

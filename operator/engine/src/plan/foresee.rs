@@ -69,7 +69,7 @@ pub fn foresee_rollback(
     let Some(from) = target.active_or_last() else {
         return Ok(RollbackForecast::rejected(None, Rejection::NoReleaseToGoTo));
     };
-    if target.gitops().is_some() {
+    if target.gitops_owner().is_some() {
         return Ok(RollbackForecast::rejected(Some(from), Rejection::ManagedByGitOps));
     }
 

@@ -132,7 +132,7 @@ pub struct PlannedEvent {
 }
 
 impl PlannedEvent {
-    pub fn of(reason: EventReason, message: impl Into<String>) -> Self {
+    pub fn new(reason: EventReason, message: impl Into<String>) -> Self {
         let is_warning = reason.is_warning();
         Self { is_warning, reason: reason.as_str().to_owned(), message: message.into() }
     }

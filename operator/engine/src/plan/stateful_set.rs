@@ -44,7 +44,7 @@ pub(super) fn check(
 
     let active = target.active?;
     let run = open_activation(active)?;
-    let terms = target.terms(run.start_time.0);
+    let terms = target.rollout_limits(run.start_time.0);
     let facts = target.rollout_facts();
     let stuck = stuck_pods(&facts, &terms, target.now);
     let first = stuck.first()?;

@@ -46,7 +46,7 @@ fn record_digests(target: &Target<'_>, active: &Release, may_be_new: bool) -> Op
         image.is_some_and(|image| image.digest.is_none() && !image.asked.contains('@'))
     };
 
-    let stored = Digests::of(active, &target.settings.prefix);
+    let stored = Digests::read(active, &target.settings.prefix);
     let mut digests = stored.clone();
     for container in target.config.containers.iter().filter(lacks_digest) {
         let serving = pods.iter().filter(|pod| pod.is_new && pod.ready && !pod.deleting);

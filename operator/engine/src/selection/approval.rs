@@ -79,7 +79,7 @@ impl Gates<'_> {
         }
 
         let opens = self.opening.get_or_init(|| window.closed_until(self.context.now)).as_ref()?;
-        time::earlier(&mut selection.window_opens, opens.timestamp());
+        time::keep_earliest(&mut selection.window_opens, opens.timestamp());
 
         let intro = match approval {
             Some(ApprovalState { approved_by: Some(by), .. }) => {

@@ -64,7 +64,7 @@ impl<'a> Ranked<'a> {
     /// Whether this candidate and `tag`, whose rank is `rank`, differ only in a commit hash, so
     /// that their tags do not say which is newer.
     pub(super) fn differs_by_commit(&self, tag: &str, rank: &Rank, pattern: &TagPattern) -> bool {
-        self.rank.versions(rank).is_some_and(|(own, other)| {
+        self.rank.comparable_versions(rank).is_some_and(|(own, other)| {
             (own == other && pattern.are_other_commits(&self.release.tag, tag))
                 || (self.rank.published.is_none() && own.differs_by_commit(other, pattern))
         })
@@ -275,7 +275,7 @@ impl Gates<'_> {
             return None;
         }
         let running = &self.running.rank;
-        let (own, version) = candidate.rank.versions(running)?;
+        let (own, version) = candidate.rank.comparable_versions(running)?;
         let is_older = candidate.rank.published? < running.published?;
         if !is_older || own.major() == version.major() {
             return None;

@@ -55,7 +55,7 @@ impl Gates<'_> {
     fn describe_difference(&self, candidate: &Ranked<'_>, difference: Difference) -> String {
         let running = self.running_tag();
         let key = self.key(AnnotationKey::TagPattern);
-        let versions = candidate.rank.versions(&self.running.rank);
+        let versions = candidate.rank.comparable_versions(&self.running.rank);
 
         if difference == Difference::Scheme {
             format!(
@@ -89,7 +89,8 @@ impl Gates<'_> {
             return None;
         }
 
-        let Some((version, running)) = candidate.rank.versions(&self.running.rank) else {
+        let Some((version, running)) = candidate.rank.comparable_versions(&self.running.rank)
+        else {
             return match difference {
                 Difference::Commit | Difference::Unrelated => None,
                 _ => Some(Concern::MayBeNewer),
@@ -109,7 +110,7 @@ impl Gates<'_> {
             // numbers as the running tag has.
             Difference::Length => {
                 let count = self.running.shape.as_ref().map_or(0, Shape::count);
-                version.leads(running, count)
+                version.is_above_in_first_numbers(running, count)
             }
             Difference::Variant | Difference::VariantNumber => {
                 !version.has_same_numbers_or_is_commit(running) || version.may_be_build_of(running)

@@ -18,7 +18,7 @@ use belay_api::{gates::WaitReason, target::Gate};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::shortlist::ELIGIBLE;
+pub(crate) use self::shortlist::MAX_ELIGIBLE;
 pub use self::{
     form::TagForm,
     query::{ReleaseQuery, SourceQuery, TagQuery, WantedReleases},
@@ -31,7 +31,7 @@ pub use self::{
 use crate::version::{Rank, VersionId};
 
 /// How many lower versions Belay tries if admission denies the chosen one. Each gets a Release.
-pub(crate) const FALLBACKS: usize = 8;
+pub(crate) const MAX_FALLBACKS: usize = 8;
 
 /// A version that a source lists: a GitHub release, or a tag of a registry, which has only its
 /// name.

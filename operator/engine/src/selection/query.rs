@@ -140,7 +140,7 @@ impl SourceQuery {
     /// Returns `None` if the workload is not followed or its annotations are invalid. `releases`
     /// are those of its namespace. `latest` returns a repository's latest release once it has been
     /// read. If that release does not decide the next version, the query asks for more.
-    pub fn of<'r>(
+    pub fn for_workload<'r>(
         workload: &WorkloadFacts,
         releases: impl IntoIterator<Item = &'r Release>,
         settings: &Settings,
@@ -311,9 +311,8 @@ fn guess_release_tags(image_tag: &str, target: &TargetSettings) -> BTreeSet<Stri
 
 /// The tag of a Release, if it is from this source.
 fn tag_from<'r>(release: &'r Release, source: &Source) -> Option<&'r str> {
-    let revision =
-        release.config().revisions.iter().find(|revision| {
-            revision.source.as_ref().is_some_and(|recorded| source.is(recorded))
-        })?;
+    let revision = release.config().revisions.iter().find(|revision| {
+        revision.source.as_ref().is_some_and(|recorded| source.is_named_by(recorded))
+    })?;
     Some(&revision.id)
 }

@@ -10,7 +10,7 @@ use belay_api::{AnnotationPrefix, limits, target::Gate};
 use jiff::Timestamp;
 
 use super::{
-    Candidate, FALLBACKS, Obstacle, RunningImage, RunningVersion, Selection, Versions,
+    Candidate, MAX_FALLBACKS, Obstacle, RunningImage, RunningVersion, Selection, Versions,
     gates::{Concern, GateRefusal, Gates, Ranked},
     running::Mismatch,
     scope::Scope,
@@ -221,7 +221,7 @@ fn fallbacks(
             refusal.as_ref().is_some_and(|refusal| refusal.gate == Gate::Outranked)
         })
         .map(|(release, _)| to_candidate(release, None))
-        .take(FALLBACKS)
+        .take(MAX_FALLBACKS)
         .collect()
 }
 

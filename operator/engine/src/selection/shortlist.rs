@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// How many eligible tags are kept. If all of them are blocked, the target stays on its version.
-pub(crate) const ELIGIBLE: usize = 32;
+pub(crate) const MAX_ELIGIBLE: usize = 32;
 /// How many prereleases and tags outside the range are kept, so that the status can say why they
 /// are not deployed.
 const MAX_EXCLUDED: usize = 3;
@@ -63,8 +63,8 @@ impl TagFilter {
     /// number grows in steps, because each change of the filter lists the repository again.
     #[must_use]
     pub fn after_checks(self, checked: usize) -> Self {
-        let steps = checked / (ELIGIBLE / 2);
-        Self { spare: (steps * ELIGIBLE).min(MAX_SPARE), ..self }
+        let steps = checked / (MAX_ELIGIBLE / 2);
+        Self { spare: (steps * MAX_ELIGIBLE).min(MAX_SPARE), ..self }
     }
 }
 
@@ -113,7 +113,7 @@ impl<'f> Shortlist<'f> {
         let (kept, limit) = match (filter.shape.difference(&shape), is_wanted) {
             (None, true) => {
                 self.add_within_running(&version, tag);
-                (&mut self.eligible, ELIGIBLE + filter.spare)
+                (&mut self.eligible, MAX_ELIGIBLE + filter.spare)
             }
             (None, false) => (&mut self.excluded, MAX_EXCLUDED),
             (Some(Difference::Unrelated), _) | (Some(_), false) => return,

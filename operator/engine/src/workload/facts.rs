@@ -133,7 +133,7 @@ impl Undo {
 
 impl WorkloadFacts {
     /// `release_key` is the whole key of the `release` annotation.
-    pub fn of(object: &WorkloadObject, release_key: &str) -> Self {
+    pub fn from_object(object: &WorkloadObject, release_key: &str) -> Self {
         let metadata = &object.metadata;
         let ownership = Ownership::decode(metadata.managed_fields.as_deref().unwrap_or_default());
 

@@ -35,7 +35,7 @@ fn pod(fields: &Value) -> PodFacts {
             "containerStatuses": [status],
         },
     });
-    PodFacts::of(&serde_json::from_value(pod).unwrap(), true)
+    PodFacts::from_pod(&serde_json::from_value(pod).unwrap(), true)
 }
 
 fn waits(reason: &str, message: &str) -> Value {

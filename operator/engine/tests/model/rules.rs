@@ -342,7 +342,8 @@ impl World {
             }
         }
 
-        // The one exception is a crashing Release that Belay has skipped, if an outage was the cause.
+        // The one exception is a crashing Release that Belay has skipped, if an outage was the
+        // cause.
         let to = new.to_release_ref.as_ref().and_then(|to| self.release(&to.name));
         let may_change = is_system && to.is_some_and(was_crashing);
         if old.to_release_ref.is_some() && new.to_release_ref != old.to_release_ref && !may_change {

@@ -20,7 +20,7 @@ pub(crate) fn query(case: &mut Case) -> Option<SourceQuery> {
     let workload = case.workload().clone();
     let github = case.github().clone();
     let latest = |_: &_| github.get(github.latest.as_ref()?).cloned();
-    SourceQuery::of(
+    SourceQuery::for_workload(
         &workload,
         releases.iter().map(|release| &**release),
         &case.settings,

@@ -60,7 +60,8 @@ fn availability_is_read_from_the_deployment(
             "conditions": [{ "type": "Available", "status": condition, "lastTransitionTime": at(10) }],
         },
     });
-    let facts = WorkloadFacts::of(&from_value(deployment).unwrap(), "belay.dev/release").rollout;
+    let facts =
+        WorkloadFacts::from_object(&from_value(deployment).unwrap(), "belay.dev/release").rollout;
     let expected = Availability { available: expected.0, since: expected.1.map(at) };
     assert_eq!(facts.availability, Some(expected));
 }

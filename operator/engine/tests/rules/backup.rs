@@ -27,7 +27,7 @@ fn objects_of_the_first_version_keep_history_blocks_and_holds(
     let stored: Value = serde_json::from_str(&text).unwrap();
     let mut case = Case::bare("any");
     case.now = from_value::<Timestamp>(stored["saved"].clone()).unwrap().as_second();
-    *case.workload() = WorkloadFacts::of(
+    *case.workload() = WorkloadFacts::from_object(
         &from_value(stored["deployments"][number].clone()).unwrap(),
         "belay.dev/release",
     );

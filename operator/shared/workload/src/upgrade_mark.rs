@@ -73,7 +73,7 @@ impl UpgradeMark {
 
     /// Whether both marks belong to the same upgrade. The comparison leaves out `until` and
     /// `unguarded`, because the operator changes them.
-    pub fn is_like(&self, other: &Self) -> bool {
+    pub fn is_same_upgrade(&self, other: &Self) -> bool {
         self.start == other.start && self.images == other.images && self.accepted == other.accepted
     }
 

@@ -34,7 +34,7 @@ impl Row {
         explanation: Option<Explanation>,
     ) -> Self {
         let message = match explanation {
-            Some(explanation) if condition.message.is_empty() => explanation.why(),
+            Some(explanation) if condition.message.is_empty() => explanation.clause(),
             _ => condition.message.clone(),
         };
         let text = format!("{}: {message}", condition.reason);

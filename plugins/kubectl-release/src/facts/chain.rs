@@ -21,9 +21,9 @@ use super::{
     diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
     history::has_never_started,
     live::{LiveWorkload, short_digest},
-    obstacle::{note_message, selected},
+    obstacle::{note_message, selected_candidate},
     pause,
-    plan::followed,
+    plan::followed_containers,
 };
 use crate::{print::Icon, read::Snapshot};
 
@@ -99,7 +99,7 @@ impl ChainInputs<'_> {
         };
 
         if cause.origin == CauseOrigin::Observing {
-            let update = match selected(self.status) {
+            let update = match selected_candidate(self.status) {
                 Some(candidate) => format!("an update to {}", candidate.tag),
                 None => "no update".to_owned(),
             };
@@ -129,7 +129,7 @@ impl ChainInputs<'_> {
     /// Returns the version that the target is moving to, or would move to if nothing stopped it.
     fn wanted_version(&self) -> Option<&str> {
         let intended = self.status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
-        let selected = selected(self.status).map(|candidate| candidate.tag.as_str());
+        let selected = selected_candidate(self.status).map(|candidate| candidate.tag.as_str());
 
         // During a rollout or a rollback, its version counts, even if a newer one is waiting.
         let progress = self.diagnosis.state.progressing.as_ref();
@@ -263,7 +263,7 @@ impl ChainInputs<'_> {
             details = format!("{details}; {}", ruled_out.join(", "));
         }
 
-        match selected(self.status) {
+        match selected_candidate(self.status) {
             Some(candidate) => format!("selected {} ({details})", candidate.tag),
             None => format!("no newer release ({details})"),
         }
@@ -293,7 +293,7 @@ impl ChainInputs<'_> {
 
     fn describe_owners(&self) -> String {
         let Some(live) = self.live else { return UNREAD.to_owned() };
-        let containers = followed(self.snapshot, live, self.prefix);
+        let containers = followed_containers(self.snapshot, live, self.prefix);
         if containers.is_empty() {
             return "no followed container".to_owned();
         }
@@ -341,7 +341,7 @@ impl ChainInputs<'_> {
     fn health_details(&self) -> Option<String> {
         let healthy = condition(self.snapshot.active_release()?, "Healthy")?;
         if healthy.message.is_empty() {
-            return explain::<HealthyReason>(&healthy.reason).map(Explanation::why);
+            return explain::<HealthyReason>(&healthy.reason).map(Explanation::clause);
         }
         Some(healthy.message.clone())
     }

@@ -10,9 +10,9 @@ use jiff::Timestamp;
 
 use super::{
     live::LiveWorkload,
-    obstacle::selected,
+    obstacle::selected_candidate,
     pipeline,
-    plan::{Destination, RollbackPreviewError, RollbackRequest, way_back},
+    plan::{Destination, RollbackPreviewError, RollbackRequest, plan_rollback},
     summary::TargetSummary,
 };
 use crate::read::Snapshot;
@@ -33,7 +33,7 @@ pub fn can_roll_back(
     let error = if snapshot.is_from_pipeline(Some(prefix)) {
         pipeline::plan(snapshot, prefix.clone(), &request).err()
     } else if let Some(workload) = snapshot.workload() {
-        way_back(snapshot, &LiveWorkload::of(workload, prefix), prefix, &request, now).err()
+        plan_rollback(snapshot, &LiveWorkload::of(workload, prefix), prefix, &request, now).err()
     } else {
         return true;
     };
@@ -60,7 +60,7 @@ pub fn names_in<'a>(
         target: &snapshot.name,
         namespace,
         workload: workload.map(|workload| workload.name.as_str()),
-        candidate: status.and_then(selected).map(|candidate| candidate.tag.as_str()),
+        candidate: status.and_then(selected_candidate).map(|candidate| candidate.tag.as_str()),
         held: held_tag(snapshot, prefix, now),
         pod: None,
         job,
@@ -178,9 +178,9 @@ mod tests {
     #[test]
     fn an_explanation_fits_into_a_sentence_about_one_target() {
         let hold = Explanation::of(HeldReason::OnHold);
-        assert_eq!(hold.why(), "updates are on hold");
+        assert_eq!(hold.clause(), "updates are on hold");
         assert_eq!(hold.commands("web", Some("pay")), ["kubectl release resume web -n pay"]);
-        assert!(Explanation::of(StalledReason::RepositoryNotFound).why().starts_with("GitHub"));
+        assert!(Explanation::of(StalledReason::RepositoryNotFound).clause().starts_with("GitHub"));
         assert_eq!(explain::<HeldReason>("OfANewerOperator"), None);
     }
 }

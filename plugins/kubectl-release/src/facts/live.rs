@@ -144,7 +144,7 @@ impl LiveWorkload {
     }
 
     /// Whether it is in `observe` mode.
-    pub fn is_observed(&self, prefix: &AnnotationPrefix) -> bool {
+    pub fn is_in_observe_mode(&self, prefix: &AnnotationPrefix) -> bool {
         let mode = self.annotation(prefix, AnnotationKey::Mode);
         mode.is_some_and(|mode| mode.trim().parse() == Ok(Mode::Observe))
     }
@@ -169,12 +169,12 @@ impl LiveWorkload {
 
     /// Returns the kind that says where the pod template is. An unknown kind is assumed to have it
     /// where a Deployment does.
-    pub fn layout(&self) -> WorkloadKind {
+    pub fn workload_kind(&self) -> WorkloadKind {
         self.kind.parse().unwrap_or_default()
     }
 
     pub fn has_replicas(&self) -> bool {
-        self.layout() != WorkloadKind::CronJob
+        self.workload_kind() != WorkloadKind::CronJob
     }
 }
 

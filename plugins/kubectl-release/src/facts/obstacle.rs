@@ -23,7 +23,7 @@ use super::{live::LiveWorkload, pods::PodLine, summary::TargetSummary};
 use crate::read::{Snapshot, slim::ReplicaSet};
 
 /// Returns the best candidate that the target's settings do not rule out.
-pub fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
+pub fn selected_candidate(status: &TargetStatus) -> Option<&CandidateStatus> {
     status.candidates.iter().find(|candidate| {
         candidate.known_gate().is_none_or(|gate| gate.step() > Some(UpdateStep::Policy))
     })
@@ -50,7 +50,7 @@ impl StuckRelease {
     }
 
     fn at_gate(status: &TargetStatus) -> Option<Self> {
-        let (gate, tag, line) = describe_gated(stuck_candidate(status)?)?;
+        let GatedVersion { gate, tag, line } = describe_gated(stuck_candidate(status)?)?;
         Some(Self { line, gated: Some((gate, tag.to_owned())) })
     }
 
@@ -75,14 +75,19 @@ impl StuckRelease {
     }
 }
 
-/// A newer version, its gate, and a line about both.
-pub type GatedVersion<'s> = (Gate, &'s str, String);
+/// A newer version that waits at a gate.
+pub struct GatedVersion<'s> {
+    pub gate: Gate,
+    pub tag: &'s str,
+    /// Names the tag and the gate, and says why the version waits.
+    pub line: String,
+}
 
 fn describe_gated(candidate: &CandidateStatus) -> Option<GatedVersion<'_>> {
     let gate = candidate.known_gate()?;
     let tag = candidate.tag.as_str();
     let message = candidate.message.as_deref().unwrap_or_default();
-    Some((gate, tag, format!("{tag} {gate}: {message}")))
+    Some(GatedVersion { gate, tag, line: format!("{tag} {gate}: {message}") })
 }
 
 /// Returns the candidates that wait for a harmless reason but still deserve a line. Those are the
@@ -90,7 +95,7 @@ fn describe_gated(candidate: &CandidateStatus) -> Option<GatedVersion<'_>> {
 pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = GatedVersion<'_>> {
     let mut shown = Vec::new();
     let gated = status.candidates.iter().filter_map(describe_gated);
-    gated.filter(move |(gate, ..)| match gate.attention() {
+    gated.filter(move |GatedVersion { gate, .. }| match gate.attention() {
         Attention::Requested => true,
         Attention::Shown | Attention::Mentioned if !shown.contains(gate) => {
             shown.push(*gate);
@@ -116,8 +121,8 @@ pub fn outside_range<'s>(
         .map(|pattern| Rank::of(running_tag, pattern, None))
         .find(|rank| rank.version.is_some())?;
 
-    status.candidates.iter().filter_map(describe_gated).find(|(gate, tag, _)| {
-        *gate == Gate::Range && Rank::of(tag, &pattern, None).is_above(&running)
+    status.candidates.iter().filter_map(describe_gated).find(|version| {
+        version.gate == Gate::Range && Rank::of(version.tag, &pattern, None).is_above(&running)
     })
 }
 
@@ -160,7 +165,7 @@ impl TroubledPod {
     pub fn all(snapshot: &Snapshot) -> Vec<Self> {
         let newest = snapshot.replica_sets.items().first();
         let pods = snapshot.pods.items().iter();
-        pods.filter(|pod| newest.is_none_or(|newest| is_of(pod, newest)))
+        pods.filter(|pod| newest.is_none_or(|newest| is_owned_by_replica_set(pod, newest)))
             .filter_map(Self::of)
             .collect()
     }
@@ -171,7 +176,7 @@ impl TroubledPod {
             return None;
         }
 
-        let facts = PodFacts::of(pod, true);
+        let facts = PodFacts::from_pod(pod, true);
         let troubled = facts.containers.iter().find(|container| container.summary().is_some());
         Some(Self { line, container: troubled.map(|container| container.name.name.clone()) })
     }
@@ -201,7 +206,7 @@ impl TroubledPod {
 }
 
 /// Whether the ReplicaSet owns the pod.
-pub fn is_of(pod: &Pod, set: &ReplicaSet) -> bool {
+pub fn is_owned_by_replica_set(pod: &Pod, set: &ReplicaSet) -> bool {
     let uid = set.uid();
     pod.owner_references().iter().any(|owner| Some(&owner.uid) == uid.as_ref())
 }

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::{age, summary::find_true};
 
 /// Says what is paused for which Release: `ScaledObject web, scale-in held for web-abc1234`.
-pub fn held(pause: &PauseStatus) -> String {
+pub fn describe(pause: &PauseStatus) -> String {
     let effect = match pause.mode.known() {
         Some(PauseMode::ScaleIn) => "scale-in held".to_owned(),
         Some(PauseMode::Full) => "scaling held both ways".to_owned(),
@@ -21,7 +21,7 @@ pub fn held(pause: &PauseStatus) -> String {
 }
 
 /// Describes the expiry, and returns whether it has passed.
-pub fn end(pause: &PauseStatus, now: Timestamp) -> (String, bool) {
+pub fn describe_expiry(pause: &PauseStatus, now: Timestamp) -> (String, bool) {
     let expires = pause.expires.0;
     if expires <= now {
         (format!("should have ended {} ago", age::between(expires, now)), true)
@@ -34,8 +34,8 @@ pub fn end(pause: &PauseStatus, now: Timestamp) -> (String, bool) {
 pub fn sentence(status: &TargetStatus, now: Timestamp) -> Option<String> {
     let mut parts = Vec::new();
     if let Some(pause) = &status.pause {
-        let (expiry, _) = end(pause, now);
-        parts.push(format!("{}, {expiry}", held(pause)));
+        let (expiry, _) = describe_expiry(pause, now);
+        parts.push(format!("{}, {expiry}", describe(pause)));
     }
     for note in [Note::RolledUnpaused, Note::ResumeUnproven, Note::PauseOverdue] {
         if let Some(condition) = find_true(&status.conditions, note) {
@@ -71,7 +71,7 @@ mod tests {
     #[case("full", "ScaledObject web, scaling held both ways for web-abc1234")]
     #[case("sideways", "ScaledObject web, held (sideways) for web-abc1234")]
     fn description_of_a_pause_follows_its_mode(#[case] mode: &str, #[case] expected: &str) {
-        assert_eq!(held(&pause(mode)), expected);
+        assert_eq!(describe(&pause(mode)), expected);
     }
 
     #[rstest]
@@ -83,7 +83,7 @@ mod tests {
         #[case] expected: &str,
         #[case] is_over: bool,
     ) {
-        assert_eq!(end(&pause("scale-in"), at(now)), (expected.to_owned(), is_over));
+        assert_eq!(describe_expiry(&pause("scale-in"), at(now)), (expected.to_owned(), is_over));
     }
 
     #[test]

@@ -17,7 +17,7 @@ use kube::ResourceExt as _;
 
 use super::{
     automation::{self, Row, active},
-    history::signature,
+    history::describe_requester,
     plan::{RollbackPreview, RollbackPreviewError, RollbackRequest, choose_route},
 };
 use crate::{print::Icon, read::Snapshot};
@@ -111,7 +111,7 @@ fn rollback_row(rollback: &Rollback) -> Row {
     let message = status.message.as_deref().unwrap_or("it has not started");
     let url = status.deployment_url.as_deref().unwrap_or_default();
     let text = format!("{} by {}: {message} {url}", rollback.name_any(), rollback.spec.driver);
-    let text = format!("{} (asked for {})", text.trim_end(), signature(rollback));
+    let text = format!("{} (asked for {})", text.trim_end(), describe_requester(rollback));
     let explanation = end.and_then(|end| explain::<SucceededReason>(&end.reason));
     Row { label: "Rollback", icon, text, explanation }
 }

@@ -25,7 +25,7 @@ const NORMAL_WAITING_REASONS: [&str; 3] = ["ContainerCreating", "PodInitializing
 
 impl PodLine {
     pub fn of(pod: &Pod) -> Self {
-        let facts = PodFacts::of(pod, true);
+        let facts = PodFacts::from_pod(pod, true);
         let PodState { icon, word, info } = PodState::of(pod, &facts);
         let created = pod.metadata.creation_timestamp.as_ref().map(|time| time.0);
         let container = first_problem(&facts).map(|problem| problem.container);

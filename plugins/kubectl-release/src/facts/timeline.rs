@@ -201,7 +201,7 @@ fn activation_rows(
     rollbacks: &[&Rollback],
     prefix: &AnnotationPrefix,
 ) -> Vec<TimelineRow> {
-    let approval = Approved::of(release, prefix);
+    let approval = Approved::read(release, prefix);
     let approval = approval.filter(|approval| approval.ordinal == activation.ordinal);
     let start = TimelineRow {
         time: activation.start_time.0,

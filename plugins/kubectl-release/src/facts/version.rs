@@ -83,7 +83,7 @@ fn is_version(text: &str) -> bool {
 
 /// Returns an operator's version without a leading `v`. The image tag is preferred to the chart's
 /// label, because it is what runs.
-pub fn of_operator(deployment: &Deployment) -> Option<String> {
+pub fn operator_version(deployment: &Deployment) -> Option<String> {
     let containers = &deployment.spec.template.spec.containers;
     let container =
         containers.iter().find(|container| container.name == CONTAINER_NAME).or(containers.first());
@@ -151,6 +151,6 @@ mod tests {
                 {"name": "operator", "image": image}]}}},
         }))
         .unwrap();
-        assert_eq!(of_operator(&deployment).as_deref(), expected);
+        assert_eq!(operator_version(&deployment).as_deref(), expected);
     }
 }

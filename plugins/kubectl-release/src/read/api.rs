@@ -23,7 +23,7 @@ const PAGE_SIZE: u32 = 500;
 impl Cluster {
     /// Runs one request with the timeout from `--request-timeout`. `attempt` names it in errors,
     /// such as `get deployments.apps "web"`.
-    pub async fn within<T>(
+    pub async fn request<T>(
         &self,
         attempt: &str,
         request: impl Future<Output = kube::Result<T>>,
@@ -64,8 +64,8 @@ impl Cluster {
         namespace: Option<&str>,
         name: &str,
     ) -> Result<Option<DynamicObject>, Error> {
-        let attempt = format!("get {} \"{name}\"", resource(kind));
-        match self.within(&attempt, self.api(kind, namespace).get(name)).await {
+        let attempt = format!("get {} \"{name}\"", resource_name(kind));
+        match self.request(&attempt, self.api(kind, namespace).get(name)).await {
             Ok(object) => Ok(Some(object)),
             Err(error) if is_unserved(&error) => Err(unserved(kind)),
             Err(error) if error.class == ErrorClass::NotFound => Ok(None),
@@ -110,8 +110,8 @@ impl Cluster {
         namespace: Option<&str>,
         params: &ListParams,
     ) -> Result<ObjectList<DynamicObject>, Error> {
-        let attempt = format!("list {}", resource(kind));
-        match self.within(&attempt, self.api(kind, namespace).list(params)).await {
+        let attempt = format!("list {}", resource_name(kind));
+        match self.request(&attempt, self.api(kind, namespace).list(params)).await {
             Ok(page) => Ok(ObjectList { items: with_types(page.items, kind), ..page }),
             Err(error) if error.class == ErrorClass::NotFound => Err(unserved(kind)),
             Err(error) => Err(error),
@@ -132,14 +132,14 @@ impl Cluster {
         let gvk = GroupVersionKind::gvk(group, version, kind);
         let attempt = format!("look up the resource of {kind} in {api_version}");
         let discovery = kube::discovery::pinned_kind(&self.client, &gvk);
-        let (resource, _) = self.within(&attempt, discovery).await?;
+        let (resource, _) = self.request(&attempt, discovery).await?;
         Ok(resource)
     }
 
     /// Reads the Kubernetes version.
     pub async fn server_version(&self) -> Fact<String> {
         let request = self.client.apiserver_version();
-        let version = self.within("get the version of the API server", request).await;
+        let version = self.request("get the version of the API server", request).await;
         Fact::from(version).map(|version| version.git_version)
     }
 
@@ -172,7 +172,7 @@ pub fn workload_resource(kind: WorkloadKind) -> ApiResource {
 }
 
 /// Formats a resource as kubectl does: `deployments.apps`.
-pub fn resource(kind: &ApiResource) -> String {
+pub fn resource_name(kind: &ApiResource) -> String {
     match kind.group.as_str() {
         "" => kind.plural.clone(),
         group => format!("{}.{group}", kind.plural),
@@ -186,7 +186,7 @@ fn is_unserved(error: &Error) -> bool {
 
 fn unserved(kind: &ApiResource) -> Error {
     let message =
-        format!("the server does not serve {} in version {}", resource(kind), kind.version);
+        format!("the server does not serve {} in version {}", resource_name(kind), kind.version);
     Error::new(ErrorClass::NotFound, message).reason("NotServed")
 }
 

@@ -159,7 +159,7 @@ impl Cluster {
 
         let api = self.namespaced::<ReplicaSet>(namespace);
         let params = ListParams::default().labels_from(&selector_of(workload)?);
-        let mut sets = self.within("list replicasets.apps", api.list(&params)).await?.items;
+        let mut sets = self.request("list replicasets.apps", api.list(&params)).await?.items;
 
         let uid = workload.metadata.uid.as_ref();
         sets.retain(|set| set.owner_references().iter().any(|owner| Some(&owner.uid) == uid));
@@ -178,7 +178,7 @@ impl Cluster {
 
         let api = self.namespaced::<Pod>(namespace);
         let params = ListParams::default().labels_from(&selector_of(workload)?);
-        Ok(self.within("list pods", api.list(&params)).await?.items)
+        Ok(self.request("list pods", api.list(&params)).await?.items)
     }
 
     /// Reads Helm's newest record, and the newest deployed one if that is different.

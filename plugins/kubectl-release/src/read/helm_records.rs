@@ -24,7 +24,7 @@ impl Cluster {
     ) -> Result<BTreeSet<(String, String)>, Error> {
         let params = ListParams::default().labels("owner=helm,status in (deployed,failed)");
         let (api, resource) = self.helm_storage(namespace)?;
-        let records = self.within(&format!("list {resource}"), api.list_metadata(&params)).await?;
+        let records = self.request(&format!("list {resource}"), api.list_metadata(&params)).await?;
 
         Ok(records
             .iter()
@@ -37,12 +37,13 @@ impl Cluster {
     pub async fn helm_records(&self, namespace: &str, release: &str) -> Result<Vec<Secret>, Error> {
         let params = ListParams::default().labels(&format!("owner=helm,name={release}"));
         let (api, resource) = self.helm_storage(Some(namespace))?;
-        let listed = self.within(&format!("list {resource}"), api.list_metadata(&params)).await?;
+        let listed = self.request(&format!("list {resource}"), api.list_metadata(&params)).await?;
         let revisions = listed.iter().map(|record| (record.name_any(), record.labels()));
 
         let mut records = Vec::new();
         for name in newest_and_deployed(revisions) {
-            let record = self.within(&format!("get {resource} \"{name}\""), api.get(&name)).await?;
+            let record =
+                self.request(&format!("get {resource} \"{name}\""), api.get(&name)).await?;
             let release = &record.data["data"]["release"];
             let release = match self.helm_driver {
                 Ok(StorageDriver::ConfigMap) => {

@@ -11,7 +11,7 @@ use belay_render_rules::{
     forecast::Drift,
     history::History,
     is_secret,
-    replicas::{self, AUTOSCALERS, AutoscalerSearch},
+    replicas::{self, AUTOSCALERS, ApiKind, AutoscalerSearch},
 };
 use futures::{StreamExt as _, future::join_all, stream};
 use kube::{
@@ -70,7 +70,8 @@ impl Cluster {
         &self,
         objects: &[Value],
         namespace: &str,
-        (history, settings): (&History, &Settings),
+        history: &History,
+        settings: &Settings,
         autoscalers: &AutoscalerCache,
     ) -> Vec<Result<Option<InstalledObject>, UnknownReason>> {
         let versions: BTreeSet<_> = objects.iter().map(api_version).collect();
@@ -87,7 +88,7 @@ impl Cluster {
             .parse::<GroupVersion>()
             .map_err(|error| UnknownReason::Failed(error.to_string()))?;
         let discovery = pinned_group(&self.client, &version);
-        Ok(self.within(&format!("discover {api_version}"), discovery).await?)
+        Ok(self.request(&format!("discover {api_version}"), discovery).await?)
     }
 
     /// Compares an object of the manifest with its live state. Returns `None` if it does not exist.
@@ -110,14 +111,14 @@ impl Cluster {
 
         let settings = context.settings;
         let mut comparison = Comparison::new(object, json!(live)).map_err(UnknownReason::Failed)?;
-        let previous = context.history.of(object);
+        let previous = context.history.find(object);
         let restored = previous.map(|previous| comparison.restore(previous, settings));
 
         let mut drift = Ok(Vec::new());
         if comparison.may_drift(settings) {
             let api = self.api(&resource, scope);
             let forecast = forecast_drift(&api, name, &mut comparison, settings);
-            drift = match self.within("apply it as a dry run", forecast).await {
+            drift = match self.request("apply it as a dry run", forecast).await {
                 Ok(drift) => drift,
                 // The error may quote the Secret's values.
                 Err(_) if is_secret(kind) => {
@@ -160,12 +161,12 @@ impl Cluster {
             Ok(autoscalers) => Ok(replicas::autoscaler(autoscalers, kind, name)),
             Err(error) => Err(error.clone()),
         });
-        searches.reduce(replicas::either)
+        searches.reduce(replicas::combine_searches)
     }
 
     async fn list_autoscalers(&self, namespace: &str) -> Vec<AutoscalerList> {
         let mut lists = Vec::new();
-        for (api_version, kind, plural) in AUTOSCALERS {
+        for ApiKind { api_version, kind, plural } in AUTOSCALERS {
             let (group, version) = api_version.split_once('/').unwrap_or_default();
             let kind = GroupVersion::gv(group, version).with_kind(kind);
             let resource = ApiResource::from_gvk_with_plural(&kind, plural);

@@ -167,7 +167,7 @@ impl Cluster {
 
         let reads = instances.into_iter().map(async |instance| {
             let attempt = format!("get the Lease {instance}");
-            let operator = self.within(&attempt, self.read_lease(&instance)).await;
+            let operator = self.request(&attempt, self.read_lease(&instance)).await;
             (instance, operator.into())
         });
         Operators(join_all(reads).await.into_iter().collect())

@@ -23,13 +23,13 @@ impl Cluster {
     ) -> Result<Vec<Deployment>, Error> {
         let params = ListParams::default().labels(OPERATOR_SELECTOR);
         let api: Api<Deployment> = Api::all(self.client.clone());
-        let mut listed = self.within("list deployments.apps", api.list(&params)).await;
+        let mut listed = self.request("list deployments.apps", api.list(&params)).await;
 
         if listed.as_ref().is_err_and(|error| error.class == ErrorClass::Forbidden)
             && let Some((namespace, _)) = instance.and_then(|instance| instance.split_once('/'))
         {
             let api = self.namespaced(namespace);
-            listed = self.within("list deployments.apps", api.list(&params)).await;
+            listed = self.request("list deployments.apps", api.list(&params)).await;
         }
         Ok(listed?.items)
     }
@@ -42,7 +42,7 @@ impl Cluster {
         let leases: Api<Lease> = self.namespaced(&operator.namespace()?);
         // The chart gives the Lease the name of the Deployment.
         let name = operator.name_any();
-        let lease = self.within("get the operator's Lease", leases.get(&name)).await.ok()?;
+        let lease = self.request("get the operator's Lease", leases.get(&name)).await.ok()?;
 
         lease::annotation(&lease, AnnotationKey::Build).map(str::to_owned)
     }

@@ -195,7 +195,7 @@ impl Snapshot {
 }
 
 /// Turns a "kind not served" error about one of Belay's kinds into "Belay is not installed".
-pub fn installed(error: Error) -> Error {
+pub fn explain_not_installed(error: Error) -> Error {
     match error.reason.as_deref() {
         Some("NotServed") => not_installed(&error.message),
         _ => error,

@@ -15,7 +15,7 @@ use kube::{
 };
 
 use super::{
-    api::{kind_of, resource, workload_resource},
+    api::{kind_of, resource_name, workload_resource},
     fact::Fact,
     snapshot::Snapshot,
 };
@@ -58,7 +58,7 @@ impl AnnotatedWorkload {
         let fix = if is_followable {
             format!("add {kind_name} to `kinds`; if it is there, check that the operator runs")
         } else {
-            let remove = format!("kubectl annotate {} {name} -n {namespace}", resource(&kind));
+            let remove = format!("kubectl annotate {} {name} -n {namespace}", resource_name(&kind));
             format!("update its image yourself, and run: {remove} {key}-")
         };
 
@@ -138,9 +138,9 @@ impl Cluster {
         let field_selector = name.map(|name| format!("metadata.name={name}"));
         let params = ListParams { field_selector, ..ListParams::default() };
         let lists = kinds.iter().map(async |kind| {
-            let attempt = format!("list {}", resource(kind));
+            let attempt = format!("list {}", resource_name(kind));
             let api = self.api(kind, namespace);
-            self.within(&attempt, api.list_metadata(&params)).await
+            self.request(&attempt, api.list_metadata(&params)).await
         });
 
         let key = prefix.key(AnnotationKey::Repo);

@@ -18,7 +18,7 @@ use crate::{
     facts::{
         helm::{Forecast, HelmRelease},
         live::LiveContainer,
-        plan::followed,
+        plan::followed_containers,
         summary::TargetSummary,
     },
     print::Line,
@@ -89,7 +89,7 @@ impl Adoption {
 
 /// Finds the image to adopt. Returns `None` if the operator already owns all followed images alone.
 pub(super) fn find_adoption(target: &Target) -> Result<Option<Adoption>, Error> {
-    let containers = followed(&target.snapshot, &target.live, &target.prefix);
+    let containers = followed_containers(&target.snapshot, &target.live, &target.prefix);
     if containers.is_empty() {
         return Err(Error::other(format!("{} has no followed container", target.snapshot.name))
             .hint(target.why_command()));
@@ -184,7 +184,7 @@ fn plan_lines(target: &Target, adoption: &Adoption) -> Vec<Line> {
 
     let source = HelmRelease::of(&target.live, &target.snapshot.helm);
     let owners = [Identity::applier(&target.live.operator)];
-    for container in followed(&target.snapshot, &target.live, &target.prefix) {
+    for container in followed_containers(&target.snapshot, &target.live, &target.prefix) {
         let image = &container.image;
         let after =
             Forecast::after(&source, &target.live, container, image, &owners, &target.prefix);

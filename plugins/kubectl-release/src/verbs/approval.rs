@@ -91,14 +91,14 @@ impl Target {
 
         let mut attempts_left = MAX_ATTEMPTS;
         loop {
-            let stored = self.cluster.within(&attempt, api.get(name)).await?;
+            let stored = self.cluster.request(&attempt, api.get(name)).await?;
             let annotations = json!({ self.prefix.key(key): value(&stored) });
             let metadata =
                 json!({ "resourceVersion": stored.resource_version(), "annotations": annotations });
             let patch = Patch::Merge(json!({ "metadata": metadata }));
 
             attempts_left -= 1;
-            match self.cluster.within(&attempt, api.patch(name, &params, &patch)).await {
+            match self.cluster.request(&attempt, api.patch(name, &params, &patch)).await {
                 Err(error) if error.has_reason("Conflict") && attempts_left > 0 => {}
                 written => return written,
             }

@@ -13,7 +13,7 @@ use crate::{
     Error, Exit, FIELD_MANAGER, Session,
     cli::change::{ChangeArgs, DryRun},
     print::{Line, Paint, object},
-    read::{lease::Outage, snapshot::installed},
+    read::{lease::Outage, snapshot::explain_not_installed},
 };
 
 /// How long to wait for the operator to act.
@@ -51,7 +51,8 @@ pub(super) async fn selected_targets(
     session: &mut Session<'_>,
 ) -> Result<Vec<String>, Error> {
     let cluster = session.cluster()?;
-    let targets = cluster.targets(Some(&cluster.namespace), selector).await.map_err(installed)?;
+    let targets =
+        cluster.targets(Some(&cluster.namespace), selector).await.map_err(explain_not_installed)?;
     if targets.is_empty() {
         session.out.note("No targets found.")?;
     }

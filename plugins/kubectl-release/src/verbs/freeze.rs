@@ -21,7 +21,7 @@ use crate::{
     read::{
         api::kind_of,
         fleet::{Depth, Fleet, ListedTarget, prefix_of},
-        snapshot::installed,
+        snapshot::explain_not_installed,
     },
 };
 
@@ -53,7 +53,10 @@ pub(super) async fn run(
     let is_freeze = action != FreezeAction::Resume;
     let depth = if is_freeze { Depth::Target } else { Depth::Workload };
     let scope = cluster.scope(all_namespaces);
-    let fleet = cluster.fleet(scope, None, depth, prefix_flag.as_ref()).await.map_err(installed)?;
+    let fleet = cluster
+        .fleet(scope, None, depth, prefix_flag.as_ref())
+        .await
+        .map_err(explain_not_installed)?;
     let prefixes = prefixes(&fleet, prefix_flag.as_ref());
 
     let targets = fleet.members.iter().map(|member| &member.target.value);
@@ -171,7 +174,7 @@ async fn annotate(
 ) -> Result<NamespaceWrite, Error> {
     let api = cluster.api(&kind_of::<Namespace>(), None);
     let attempt = format!("annotate namespace {name}");
-    let before = cluster.within(&attempt, api.get(name)).await?;
+    let before = cluster.request(&attempt, api.get(name)).await?;
 
     let value = if action == FreezeAction::Resume { None } else { Some(FROZEN) };
     let mut keys = prefixes.iter().map(|prefix| prefix.key(AnnotationKey::Hold));
@@ -191,6 +194,6 @@ async fn annotate(
     }
 
     let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
-    let after = cluster.within(&attempt, api.patch(name, &patch_params(dry_run), &patch)).await?;
+    let after = cluster.request(&attempt, api.patch(name, &patch_params(dry_run), &patch)).await?;
     Ok(NamespaceWrite::Changed(after))
 }

@@ -13,7 +13,7 @@ pub(super) async fn principal(cluster: &Cluster, session: &Session<'_>) -> Strin
     let api: Api<SelfSubjectReview> = Api::all(cluster.client.clone());
     let review = SelfSubjectReview::default();
     let params = PostParams::default();
-    let answer = cluster.within("create selfsubjectreviews", api.create(&params, &review)).await;
+    let answer = cluster.request("create selfsubjectreviews", api.create(&params, &review)).await;
 
     let user = match answer.ok().and_then(|review| review.status?.user_info?.username) {
         Some(name) if !name.is_empty() => name,

@@ -35,7 +35,7 @@ use crate::{
     facts::{
         helm::{Forecast, HelmRelease},
         live::{self, LiveWorkload},
-        plan::followed,
+        plan::followed_containers,
     },
     print::Line,
     read::SnapshotParts,
@@ -125,7 +125,7 @@ fn annotation_keys(live: &LiveWorkload, prefix: &AnnotationPrefix) -> Vec<String
 fn plan_lines(target: &Target) -> Vec<Line> {
     let keys = annotation_keys(&target.live, &target.prefix);
     let mut lines = vec![target.heading("Leave"), Line::new()];
-    let containers = followed(&target.snapshot, &target.live, &target.prefix);
+    let containers = followed_containers(&target.snapshot, &target.live, &target.prefix);
     for container in &containers {
         let text = format!("{}  stays {}", container.name, container.image);
         lines.push(row("container", text));
@@ -174,7 +174,7 @@ fn forecasts(target: &Target) -> Vec<Forecast> {
     let source = HelmRelease::of(&live, &target.snapshot.helm);
 
     let mut forecasts = Vec::new();
-    for container in followed(&target.snapshot, &target.live, &target.prefix) {
+    for container in followed_containers(&target.snapshot, &target.live, &target.prefix) {
         let mut owners = container.owners.clone();
         owners.retain(|owner| owner.manager() != target.live.operator);
         let image = &container.image;

@@ -20,7 +20,7 @@ use super::change::{patch_params, post_params, print_result, warn_of_outages};
 use crate::{
     Cluster, Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun, parse_pair},
-    read::{api::kind_of, snapshot::installed},
+    read::{api::kind_of, snapshot::explain_not_installed},
 };
 
 #[derive(Debug, Clone, Args)]
@@ -116,7 +116,10 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
 
 async fn refuse_followed_target(cluster: &Cluster, target: &str) -> Result<(), Error> {
     let kind = kind_of::<ReleaseTarget>();
-    let existing = cluster.get(&kind, Some(&cluster.namespace), target).await.map_err(installed)?;
+    let existing = cluster
+        .get(&kind, Some(&cluster.namespace), target)
+        .await
+        .map_err(explain_not_installed)?;
     if existing.is_none() {
         return Ok(());
     }
@@ -136,10 +139,10 @@ async fn create_or_patch(
     let name = release.name_any();
     let attempt = format!("record releases.belay.dev \"{name}\"");
 
-    match cluster.within(&attempt, api.create(&post_params(dry_run), release)).await {
+    match cluster.request(&attempt, api.create(&post_params(dry_run), release)).await {
         Err(error) if error.has_reason("AlreadyExists") => {
             let patch = Patch::Merge(json!({ "metadata": release.metadata }));
-            cluster.within(&attempt, api.patch(&name, &patch_params(dry_run), &patch)).await
+            cluster.request(&attempt, api.patch(&name, &patch_params(dry_run), &patch)).await
         }
         created => created,
     }

@@ -85,7 +85,7 @@ impl Target {
         }
 
         let mut tags = candidates(&self.snapshot).map(|candidate| candidate.tag.as_str());
-        if let Some(tag) = tags.find(|tag| VersionId::from(*tag).is_called(text)) {
+        if let Some(tag) = tags.find(|tag| VersionId::from(*tag).matches_typed_digest(text)) {
             return Ok(tag.to_owned());
         }
 
@@ -150,7 +150,8 @@ impl Target {
         self.annotate(&changes, dry_run).await
     }
 
-    /// Warns that the change will wait, if no operator runs. The snapshot needs [`SnapshotParts::lease`].
+    /// Warns that the change will wait, if no operator runs. The snapshot needs
+    /// [`SnapshotParts::lease`].
     pub(super) fn warn_of_outage(&self, session: &mut Session<'_>) -> Result<(), Error> {
         warn_of_outages(self.snapshot.outage(), session)
     }
@@ -168,7 +169,7 @@ impl Target {
         let api = self.cluster.api(&self.kind.resource, Some(&self.snapshot.namespace));
         let params = patch_params(dry_run);
         let attempt = format!("patch {}", self.live.resource);
-        self.cluster.within(&attempt, api.patch(&self.live.name, &params, patch)).await
+        self.cluster.request(&attempt, api.patch(&self.live.name, &params, patch)).await
     }
 }
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::{
     Cluster, Error, Exit, Session,
     cli::output::OutputArgs,
-    facts::version::{Build, Skew, of_operator, skew},
+    facts::version::{Build, Skew, operator_version, skew},
     print::object::{self, REPORT_VERSION},
     read::{Fact, slim::Deployment},
 };
@@ -97,7 +97,7 @@ pub(crate) fn plugin_build() -> Build {
 }
 
 pub(crate) async fn operator_build(cluster: &Cluster, operator: &Deployment) -> Option<Build> {
-    let version = of_operator(operator)?;
+    let version = operator_version(operator)?;
     Some(Build::of_operator(version, cluster.build_of(operator).await.as_deref()))
 }
 

@@ -231,7 +231,8 @@ pub fn read<'a>(
     Ok(Manifest { input, documents, targets, prefix })
 }
 
-/// Finds the targets in one document. `index` is only used in errors and [`ScannedWorkload::document`].
+/// Finds the targets in one document. `index` is only used in errors and
+/// [`ScannedWorkload::document`].
 ///
 /// Helm accepts more than standard YAML, so this makes up to three attempts: the text as it is, the
 /// text converted to standard YAML with the same offsets, and finally libyaml.

@@ -112,7 +112,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::{chart::tests::workloads, history::ChartChange, skew::Advice};
+    use crate::{chart::tests::workloads, history::ChartChange, review::skew::Advice};
 
     /// All followed containers run 4.2, and 4.5 waits for an approval.
     #[rstest]

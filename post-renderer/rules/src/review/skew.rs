@@ -7,12 +7,12 @@ use std::cmp::Ordering;
 
 use belay_workload::WorkloadKind;
 
-use super::{
+use super::application::Application;
+use crate::{
     chart::ChartWorkload,
     history::ChartChange,
     kept::{ACCEPT_ADVICE, KeptImage, compare, is_same_version, leader, without_needless_digest},
     parse_image,
-    review::Application,
 };
 
 /// A message for Helm's log.
@@ -50,7 +50,7 @@ impl ImageUse<'_> {
 }
 
 /// Says which parts run which version. Returns `None` if they all run the same one.
-pub(crate) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Option<Advice> {
+pub(super) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Option<Advice> {
     let followed: Vec<_> = kept
         .iter()
         .filter(|image| image.target.is_some() && application.workload_of(image).is_some())

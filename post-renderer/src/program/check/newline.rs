@@ -34,7 +34,7 @@ pub(super) fn warnings(Run { context, manifest, observed, .. }: &Run<'_>) -> Vec
     let mut warnings = Vec::new();
     for object in &objects {
         let Some((path, text)) = last_text(&object.value) else { continue };
-        let previous = history.as_ref().ok().and_then(|history| history.of(&object.value).ok());
+        let previous = history.as_ref().ok().and_then(|history| history.find(&object.value).ok());
         let verb = match previous.and_then(|previous| previous.text(&path)) {
             Some(before) if before.ends_with('\n') && !text.ends_with('\n') => "loses",
             None if template_continues(manifest, object.document) && *helm_cuts => "may lose",

@@ -7,7 +7,7 @@ use belay_connect::file;
 use belay_render_rules::{
     chart::{Chart, ChartWorkload, Runs, images_in},
     kept::{self, KeptImage},
-    skew::{self, Advice},
+    review::skew::{self, Advice},
 };
 use belay_workload::{LiveContainer, is_setting};
 use memchr::memmem::Finder;
@@ -93,13 +93,15 @@ fn rendered_workloads(run: &Run<'_>) -> Vec<ChartWorkload> {
     });
 
     let prefix = &context.cli.annotation_prefix;
-    let others = objects
-        .iter()
-        .filter_map(|object| ChartWorkload::of(&object.value, &observed.namespace, prefix));
+    let others = objects.iter().filter_map(|object| {
+        ChartWorkload::from_object(&object.value, &observed.namespace, prefix)
+    });
     for other in others {
         if other.runs != Runs::Always || matches!(&*other.kind, "ScaledJob" | "Rollout") {
             workloads.push(other);
-        } else if let Some(scanned) = workloads.iter_mut().find(|known| known.is(&other)) {
+        } else if let Some(scanned) =
+            workloads.iter_mut().find(|known| known.is_same_object(&other))
+        {
             scanned.arguments = other.arguments;
         }
     }
@@ -144,7 +146,10 @@ fn parse_hooks(run: &Run<'_>, manifest: &str) -> Vec<ChartWorkload> {
     let objects = file::objects(manifest.as_bytes()).unwrap_or_default();
     let namespace = &run.observed.namespace;
     let prefix = &run.context.cli.annotation_prefix;
-    objects.iter().filter_map(|object| ChartWorkload::of(object, namespace, prefix)).collect()
+    objects
+        .iter()
+        .filter_map(|object| ChartWorkload::from_object(object, namespace, prefix))
+        .collect()
 }
 
 /// The chart of the deployed revision, as far as `belay` saw it then.
@@ -169,7 +174,7 @@ fn deployed_workloads(run: &Run<'_>, next: &[ChartWorkload]) -> Vec<ChartWorkloa
         let key = (kind, name);
         let prefix = &context.cli.annotation_prefix;
         let Some(mut workload) =
-            ChartWorkload::of_revision(previous, next.get(&key).copied(), prefix)
+            ChartWorkload::from_revision(previous, next.get(&key).copied(), prefix)
         else {
             continue;
         };
@@ -201,7 +206,7 @@ fn acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'_>) -> Ve
                 .iter()
                 .find(|workload| workload.kind == question.kind && workload.name == question.name);
             let migration = workload.and_then(|workload| chart.migration(workload));
-            messages.push(kept::acceptance(&question, running, migration, &run.settings));
+            messages.push(kept::describe_acceptance(&question, running, migration, &run.settings));
         }
     }
     messages

@@ -51,7 +51,7 @@ async fn refused_values(
         return None;
     }
 
-    let whole = comparison.keeping(fields, &kept);
+    let whole = comparison.with_kept_values(fields, &kept);
     let previous = run.revisions.previous(&object.value);
     if previous.is_ok_and(|previous| comparison.stays_as_it_is(&whole, previous)) {
         return None;
@@ -60,7 +60,7 @@ async fn refused_values(
     let path = (*path)?;
     let manager = comparison.helm_manager(&run.settings);
     let accepts = async |kept: &[&FieldPath]| {
-        cluster.accepts(path, &comparison.keeping(fields, kept), manager).await
+        cluster.accepts(path, &comparison.with_kept_values(fields, kept), manager).await
     };
     // Give up values only if the object is invalid with them, and valid without them.
     if accepts(&kept).await? || !accepts(&[]).await? {

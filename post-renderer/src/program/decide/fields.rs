@@ -188,13 +188,13 @@ fn decide_jobs(
     }
 
     let mut decided = Vec::new();
-    for object in objects.iter().filter(|object| jobs::follows(&object.value)) {
+    for object in objects.iter().filter(|object| jobs::takes_image_from_workload(&object.value)) {
         let reference = run.observed.reference(object);
         let revisions =
             if is_hook(&object.value) { Vec::new() } else { run.revisions.each(&object.value) };
         let namespace = reference.namespace;
         let follower = Follower { object: &object.value, namespace, revisions: &revisions, kept };
-        if !follower.matters() {
+        if !follower.needs_decision() {
             continue;
         }
 

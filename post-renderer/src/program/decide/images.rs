@@ -146,7 +146,8 @@ fn join_group(pod: &mut PodVerdicts<'_>, kept: &[KeptImage]) {
                 || live.annotation(AnnotationKey::Group) != group(workload, container)
         });
         if verdict.decision == ImageDecision::PASS
-            && let Some(joining) = kept::joining(&workload.question(container), is_new, leader)
+            && let Some(joining) =
+                kept::decide_group_member(&workload.question(container), is_new, leader)
         {
             *verdict = joining;
         }
@@ -175,7 +176,7 @@ fn align_containers(pod: &mut PodVerdicts<'_>) {
         let question = workload.question(container);
         let following = workload.following(container);
         let is_init = container.full_name().is_init;
-        if let Some(beside) = kept::beside(&question, following, is_init, leader) {
+        if let Some(beside) = kept::decide_like_rest_of_pod(&question, following, is_init, leader) {
             *verdict = beside;
         }
     }
@@ -186,9 +187,9 @@ fn align_containers(pod: &mut PodVerdicts<'_>) {
 fn check_accepted_names(run: &Run<'_>) -> Result<(), RunError> {
     let AcceptImage::Of(values) = &run.settings.accept_image else { return Ok(()) };
     for value in values {
-        let is_in_chart = run
-            .non_hook_workloads()
-            .any(|workload| accept::names(value, workload.target.kind.as_str(), workload.name()));
+        let is_in_chart = run.non_hook_workloads().any(|workload| {
+            accept::names_workload(value, workload.target.kind.as_str(), workload.name())
+        });
         if !is_in_chart {
             let workloads =
                 run.non_hook_workloads().map(|workload| workload.name().to_owned()).collect();

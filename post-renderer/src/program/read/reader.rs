@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, path::Path};
 
 use belay_api::shell::quote;
-use belay_render_rules::{FetchError, hooks};
+use belay_render_rules::{FetchError, hooks, replicas::ApiKind};
 use jiff::Timestamp;
 use serde_json::Value;
 use tokio::runtime::Runtime;
@@ -57,11 +57,10 @@ impl Reader {
         Some(FetchedObject { value: value.clone(), path: None })
     }
 
-    /// Lists a kind in a namespace. `resource` holds the API version, the kind and the plural name.
-    /// The selector does not apply to the `--live` file.
+    /// Lists a kind in a namespace. The selector does not apply to the `--live` file.
     pub(super) fn list(
         &self,
-        resource: (&str, &str, &str),
+        resource: ApiKind<'_>,
         namespace: &str,
         field_selector: Option<&str>,
     ) -> Result<Vec<Value>, FetchError> {
@@ -69,7 +68,7 @@ impl Reader {
             return runtime.block_on(cluster.list(resource, namespace, field_selector));
         }
 
-        let (_, kind, _) = resource;
+        let kind = resource.kind;
         let listed = self
             .saved
             .iter()

@@ -11,7 +11,7 @@ use belay_render_rules::{
     hooks::is_hook,
     jobs,
     kept::compare,
-    replicas::{self, AUTOSCALERS, AutoscalerSearch, Replicas},
+    replicas::{self, AUTOSCALERS, ApiKind, AutoscalerSearch, Replicas},
 };
 use kube::Resource as _;
 use memchr::memmem::{self, Finder};
@@ -92,7 +92,11 @@ impl<'a> RelatedObjects<'a> {
     }
 
     fn read_releases(&mut self, run: &Run<'_>, reader: &Reader, report: &mut Report) {
-        let kind = (&*Release::api_version(&()), &*Release::kind(&()), &*Release::plural(&()));
+        let kind = ApiKind {
+            api_version: &Release::api_version(&()),
+            kind: &Release::kind(&()),
+            plural: &Release::plural(&()),
+        };
         for workload in run.non_hook_workloads().filter(|workload| workload.is_missing()) {
             let Some(target) = workload.target_name() else { continue };
             let selector = format!("config.targetName={target}");
@@ -143,7 +147,9 @@ impl<'a> RelatedObjects<'a> {
 
     fn read_jobs(&mut self, run: &Run<'_>, reader: &Reader) {
         let (mut objects, _) = run.manifest.objects(mentions_a_job);
-        objects.retain(|object| jobs::follows(&object.value) && jobs::is_immutable(&object.value));
+        objects.retain(|object| {
+            jobs::takes_image_from_workload(&object.value) && jobs::is_immutable(&object.value)
+        });
 
         let references: Vec<_> =
             objects.iter().map(|object| run.observed.reference(object)).collect();
@@ -267,7 +273,7 @@ fn find_autoscaler<'a>(
     let history = || run.revisions.history.as_ref().ok();
 
     let mut search = Ok(replicas::autoscaler(rendered.iter().copied(), kind, name));
-    for resource @ (_, autoscaler_kind, _) in AUTOSCALERS {
+    for resource @ ApiKind { kind: autoscaler_kind, .. } in AUTOSCALERS {
         if matches!(search, Ok(Some(_))) {
             break;
         }
@@ -282,7 +288,7 @@ fn find_autoscaler<'a>(
             });
             replicas::autoscaler(staying, kind, name)
         });
-        search = replicas::either(search, listed);
+        search = replicas::combine_searches(search, listed);
     }
     search
 }

@@ -37,12 +37,12 @@ impl Revisions {
     /// Looks up a rendered object in the revision that Helm diffs against. An object that only a
     /// failed upgrade created is taken from the newest revision.
     pub(crate) fn previous(&self, object: &Value) -> Result<PreviousObject<'_>, UnknownPrevious> {
-        self.history.as_ref().map_err(|why| UnknownPrevious::NoRecord(why.clone()))?.of(object)
+        self.history.as_ref().map_err(|why| UnknownPrevious::NoRecord(why.clone()))?.find(object)
     }
 
     /// Returns a rendered object as the deployed revision has it, and then a failed one after it.
     pub(crate) fn each(&self, object: &Value) -> Vec<PreviousObject<'_>> {
-        self.history.iter().flat_map(|history| history.each(object)).collect()
+        self.history.iter().flat_map(|history| history.find_all(object)).collect()
     }
 }
 

@@ -66,7 +66,7 @@ impl<'a> Workload<'a> {
             key,
             previous: revisions.previous(&object),
             revisions: revisions.each(&object),
-            restored: revisions.restored.as_ref().and_then(|history| history.of(&object).ok()),
+            restored: revisions.restored.as_ref().and_then(|history| history.find(&object).ok()),
             followed_now: Vec::new(),
             followed_next: Vec::new(),
         };

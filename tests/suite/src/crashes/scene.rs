@@ -179,7 +179,7 @@ impl Scene {
         // timeout.
         let service = service
             .map_future(move |answer| async move { tokio::time::timeout(timeout, answer).await? });
-        let client = cluster::over(&self.config, &clock, service);
+        let client = cluster::client_with_transport(&self.config, &clock, service);
 
         Running::start(
             &self.bed,

@@ -240,7 +240,7 @@ impl ClusterState {
         let pods = self.slim_pods.all().zip(self.pods.all());
         let facts = RolloutFacts {
             images_are_stored: image_of(deployment).as_ref() == Some(&applied.image),
-            pods: Some(pods.map(|(slim, pod)| PodFacts::of(slim, is_new(pod))).collect()),
+            pods: Some(pods.map(|(slim, pod)| PodFacts::from_pod(slim, is_new(pod))).collect()),
             ..WorkloadObject::from_parts(
                 WorkloadKind::Deployment,
                 deployment.metadata.clone(),

@@ -40,7 +40,7 @@ async fn no_verdict_comes_early_or_stays_away(
             .insert("date", date.strftime("%a, %d %b %Y %T GMT").to_string().parse().unwrap());
         answer
     });
-    let client = Some(cluster::over(&config, &clock, shifted));
+    let client = Some(cluster::client_with_transport(&config, &clock, shifted));
     // Each renewal of the Lease brings the server's time.
     let operator = bed
         .following(Wiring { client, clock, lease: Duration::from_secs(6), ..Wiring::default() })

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use belay_adapters::cluster::{over, transport};
+use belay_adapters::cluster::{client_with_transport, transport};
 use belay_suite::operator::{Bed, Running, Wiring, reason};
 use belay_testkit::{
     cluster,
@@ -52,7 +52,7 @@ impl Relay {
             way.clone().oneshot(request)
         });
         let mut wiring = Wiring::default();
-        wiring.client = Some(over(&config, &wiring.clock, send));
+        wiring.client = Some(client_with_transport(&config, &wiring.clock, send));
         Ok((Self { silence, _server: server }, wiring))
     }
 

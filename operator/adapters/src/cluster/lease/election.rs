@@ -77,7 +77,7 @@ impl Election {
     }
 
     /// Returns a handle that tells whether this process leads.
-    pub fn lead(&self) -> Leadership {
+    pub fn leadership(&self) -> Leadership {
         self.leadership.clone()
     }
 

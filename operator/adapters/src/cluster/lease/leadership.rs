@@ -28,12 +28,12 @@ pub struct Leadership(pub(super) watch::Receiver<Role>);
 
 impl Leadership {
     /// Whether this process may write now.
-    pub fn holds(&self) -> bool {
+    pub fn is_leader(&self) -> bool {
         matches!(*self.0.borrow(), Role::Leader { until } if Instant::now() < until)
     }
 
     /// Waits for a matching role. Returns `None` if the election ends first.
-    pub async fn until(&self, is_wanted: impl FnMut(&Role) -> bool) -> Option<Role> {
+    pub async fn wait_for(&self, is_wanted: impl FnMut(&Role) -> bool) -> Option<Role> {
         let mut roles = self.0.clone();
         let role = roles.wait_for(is_wanted).await.ok()?;
         Some(role.clone())
@@ -41,10 +41,10 @@ impl Leadership {
 
     /// Runs `work` while this process leads, and returns `None` once it does not. Leadership is
     /// checked on every poll, because the process may have been suspended in between.
-    pub async fn during<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+    pub async fn while_leading<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let mut work = pin!(work);
         let work_while_leading = poll_fn(|context| {
-            if !self.holds() {
+            if !self.is_leader() {
                 return Poll::Ready(None);
             }
             work.as_mut().poll(context).map(Some)
@@ -70,7 +70,7 @@ impl Leadership {
             return Ok(client.send(request).await?);
         }
 
-        match self.during(client.send(request)).await {
+        match self.while_leading(client.send(request)).await {
             Some(response) => Ok(response?),
             None => Err("the operator's Lease was not renewed in time".into()),
         }

@@ -78,7 +78,7 @@ impl LeaseObserver {
 
     /// Sets a minimum for the duration of every Lease.
     #[must_use]
-    pub fn at_least(self, min_duration: Duration) -> Self {
+    pub fn with_min_duration(self, min_duration: Duration) -> Self {
         Self { min_duration, ..self }
     }
 
@@ -178,7 +178,7 @@ mod tests {
         assert_eq!(observe(None, 92), LeaseState::NotHeld);
         assert_eq!(observe(Some(&held("00:00:20")), 93), wait(30), "another one of the name");
 
-        let patient = leases.at_least(Duration::from_mins(5));
+        let patient = leases.with_min_duration(Duration::from_mins(5));
         assert_eq!(patient.observe("a/c", Some(&held("00:00:00")), start), wait(300));
     }
 

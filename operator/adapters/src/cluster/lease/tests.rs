@@ -66,7 +66,7 @@ struct Pod {
 
 /// Returns which pods lead after `seconds`, and asserts that two never lead at once.
 async fn leaders<const N: usize>(pods: [&Pod; N], seconds: u32) -> [bool; N] {
-    let leading = || pods.map(|pod| pod.election.lead().holds());
+    let leading = || pods.map(|pod| pod.election.leadership().is_leader());
     let mut ticks = tokio::time::interval(Duration::from_millis(250));
     for _ in 0..=seconds * 4 {
         ticks.tick().await;
@@ -116,14 +116,14 @@ async fn a_leader_recovers_from_an_outage_unless_it_was_replaced() {
     assert_eq!(leaders([&first, &second], 20).await, [false, true]);
     first.plan.clear();
     let replaced = Role::Replaced { by: "second".to_owned() };
-    assert!(first.election.lead().until(|role| *role == replaced).await.is_some());
+    assert!(first.election.leadership().wait_for(|role| *role == replaced).await.is_some());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_was_frozen_for_a_minute_sends_no_write() {
     let pod = LeaseServer::default().join("first");
     leaders([&pod], 1).await;
-    let fenced = pod.election.lead().fence(pod.client.clone());
+    let fenced = pod.election.leadership().fence(pod.client.clone());
     let write = || fenced.send(Request::post("/other").body(Body::empty()).unwrap());
     write().await.unwrap();
 

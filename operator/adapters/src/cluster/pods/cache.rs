@@ -134,7 +134,11 @@ impl Watched for Pod {
         let owner = owners.iter().find(|owner| owner.controller == Some(true))?;
         let labels = self.metadata.labels.as_ref();
         let revision = labels.and_then(|labels| labels.get(REVISION_LABEL)).cloned();
-        Some(CachedPod { owner: owner.uid.clone(), revision, facts: PodFacts::of(self, false) })
+        Some(CachedPod {
+            owner: owner.uid.clone(),
+            revision,
+            facts: PodFacts::from_pod(self, false),
+        })
     }
 
     fn carry_over(new: &mut CachedPod, earlier: &CachedPod) {

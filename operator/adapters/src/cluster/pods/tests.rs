@@ -33,7 +33,7 @@ fn deployment(image: &str, is_observed: bool) -> WorkloadFacts {
         "status": { "observedGeneration": if is_observed { 5 } else { 4 } },
     }))
     .unwrap();
-    WorkloadFacts::of(&deployment, "belay.dev/release")
+    WorkloadFacts::from_object(&deployment, "belay.dev/release")
 }
 
 fn set(uid: &str, revision: &str, image: &str) -> Value {

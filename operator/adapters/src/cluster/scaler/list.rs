@@ -29,7 +29,7 @@ impl ScalerReader {
     ///
     /// # Errors
     /// The list request failed.
-    pub async fn claimed(
+    pub async fn list_claimed(
         &self,
         namespace: Option<&str>,
     ) -> Result<Vec<ClaimedScaledObject>, RequestError> {

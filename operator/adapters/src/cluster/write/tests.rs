@@ -46,7 +46,7 @@ fn workload() -> WorkloadFacts {
         "metadata": { "name": "web", "namespace": "shop", "uid": "u-1", "resourceVersion": "7" },
     }))
     .unwrap();
-    WorkloadFacts::of(&deployment, "example.com/release")
+    WorkloadFacts::from_object(&deployment, "example.com/release")
 }
 
 fn scope(workload: &WorkloadFacts) -> WriteScope<'_> {

@@ -1,8 +1,8 @@
 //! The Argo CD driver: points an Application at the Release's revisions and syncs it.
 //!
 //! People, ApplicationSets and automated sync can all change an Application while Belay works on
-//! it. So Belay first stores the Application's state as a [`SyncBaseline`]. Each later call compares
-//! the Application with that, and chooses one step.
+//! it. So Belay first stores the Application's state as a [`SyncBaseline`]. Each later call
+//! compares the Application with that, and chooses one step.
 
 mod attempt;
 mod sources;

@@ -55,7 +55,7 @@ impl Judge<'_> {
         // release is, more will follow.
         let only_few_fail = pods::only_few_fail(known, succeeded, self.facts.max_unavailable);
         if !only_few_fail
-            && let Some(message) = pods::keeps_restarting(known, succeeded, self.terms)
+            && let Some(message) = pods::keeps_restarting(known, succeeded, self.limits)
         {
             return failed(progress, RolloutFailure::new(HealthyReason::BakeFailed, message));
         }
@@ -74,10 +74,10 @@ impl Judge<'_> {
         }
 
         if !only_few_fail
-            && let Some(message) = pods::evidence_against(known, succeeded, self.terms)
+            && let Some(message) = pods::evidence_against(known, succeeded, self.limits)
         {
             let broken_since = progress.broken_since.get_or_insert(Time(self.now)).0;
-            if self.now >= time::after(broken_since, self.terms.fast) {
+            if self.now >= time::after(broken_since, self.limits.fast) {
                 return failed(progress, RolloutFailure::new(HealthyReason::BakeFailed, message));
             }
         } else {
@@ -88,7 +88,7 @@ impl Judge<'_> {
 
     /// Starts the bake, and restarts it whenever a container restarts.
     pub(super) fn start_bake(&self, progress: &mut Progress) {
-        if self.terms.awaits_resume {
+        if self.limits.awaits_resume {
             return;
         }
         if self.old_pods_deadline(progress).is_some() {
@@ -106,12 +106,12 @@ impl Judge<'_> {
     /// Until when the bake waits for the old pods. While they shut down, they may do all the work:
     /// a consumer, for example, keeps its partitions.
     fn old_pods_deadline(&self, progress: &Progress) -> Option<Timestamp> {
-        if self.terms.is_rollback || self.terms.bake.as_secs() == 0 {
+        if self.limits.is_rollback || self.limits.bake.as_secs() == 0 {
             return None;
         }
 
         let succeeded = progress.succeeded_time.as_ref()?.0;
-        let deadline = time::after(succeeded, self.terms.deadline);
+        let deadline = time::after(succeeded, self.limits.deadline);
         let is_waiting = self.now < deadline && pods::old_pods_remain(self.known_pods());
         if is_waiting { Some(deadline) } else { None }
     }
@@ -127,7 +127,7 @@ impl Judge<'_> {
         if self.is_success(&progress) && until.is_some_and(|until| self.now >= until) {
             // Only pods show restarts, and an operator that has just started has not listed them
             // yet.
-            let awaits_pods = self.facts.pods_pending && self.terms.bake.as_secs() > 0;
+            let awaits_pods = self.facts.pods_pending && self.limits.bake.as_secs() > 0;
             let state =
                 if awaits_pods { RolloutState::Baking { until } } else { RolloutState::Healthy };
             return Judgement { state, progress, wake: None };
@@ -146,7 +146,7 @@ impl Judge<'_> {
         }
 
         let fails_at =
-            progress.broken_since.as_ref().map(|since| time::after(since.0, self.terms.fast));
+            progress.broken_since.as_ref().map(|since| time::after(since.0, self.limits.fast));
         // A time may be past, for example while the pods are unknown. Waking for it would decide
         // nothing.
         let times = [until, fails_at, Some(unstable_at), self.old_pods_deadline(&progress)];
@@ -158,18 +158,18 @@ impl Judge<'_> {
     fn bake_end(&self, progress: &Progress) -> Option<Timestamp> {
         let since = progress.bake_since.as_ref()?.0;
         let baked_earlier = progress.bake_total.unwrap_or_default();
-        let remaining = self.terms.bake.as_secs().saturating_sub(baked_earlier.as_secs());
+        let remaining = self.limits.bake.as_secs().saturating_sub(baked_earlier.as_secs());
         Some(time::after(since, Duration::from_secs(remaining)))
     }
 
     /// When a rollout fails if its bake has still not ended. Until then, there is time for several
     /// bakes and one deadline.
     fn unstable_at(&self, succeeded: Timestamp) -> Timestamp {
-        let allowed = time::signed(self.terms.bake)
+        let allowed = time::signed(self.limits.bake)
             .saturating_mul(BAKE_TRIES)
-            .saturating_add(time::signed(self.terms.deadline))
+            .saturating_add(time::signed(self.limits.deadline))
             .saturating_add(self.facts.min_ready())
-            .saturating_add(time::signed(self.terms.resume));
+            .saturating_add(time::signed(self.limits.resume));
         let limit = time::plus(succeeded, allowed);
 
         // A replacement pod that started late gets time to become ready and to bake. That adds at
@@ -177,13 +177,13 @@ impl Judge<'_> {
         let Some(started) = pods::last_replacement(self.known_pods(), succeeded) else {
             return limit;
         };
-        let ready = time::after(started.min(limit), self.terms.deadline);
-        time::after(ready, self.terms.bake).max(limit)
+        let ready = time::after(started.min(limit), self.limits.deadline);
+        time::after(ready, self.limits.bake).max(limit)
     }
 
     /// The failure of a rollout whose bake never ended.
     fn instability_failure(&self, progress: &Progress, succeeded: Timestamp) -> RolloutFailure {
-        let bake = self.terms.bake;
+        let bake = self.limits.bake;
         let summary = format!("the pods were never continuously available for {bake}");
         let restart = self.last_restart_after(succeeded);
 
@@ -208,7 +208,7 @@ impl Judge<'_> {
     fn disruption(&self, progress: &Progress, succeeded: Timestamp) -> Option<Disruption> {
         let known = self.known_pods();
         if self.is_success(progress)
-            || pods::evidence_against(known, succeeded, self.terms).is_some()
+            || pods::evidence_against(known, succeeded, self.limits).is_some()
         {
             return None;
         }
@@ -220,7 +220,7 @@ impl Judge<'_> {
             return Some(Disruption { reason: kind.healthy_reason(), cause: message });
         }
 
-        let cause = match pods::unready(known, self.terms) {
+        let cause = match pods::unready(known, self.limits) {
             Some(unready) if unready.never_started => unready.cause,
             Some(_) => return None,
             None => {

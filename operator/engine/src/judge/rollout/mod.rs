@@ -28,7 +28,7 @@ const RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 /// this activation, and is empty for a new activation.
 pub fn judge(
     facts: &RolloutFacts,
-    terms: &RolloutLimits,
+    limits: &RolloutLimits,
     progress: &Progress,
     now: Timestamp,
 ) -> Judgement {
@@ -43,7 +43,7 @@ pub fn judge(
         return paused(progress);
     }
 
-    let judge = Judge { facts, terms, now };
+    let judge = Judge { facts, limits, now };
     if facts.wanted == 0 {
         return judge.scaled_to_zero(progress);
     }
@@ -55,7 +55,7 @@ pub fn judge(
 
 struct Judge<'a> {
     facts: &'a RolloutFacts,
-    terms: &'a RolloutLimits,
+    limits: &'a RolloutLimits,
     now: Timestamp,
 }
 
@@ -117,7 +117,7 @@ impl Judge<'_> {
         }
 
         self.record_progress(&mut progress);
-        if stuck::is_blocked(self.facts, self.terms, self.now) {
+        if stuck::is_blocked(self.facts, self.limits, self.now) {
             // The deadline starts over once the pods are gone.
             progress.last_progress_time = None;
             let state = RolloutState::Rolling { trouble: None, deadline: None };
@@ -136,13 +136,13 @@ impl Judge<'_> {
         if let Some(end) = self.old_pods_end() {
             *since = end.max(*since);
         }
-        time::plus(time::after(*since, self.terms.deadline), self.facts.min_ready())
+        time::plus(time::after(*since, self.limits.deadline), self.facts.min_ready())
     }
 
     /// Decides whether a rollout whose new pods are not all available may go on.
     fn judge_rolling(&self, progress: Progress, deadline: Timestamp) -> Judgement {
         let is_late = self.now >= deadline || self.kubernetes_gave_up();
-        let mut wake = match stuck::parallel_stuck_time(self.facts, self.terms) {
+        let mut wake = match stuck::parallel_stuck_time(self.facts, self.limits) {
             Some(stuck_time) if stuck_time > self.now => stuck_time.min(deadline),
             _ => deadline,
         };
@@ -152,7 +152,7 @@ impl Judge<'_> {
             // Most problems may clear up before the deadline: registries replicate, Secrets arrive
             // and migrations end. An invalid image name never does.
             let is_urgent = is_degraded
-                || self.terms.fail_fast
+                || self.limits.fail_fast
                 || early.failure.reason == HealthyReason::InvalidImageName;
             let fails_at = if is_urgent { early.due } else { deadline };
             if is_late || self.now >= fails_at {
@@ -175,7 +175,7 @@ impl Judge<'_> {
         if !self.is_current() {
             return None;
         }
-        pods::early_failure(self.known_pods(), self.terms, is_degraded)
+        pods::early_failure(self.known_pods(), self.limits, is_degraded)
     }
 
     /// When the last grace period of a StatefulSet's old pods ends. A new pod reuses the name of
@@ -197,11 +197,11 @@ impl Judge<'_> {
         };
 
         let progress_deadline = Duration::from_secs(seconds);
-        let earliest = time::plus(time::after(self.terms.applied, progress_deadline), -RESOLUTION);
+        let earliest = time::plus(time::after(self.limits.applied, progress_deadline), -RESOLUTION);
         self.is_current()
             && condition.reason == "ProgressDeadlineExceeded"
             && last_update >= earliest
-            && self.terms.deadline <= progress_deadline
+            && self.limits.deadline <= progress_deadline
     }
 
     /// The failure of a rollout that has reached its deadline.
@@ -217,18 +217,18 @@ impl Judge<'_> {
         let Unready { cause, never_started } = self.why_unready(progress);
         RolloutFailure {
             reason: HealthyReason::DeadlineExceeded,
-            message: format!("no progress for {}: {cause}", self.terms.deadline),
+            message: format!("no progress for {}: {cause}", self.limits.deadline),
             not_started: never_started.then_some(ContainersStartedReason::EnvironmentNotReady),
         }
     }
 
     fn why_unready(&self, progress: &Progress) -> Unready {
-        if let Some(unready) = pods::unready(self.known_pods(), self.terms) {
+        if let Some(unready) = pods::unready(self.known_pods(), self.limits) {
             return unready;
         }
 
         let never_started = progress.updated.unwrap_or_default() == 0;
-        let unready_old_pod = stuck::unready_old_pods(self.facts, self.terms, self.now).next();
+        let unready_old_pod = stuck::unready_old_pods(self.facts, self.limits, self.now).next();
         let cause = if let Some(pod) = unready_old_pod {
             format!("the StatefulSet waits for its old pod {} to be ready", pod.name)
         } else if never_started {

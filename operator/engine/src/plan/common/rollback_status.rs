@@ -78,7 +78,7 @@ impl RollbackEnd {
     fn notice(&self) -> PlannedEvent {
         let reason =
             if self.is_success() { EventReason::RolledBack } else { EventReason::RollbackFailed };
-        PlannedEvent::of(reason, limits::clip(&self.message, limits::CONDITION_MESSAGE))
+        PlannedEvent::new(reason, limits::clip(&self.message, limits::CONDITION_MESSAGE))
     }
 
     pub(crate) fn recorded() -> Self {

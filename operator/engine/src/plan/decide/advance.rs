@@ -203,7 +203,7 @@ pub(super) fn gate_of(
     if !is_allowed && let Some(message) = target.retry_obstacle(&candidate.tag) {
         return Some((Gate::Blocked, message));
     }
-    if let Some(message) = fixed_tag::unsteady(target, candidate, findings)
+    if let Some(message) = fixed_tag::why_unsteady(target, candidate, findings)
         && !is_allowed
     {
         return Some((Gate::Age, message));

@@ -29,7 +29,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     // If Belay itself owns the bare tag, a forced Rollback wrote it on purpose.
     if !target.is_unpinned()
         || target.owns_images()
-        || target.gitops().is_some()
+        || target.gitops_owner().is_some()
         || target.workload.rollout.paused
         || target.history.has_pending()
         || fixed_tag::unrelated_images(target).is_some()
@@ -53,7 +53,8 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         if registry::lookup(target, copy.image(), None, findings).is_none() {
             return Break(Decision::Undecided);
         }
-        if target.is_gone(copy.image()) && target.replacement(tag(release), copy.image()).is_none()
+        if target.is_gone(copy.image())
+            && target.rebuilt_image(tag(release), copy.image()).is_none()
         {
             continue;
         }

@@ -56,7 +56,7 @@ pub(super) fn record<'a>(
         return Continue(false);
     }
 
-    let terms = target.terms(target.workload.created);
+    let terms = target.rollout_limits(target.workload.created);
     let state =
         judge(&target.rollout_facts(), &terms, &release::Progress::default(), target.now).state;
     let is_complete = matches!(
@@ -162,7 +162,7 @@ fn live_release(
 
 /// A container's live image, as a Release records it.
 fn live_image(target: &Target<'_>, container: &ContainerName) -> ContainerImage {
-    let live = target.live(container);
+    let live = target.live_image_of(container);
     let digest = if target.config.repo.fixed_tag().is_some() {
         live.parse::<ImageRef>().ok().and_then(|image| image.digest().map(str::to_owned))
     } else {
@@ -213,7 +213,7 @@ fn name_of_foreign(target: &Target<'_>, replaced: &Release) -> Option<String> {
     let version = target.live_version().tag;
     let mut is_mixed = false;
     for container in &target.config.containers {
-        let RankedTag { tag: own, rank } = target.version_of_image(target.live(container));
+        let RankedTag { tag: own, rank } = target.version_of_image(target.live_image_of(container));
         if rank.version.is_none() && rank.digest.is_none() && rank.published.is_none() {
             return None;
         }

@@ -64,7 +64,7 @@ pub(super) fn respond<'a>(
     if has_failed(replaced.release) {
         write(target.block_failure(replaced.release, replaced.activation.ordinal))?;
     }
-    if let Some(manager) = target.gitops() {
+    if let Some(manager) = target.gitops_owner() {
         findings.stall(Stall::GitOpsPreventsMove, gitops_message(manager));
         return Continue(ImageChange::Contested);
     }
@@ -234,7 +234,7 @@ fn accept<'a>(
     let changed =
         containers.find(|name| target.owners(name).iter().any(|owner| owner.manager == manager));
     let image = match changed {
-        Some(container) => target.live(container),
+        Some(container) => target.live_image_of(container),
         None => target.live_image(),
     };
     let advice = format!(

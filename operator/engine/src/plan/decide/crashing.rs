@@ -1,9 +1,9 @@
 //! Keeps an automatic rollback away from a version that was crashing when it was replaced.
 //!
 //! Say that 1.1.0 begins to crash after its bake, and that its fix 1.1.1 fails too. A rollback to
-//! 1.1.0 would help nobody, so Belay goes to 1.0.0. But an outage makes pods crash as well, and only
-//! the pods of 1.0.0 can show the difference. If they fail too, nothing speaks against 1.1.0, and
-//! the same Rollback goes there after all.
+//! 1.1.0 would help nobody, so Belay goes to 1.0.0. But an outage makes pods crash as well, and
+//! only the pods of 1.0.0 can show the difference. If they fail too, nothing speaks against 1.1.0,
+//! and the same Rollback goes there after all.
 
 use belay_api::{Release, Rollback, conditions::AT_FAULT, reasons::AtFaultReason};
 

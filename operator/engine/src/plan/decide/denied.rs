@@ -66,7 +66,7 @@ fn first_to_try(
 /// Keeps showing that the API server has refused a candidate, although this plan does not try it
 /// again.
 pub(super) fn keep_refusal(target: &Target<'_>, candidate: &Candidate, findings: &mut Findings) {
-    if let Some((stall, message)) = target.refusal(&target.release_name(&candidate.tag)) {
+    if let Some((stall, message)) = target.refusal_stall(&target.release_name(&candidate.tag)) {
         findings.stall(stall, denial::stall_message(stall, message, &target.settings.instance));
     }
 }

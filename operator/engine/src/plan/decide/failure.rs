@@ -87,7 +87,7 @@ fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Op
     findings.watch_pods();
     let facts = target.rollout_facts();
     let now = target.now;
-    let state = judge(&facts, &target.terms(now), &Progress::default(), now).state;
+    let state = judge(&facts, &target.rollout_limits(now), &Progress::default(), now).state;
     let is_complete = matches!(state, RolloutState::Baking { .. } | RolloutState::Healthy);
     if !is_complete || facts.pods_pending {
         return None;

@@ -15,7 +15,7 @@ use crate::{
         previous_release, reason, verdict,
     },
     observed::FieldOwner,
-    plan::target::{NOBODY, Replaced, Target},
+    plan::target::{Replaced, Target, UNKNOWN_MANAGER},
     time,
     version::Rank,
 };
@@ -70,7 +70,7 @@ pub(super) fn of<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     } else if let Some(tool) = owners.first() {
         by_tool(target, replaced, &tool.manager)
     } else {
-        by_person(target, replaced, NOBODY)
+        by_person(target, replaced, UNKNOWN_MANAGER)
     })
 }
 
@@ -135,7 +135,7 @@ fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, from: &Rank) -> Mea
     // Digests have no order, so the one that the fixed tag points to counts as the highest.
     let may_be_current = target.versions().is_none_or(|versions| versions.get(&live.tag).is_some());
     let is_higher = live.rank.is_above(from) || (live.rank.digest.is_some() && may_be_current);
-    if is_higher && !target.was_refused() {
+    if is_higher && !target.was_blocked_at_start() {
         return Meaning::Choice(change);
     }
     if is_higher

@@ -112,7 +112,7 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
     }
     write(rebuild::record(target).or_else(|| rebuild::store_rejected(target, findings)))?;
 
-    let gitops = target.gitops();
+    let gitops = target.gitops_owner();
     if let Some(manager) = gitops {
         findings.stall(Stall::GitOpsOwnsImage, gitops_message(manager));
     }

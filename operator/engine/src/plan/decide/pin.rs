@@ -50,7 +50,7 @@ pub(super) fn running_digest<'a>(
     findings: &mut Findings,
 ) -> Rule<'a, Option<String>> {
     // Other rules report each of these cases.
-    if target.gitops().is_some()
+    if target.gitops_owner().is_some()
         || target.workload.rollout.paused
         || !target.config.gate_problems.is_empty()
         || fixed_tag::unrelated_images(target).is_some()
@@ -133,7 +133,7 @@ fn from_pods<'a>(
     let unusable =
         |problem: &str| PinObstacle::Unknown(format!("its pods ran {version}, which {problem}"));
 
-    let replacement = target.replacement(&version, &image);
+    let replacement = target.rebuilt_image(&version, &image);
     match ask(target, replacement.as_ref().unwrap_or(&image), findings)? {
         // The digest may be one platform's manifest from an earlier index, which nodes of other
         // platforms could not run.
@@ -155,7 +155,8 @@ fn from_pods<'a>(
     if target.is_blocked(release) {
         return Err(unusable("is blocked"));
     }
-    let step = update_release(release, |status| status.images = target.pinned(&image, digest));
+    let step =
+        update_release(release, |status| status.images = target.pinned_images(&image, digest));
     Ok(write(step).map_continue(|()| release))
 }
 

@@ -57,7 +57,7 @@ fn of_predecessor<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let ran_until_deletion = target.release_annotation().is_some()
         || target.active.and_then(last_start) >= last_start(release);
     let is_outdated = target.live_version().rank.is_below(&target.rank(release))
-        || (target.was_refused() && !ran_until_deletion);
+        || (target.was_blocked_at_start() && !ran_until_deletion);
     (is_outdated && !target.history.is_active(release)).then_some(release)
 }
 

@@ -72,7 +72,7 @@ fn start<'a>(
         Driver::Noop => return Err(RollbackEnd::recorded()),
         Driver::Github | Driver::Argocd => return Err(RollbackEnd::rejected(Rejection::Followed)),
     }
-    if target.gitops().is_some() {
+    if target.gitops_owner().is_some() {
         return Err(RollbackEnd::rejected(Rejection::ManagedByGitOps));
     }
 
@@ -99,7 +99,8 @@ fn start<'a>(
     Err(nowhere())
 }
 
-/// Sends a Rollback to the Release that it skipped because of an outage, if that image still exists.
+/// Sends a Rollback to the Release that it skipped because of an outage, if that image still
+/// exists.
 fn return_to_skipped<'a>(
     target: &Target<'a>,
     rollback: &Rollback,

@@ -109,7 +109,7 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
     let live_digest = target.config.repo.fixed_tag().is_some().then(|| target.live_version().tag);
     running.release_tag = live_digest.as_deref().or(running.release_tag);
 
-    let sightings = Sightings::of(target);
+    let sightings = Sightings::load(target);
     let blocks: Vec<_> = target.blocks().map(|(_, block)| block.clone()).collect();
     let context = SelectionContext {
         releases: &sightings.complete(target, versions),
@@ -120,7 +120,7 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
         allowed: target.allowed(),
         missing: &missing_images(target),
         flaws: &passed_over::flaws(target),
-        approvals: &approval::of(target),
+        approvals: &approval::states(target),
         seen: &sightings.times(target),
         now: target.now,
     };
@@ -141,7 +141,7 @@ fn finish_begun_update(
     context: &SelectionContext<'_>,
     newer: &Selection,
 ) -> Option<Selection> {
-    let begun = fixed_tag::begun(target, newer)?;
+    let begun = fixed_tag::unfinished_update(target, newer)?;
     let seen =
         begun.items.iter().map(|version| (version.tag.to_string(), Timestamp::MIN)).collect();
     let mut selection =

@@ -64,7 +64,7 @@ fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings)
     let Some(mark) = target.mark_on_workload().filter(|mark| !mark.unguarded.is_empty()) else {
         return;
     };
-    if mark.is_like(last) {
+    if mark.is_same_upgrade(last) {
         if mark.start.is_some() && runs_accepted(target, mark) {
             return;
         }
@@ -80,7 +80,7 @@ fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings)
 }
 
 fn runs_accepted(target: &Target<'_>, mark: &UpgradeMark) -> bool {
-    target.config.containers.iter().any(|container| mark.accepts(target.live(container)))
+    target.config.containers.iter().any(|container| mark.accepts(target.live_image_of(container)))
 }
 
 /// Accepting a lower version blocks the one that ran. Undoing that upgrade undoes the block too.
@@ -102,7 +102,7 @@ pub(super) fn started_on<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let active = target.active?;
     let mark = target.mark_on_workload()?;
     let came_with_workload = mark.time() <= target.workload.created
-        && target.config.containers.iter().any(|name| mark.keeps(target.live(name)))
+        && target.config.containers.iter().any(|name| mark.keeps(target.live_image_of(name)))
         && activations(active).iter().any(|run| !target.is_of_this_workload(run));
     let is_unclaimed = target.release_annotation().is_none() && !target.owns_images();
     (came_with_workload && is_unclaimed && !target.workload.rollout.paused).then_some(active)

@@ -128,7 +128,7 @@ impl Findings {
 
     /// Schedules a reconcile. If several are scheduled, the earliest time wins.
     pub(crate) fn wake(&mut self, time: Timestamp) {
-        time::earlier(&mut self.conclusions.plan.wake, time);
+        time::keep_earliest(&mut self.conclusions.plan.wake, time);
     }
 
     pub(crate) fn wake_at(&mut self, time: Option<Timestamp>) {
@@ -164,7 +164,7 @@ impl Findings {
     }
 
     pub(crate) fn event(&mut self, reason: EventReason, message: impl Into<String>) {
-        self.notice(PlannedEvent::of(reason, message));
+        self.notice(PlannedEvent::new(reason, message));
     }
 
     pub(crate) fn discard_events(&mut self) {

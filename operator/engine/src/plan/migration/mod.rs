@@ -47,7 +47,7 @@ pub(super) fn gate(
         return Break(act(target, migrating, decision, findings));
     }
 
-    let own_record = MigrationRecord::of(release, &target.settings.prefix);
+    let own_record = MigrationRecord::read(release, &target.settings.prefix);
     if let Some(success) = group::migrated(target, tag(release)) {
         // Each member copies the record of success, so that it survives if the member that ran the
         // Job leaves.
@@ -119,7 +119,7 @@ fn begin(
         .iter()
         .copied()
         .chain(stored)
-        .map(|image| target.replacement(version, image).unwrap_or_else(|| image.to_owned()))
+        .map(|image| target.rebuilt_image(version, image).unwrap_or_else(|| image.to_owned()))
         .collect();
     let pullable: Vec<_> = pullable.iter().map(String::as_str).collect();
 

@@ -47,8 +47,10 @@ pub(crate) fn before_apply(
     intent: &Intent,
     findings: &mut Findings,
 ) -> Option<StageOutcome> {
-    let replaces_pods =
-        intent.images.iter().any(|intended| target.live(&intended.container) != intended.image);
+    let replaces_pods = intent
+        .images
+        .iter()
+        .any(|intended| target.live_image_of(&intended.container) != intended.image);
     if !replaces_pods || !will_pause(target) {
         return None;
     }
@@ -153,7 +155,7 @@ fn pause_state(
     });
     let Some(claim) = usable_claim else {
         let event =
-            PlannedEvent::of(EventReason::Pausing, format!("pausing the ScaledObject {name}"));
+            PlannedEvent::new(EventReason::Pausing, format!("pausing the ScaledObject {name}"));
         return PauseState::must_claim(facts, now, event);
     };
 
@@ -167,7 +169,7 @@ fn pause_state(
         return PauseState::must_claim(
             facts,
             since,
-            PlannedEvent::of(EventReason::PauseLost, message),
+            PlannedEvent::new(EventReason::PauseLost, message),
         );
     }
 

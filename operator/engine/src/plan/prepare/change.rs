@@ -74,6 +74,6 @@ impl<'a> ImageChange<'a> {
             ApplyReason::FirstPin => (EventReason::Applying, "pinning"),
             ApplyReason::Rollback | ApplyReason::Repair => return None,
         };
-        Some(PlannedEvent::of(reason, format!("{verb} {}", tag(self.release))))
+        Some(PlannedEvent::new(reason, format!("{verb} {}", tag(self.release))))
     }
 }

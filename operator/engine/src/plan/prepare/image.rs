@@ -49,7 +49,7 @@ pub(super) fn check(
 ) -> Check<CheckedImage> {
     let IntendedImage { container, image } = intended;
     let digest = match target.config.image_check {
-        ImageCheck::Required => match target.replacement(&candidate.tag, &image) {
+        ImageCheck::Required => match target.rebuilt_image(&candidate.tag, &image) {
             // The registry is asked for the rebuilt index, but the Release keeps its original
             // digest, so that its approval stays valid.
             Some(rebuilt) => {
@@ -160,7 +160,8 @@ fn check_age(
     }
 
     let since = gated_since(target, &candidate.tag).unwrap_or(target.now);
-    let Some(running) = registry::lookup(target, target.asked(container), Some(since), findings)
+    let Some(running) =
+        registry::lookup(target, target.asked_image_of(container), Some(since), findings)
     else {
         return Break(StageOutcome::Undecided);
     };
@@ -205,7 +206,8 @@ fn lost_platforms(
     if missing.is_empty() {
         return Continue(Vec::new());
     }
-    let Some(running) = registry::lookup(target, target.asked(container), None, findings) else {
+    let Some(running) = registry::lookup(target, target.asked_image_of(container), None, findings)
+    else {
         return Break(StageOutcome::Undecided);
     };
 
@@ -215,7 +217,7 @@ fn lost_platforms(
         // records which platforms it had, there is no reason to wait.
         Some(answer) if answer.is_gone() => target
             .active
-            .and_then(|active| Digests::of(active, &target.settings.prefix).lacks)
+            .and_then(|active| Digests::read(active, &target.settings.prefix).lacks)
             .unwrap_or_else(|| missing.to_vec()),
         _ => Vec::new(),
     };

@@ -95,7 +95,7 @@ impl JobImages<'_, '_> {
     fn check(&self, containers: &mut [LiveContainer], findings: &mut Findings) -> Check {
         let Self { target, release, .. } = *self;
         let checked = self.checked_images();
-        let digests = Digests::of(release, &target.settings.prefix);
+        let digests = Digests::read(release, &target.settings.prefix);
 
         let mut pinned = Vec::new();
         for container in containers {
@@ -147,7 +147,7 @@ impl JobImages<'_, '_> {
             return false;
         }
 
-        let earlier_images = Digests::of(active, &self.target.settings.prefix).migration;
+        let earlier_images = Digests::read(active, &self.target.settings.prefix).migration;
         let prefix = format!("{image}@");
         let earlier = earlier_images.iter().find(|earlier| earlier.starts_with(&prefix));
         earlier.is_none_or(|earlier| earlier == pinned)
@@ -156,7 +156,7 @@ impl JobImages<'_, '_> {
     /// Whether a person approves these digests before they run.
     fn has_approver(&self) -> bool {
         self.candidate.gate == Some(Gate::Approval)
-            || Approved::valid(self.release, &self.target.settings.prefix).is_some()
+            || Approved::read_valid(self.release, &self.target.settings.prefix).is_some()
     }
 
     /// Pins `image` to the build that matches the candidate: to the recorded digest while the
@@ -193,7 +193,7 @@ impl JobImages<'_, '_> {
         let Some(migration_revision) = self.revision(image) else {
             return Some(format!("the migration's image {image} lacks the label {REVISION}"));
         };
-        let rebuilt = self.target.replacement(&self.candidate.tag, application);
+        let rebuilt = self.target.rebuilt_image(&self.candidate.tag, application);
         let Some(revision) = self.revision(rebuilt.as_deref().unwrap_or(application)) else {
             return Some(format!(
                 "it lacks the label {REVISION}, which ties the migration's image to it"

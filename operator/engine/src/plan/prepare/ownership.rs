@@ -59,7 +59,7 @@ pub(super) fn check(
     target: &Target<'_>,
     change: &ImageChange<'_>,
 ) -> Result<Intent, ApplyObstacle> {
-    if let Some(manager) = target.gitops() {
+    if let Some(manager) = target.gitops_owner() {
         return Err(ApplyObstacle::GitOps(manager.to_owned()));
     }
 
@@ -206,7 +206,7 @@ pub(super) fn report(
 
 /// The status keeps showing a refusal while Belay retries the apply.
 pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
-    if let Some((stall, message)) = target.refusal(release) {
+    if let Some((stall, message)) = target.refusal_stall(release) {
         findings.stall(stall, denial::stall_message(stall, message, &target.settings.instance));
     } else if let Some(refused) = last_refusal(target, release, None)
         && let RefusalCause::Failed { message } = &refused.cause

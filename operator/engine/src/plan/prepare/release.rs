@@ -125,7 +125,7 @@ fn approval_request(
     release: &Release,
     candidate: &Candidate,
 ) -> Option<String> {
-    let why_void = || approval::of(target).remove(candidate.tag.as_str())?.void;
+    let why_void = || approval::states(target).remove(candidate.tag.as_str())?.void;
     match candidate.gate? {
         Gate::Approval => Some(why_void().unwrap_or_default()),
         Gate::Hold if approval::is_requested(release) => Some(why_void().unwrap_or_default()),

@@ -245,7 +245,7 @@ fn start(target: &Target<'_>, release: &Release) -> Start {
 fn store_images(target: &Target<'_>, status: &mut ReleaseStatus) {
     for container in &target.config.containers {
         let name = container.to_string();
-        let live = target.live(container);
+        let live = target.live_image_of(container);
         if live.is_empty() || live.chars().count() > limits::IMAGE {
             continue;
         }

@@ -36,7 +36,7 @@ use crate::{
 pub(super) struct JudgedRun<'r> {
     pub(super) release: &'r Release,
     pub(super) activation: &'r Activation,
-    pub(super) terms: &'r RolloutLimits,
+    pub(super) limits: &'r RolloutLimits,
     pub(super) progress: &'r Progress,
 }
 
@@ -58,7 +58,7 @@ pub(super) fn compare(
 
     // A release that the cluster kept from starting has proved nothing.
     let was_kept_from_starting = failure.is_some_and(|failure| {
-        is_environmental(failure.reason, failure.not_started, run.terms.fail_fast)
+        is_environmental(failure.reason, failure.not_started, run.limits.fail_fast)
     });
     (!was_kept_from_starting).then(|| compare_pods(target, run, failure))
 }
@@ -66,7 +66,7 @@ pub(super) fn compare(
 /// Stores a comparison, unless the Release has one of that run with the same result. Counts that
 /// keep changing must not put the verdict off.
 pub(super) fn store(target: &Target<'_>, release: &Release, new: &Comparison) -> Option<Step> {
-    let is_stored = Comparison::of(release, &target.settings.prefix)
+    let is_stored = Comparison::read(release, &target.settings.prefix)
         .is_some_and(|old| old.ordinal == new.ordinal && old.finding == new.finding);
     (!is_stored).then(|| write(release, new))
 }
@@ -82,7 +82,7 @@ fn crashes_beside_old_pods(
     run: &JudgedRun<'_>,
     findings: &mut Findings,
 ) -> bool {
-    if run.terms.is_rollback || run.terms.fail_fast {
+    if run.limits.is_rollback || run.limits.fail_fast {
         return false;
     }
     let reported = target.stored_conditions.note(Note::CrashLoop);
@@ -92,11 +92,11 @@ fn crashes_beside_old_pods(
         }
         return false;
     };
-    let Some(crash_loop) = pods::crash_loop(observed, run.terms) else { return false };
+    let Some(crash_loop) = pods::crash_loop(observed, run.limits) else { return false };
 
-    let started = run.terms.applied;
+    let started = run.limits.applied;
     let old_pods_serve =
-        PodSample::of(pods::old(observed, started), |pod| pod.is_failing(started)).serves();
+        PodSample::of(pods::old_pods(observed, started), |pod| pod.is_failing(started)).serves();
     if old_pods_serve || reported.is_some() {
         findings.note(Note::CrashLoop, crash_loop.failure.message);
     }
@@ -106,7 +106,7 @@ fn crashes_beside_old_pods(
 /// A stored comparison that still holds, so that the pods need not be compared again. Only the
 /// release itself can overturn one, by working after all.
 fn earlier_proof(target: &Target<'_>, run: &JudgedRun<'_>) -> Option<Comparison> {
-    let stored = Comparison::of(run.release, &target.settings.prefix)?;
+    let stored = Comparison::read(run.release, &target.settings.prefix)?;
     let still_holds = if stored.ordinal == run.activation.ordinal {
         let awaits_rollback = stored.finding.is_none() && stored.previous.serves();
         (stored.did_worse() || awaits_rollback) && run.progress.succeeded_time.is_none()
@@ -127,26 +127,26 @@ fn compare_pods(
     failure: Option<&RolloutFailure>,
 ) -> Comparison {
     let observed = target.known_pods();
-    let started = run.terms.applied;
+    let started = run.limits.applied;
     let served = run.progress.succeeded_time.as_ref().map_or(started, |time| time.0);
 
     // Pods that flap are often all Ready at the moment of the verdict.
     let flaps = failure.is_some_and(|failure| failure.reason == HealthyReason::BakeUnstable);
-    let release = PodSample::of(pods::new(observed), |pod| {
-        let is_back_lately = |changed| target.now < time::after(changed, run.terms.bake);
+    let release = PodSample::of(pods::new_pods(observed), |pod| {
+        let is_back_lately = |changed| target.now < time::after(changed, run.limits.bake);
         pod.is_failing(served) || (flaps && pod.ready_changed.is_some_and(is_back_lately))
     });
-    let previous = PodSample::of(pods::old(observed, started), |pod| pod.is_failing(started));
+    let previous = PodSample::of(pods::old_pods(observed, started), |pod| pod.is_failing(started));
 
     let is_followed =
-        |name: &String| run.terms.followed.iter().any(|followed| followed.to_string() == *name);
+        |name: &String| run.limits.followed.iter().any(|followed| followed.to_string() == *name);
     let finding = if !release.containers.is_empty() && !release.containers.iter().any(is_followed) {
         Some(AtFaultReason::OtherContainerFailed)
     } else if release.is_small_minority(target.workload.rollout.max_unavailable) {
         Some(AtFaultReason::FewPodsFailed)
     } else if pods::earlier_template_serves(observed) {
         Some(AtFaultReason::TemplateChanged)
-    } else if previous.serves() && pods::old(observed, started).all(|pod| pod.is_previous) {
+    } else if previous.serves() && pods::old_pods(observed, started).all(|pod| pod.is_previous) {
         Some(AtFaultReason::DidWorse)
     } else {
         None

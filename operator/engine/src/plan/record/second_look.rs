@@ -45,7 +45,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
     let rolled_back = end_time(run)?;
     let look = SecondLook { target, release, previous, started, rolled_back };
 
-    let stored = Comparison::of(release, &target.settings.prefix);
+    let stored = Comparison::read(release, &target.settings.prefix);
     let Some(stored) = stored.filter(|stored| stored.ordinal == run.ordinal) else {
         if excuse(release).is_some() || target.evidence(release) == Evidence::Excused {
             return None;
@@ -101,7 +101,8 @@ impl SecondLook<'_> {
         }
         let target = self.target;
         let observed = target.pods().unwrap_or_default();
-        let at_present = PodSample::of(pods::new(observed), |pod| pod.is_failing(self.rolled_back));
+        let at_present =
+            PodSample::of(pods::new_pods(observed), |pod| pod.is_failing(self.rolled_back));
 
         if let Some(healthy) = healthy_since(self.previous)
             && findings.is_due_or_wake(time::after(healthy, target.config.bake), target.now)
@@ -132,7 +133,7 @@ impl SecondLook<'_> {
         findings: &mut Findings,
     ) -> Option<Comparison> {
         // If the rollback keeps pods from before the release, only the image had changed.
-        let keeps_old_pods = pods::new(observed).any(|pod| pod.created < self.started);
+        let keeps_old_pods = pods::new_pods(observed).any(|pod| pod.created < self.started);
         let is_undecided = stored.finding.is_none();
         if is_undecided && keeps_old_pods && stored.previous.serves() {
             return Some(conclude(stored, AtFaultReason::DidWorse, stored.previous.clone()));
@@ -141,13 +142,14 @@ impl SecondLook<'_> {
         // The release's pods may have made the old ones fail, for example by overloading a
         // database. So the old ones get time to recover once they are alone.
         let are_alone = keeps_old_pods && self.pods_of_release(observed).next().is_none();
-        let unready = PodSample::of(pods::new(observed), |pod| !pod.ready);
+        let unready = PodSample::of(pods::new_pods(observed), |pod| !pod.ready);
         if are_alone && stored.release_gone.is_none() && unready.is_as_bad_as(&stored.release) {
             return Some(Comparison { release_gone: Some(self.target.now), ..stored.clone() });
         }
 
-        let lasting =
-            PodSample::of(pods::new(observed), |pod| self.keeps_failing(pod, stored, findings));
+        let lasting = PodSample::of(pods::new_pods(observed), |pod| {
+            self.keeps_failing(pod, stored, findings)
+        });
         let new = if lasting.is_as_bad_as(&stored.release) {
             let provisional = keeps_old_pods && !are_alone;
             Comparison {
@@ -206,7 +208,7 @@ impl SecondLook<'_> {
         }
 
         let restarts_after_its_bake = |container: &ContainerFacts| {
-            container.restarts >= health::RESTARTS
+            container.restarts >= health::REPEATED_RESTARTS
                 && healthy_since(self.previous)
                     .is_some_and(|healthy| container.started > Some(healthy))
         };
@@ -251,7 +253,7 @@ impl SecondLook<'_> {
     fn has_release_recovered(&self, observed: &[PodFacts], at_verdict: &PodSample) -> bool {
         let was_only_unready = !at_verdict.crashed
             && reason(self.release, "Healthy") == Some(HealthyReason::BakeFailed);
-        let has_served_alone = pods::new(observed).any(|pod| {
+        let has_served_alone = pods::new_pods(observed).any(|pod| {
             let is_long_ago = |changed| time::plus(changed, PROBE_PERIOD) < self.target.now;
             pod.ready && pod.ready_changed.is_some_and(is_long_ago)
         });

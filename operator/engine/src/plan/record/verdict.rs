@@ -52,12 +52,12 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
         active.status.as_ref().and_then(|status| status.progress.clone()).unwrap_or_default();
     let succeeded = progress.succeeded_time.as_ref().map_or(target.now, |time| time.0);
     let awaits_resume = pause::awaits_resume(target, succeeded);
-    let terms = RolloutLimits { awaits_resume, ..target.terms(open.start_time.0) };
-    let judgement = judge(&target.rollout_facts(), &terms, &progress, target.now);
+    let limits = RolloutLimits { awaits_resume, ..target.rollout_limits(open.start_time.0) };
+    let judgement = judge(&target.rollout_facts(), &limits, &progress, target.now);
     findings.wake_at(judgement.wake);
     let state = judgement.state;
 
-    let run = JudgedRun { release: active, activation: open, terms: &terms, progress: &progress };
+    let run = JudgedRun { release: active, activation: open, limits: &limits, progress: &progress };
     let comparison = comparison::compare(target, &run, &state, findings);
     if let Some(step) = comparison.as_ref().and_then(|new| comparison::store(target, active, new)) {
         return (Rollout { state: Some(state), ..Rollout::default() }, Some(step));

@@ -36,14 +36,14 @@ pub(crate) fn unrelated_images(target: &Target<'_>) -> Option<String> {
     let Source::FixedTag(repository, _) = &target.config.repo else { return None };
     let first = target.asked_image()?;
     let unrelated = target.config.containers.iter().find(|container| {
-        let Ok(image) = target.asked(container).parse::<ImageRef>() else { return false };
+        let Ok(image) = target.asked_image_of(container).parse::<ImageRef>() else { return false };
         !image.repository().is_copy_of(repository) || image.tag() != first.tag()
     })?;
 
     let prefix = &target.settings.prefix;
     Some(format!(
         "{unrelated} runs {}, whose digests have nothing to do with those of {}; correct {} or {}",
-        target.live(unrelated),
+        target.live_image_of(unrelated),
         target.config.repo,
         prefix.key(AnnotationKey::Repo),
         prefix.key(AnnotationKey::Container),
@@ -52,7 +52,7 @@ pub(crate) fn unrelated_images(target: &Target<'_>) -> Option<String> {
 
 /// Why a digest that has run before must wait. Without the wait, mirrors that disagree would cause
 /// a rollout at each poll.
-pub(crate) fn unsteady(
+pub(crate) fn why_unsteady(
     target: &Target<'_>,
     candidate: &Candidate,
     findings: &mut Findings,
@@ -78,7 +78,7 @@ pub(crate) fn unsteady(
 /// The digest of an update that has begun, if the tag has moved on since. That update must end
 /// first, because its migration has started or another member already runs it. `selection` is about
 /// the newer digest.
-pub(crate) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
+pub(crate) fn unfinished_update(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
     let (current, _) = target.pinned_version()?;
     let since = open_activation(target.active?)?.start_time.0;
     let updates = last_migration(target, since).into_iter().chain(moved_by_peer(target, since));
@@ -96,7 +96,7 @@ pub(crate) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versio
         || behind.any(|peer| peer.release(&current.tag).is_some())
         || target.group.begun.contains_key(current.tag.as_str());
     if selection.chosen().is_some()
-        && (has_switched || target.refusal(&target.release_name(tag(release))).is_some())
+        && (has_switched || target.refusal_stall(&target.release_name(tag(release))).is_some())
     {
         return None;
     }

@@ -99,7 +99,7 @@ fn is_copied(
 
     // Belay has not asked the registry about a version that Helm installed. A pod may report the
     // digest of its own platform only, so another digest there proves nothing.
-    let pod_digest = Digests::of(release, &target.settings.prefix).ran.remove(&image.container);
+    let pod_digest = Digests::read(release, &target.settings.prefix).ran.remove(&image.container);
     let has_same_path = match (image.asked.parse::<ImageRef>(), copy.asked.parse::<ImageRef>()) {
         (Ok(old), Ok(new)) => old.repository().is_copy_of(new.repository()),
         _ => false,

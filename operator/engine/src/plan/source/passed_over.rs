@@ -69,7 +69,7 @@ pub(crate) fn flaw(
     if target.allowed() == Some(tag) {
         return None;
     }
-    let running_answer = target.observed.images.get(target.asked(container))?.value()?;
+    let running_answer = target.observed.images.get(target.asked_image_of(container))?.value()?;
     let running = build_date(target, running_answer)?;
     if time::between(built, running) <= MAX_AGE_GAP {
         return None;

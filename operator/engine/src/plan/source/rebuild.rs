@@ -38,7 +38,7 @@ pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
     // Release that was just created has no images yet, so it cannot give the digest.
     let recorded = target.releases().find(|release| {
         !images(release).is_empty()
-            && Digests::of(release, &target.settings.prefix).indexes.contains(&pin.digest)
+            && Digests::read(release, &target.settings.prefix).indexes.contains(&pin.digest)
     });
     let release = if let Some(recorded) = recorded {
         recorded
@@ -77,7 +77,7 @@ fn has_manifests(target: &Target<'_>, release: &Release, pulled: &[String]) -> b
     let Some(digest) = images(release).first().and_then(|image| image.digest.as_ref()) else {
         return false;
     };
-    let members = Digests::of(release, &target.settings.prefix).manifests;
+    let members = Digests::read(release, &target.settings.prefix).manifests;
     version(release).is_digest() && provides_all(digest, &members, pulled)
 }
 
@@ -132,9 +132,9 @@ pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Op
                 let labels = registry::labels(target, image);
                 Some(create_release(target, &version, Origin::Source, labels, findings))
             }
-            Some(release) if images(release).is_empty() => {
-                update_release(release, |status| status.images = target.pinned(image, digest))
-            }
+            Some(release) if images(release).is_empty() => update_release(release, |status| {
+                status.images = target.pinned_images(image, digest);
+            }),
             Some(_) => None,
         }
     })
@@ -146,7 +146,7 @@ pub(crate) fn record(target: &Target<'_>) -> Option<Step> {
     let Rebuild { index, versions } = target.rebuild?;
     let (version, _) = versions.pinned()?;
     let release = target.release_of(&version.tag)?;
-    let mut digests = Digests::of(release, &target.settings.prefix);
+    let mut digests = Digests::read(release, &target.settings.prefix);
     if digests.indexes.contains(index) {
         return None;
     }
@@ -186,5 +186,5 @@ pub(crate) fn to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
     if !target.live_image().ends_with(digest) {
         return None;
     }
-    target.replacement(tag(active), &image).is_some().then_some(active)
+    target.rebuilt_image(tag(active), &image).is_some().then_some(active)
 }

@@ -18,7 +18,7 @@ use crate::{
     history::{activations, images, is_first_pin, tag, version},
     observed::{Fact, ImageAnswer},
     plan::{IntendedImage, Step, approval, findings::Findings, target::Target},
-    selection::{ELIGIBLE, ListedVersion, Selection, Versions},
+    selection::{ListedVersion, MAX_ELIGIBLE, Selection, Versions},
     text, time,
 };
 
@@ -78,7 +78,7 @@ fn stored(target: &Target<'_>) -> Sightings {
 impl Sightings {
     /// The stored sightings, brought up to date: a deleted tag is dropped, and the age of a tag
     /// that points to another digest starts again.
-    pub(crate) fn of(target: &Target<'_>) -> Self {
+    pub(crate) fn load(target: &Target<'_>) -> Self {
         let Self { mut tags, mut outrun } = stored(target);
         tags.retain_mut(|old| {
             let is_old_enough = target.now >= time::after(old.since, target.config.min_age);
@@ -121,7 +121,7 @@ impl Sightings {
             listed.items.iter().map(|version| target.rank_of_tag(&version.tag)).collect();
         for Sighting { tag, .. } in unlisted {
             let rank = target.rank_of_tag(tag);
-            if ranks.iter().filter(|other| !other.is_below(&rank)).count() >= ELIGIBLE {
+            if ranks.iter().filter(|other| !other.is_below(&rank)).count() >= MAX_ELIGIBLE {
                 let version =
                     ListedVersion { tag: tag.as_str().into(), ..ListedVersion::default() };
                 versions.to_mut().items.push(version);

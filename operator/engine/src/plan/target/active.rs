@@ -63,7 +63,7 @@ impl<'a> Target<'a> {
         let mut has_match = false;
         for container in &self.config.containers {
             let Some(image) = self.image_in(release, container) else { continue };
-            let live = self.live(container);
+            let live = self.live_image_of(container);
             let is_live = image.stored.as_deref() == Some(live)
                 || (matching == Matching::StoredOrAsked && image.asked == live);
             if !is_live {

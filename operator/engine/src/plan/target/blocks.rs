@@ -48,7 +48,7 @@ impl<'a> Target<'a> {
     }
 
     /// Whether the live version was blocked already when its present run began.
-    pub(crate) fn was_refused(&self) -> bool {
+    pub(crate) fn was_blocked_at_start(&self) -> bool {
         let live = self.live_version();
         self.blocks().any(|(release, block)| {
             self.covers(block, &live.tag, &live.rank) && !self.is_from_present_run(release, block)
@@ -202,7 +202,7 @@ impl<'a> Target<'a> {
 
     /// The readable record of a Release's migration.
     pub(crate) fn migration(&self, release: &Release) -> Option<MigrationRecord> {
-        MigrationRecord::of(release, &self.settings.prefix)?.ok()
+        MigrationRecord::read(release, &self.settings.prefix)?.ok()
     }
 
     /// Blocks a Release whose migration failed and marks `allow` as used, unless that is done. The

@@ -76,7 +76,9 @@ impl<'a> Target<'a> {
     /// because `--force` and `kubectl rollout undo` bring old annotations back.
     pub(crate) fn upgrade_mark(&self) -> Option<&UpgradeMark> {
         match (self.mark_on_workload(), self.saved_mark()) {
-            (Some(live), Some(saved)) if live.time() < saved.time() || live.is_like(saved) => {
+            (Some(live), Some(saved))
+                if live.time() < saved.time() || live.is_same_upgrade(saved) =>
+            {
                 Some(saved)
             }
             (live, saved) => live.or(saved),
@@ -87,7 +89,7 @@ impl<'a> Target<'a> {
         self.config.containers.iter().filter_map(|container| {
             let entries = self.owners(container).iter().filter(|owner| is_helm(&owner.manager));
             let written = entries.map(|owner| owner.time).max()?;
-            Some(HelmImage { image: self.live(container), written })
+            Some(HelmImage { image: self.live_image_of(container), written })
         })
     }
 

@@ -44,17 +44,17 @@ fn is_on_host(image: &str, host: &str) -> bool {
 
 impl<'a> Target<'a> {
     /// A container's image in the pod template.
-    pub(crate) fn live(&self, container: &ContainerName) -> &'a str {
+    pub(crate) fn live_image_of(&self, container: &ContainerName) -> &'a str {
         self.workload.image(container).unwrap_or_default()
     }
 
     /// The image of the first followed container.
     pub(crate) fn live_image(&self) -> &'a str {
-        self.config.containers.first().map(|first| self.live(first)).unwrap_or_default()
+        self.config.containers.first().map(|first| self.live_image_of(first)).unwrap_or_default()
     }
 
     fn live_repository(&self, container: &ContainerName) -> Option<Repository> {
-        repository_of(self.live(container))
+        repository_of(self.live_image_of(container))
     }
 
     /// Whether `image` is a different variant from the one that a container runs. A Rollback by
@@ -71,7 +71,7 @@ impl<'a> Target<'a> {
     fn asked_by_name(&self, container: &ContainerName) -> &'a str {
         let name = container.to_string();
         let image = self.active.into_iter().flat_map(images).find(|image| image.container == name);
-        image.map_or(self.live(container), |image| &image.asked)
+        image.map_or(self.live_image_of(container), |image| &image.asked)
     }
 
     /// The first followed container with the same repository and variant. Both get the same image.
@@ -127,14 +127,14 @@ impl<'a> Target<'a> {
 
     /// The running image as Belay asked for it. Admission or a Rollback by digest may have changed
     /// the live one.
-    pub(crate) fn asked(&self, container: &ContainerName) -> &'a str {
+    pub(crate) fn asked_image_of(&self, container: &ContainerName) -> &'a str {
         let recorded = self.active.and_then(|active| self.image_in(active, container));
-        recorded.map_or(self.live(container), |image| &image.asked)
+        recorded.map_or(self.live_image_of(container), |image| &image.asked)
     }
 
     /// [`Self::asked`] for the first followed container.
     pub(crate) fn asked_image(&self) -> Option<ImageRef> {
-        self.asked(self.config.containers.first()?).parse().ok()
+        self.asked_image_of(self.config.containers.first()?).parse().ok()
     }
 
     /// Whether new images get a digest. Without the annotation `digest`, they do if the running
@@ -143,7 +143,9 @@ impl<'a> Target<'a> {
         if let Some(is_requested) = self.config.digest {
             return is_requested;
         }
-        self.asked(container).parse::<ImageRef>().is_ok_and(|image| image.digest().is_some())
+        self.asked_image_of(container)
+            .parse::<ImageRef>()
+            .is_ok_and(|image| image.digest().is_some())
     }
 
     /// The containers that Belay does not follow yet, but that the next apply updates too, because
@@ -157,7 +159,7 @@ impl<'a> Target<'a> {
     }
 
     fn joins(&self, container: &ContainerName) -> bool {
-        let Ok(live) = self.live(container).parse::<ImageRef>() else { return false };
+        let Ok(live) = self.live_image_of(container).parse::<ImageRef>() else { return false };
         let runs_earlier_release = self
             .releases()
             .filter(|release| last_activation(release).is_some())
@@ -179,7 +181,7 @@ impl<'a> Target<'a> {
         for container in self.config.containers.iter().chain(self.joining_containers()) {
             let Some(recorded) = self.image_in(release, container) else { continue };
             let written = self.written_image(release, recorded);
-            let image = self.replacement(tag(release), &written).unwrap_or(written);
+            let image = self.rebuilt_image(tag(release), &written).unwrap_or(written);
             intended.push(IntendedImage { container: container.clone(), image });
         }
         intended
@@ -187,7 +189,7 @@ impl<'a> Target<'a> {
 
     /// The images to record in the Release of a fixed tag's digest. All followed containers get the
     /// same one.
-    pub(crate) fn pinned(&self, image: &str, digest: &str) -> Vec<ContainerImage> {
+    pub(crate) fn pinned_images(&self, image: &str, digest: &str) -> Vec<ContainerImage> {
         self.config
             .containers
             .iter()
@@ -220,7 +222,7 @@ impl<'a> Target<'a> {
                 stall: Stall::RepositoryDiffers,
                 message: error.to_string(),
             })?;
-            let running = self.asked(container).parse::<ImageRef>().ok();
+            let running = self.asked_image_of(container).parse::<ImageRef>().ok();
             let running_tag = running.as_ref().and_then(ImageRef::tag);
             let image = if self.config.repo.fixed_tag().is_some() || running_tag == first_tag {
                 repository.with_tag(image_tag)
@@ -242,7 +244,7 @@ impl<'a> Target<'a> {
         let message = format!(
             "{container} runs {}, from which Belay cannot derive a tag of {}; set it to the \
              running version once, or remove it from {key}",
-            self.live(container),
+            self.live_image_of(container),
             self.config.repo
         );
         ImagesError { stall: Stall::CannotCompare, message }
@@ -257,7 +259,7 @@ impl<'a> Target<'a> {
     /// The annotation `image` decides. Without it, Belay keeps the repository that it last asked
     /// for, as long as the live one is a mirror of that.
     fn next_repository(&self, container: &ContainerName) -> Result<Repository, RepositoryError> {
-        let live = self.live(container);
+        let live = self.live_image_of(container);
         let parsed = live.parse::<ImageRef>().map_err(RepositoryError::InvalidImage)?;
         let recorded = self.active_or_last().and_then(|release| self.image_in(release, container));
         let asked = recorded.and_then(|image| image.asked.parse::<ImageRef>().ok());
@@ -313,7 +315,10 @@ impl<'a> Target<'a> {
         let host = image.repository().host();
 
         let applied = self.active.filter(|active| self.has_applied(active));
-        self.config.containers.iter().any(|container| is_on_host(self.live(container), host))
+        self.config
+            .containers
+            .iter()
+            .any(|container| is_on_host(self.live_image_of(container), host))
             || self.config.image.as_ref().is_some_and(|image| image.host() == host)
             || applied.into_iter().flat_map(images).any(|image| is_on_host(&image.asked, host))
     }

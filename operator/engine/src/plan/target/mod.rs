@@ -23,8 +23,8 @@ use jiff::Timestamp;
 
 use self::helm_upgrade::UpgradeMarks;
 pub(super) use self::{
-    active::Replaced, member::Member, owners::NOBODY, rebuild::Rebuild, stored::StoredConditions,
-    versions::RankedTag,
+    active::Replaced, member::Member, owners::UNKNOWN_MANAGER, rebuild::Rebuild,
+    stored::StoredConditions, versions::RankedTag,
 };
 use super::{findings::Stall, saved_settings::SavedSettings};
 use crate::{
@@ -236,7 +236,7 @@ impl<'a> Target<'a> {
 
     /// The stall to show while Belay retries the update to this Release. It ignores the workload's
     /// generation, or else the stall would seem to end whenever an autoscaler changes the replicas.
-    pub(super) fn refusal(&self, release: &str) -> Option<(Stall, &str)> {
+    pub(super) fn refusal_stall(&self, release: &str) -> Option<(Stall, &str)> {
         match &self.refused(release, None)?.cause {
             RefusalCause::Denied { message } => Some((Stall::ApplyRefused, message)),
             // Most conflicts are with Helm, and the next apply forces them. So a conflict counts
@@ -287,7 +287,7 @@ impl<'a> Target<'a> {
     }
 
     /// The limits for a rollout that began at `applied`.
-    pub(super) fn terms(&self, applied: Timestamp) -> RolloutLimits {
+    pub(super) fn rollout_limits(&self, applied: Timestamp) -> RolloutLimits {
         let rolled_back_to =
             self.active.filter(|active| self.history.rollback_to(active).is_some());
         let bake = if rolled_back_to.is_some_and(is_proven) {

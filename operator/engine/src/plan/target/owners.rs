@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Stands for the manager of a field that has none.
-pub(crate) const NOBODY: &str = "unknown";
+pub(crate) const UNKNOWN_MANAGER: &str = "unknown";
 
 impl<'a> Target<'a> {
     pub(crate) fn owners(&self, container: &ContainerName) -> &'a [FieldOwner] {
@@ -60,11 +60,11 @@ impl<'a> Target<'a> {
         if self.owns_images() {
             return &self.settings.field_manager;
         }
-        self.other_owners().first().map_or(NOBODY, |owner| &owner.manager)
+        self.other_owners().first().map_or(UNKNOWN_MANAGER, |owner| &owner.manager)
     }
 
     /// The GitOps controller that owns an image, if one does.
-    pub(crate) fn gitops(&self) -> Option<&'a str> {
+    pub(crate) fn gitops_owner(&self) -> Option<&'a str> {
         self.other_owners()
             .into_iter()
             .map(|owner| owner.manager.as_str())
@@ -93,8 +93,11 @@ impl<'a> Target<'a> {
 
         // Managers that share the adopted image would cause the same conflict, so they are adopted
         // too, unless they also own another image.
-        let (adopted, others): (Vec<_>, Vec<_>) =
-            self.config.containers.iter().partition(|container| self.live(container) == value);
+        let (adopted, others): (Vec<_>, Vec<_>) = self
+            .config
+            .containers
+            .iter()
+            .partition(|container| self.live_image_of(container) == value);
         let owners_of_others = others.iter().flat_map(|container| self.owners(container));
         adopted
             .iter()
@@ -111,7 +114,7 @@ impl<'a> Target<'a> {
     fn still_owns(&self, manager: &str, image: &str) -> bool {
         let others = self.other_owners();
         let is_owner = others.iter().any(|owner| owner.manager == manager)
-            || (others.is_empty() && !self.owns_images() && manager == NOBODY);
+            || (others.is_empty() && !self.owns_images() && manager == UNKNOWN_MANAGER);
         if !is_owner {
             return false;
         }
@@ -119,7 +122,9 @@ impl<'a> Target<'a> {
         // The annotation can name only one image, so containers of other repositories need not
         // match it.
         let containers = &self.config.containers;
-        let Some(named) = containers.iter().find(|container| self.live(container) == image) else {
+        let Some(named) =
+            containers.iter().find(|container| self.live_image_of(container) == image)
+        else {
             return false;
         };
         let mut owned = containers
@@ -130,6 +135,6 @@ impl<'a> Target<'a> {
                     && (owners.is_empty() || owners.iter().any(|owner| owner.manager == manager))
             })
             .peekable();
-        owned.peek().is_some() && owned.all(|container| self.live(container) == image)
+        owned.peek().is_some() && owned.all(|container| self.live_image_of(container) == image)
     }
 }

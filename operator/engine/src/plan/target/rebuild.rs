@@ -38,7 +38,7 @@ impl Target<'_> {
             return None;
         }
 
-        let indexes = Digests::of(release, &self.settings.prefix).indexes;
+        let indexes = Digests::read(release, &self.settings.prefix).indexes;
         let is_known = indexes.iter().any(|index| index == stored_digest);
         is_known.then(|| format!("{name}@{stored_digest}"))
     }
@@ -52,7 +52,7 @@ impl Target<'_> {
 
     /// `image` with the digest that the fixed tag now points to, if that is another index of
     /// `version` and the registry has deleted `image`.
-    pub(crate) fn replacement(&self, version: &str, image: &str) -> Option<String> {
+    pub(crate) fn rebuilt_image(&self, version: &str, image: &str) -> Option<String> {
         let (current, _) = self.pinned_version()?;
         let index = self.polled_digest()?;
         let (name, digest) = image.split_once('@')?;

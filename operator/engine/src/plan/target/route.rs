@@ -41,7 +41,7 @@ impl<'a> Target<'a> {
     /// The command that rolls back to this tag, or to the last healthy Release. `None` if it would
     /// be refused.
     pub(crate) fn rollback_command(&self, to: Option<&str>) -> Option<String> {
-        if self.gitops().is_some() {
+        if self.gitops_owner().is_some() {
             return None;
         }
 

@@ -69,7 +69,7 @@ impl<'a> Target<'a> {
     pub(crate) fn is_from_source(&self, release: &Release) -> bool {
         let mut sources =
             release.config().revisions.iter().filter_map(|revision| revision.source.as_ref());
-        sources.any(|source| self.config.repo.is(source))
+        sources.any(|source| self.config.repo.is_named_by(source))
     }
 
     /// The tags that selection starts from. `image` is [`Self::asked_image`].
@@ -144,7 +144,7 @@ impl<'a> Target<'a> {
         self.config
             .containers
             .iter()
-            .any(|container| self.config.repo.is_unpinned(self.live(container)))
+            .any(|container| self.config.repo.is_unpinned(self.live_image_of(container)))
     }
 
     /// Whether `hold` names a tag that does not run.

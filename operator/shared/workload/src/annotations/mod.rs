@@ -1,7 +1,7 @@
 //! Parses a target's annotations.
 //!
-//! Annotations are parsed only here. An invalid one gives a [`AnnotationProblem`] with its key and value, and
-//! stops the target's updates.
+//! Annotations are parsed only here. An invalid one gives a [`AnnotationProblem`] with its key and
+//! value, and stops the target's updates.
 
 mod managers;
 mod nearest;

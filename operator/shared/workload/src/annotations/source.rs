@@ -65,7 +65,7 @@ impl Source {
     }
 
     /// Whether `text`, such as the source of a Release's revision, names this source.
-    pub fn is(&self, text: &str) -> bool {
+    pub fn is_named_by(&self, text: &str) -> bool {
         // Every reconcile calls this for each Release. The spelling is nearly always the same, so
         // comparing the text first saves parsing it.
         matches!(self, Self::Github(repo) if repo.as_str() == text)

@@ -115,7 +115,7 @@ impl Version {
     }
 
     /// Whether this version is above `other` if only their first `count` numbers are compared.
-    pub fn leads(&self, other: &Self, count: usize) -> bool {
+    pub fn is_above_in_first_numbers(&self, other: &Self, count: usize) -> bool {
         let numbers = (0..count).map(|index| self.number(index));
         let other_numbers = (0..count).map(|index| other.number(index));
         numbers.gt(other_numbers)
@@ -145,8 +145,9 @@ impl Version {
         self.numbers == other.numbers || (self.may_be_commit() && other.may_be_commit())
     }
 
-    /// Whether the order of the two is a guess. That is so if [`Self::has_same_numbers_or_is_commit`] holds, unless
-    /// they differ only in the build numbers after `+`.
+    /// Whether the order of the two is a guess. That is so if
+    /// [`Self::has_same_numbers_or_is_commit`] holds, unless they differ only in the build numbers
+    /// after `+`.
     pub fn is_order_a_guess(&self, other: &Self) -> bool {
         let are_builds = self.numbers == other.numbers
             && self.suffix == other.suffix

@@ -53,7 +53,7 @@ impl VersionId {
 
     /// Whether `text`, which a user typed, names this digest. It needs at least the first seven
     /// digits, and may have `sha256:`, the tag or an image's name before them.
-    pub fn is_called(&self, text: &str) -> bool {
+    pub fn matches_typed_digest(&self, text: &str) -> bool {
         let Some((tag, digits)) = self.split_digest() else { return false };
 
         // The text may be copied from a notification, which has a full-width `＠` so that chat
@@ -166,6 +166,6 @@ mod tests {
     #[case("dev@sha256:4f1c9a2b3d5e", false)]
     #[case("sha256:4f1c9a2b3d5f", false)]
     fn digest_is_recognized_in_what_people_type(#[case] text: &str, #[case] expected: bool) {
-        assert_eq!(VersionId::pinned("main", DIGEST).unwrap().is_called(text), expected);
+        assert_eq!(VersionId::pinned("main", DIGEST).unwrap().matches_typed_digest(text), expected);
     }
 }

@@ -38,7 +38,10 @@ impl Rank {
     }
 
     /// Returns both versions, if they belong to the same product.
-    pub fn versions<'a>(&'a self, other: &'a Self) -> Option<(&'a Version, &'a Version)> {
+    pub fn comparable_versions<'a>(
+        &'a self,
+        other: &'a Self,
+    ) -> Option<(&'a Version, &'a Version)> {
         let left = self.version.as_ref()?;
         let right = other.version.as_ref()?;
         if left.product() == right.product() { Some((left, right)) } else { None }
@@ -46,7 +49,7 @@ impl Rank {
 
     /// Compares by version, or else by publication time. Returns `None` if neither is possible.
     pub fn compare(&self, other: &Self) -> Option<Ordering> {
-        match self.versions(other) {
+        match self.comparable_versions(other) {
             Some((version, other_version)) => Some(version.cmp(other_version)),
             None => Some(self.published?.cmp(&other.published?)),
         }
@@ -55,7 +58,7 @@ impl Rank {
     /// Whether two tags with the same version numbers were published in the opposite order to how
     /// they sort.
     pub fn contradicts(&self, other: &Self) -> bool {
-        let Some((version, other_version)) = self.versions(other) else { return false };
+        let Some((version, other_version)) = self.comparable_versions(other) else { return false };
         let Some(time) = self.published else { return false };
         let Some(other_time) = other.published else { return false };
 
@@ -82,7 +85,8 @@ impl Rank {
             return self.digest != current.digest;
         }
 
-        let loses_version = current.version.is_some() && self.versions(current).is_none();
+        let loses_version =
+            current.version.is_some() && self.comparable_versions(current).is_none();
         let loses_order = current.published.is_some() && self.compare(current).is_none();
         self.is_below(current) || loses_version || loses_order
     }

@@ -19,7 +19,7 @@ use belay_engine::{
 use super::evidence::Evidence;
 use crate::facts::{
     age,
-    obstacle::{TroubledPod, is_held_up, note_message, selected},
+    obstacle::{TroubledPod, is_held_up, note_message, selected_candidate},
     summary::find_true,
 };
 
@@ -104,7 +104,7 @@ impl Cause {
             return self.message.clone();
         }
         match self.explanation {
-            Some(explanation) => explanation.why(),
+            Some(explanation) => explanation.clause(),
             None => self.reason.clone(),
         }
     }
@@ -200,7 +200,7 @@ fn from_rollback(evidence: &Evidence<'_>) -> Option<Cause> {
 
 /// Whether the selected release waits at a gate that the last rollback does not explain.
 fn waits_for_something_else(evidence: &Evidence<'_>) -> bool {
-    let Some(candidate) = selected(evidence.status) else { return false };
+    let Some(candidate) = selected_candidate(evidence.status) else { return false };
     if candidate.gate.is_none() {
         return false;
     }
@@ -213,7 +213,7 @@ fn waits_for_something_else(evidence: &Evidence<'_>) -> bool {
 }
 
 fn from_candidate(evidence: &Evidence<'_>) -> Option<Cause> {
-    let candidate = selected(evidence.status)?;
+    let candidate = selected_candidate(evidence.status)?;
     let reason = candidate.gate()?;
     let gate = reason.known();
     let step = match gate {
@@ -239,7 +239,7 @@ fn from_candidate(evidence: &Evidence<'_>) -> Option<Cause> {
 }
 
 fn from_selection(evidence: &Evidence<'_>) -> Option<Cause> {
-    if selected(evidence.status).is_some() {
+    if selected_candidate(evidence.status).is_some() {
         return None;
     }
 
@@ -252,7 +252,7 @@ fn from_selection(evidence: &Evidence<'_>) -> Option<Cause> {
 
 /// In `observe` mode the operator stops after it has selected a release.
 fn from_observe_mode(evidence: &Evidence<'_>) -> Option<Cause> {
-    if !evidence.live?.is_observed(evidence.prefix) {
+    if !evidence.live?.is_in_observe_mode(evidence.prefix) {
         return None;
     }
 
@@ -269,7 +269,7 @@ fn describe_wait(evidence: &Evidence<'_>) -> Option<String> {
     }
 
     let meaning = match explain::<WaitReason>(waiting.reason.as_str()) {
-        Some(explanation) => explanation.why(),
+        Some(explanation) => explanation.clause(),
         None => waiting.reason.to_string(),
     };
     Some(format!("In {}: {meaning}.", age::between(evidence.now, until)))

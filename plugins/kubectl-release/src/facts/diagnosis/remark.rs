@@ -63,7 +63,7 @@ fn remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
 
     let explanation = note.map(Explanation::of);
     let message = match explanation {
-        Some(explanation) if condition.message.is_empty() => explanation.why(),
+        Some(explanation) if condition.message.is_empty() => explanation.clause(),
         _ => condition.message.clone(),
     };
     let steps = explanation.map(|explanation| explanation.commands_for(&evidence.names));

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::facts::{
     helm::{HelmRelease, review},
-    history::before,
+    history::previous_release,
     setup::SetupProblem,
 };
 
@@ -66,7 +66,8 @@ fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> V
     match &cause.origin {
         CauseOrigin::Rollback => {
             let active = evidence.snapshot.active_release();
-            adviser.after_block(active.and_then(|active| before(adviser.releases, active)))
+            adviser
+                .after_block(active.and_then(|active| previous_release(adviser.releases, active)))
         }
         CauseOrigin::Candidate { gate: Some(gate), .. } if is_block(*gate) => {
             adviser.after_block(None)

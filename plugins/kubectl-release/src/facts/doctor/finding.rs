@@ -156,8 +156,8 @@ fn forecast_report(forecast: &Forecast) -> Value {
         "image": image,
         "helm3": outcome_report(&forecast.three, image),
         "helm4": outcome_report(&forecast.four, image),
-        "helm3PostRenderer": outcome_report(&forecast.three_rendered, image),
-        "helm4PostRenderer": outcome_report(&forecast.four_rendered, image),
+        "helm3PostRenderer": outcome_report(&forecast.helm3_with_belay, image),
+        "helm4PostRenderer": outcome_report(&forecast.helm4_with_belay, image),
     })
 }
 

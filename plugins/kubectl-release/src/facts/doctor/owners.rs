@@ -92,8 +92,8 @@ pub(super) fn check_overwritten(
     container: &LiveContainer,
 ) -> Option<Finding> {
     let ownership = Ownership::decode(workload.managed_fields());
-    let container_path = live.layout().container_path(&container.name);
-    let image_path = live.layout().image_path(&container.name);
+    let container_path = live.workload_kind().container_path(&container.name);
+    let image_path = live.workload_kind().image_path(&container.name);
     let is_lost = has_applied(&ownership, &live.operator, &container_path)
         && !has_applied(&ownership, &live.operator, &image_path);
     if !is_lost {

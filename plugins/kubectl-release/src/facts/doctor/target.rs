@@ -22,7 +22,7 @@ use crate::{
         helm::{Forecast, HelmRelease, UpgradeOutcome, chart::used_belay, review},
         live::{LiveContainer, LiveWorkload, pod_metadata},
         obstacle::{Reverted, StuckRelease},
-        plan::followed,
+        plan::followed_containers,
     },
     read::Fact,
 };
@@ -62,7 +62,7 @@ fn check_workload(
     is_image_accepted: bool,
 ) -> Vec<Finding> {
     let live = LiveWorkload::of(workload, target.prefix);
-    let containers = followed(target.snapshot, &live, target.prefix);
+    let containers = followed_containers(target.snapshot, &live, target.prefix);
 
     let mut findings = Vec::new();
     if !live.has_owners {
@@ -221,7 +221,7 @@ fn check_helm_upgrade(
     }
 
     let plain = [&forecast.three, &forecast.four];
-    let rendered = [&forecast.three_rendered, &forecast.four_rendered];
+    let rendered = [&forecast.helm3_with_belay, &forecast.helm4_with_belay];
     let belay_fails = rendered
         .iter()
         .any(|outcome| !outcome.is_good() && !matches!(outcome, UpgradeOutcome::Unknown(_)));

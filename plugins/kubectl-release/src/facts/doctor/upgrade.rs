@@ -13,12 +13,12 @@ use belay_render_rules::{
     chart::Chart,
     chart_value::ChartValue,
     forecast::Drift,
+    format_values,
     history::History,
     is_secret, jobs,
     owners::{KeepField, is_controller},
     replicas,
     review::Topic,
-    shown,
 };
 use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::{Value, json};
@@ -241,7 +241,7 @@ impl<'a> Upgrade<'a> {
         };
         let advice = remedy.advice(drift.is_refused);
 
-        let [shown_chart, shown_live] = shown(kind, [chart, live]);
+        let [shown_chart, shown_live] = format_values(kind, [chart, live]);
         let shown_owners =
             if owners.is_empty() { "no owner".to_owned() } else { owners.join(", ") };
         let message = format!(
@@ -274,8 +274,8 @@ impl<'a> Upgrade<'a> {
         drift: &Drift,
         installed: &InstalledObject,
     ) -> Remedy {
-        let newest = self.newest.of(object);
-        let is_changed = match (self.deployed.of(object), newest.clone()) {
+        let newest = self.newest.find(object);
+        let is_changed = match (self.deployed.find(object), newest.clone()) {
             (Ok(deployed), Ok(newest)) => drift.is_changed_since(deployed, newest, &self.settings),
             _ => false,
         };
@@ -309,7 +309,7 @@ impl<'a> Upgrade<'a> {
             Remedy::Delivered
         } else if chart_value.is_none()
             && self.record.status == "failed"
-            && self.deployed.of(object).is_err()
+            && self.deployed.find(object).is_err()
             && !drift.owners.iter().any(|owner| self.settings.always_kept(owner))
         {
             // `belay` cannot know whether the failed revision delivered the value.
@@ -371,7 +371,7 @@ impl Guards {
 
         let namespace = workload.namespace().unwrap_or_default();
         for container in live.followed(&[], prefix) {
-            let path = live.layout().image_path(&container.name).to_string();
+            let path = live.workload_kind().image_path(&container.name).to_string();
             for finding in
                 findings.iter_mut().filter(|finding| finding.is_about_field(&live, &path))
             {
@@ -389,7 +389,7 @@ impl Guards {
 }
 
 fn is_image_of(drift: &Drift, live: &LiveWorkload, container: &LiveContainer) -> bool {
-    drift.path == live.layout().image_path(&container.name)
+    drift.path == live.workload_kind().image_path(&container.name)
 }
 
 fn kind_and_name(object: &Value) -> String {

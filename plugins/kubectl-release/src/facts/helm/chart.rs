@@ -79,7 +79,7 @@ fn before_post_renderer(record: &Record, wanted: ContainerId<'_>) -> Option<Stri
     let history = history(&record.namespace, Some(record));
     let stored =
         history.current().find(|stored| find_container(stored.object(), wanted).is_some())?;
-    let workload = ChartWorkload::of_revision(stored, None, &AnnotationPrefix::default())?;
+    let workload = ChartWorkload::from_revision(stored, None, &AnnotationPrefix::default())?;
     let mut containers = workload.containers.into_iter();
     let rendered = containers.find(|container| {
         container.name.name == wanted.name && container.name.list() == wanted.list

@@ -62,13 +62,13 @@ fn recorded_image(
         let object = stored.object();
         object["kind"] == *live.kind && object["metadata"]["name"] == *live.name
     })?;
-    let workload = ChartWorkload::of_revision(stored, None, prefix)?;
+    let workload = ChartWorkload::from_revision(stored, None, prefix)?;
     let image =
         workload.containers.into_iter().find(|declared| declared.name == container.name)?.image;
 
     // The record may hold the live image instead of the chart's, because the post-renderer kept it
     // or because the chart reads it with `lookup`.
-    match stored.change_of(&live.layout().image_path(&container.name), &image) {
+    match stored.change_of(&live.workload_kind().image_path(&container.name), &image) {
         ChartChange::No if !record.looks_up() || record.mentions(&tag(&image)) => Some(image),
         _ => None,
     }

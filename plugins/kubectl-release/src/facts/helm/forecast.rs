@@ -24,9 +24,9 @@ pub struct Forecast {
     /// Helm 4 without the post-renderer.
     pub four: UpgradeOutcome,
     /// Helm 3 with `--post-renderer belay`.
-    pub three_rendered: UpgradeOutcome,
+    pub helm3_with_belay: UpgradeOutcome,
     /// Helm 4 with `--post-renderer belay`.
-    pub four_rendered: UpgradeOutcome,
+    pub helm4_with_belay: UpgradeOutcome,
 }
 
 impl Forecast {
@@ -78,8 +78,8 @@ impl Forecast {
             live: image.to_owned(),
             three: predict(&inputs, HelmVersion::Three, PostRenderer::None),
             four: predict(&inputs, HelmVersion::Four, PostRenderer::None),
-            three_rendered: predict(&inputs, HelmVersion::Three, PostRenderer::Belay),
-            four_rendered: predict(&inputs, HelmVersion::Four, PostRenderer::Belay),
+            helm3_with_belay: predict(&inputs, HelmVersion::Three, PostRenderer::Belay),
+            helm4_with_belay: predict(&inputs, HelmVersion::Four, PostRenderer::Belay),
         })
     }
 
@@ -87,8 +87,8 @@ impl Forecast {
     pub fn lines(&self) -> Vec<String> {
         let shown = tag(&self.live);
         let plain = [&self.three, &self.four].map(|outcome| outcome.describe(&shown));
-        let rendered =
-            [&self.three_rendered, &self.four_rendered].map(|outcome| outcome.describe(&shown));
+        let rendered = [&self.helm3_with_belay, &self.helm4_with_belay]
+            .map(|outcome| outcome.describe(&shown));
 
         let mut lines = command_lines("", &plain);
         if lines.len() > 1 || plain != rendered {
@@ -121,14 +121,14 @@ mod tests {
     use UpgradeOutcome::{Conflicts, Keeps, Resets};
 
     fn forecast(outcomes: [UpgradeOutcome; 4]) -> Forecast {
-        let [three, four, three_rendered, four_rendered] = outcomes;
+        let [three, four, helm3_with_belay, helm4_with_belay] = outcomes;
         Forecast {
             container: "app".to_owned(),
             live: "acme/web:1.9.2".to_owned(),
             three,
             four,
-            three_rendered,
-            four_rendered,
+            helm3_with_belay,
+            helm4_with_belay,
         }
     }
 

@@ -19,7 +19,7 @@ pub fn workloads(
     let history = chart::history(&record.namespace, Some(record));
     let mut workloads: Vec<_> = history
         .current()
-        .filter_map(|previous| ChartWorkload::of_revision(previous, None, prefix))
+        .filter_map(|previous| ChartWorkload::from_revision(previous, None, prefix))
         .collect();
 
     for workload in &mut workloads {
@@ -29,7 +29,9 @@ pub fn workloads(
     }
 
     let hooks = record.upgrade_hooks.iter().flat_map(|hook| chart::readable_objects(hook));
-    workloads.extend(hooks.filter_map(|hook| ChartWorkload::of(&hook, &record.namespace, prefix)));
+    workloads.extend(
+        hooks.filter_map(|hook| ChartWorkload::from_object(&hook, &record.namespace, prefix)),
+    );
     workloads
 }
 

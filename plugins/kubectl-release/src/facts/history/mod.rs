@@ -20,7 +20,7 @@ use jiff::Timestamp;
 
 pub use self::{
     entry::{HistoryEntry, actor, image_tag, is_active},
-    rollback::{DEFAULT_REASON, given_reason, rollback_to, signature},
+    rollback::{DEFAULT_REASON, describe_requester, given_reason, rollback_to},
 };
 use super::summary::TargetSummary;
 use crate::read::Snapshot;
@@ -117,9 +117,13 @@ pub fn add_reviews(
 
 /// Returns who approved a Release, if that approval has been used or is still valid.
 fn approver(release: &Release, prefix: &AnnotationPrefix) -> Option<String> {
-    let approved = Approved::of(release, prefix)?;
+    let approved = Approved::read(release, prefix)?;
     let is_used = activations(release).iter().any(|run| run.ordinal == approved.ordinal);
-    if is_used || Approved::valid(release, prefix).is_some() { Some(approved.by) } else { None }
+    if is_used || Approved::read_valid(release, prefix).is_some() {
+        Some(approved.by)
+    } else {
+        None
+    }
 }
 
 pub(super) fn find_by_name<'r>(releases: &[&'r Release], name: &str) -> Option<&'r Release> {
@@ -131,7 +135,7 @@ fn find_candidate<'s>(status: &'s TargetStatus, tag: &str) -> Option<&'s Candida
 }
 
 /// Returns the Release that ran before the last activation of `release`, judging by end times.
-pub fn before<'r>(releases: &[&'r Release], release: &Release) -> Option<&'r Release> {
+pub fn previous_release<'r>(releases: &[&'r Release], release: &Release) -> Option<&'r Release> {
     let start = last_activation(release)?.start_time.0;
     let others = releases.iter().filter(|other| other.metadata.name != release.metadata.name);
     let ended = others.filter_map(|other| Some((*other, last_end_until(other, start)?)));
@@ -154,15 +158,19 @@ pub fn rollback_cause(snapshot: &Snapshot) -> Option<String> {
         return Some(failure);
     }
 
-    let abandoned = HistoryEntry::without_rollbacks(before(&releases, active)?);
+    let abandoned = HistoryEntry::without_rollbacks(previous_release(&releases, active)?);
     let activation = last_activation(active)?;
     let rollback = rollback_to(active, activation, snapshot.rollbacks.values().rev())?;
-    Some(format!("{} was rolled back {}", abandoned.labelled(&abandoned.tag), signature(rollback)))
+    Some(format!(
+        "{} was rolled back {}",
+        abandoned.labelled(&abandoned.tag),
+        describe_requester(rollback)
+    ))
 }
 
 /// Describes the failure that led back to `active`: `2.0.0 failed: no such image`.
 fn previous_failure(releases: &[&Release], active: &Release) -> Option<String> {
-    let previous = before(releases, active)?;
+    let previous = previous_release(releases, active)?;
     let entry = HistoryEntry::without_rollbacks(previous);
     failure_sentence(&entry.labelled(&entry.tag), previous)
 }
@@ -175,7 +183,7 @@ pub fn has_never_started(active: Option<&Release>) -> bool {
 
 /// Returns the name of a previous Release that no longer exists, which shows that history was
 /// pruned.
-pub fn removed(releases: &[&Release]) -> Option<String> {
+pub fn pruned_release(releases: &[&Release]) -> Option<String> {
     releases
         .iter()
         .filter_map(|release| release.status.as_ref()?.previous_release.as_ref())

@@ -33,7 +33,7 @@ pub fn given_reason(rollback: &Rollback) -> Option<&str> {
 }
 
 /// Who asked for a Rollback, and why: `by alice: checkout is slow`.
-pub fn signature(rollback: &Rollback) -> String {
+pub fn describe_requester(rollback: &Rollback) -> String {
     let principal = &rollback.spec.initiated_by.principal;
     match given_reason(rollback) {
         Some(reason) => format!("by {principal}: {}", reason.replace(char::is_control, " ")),

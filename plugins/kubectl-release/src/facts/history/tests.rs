@@ -133,7 +133,7 @@ fn the_previous_release_is_the_last_that_ended_before_this_one_began() {
     let new = release("web-2", &json!({"activations": [activation(DAY_2, None, None)]}));
     let all = [&old, &mid, &new];
     let name = |release: &Release| {
-        before(&all, release).and_then(|previous| previous.metadata.name.clone())
+        previous_release(&all, release).and_then(|previous| previous.metadata.name.clone())
     };
     assert_eq!(name(&new).as_deref(), Some("web-1"));
     assert_eq!(name(&mid).as_deref(), Some("web-0"));
@@ -148,8 +148,8 @@ fn a_pruned_previous_release_is_reported() {
         "releaseRef": {"target": "web", "name": "web-0"}, "transitionTime": DAY_2}}),
     );
     let old = release("web-0", &Value::Null);
-    assert_eq!(removed(&[&new]).as_deref(), Some("web-0"));
-    assert_eq!(removed(&[&new, &old]), None);
+    assert_eq!(pruned_release(&[&new]).as_deref(), Some("web-0"));
+    assert_eq!(pruned_release(&[&new, &old]), None);
 }
 
 #[rstest]

@@ -53,7 +53,7 @@ pub(super) fn observed(
         .map_err(|why| RollbackPreviewError::Unknown(why.describe().to_owned()))?;
 
     let release_key = prefix.key(AnnotationKey::Release);
-    let facts = WorkloadFacts::of(&workload(object), &release_key);
+    let facts = WorkloadFacts::from_object(&workload(object), &release_key);
     let record = snapshot.target().map(|target| TargetRecord {
         uid: target.metadata.uid.clone().unwrap_or_default(),
         status: target.status.clone().unwrap_or_default(),
@@ -86,7 +86,7 @@ pub(super) fn observed(
 
 /// Returns `None` if the member's workload is missing or could not be read.
 fn peer(member: &Snapshot, release_key: &str) -> Option<Peer> {
-    let facts = WorkloadFacts::of(&workload(member.workload()?), release_key);
+    let facts = WorkloadFacts::from_object(&workload(member.workload()?), release_key);
     let releases = member.releases.values().cloned().map(Into::into).collect();
     Some(Peer::new(facts, member.status().cloned(), releases, std::iter::empty()))
 }

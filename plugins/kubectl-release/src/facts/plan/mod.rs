@@ -25,7 +25,7 @@ pub(super) use self::route::choose_route;
 pub use self::{
     preview::{ImageChange, RollbackPreview, RollbackPreviewError},
     request::{Destination, RollbackRequest},
-    running::{active, followed, members_on_same_version, running},
+    running::{active, followed_containers, members_on_same_version, running},
 };
 pub use super::history::image_tag;
 use super::live::LiveWorkload;
@@ -42,7 +42,7 @@ pub enum RollbackMethod<'s> {
 
 /// Decides whether and how a target can be rolled back. Both `rollback` and every hint that
 /// suggests it call this function, so that no hint suggests a command that would fail.
-pub fn way_back<'s>(
+pub fn plan_rollback<'s>(
     snapshot: &'s Snapshot,
     live: &LiveWorkload,
     prefix: &AnnotationPrefix,
@@ -87,7 +87,7 @@ fn plan_member(
             .map_err(RollbackPreviewError::Unknown)
     })?;
 
-    let containers = followed(snapshot, live, prefix);
+    let containers = followed_containers(snapshot, live, prefix);
     let changes = describe::image_changes(&containers, to);
     let helm = describe::helm_forecast(snapshot, live, prefix, &containers, &changes);
     Ok(RollbackPreview {

@@ -29,7 +29,7 @@ pub fn members_on_same_version(snapshot: &Snapshot) -> impl Iterator<Item = &Sna
 }
 
 /// Returns the containers whose images Belay updates.
-pub fn followed<'l>(
+pub fn followed_containers<'l>(
     snapshot: &Snapshot,
     live: &'l LiveWorkload,
     prefix: &AnnotationPrefix,

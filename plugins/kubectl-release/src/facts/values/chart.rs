@@ -82,7 +82,8 @@ pub fn containers(record: &Record) -> Vec<ChartContainer> {
 
     let mut containers = Vec::new();
     for stored in history.current() {
-        let Some(workload) = ChartWorkload::of_revision(stored, None, &AnnotationPrefix::default())
+        let Some(workload) =
+            ChartWorkload::from_revision(stored, None, &AnnotationPrefix::default())
         else {
             continue;
         };

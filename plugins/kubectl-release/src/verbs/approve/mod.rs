@@ -81,7 +81,7 @@ pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, 
         return Err(Error::other(format!("{} runs {version} already", args.name)));
     };
 
-    if let Some(approved) = Approved::valid(first, &target.prefix)
+    if let Some(approved) = Approved::read_valid(first, &target.prefix)
         && updates.iter().all(|update| sufficient_approval(update.release, &target, args).is_some())
     {
         session.out.note(format!("unchanged: {version} is approved by {}", approved.by))?;
@@ -117,7 +117,7 @@ pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, 
 /// Returns the Release's approval if it already allows all that the user asks for. With `--now`, an
 /// approval that waits for the window is not enough.
 fn sufficient_approval(release: &Release, target: &Target, args: &ApproveArgs) -> Option<Approved> {
-    Approved::valid(release, &target.prefix).filter(|approved| approved.now || !args.now)
+    Approved::read_valid(release, &target.prefix).filter(|approved| approved.now || !args.now)
 }
 
 fn start_now_command(target: &Target, version: &str) -> String {
@@ -143,7 +143,7 @@ fn require_need_for_approval(
     let waits_for_window_only = updates.iter().all(|update| {
         let candidate = gated_candidate(update.member, version);
         candidate.and_then(CandidateStatus::known_gate) == Some(Gate::Window)
-            && Approved::valid(update.release, &target.prefix).is_none()
+            && Approved::read_valid(update.release, &target.prefix).is_none()
     });
     let has_window = target.annotation(AnnotationKey::Window).is_some();
     let needs_approval =

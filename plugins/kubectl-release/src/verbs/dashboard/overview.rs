@@ -17,7 +17,7 @@ use crate::{
         Fact,
         fleet::{Depth, Fleet, ListedTarget},
         lease::Outage,
-        snapshot::installed,
+        snapshot::explain_not_installed,
     },
     verbs::{
         display::DisplayOptions,
@@ -44,7 +44,7 @@ impl OverviewData {
             cluster.fleet(scope, None, Depth::Target, prefix),
             cluster.active_pipeline_releases(scope, &pipeline_prefix),
         );
-        let mut fleet = fleet.map_err(installed)?;
+        let mut fleet = fleet.map_err(explain_not_installed)?;
 
         // Workloads are far larger than ReleaseTargets, and every change reads the list again.
         let mut unclear: Vec<_> =

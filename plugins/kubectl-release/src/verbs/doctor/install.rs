@@ -26,7 +26,7 @@ use crate::{
     },
     read::{
         Fact, UnknownReason,
-        api::{kind_of, resource},
+        api::{kind_of, resource_name},
         slim::Deployment,
     },
     verbs::version::{PLUGIN, operator_build, plugin_build},
@@ -86,7 +86,7 @@ async fn check_served(cluster: &Cluster) -> Finding {
     let lists = belay_kinds().map(|kind| async move {
         let params = ListParams::default().limit(1);
         let namespace = Some(cluster.namespace.as_str());
-        (resource(&kind), cluster.list(&kind, namespace, &params).await)
+        (resource_name(&kind), cluster.list(&kind, namespace, &params).await)
     });
     let answers = join_all(lists).await;
 
@@ -116,9 +116,9 @@ async fn check_schemas(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<F
     let api: Api<CustomResourceDefinition> = Api::all(cluster.client.clone());
     let api = &api;
     let reads = belay_kinds().map(|kind| async move {
-        let name = resource(&kind);
+        let name = resource_name(&kind);
         let attempt = format!("get customresourcedefinitions.apiextensions.k8s.io \"{name}\"");
-        let metadata = cluster.within(&attempt, api.get_metadata(&name)).await;
+        let metadata = cluster.request(&attempt, api.get_metadata(&name)).await;
         (name, metadata)
     });
 
@@ -278,6 +278,6 @@ async fn is_allowed(
 
     let api: Api<SelfSubjectAccessReview> = Api::all(cluster.client.clone());
     let attempt = format!("create {}", SelfSubjectAccessReview::plural(&()));
-    let review = cluster.within(&attempt, api.create(&PostParams::default(), &review)).await?;
+    let review = cluster.request(&attempt, api.create(&PostParams::default(), &review)).await?;
     Ok(review.status.is_some_and(|status| status.allowed))
 }

@@ -24,7 +24,7 @@ use crate::{
     Cluster, Error, Exit, Session,
     facts::{
         doctor::{Check, Finding, Guards, Level},
-        version::of_operator,
+        version::operator_version,
     },
     print::{Line, object},
     read::api::kind_of,
@@ -76,7 +76,7 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
 
 /// Names the cluster, and the versions of the operator, the plugin and Kubernetes.
 fn heading(cluster: &Cluster, installation: &InstallationReport) -> String {
-    let operator = match installation.operators.items().first().and_then(of_operator) {
+    let operator = match installation.operators.items().first().and_then(operator_version) {
         Some(version) => format!("operator v{version}"),
         None => "operator not found".to_owned(),
     };

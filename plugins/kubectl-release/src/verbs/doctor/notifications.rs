@@ -38,7 +38,7 @@ pub(super) async fn check(cluster: &Cluster, operator: &Deployment) -> Vec<Findi
         // The chart mounts each Secret in a folder of its name.
         let name = folder.rsplit('/').next().unwrap_or(folder);
         let attempt = format!("get secrets \"{name}\"");
-        let (level, state) = match cluster.within(&attempt, secrets.get_opt(name)).await {
+        let (level, state) = match cluster.request(&attempt, secrets.get_opt(name)).await {
             Ok(secret) => match find_flaw(secret.as_ref(), &allowed_hosts) {
                 Some(flaw) => (Level::Error, format!("{flaw}, so nothing is sent")),
                 None => (Level::Ok, "has a valid url and key".to_owned()),

@@ -80,8 +80,10 @@ impl<'a> ReleaseChecker<'a> {
 
         let (objects, unreadable) = chart::objects(&newest.manifest);
         let upgrade = Upgrade::of(newest, records.get(1), self.prefix, reported_uids);
-        let known = (&upgrade.newest, &upgrade.settings);
-        let installed = self.cluster.installed(&objects, namespace, known, &self.autoscalers).await;
+        let installed = self
+            .cluster
+            .installed(&objects, namespace, &upgrade.newest, &upgrade.settings, &self.autoscalers)
+            .await;
 
         let mut findings = upgrade.findings(&objects, &installed, &unreadable);
         for object in installed.iter().flatten().flatten() {

@@ -84,7 +84,7 @@ fn index_of(word: &str, entries: &[HistoryEntry]) -> Result<usize, Error> {
     let index = entries.iter().position(|entry| {
         entry.name == word
             || entry.tag == word
-            || VersionId::from(entry.tag.as_str()).is_called(word)
+            || VersionId::from(entry.tag.as_str()).matches_typed_digest(word)
     });
     index.ok_or_else(|| {
         let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();

@@ -15,7 +15,9 @@ use crate::{
     Error, Exit, Session,
     facts::{
         age,
-        history::{HistoryEntry, add_migrations, add_reviews, entries, newer_schema, removed},
+        history::{
+            HistoryEntry, add_migrations, add_reviews, entries, newer_schema, pruned_release,
+        },
     },
     print::{Line, Table, object},
     read::{Snapshot, SnapshotParts},
@@ -84,7 +86,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     let count = releases.len();
     if shown < count {
         session.out.note(format!("note: {shown} of {count} Releases (--limit)"))?;
-    } else if let Some(name) = removed(&parsed) {
+    } else if let Some(name) = pruned_release(&parsed) {
         session.out.note(format!("note: older releases were removed: {name} is gone"))?;
     }
     Ok(Exit::Done)

@@ -24,7 +24,7 @@ use crate::{
         Object,
         api::kind_of,
         fleet::{Depth, prefix_of},
-        snapshot::installed,
+        snapshot::explain_not_installed,
     },
     verbs::display::{DisplayOptions, note_unparsed},
 };
@@ -42,7 +42,7 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
         list::<Rollback>(&cluster, scope),
     );
 
-    let fleet = fleet.map_err(installed)?;
+    let fleet = fleet.map_err(explain_not_installed)?;
     let releases = releases?;
     let rollbacks = rollbacks?;
     let holds = CurrentHolds::read(&cluster, &fleet, prefix_flag.as_ref()).await;

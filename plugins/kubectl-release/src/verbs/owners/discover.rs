@@ -28,8 +28,8 @@ pub async fn discover(cluster: &Cluster, word: &str) -> Result<ServedKind, Error
     }
 
     let client = &cluster.client;
-    let core = cluster.within("list core resources", client.list_core_api_versions_aggregated());
-    let groups = cluster.within("list resources", client.list_api_groups_aggregated());
+    let core = cluster.request("list core resources", client.list_core_api_versions_aggregated());
+    let groups = cluster.request("list resources", client.list_api_groups_aggregated());
     let (core, groups) = futures::future::join(core, groups).await;
     let groups = groups?;
     let core = core?;

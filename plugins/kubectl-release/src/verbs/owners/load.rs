@@ -18,7 +18,7 @@ use crate::{
     Error, Session,
     error::ErrorClass,
     read::{
-        api::{kind_of, resource},
+        api::{kind_of, resource_name},
         helm_release::AutoscalerCache,
     },
 };
@@ -111,7 +111,7 @@ async fn load_live(words: &[String], session: &mut Session<'_>) -> Result<OwnedO
 
     let scope = if kind.namespaced { Some(namespace) } else { None };
     let Some(object) = cluster.get(&kind.resource, scope, name).await? else {
-        let message = format!("{} \"{name}\" not found", resource(&kind.resource));
+        let message = format!("{} \"{name}\" not found", resource_name(&kind.resource));
         let error = Error::new(ErrorClass::NotFound, message).reason("NotFound");
         return Err(match given_kind {
             Some(_) => error,

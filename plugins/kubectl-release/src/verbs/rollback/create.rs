@@ -50,7 +50,7 @@ pub(super) async fn create(
         let kind = kind_of::<Rollback>();
         let api = target.cluster.api(&kind, Some(&target.snapshot.namespace));
         let attempt = format!("create rollbacks.belay.dev \"{name}\"");
-        match target.cluster.within(&attempt, api.create(&params, &sent)).await {
+        match target.cluster.request(&attempt, api.create(&params, &sent)).await {
             Ok(created) => {
                 return Ok(StartedRollback {
                     name: name.clone(),

@@ -24,7 +24,7 @@ use crate::{
         pipeline,
         plan::{
             Destination, RollbackMethod, RollbackPreview, RollbackPreviewError, RollbackRequest,
-            members_on_same_version, way_back,
+            members_on_same_version, plan_rollback,
         },
     },
     print::{Line, Paint, object},
@@ -129,7 +129,7 @@ async fn roll_back(
 
     let target = Target::from_snapshot(cluster, snapshot, session).await?;
     let now = session.out.now();
-    let plan = match way_back(&target.snapshot, &target.live, &target.prefix, &request, now) {
+    let plan = match plan_rollback(&target.snapshot, &target.live, &target.prefix, &request, now) {
         Ok(RollbackMethod::Own(plan)) => plan,
         Ok(RollbackMethod::Behind(other)) => {
             session.out.note(format!(
@@ -306,7 +306,7 @@ fn plan_error(target: TargetRef<'_>, why: RollbackPreviewError) -> Error {
         RollbackPreviewError::Unknown(why) => Error::other(format!("roll back {name}: {why}")),
         RollbackPreviewError::Rejected(rejection, detail) => {
             let explanation = Explanation::of(rejection);
-            let error = Error::other(format!("roll back {name}: {}", explanation.why()));
+            let error = Error::other(format!("roll back {name}: {}", explanation.clause()));
             let error = if detail == rejection.describe() { error } else { error.cause(detail) };
             target.commands(explanation).into_iter().fold(error, Error::hint)
         }

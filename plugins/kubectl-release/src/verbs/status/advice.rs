@@ -93,11 +93,11 @@ impl TargetView<'_> {
         let group = self.snapshot.group.as_ref();
         let has_table = group.is_some_and(|group| group.members.value().is_some());
         if !has_table && self.summary.migrating().is_none() {
-            lines.extend(waiting(&self.status).map(|(.., line)| line));
+            lines.extend(waiting(&self.status).map(|version| version.line));
         }
 
         let outside = outside_range(&self.status, self.live.as_ref(), &self.prefix);
-        lines.extend(outside.map(|(.., line)| line));
+        lines.extend(outside.map(|version| version.line));
         lines
     }
 

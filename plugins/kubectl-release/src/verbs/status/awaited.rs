@@ -32,7 +32,7 @@ use crate::{
     Error,
     facts::{
         chain::is_same_tag,
-        obstacle::{note_message, selected},
+        obstacle::{note_message, selected_candidate},
         plan::image_tag,
         summary::TargetSummary,
     },
@@ -226,7 +226,7 @@ impl AwaitedVersion {
         self.matches_version(history::tag(release))
             || self.matches_version(&image_tag(release))
             || images(release).iter().any(|image| self.matches_digest(image.digest.as_ref()))
-            || Digests::of(release, &self.prefix)
+            || Digests::read(release, &self.prefix)
                 .indexes
                 .iter()
                 .any(|index| self.matches_index(index))
@@ -265,7 +265,8 @@ impl AwaitedVersion {
     }
 
     fn matches_version(&self, version: &str) -> bool {
-        is_same_tag(version, &self.text) || VersionId::from(version).is_called(&self.text)
+        is_same_tag(version, &self.text)
+            || VersionId::from(version).matches_typed_digest(&self.text)
     }
 
     fn matches_digest(&self, digest: Option<&String>) -> bool {
@@ -389,7 +390,7 @@ impl AwaitedVersion {
         }
 
         // Without a range, Belay looks no further than the latest release.
-        match selected(status) {
+        match selected_candidate(status) {
             Some(latest) if !self.has_range && is_higher(&latest.tag) => {
                 Replacement::Suspected(latest.tag.clone())
             }

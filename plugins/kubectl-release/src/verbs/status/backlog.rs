@@ -23,8 +23,8 @@ pub(crate) struct NewerVersion {
 }
 
 impl From<GatedVersion<'_>> for NewerVersion {
-    fn from((gate, tag, message): GatedVersion<'_>) -> Self {
-        Self { gate, tag: tag.to_owned(), message }
+    fn from(version: GatedVersion<'_>) -> Self {
+        Self { gate: version.gate, tag: version.tag.to_owned(), message: version.line }
     }
 }
 

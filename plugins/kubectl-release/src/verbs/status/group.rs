@@ -65,8 +65,8 @@ fn message(status: &TargetStatus, summary: &TargetSummary) -> String {
     if summary.stalled.is_some() || summary.progressing.is_some() {
         return summary.sentence();
     }
-    if let Some((.., line)) = waiting(status).next() {
-        return line;
+    if let Some(version) = waiting(status).next() {
+        return version.line;
     }
     StuckRelease::of(status).map(|stuck| stuck.line).unwrap_or_default()
 }

@@ -71,9 +71,9 @@ fn next_upgrade(view: &TargetView<'_>, source: &HelmRelease, record: &Record) ->
     let forecast = Forecast::of(source, live, container, &view.prefix)?;
     // Only Helm 4 records how it applied a revision.
     let (helm, without_belay, with_belay) = match record.method {
-        ApplyMethod::Unspecified => ("Helm 3", &forecast.three, &forecast.three_rendered),
+        ApplyMethod::Unspecified => ("Helm 3", &forecast.three, &forecast.helm3_with_belay),
         ApplyMethod::ClientSide | ApplyMethod::ServerSide => {
-            ("Helm 4", &forecast.four, &forecast.four_rendered)
+            ("Helm 4", &forecast.four, &forecast.helm4_with_belay)
         }
     };
 

@@ -132,7 +132,7 @@ impl TargetView<'_> {
         if let Some(tag) = self.other_tag_in(active, container) {
             return Some(tag);
         }
-        self.other_tag_in(history::before(&self.releases(), active)?, container)
+        self.other_tag_in(history::previous_release(&self.releases(), active)?, container)
     }
 
     /// Returns the tag that a Release has for the container, unless the container runs that one.

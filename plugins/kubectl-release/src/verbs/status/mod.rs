@@ -31,13 +31,13 @@ pub(super) use self::view::TargetView;
 use super::display::note_unparsed;
 use crate::{
     Cluster, Error, Exit, Session,
-    facts::{automation, helm::DeclaredImage, version::of_operator},
+    facts::{automation, helm::DeclaredImage, version::operator_version},
     print::object,
     read::{
         Snapshot, SnapshotParts, UnknownReason,
         fleet::{Fleet, ListedTarget},
         lease::{Operators, Outage},
-        snapshot::installed,
+        snapshot::explain_not_installed,
     },
 };
 
@@ -99,8 +99,10 @@ async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit,
     let prefix = session.global.annotation_prefix.clone();
     let labels = args.selector.as_deref();
 
-    let mut fleet =
-        cluster.fleet(scope, labels, args.depth(), prefix.as_ref()).await.map_err(installed)?;
+    let mut fleet = cluster
+        .fleet(scope, labels, args.depth(), prefix.as_ref())
+        .await
+        .map_err(explain_not_installed)?;
     session.out.notes(cluster.check_operators(&mut fleet).await)?;
     // Check this before selecting, because a selector must not turn an outage into success.
     let is_down = fleet.operators.outages().next().is_some();
@@ -218,7 +220,7 @@ fn warn_of_skew(snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Er
     let namespace = instance.split_once('/').map(|(namespace, _)| namespace);
     let mut operators = snapshot.operator.items().iter();
     let operator = operators.find(|operator| operator.metadata.namespace.as_deref() == namespace);
-    match operator.and_then(of_operator) {
+    match operator.and_then(operator_version) {
         Some(version) => super::version::warn_of_skew(&version, session),
         None => Ok(()),
     }

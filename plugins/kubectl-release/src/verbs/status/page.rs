@@ -82,7 +82,7 @@ impl TargetView<'_> {
     /// Returns the line about the KEDA pause, if there is one.
     fn pause_line(&self, options: &DisplayOptions) -> Option<Line> {
         let claim = self.status.pause.as_ref()?;
-        let (end, is_over) = pause::end(claim, options.now);
+        let (end, is_over) = pause::describe_expiry(claim, options.now);
         let detail = if is_over {
             Line::styled(Paint::Bad, end)
         } else if options.absolute_time {
@@ -90,7 +90,7 @@ impl TargetView<'_> {
         } else {
             end.into()
         };
-        Some(options.field_with_detail("Pause", pause::held(claim), detail))
+        Some(options.field_with_detail("Pause", pause::describe(claim), detail))
     }
 
     fn source_line(&self) -> Option<Line> {
@@ -102,7 +102,8 @@ impl TargetView<'_> {
             (Some(repo), None) => format!("GitHub {repo}, latest release"),
             (None, _) => format!("none: the annotation {}/repo is gone", self.prefix),
         };
-        let mode = if live.is_observed(&self.prefix) { " (observe mode: no updates)" } else { "" };
+        let mode =
+            if live.is_in_observe_mode(&self.prefix) { " (observe mode: no updates)" } else { "" };
         Some(field("Source", text + mode))
     }
 
@@ -122,7 +123,7 @@ impl TargetView<'_> {
             history::rollback_to(active, last_activation(active)?, rollbacks.values().rev())
         })?;
 
-        let signature = history::signature(rollback);
+        let signature = history::describe_requester(rollback);
         // Leave the line out if the line with the cause already says the same.
         if let Some(cause) = &diagnosis.rolled_back
             && (is_system(rollback) || cause.ends_with(&signature))
@@ -136,7 +137,7 @@ impl TargetView<'_> {
         let active = self.snapshot.active_release()?;
         let started = last_activation(active)?.start_time.0;
         let entry = history::HistoryEntry::of(active, [].into_iter());
-        let tag_before = history::before(&self.releases(), active)
+        let tag_before = history::previous_release(&self.releases(), active)
             .map(|before| history::HistoryEntry::of(before, [].into_iter()).tag);
 
         let change = match tag_before {

@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use super::view::TargetView;
 use crate::{
     facts::{
-        obstacle::{TroubledPod, is_of},
+        obstacle::{TroubledPod, is_owned_by_replica_set},
         pods::PodLine,
     },
     print::{Icon, Line, Table},
@@ -60,7 +60,7 @@ fn rows(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<TreeRow> {
     let mut rows = vec![TreeRow {
         prefix: String::new(),
         name: live.name.clone(),
-        kind: live.layout().as_str(),
+        kind: live.workload_kind().as_str(),
         icon: summary.icon(),
         status: summary.word.clone(),
         created: created.map(|time| time.0),
@@ -79,7 +79,7 @@ fn rows(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<TreeRow> {
         let is_new = index == 0;
         rows.push(replica_set_row(set, is_new, is_last));
         if is_new || options.all_revisions {
-            let pods_of_set = pods.iter().filter(|pod| is_of(pod, set));
+            let pods_of_set = pods.iter().filter(|pod| is_owned_by_replica_set(pod, set));
             rows.extend(pod_rows(pods_of_set, if is_last { "   " } else { "│  " }));
         }
     }

@@ -20,7 +20,7 @@ use crate::{
     read::{
         api::kind_of,
         fleet::{Fleet, ListedTarget},
-        snapshot::installed,
+        snapshot::explain_not_installed,
     },
     verbs::display::outage_lines,
 };
@@ -55,7 +55,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
         let read_started = Instant::now();
         match cluster.fleet(scope, args.selector.as_deref(), args.depth(), prefix.as_ref()).await {
             Ok(fleet) => latest = Fleet { operators: latest.operators, ..fleet },
-            Err(error) if !printer.has_printed => return Err(installed(error)),
+            Err(error) if !printer.has_printed => return Err(explain_not_installed(error)),
             // Keep the last output until a read succeeds again.
             Err(_) => refresh.start_polling(),
         }

@@ -127,7 +127,7 @@ impl PastImage {
         let digest = if let Some(digest) = registry_digest {
             digest
         } else {
-            let mut pod_digests = Digests::of(release, &target.settings.prefix).ran;
+            let mut pod_digests = Digests::read(release, &target.settings.prefix).ran;
             recorded.find_map(|image| pod_digests.remove(&image.container))?
         };
         if !is_digest(&digest) {

@@ -41,7 +41,7 @@ impl PageInputs<'_> {
             VersionLinks::new(self.source().as_ref(), self.snapshot.releases.values().collect());
         let active_tag = active(self.snapshot).map(tag);
         let out_of_range =
-            outside_range(status, self.live.as_ref(), &self.prefix).map(|(_, tag, _)| tag);
+            outside_range(status, self.live.as_ref(), &self.prefix).map(|version| version.tag);
 
         let mut versions = Vec::new();
         for candidate in &status.candidates {
