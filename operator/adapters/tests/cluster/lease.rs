@@ -59,7 +59,10 @@ async fn a_standby_takes_the_lease_once_it_is_given_back() -> Result<()> {
     let first = start(&bed, "pod-1", MINUTE);
     held_by(&bed, Some("pod-1")).await?;
     let second = start(&bed, "pod-2", MINUTE);
-    assert_eq!(second.leadership().wait_for(|role| *role != Role::Unknown).await, Some(Role::Standby));
+    assert_eq!(
+        second.leadership().wait_for(|role| *role != Role::Unknown).await,
+        Some(Role::Standby)
+    );
     first.release().await?;
     let lease = held_by(&bed, Some("pod-2")).await?;
     let spec = lease.spec.context("no spec")?;
