@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     history::{is_proven, is_same, last_activation, name, tag, version},
-    migration::MigrationOutcome as JobOutcome,
+    migration::MigrationOutcome,
     observed::ReleaseLimit,
 };
 
@@ -107,7 +107,9 @@ fn is_in_use(target: &Target<'_>, release: &Release) -> bool {
         || target.version(tag(release)).is_some_and(|version| version.pin.is_some())
         || target.peers.iter().any(|peer| peer.may_be_followed_to(tag(release)))
         || approval::is_needed(target, release)
-        || target.migration(release).is_some_and(|record| record.outcome == JobOutcome::Running)
+        || target
+            .migration(release)
+            .is_some_and(|record| record.outcome == MigrationOutcome::Running)
         || target.replaced().is_some_and(|replaced| is_same(replaced.release, release))
 }
 

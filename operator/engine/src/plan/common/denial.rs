@@ -8,7 +8,7 @@
 
 use belay_api::{names::is_dns1123_subdomain, shell::quote};
 
-use crate::{message::Message, plan::findings::Stall};
+use crate::message::Message;
 
 const PURPOSE: &str = "to allow that";
 /// No cluster records where a chart came from, so the command takes it from the guide's variable.
@@ -22,11 +22,6 @@ pub(crate) fn message(refusal: &str, instance: &str) -> Message {
         Some(allowance) => Message::with_command(allowance.cause, PURPOSE, allowance.command()),
         None => format!("the API server refuses the update: {refusal}").into(),
     }
-}
-
-/// The message of a stall that a refused update has caused.
-pub(crate) fn stall_message(stall: Stall, refusal: &str, instance: &str) -> Message {
-    if stall == Stall::ApplyRefused { message(refusal, instance) } else { refusal.into() }
 }
 
 /// What the chart's policy must allow before it accepts the update.

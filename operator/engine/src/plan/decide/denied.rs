@@ -9,7 +9,7 @@
 use jiff::Timestamp;
 
 use crate::{
-    plan::{common::denial, findings::Findings, group, target::Target},
+    plan::{findings::Findings, group, target::Target},
     selection::{Candidate, Selected, Selection},
 };
 
@@ -67,7 +67,7 @@ fn first_to_try(
 /// again.
 pub(super) fn keep_refusal(target: &Target<'_>, candidate: &Candidate, findings: &mut Findings) {
     if let Some((stall, message)) = target.refusal_stall(&target.release_name(&candidate.tag)) {
-        findings.stall(stall, denial::stall_message(stall, message, &target.settings.instance));
+        findings.stall(stall, message);
     }
 }
 

@@ -25,8 +25,8 @@ use crate::{
     history::{first_image, images, is_same, name, tag},
     image::ImageRef,
     migration::{
-        JobWrite, Migration, MigrationDecision, MigrationOutcome as JobOutcome, MigrationRecord,
-        MigrationStep, MigrationTags,
+        JobWrite, Migration, MigrationDecision, MigrationOutcome, MigrationRecord, MigrationStep,
+        MigrationTags,
     },
     selection::Selection,
     text,
@@ -52,7 +52,7 @@ pub(super) fn gate(
         // Each member copies the record of success, so that it survives if the member that ran the
         // Job leaves.
         return match own_record {
-            Some(Ok(MigrationRecord { outcome: JobOutcome::Succeeded, .. })) => Continue(()),
+            Some(Ok(MigrationRecord { outcome: MigrationOutcome::Succeeded, .. })) => Continue(()),
             _ => Break(StageOutcome::Write(write_record(release, &success))),
         };
     }
@@ -132,7 +132,7 @@ fn begin(
 /// The number of the attempt that follows a record. A postponed attempt never started, so it is
 /// made again under the same number.
 fn next_attempt(record: &MigrationRecord) -> u32 {
-    if record.outcome == JobOutcome::Postponed {
+    if record.outcome == MigrationOutcome::Postponed {
         record.attempt
     } else {
         record.attempt.saturating_add(1)
@@ -205,7 +205,7 @@ fn observe(
     let mut decision = migration(target, release).follow(record);
     if matches!(decision.next, MigrationStep::Write(_)) && !may_start {
         decision.next = MigrationStep::Store(MigrationRecord {
-            outcome: JobOutcome::Postponed,
+            outcome: MigrationOutcome::Postponed,
             ..record.clone()
         });
     }
@@ -218,7 +218,7 @@ pub(super) fn explain_blocks(target: &Target<'_>, selection: &mut Selection) {
         if candidate.gate == Some(Gate::Blocked)
             && let Some(release) = target.release_of(&candidate.tag)
             && let Some(record) = target.migration(release)
-            && let JobOutcome::Failed(error) = record.outcome
+            && let MigrationOutcome::Failed(error) = record.outcome
         {
             let resume = target.command("resume");
             let tag = quote(&candidate.tag);
@@ -232,7 +232,7 @@ pub(super) fn explain_blocks(target: &Target<'_>, selection: &mut Selection) {
 fn running_migration<'a>(target: &Target<'a>) -> Option<(&'a Release, MigrationRecord)> {
     target.releases().find_map(|release| {
         let record = target.migration(release)?;
-        (record.outcome == JobOutcome::Running).then_some((release, record))
+        (record.outcome == MigrationOutcome::Running).then_some((release, record))
     })
 }
 
@@ -302,12 +302,12 @@ fn store(
 ) -> Step {
     let tag = tag(release);
     match &record.outcome {
-        JobOutcome::Postponed | JobOutcome::Running => {}
-        JobOutcome::Succeeded => {
+        MigrationOutcome::Postponed | MigrationOutcome::Running => {}
+        MigrationOutcome::Succeeded => {
             let message = format!("the Job {} for {tag} succeeded", record.job);
             findings.event(EventReason::Migrated, message);
         }
-        JobOutcome::Failed(error) => {
+        MigrationOutcome::Failed(error) => {
             if let Some(step) = target.block_failed_migration(release, record.attempt) {
                 return step;
             }

@@ -27,7 +27,7 @@ const MAX_FAILURES: u32 = 3;
 
 /// Why an apply cannot be sent now.
 pub(super) enum ApplyObstacle {
-    /// The stored objects do not support the apply's `Reason`.
+    /// The stored objects do not support the apply's `ApplyReason`.
     Reason(String),
     /// This GitOps controller owns an image.
     GitOps(String),
@@ -207,7 +207,7 @@ pub(super) fn report(
 /// The status keeps showing a refusal while Belay retries the apply.
 pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
     if let Some((stall, message)) = target.refusal_stall(release) {
-        findings.stall(stall, denial::stall_message(stall, message, &target.settings.instance));
+        findings.stall(stall, message);
     } else if let Some(refused) = last_refusal(target, release, None)
         && let RefusalCause::Failed { message } = &refused.cause
     {

@@ -34,7 +34,9 @@ use crate::{
     history::{History, is_proven, name},
     hold::HoldRecord,
     judge::{PodFacts, RolloutFacts, RolloutLimits, health},
+    message::Message,
     observed::{Neighbours, Observed, RefusalCause, RefusedApply, WorkloadFacts},
+    plan::common::denial,
     settings::Settings,
 };
 
@@ -236,13 +238,17 @@ impl<'a> Target<'a> {
 
     /// The stall to show while Belay retries the update to this Release. It ignores the workload's
     /// generation, or else the stall would seem to end whenever an autoscaler changes the replicas.
-    pub(super) fn refusal_stall(&self, release: &str) -> Option<(Stall, &str)> {
+    pub(super) fn refusal_stall(&self, release: &str) -> Option<(Stall, Message)> {
         match &self.refused(release, None)?.cause {
-            RefusalCause::Denied { message } => Some((Stall::ApplyRefused, message)),
+            RefusalCause::Denied { message } => {
+                Some((Stall::ApplyRefused, denial::message(message, &self.settings.instance)))
+            }
             // Most conflicts are with Helm, and the next apply forces them. So a conflict counts
             // only if the status already shows it as a stall.
             RefusalCause::Conflict { .. } => {
-                self.stored_conditions.stalled_by(&[Stall::FieldConflict])
+                let (stall, message) =
+                    self.stored_conditions.stalled_by(&[Stall::FieldConflict])?;
+                Some((stall, message.into()))
             }
             RefusalCause::Failed { .. } => None,
         }

@@ -27,7 +27,6 @@ pub use self::{
     request::{Destination, RollbackRequest},
     running::{active, followed_containers, members_on_same_version, running},
 };
-pub use super::history::image_tag;
 use super::live::LiveWorkload;
 use crate::read::Snapshot;
 

@@ -32,8 +32,8 @@ use crate::{
     Error,
     facts::{
         chain::is_same_tag,
+        history::image_tag,
         obstacle::{note_message, selected_candidate},
-        plan::image_tag,
         summary::TargetSummary,
     },
     read::Fact,
