@@ -105,6 +105,14 @@ pub(crate) struct App<'n> {
 }
 
 impl<'n> App<'n> {
+    /// Creates the application's namespace, without a workload.
+    pub(crate) async fn new(node: &'n RealNode, name: &str) -> Result<Self> {
+        let client = node.cluster.admin()?;
+        let namespace = node.cluster.namespace(name).await?;
+        let (log, watches) = watch_namespace(&client, &namespace).await?;
+        Ok(Self { node, client, namespace, repository: repository(name), log, _watches: watches })
+    }
+
     /// Installs v1.0.0, with `change` made to the Deployment's spec, and waits until it is healthy.
     pub(crate) async fn install(
         node: &'n RealNode,
@@ -112,10 +120,7 @@ impl<'n> App<'n> {
         name: &str,
         change: impl FnOnce(&mut Value),
     ) -> Result<Self> {
-        let (client, namespace) = (node.cluster.admin()?, node.cluster.namespace(name).await?);
-        let (log, watches) = watch_namespace(&client, &namespace).await?;
-        let repository = repository(name);
-        let app = Self { node, client, namespace, repository, log, _watches: watches };
+        let app = Self::new(node, name).await?;
         app.publish(images, "v1.0.0", Fate::Ready).await?;
         let container = json!({
             "name": "app", "image": format!("{REGISTRY}/{}:1.0.0", app.repository),

@@ -1,11 +1,16 @@
 //! Trouble that one moment would misjudge: an outage of every version, a setting that changes
-//! during a rollout, and pods that are Ready between their crashes.
+//! during a rollout, pods that are Ready between their crashes, and a tag that has moved.
 
 use std::{fs, path::PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{conditions::find, target::TargetStatus};
-use belay_testkit::{cluster::real_node::RealNode, fate::Fate, wait};
+use belay_testkit::{
+    cluster::real_node::{REGISTRY, RealNode},
+    fate::Fate,
+    objects::Workload,
+    wait,
+};
 use jiff::Timestamp;
 use k8s_openapi::{api::core::v1::ContainerStatus, apimachinery::pkg::apis::meta::v1::Condition};
 use kube::api::ListParams;
@@ -135,6 +140,38 @@ pub(crate) async fn crash_loop(node: &RealNode, images: &Images<'_>) -> Result<(
     Ok(())
 }
 
+/// The pod pulled `latest` when that was 1.0.0. Since then, the crashing 1.1.0 was pushed, also as
+/// `latest`. A rollback that wrote the tag would start the crashing image again.
+pub(crate) async fn moved_latest(node: &RealNode, images: &Images<'_>) -> Result<()> {
+    let app = App::new(node, NAME).await?;
+    let repository = app::repository(NAME);
+    let image = format!("{REGISTRY}/{repository}:latest");
+    let containers = json!([{ "name": "app", "image": image, "args": ["web"] }]);
+    let mut deployment =
+        Workload::deployment("web").pod_spec("containers", containers).json().clone();
+    deployment["spec"]["strategy"] = json!({ "type": "Recreate" });
+
+    let working_digest = images.with_roles(&repository, "1.0.0", "none").await?;
+    images.with_roles(&repository, "latest", "none").await?;
+    app.kubectl(&["apply", "--filename=-"], &deployment.to_string()).await?;
+    app.kubectl(&["rollout", "status", "deployment/web", "--timeout=2m"], "").await?;
+
+    for tag in ["1.1.0", "latest"] {
+        images.with_roles(&repository, tag, "web").await?;
+    }
+    let source = format!("belay.dev/repo=oci://{REGISTRY}/{repository}");
+    let settings = [&source, "belay.dev/range=^1", "belay.dev/bake=10s"];
+    app.kubectl(&[&["annotate", "deployment/web"], &settings[..]].concat(), "").await?;
+    app.kubectl(&["wait", "--for=create", "releasetarget/web", "--timeout=1m"], "").await?;
+
+    app.ready("RolledBack").await?;
+    ensure!(container(&app, &working_digest).await?.ready, "the image that worked does not serve");
+    let status = status(&app).await?;
+    let blocks = status.blocked.iter().map(|block| (block.from.as_str(), block.until.is_some()));
+    ensure!(blocks.eq([("1.1.0", false)]), "expected one lasting block: {:?}", status.blocked);
+    Ok(())
+}
+
 fn holds(status: &TargetStatus, kind: &str) -> bool {
     find(&status.conditions, kind).is_some_and(|condition| condition.status == "True")
 }
@@ -147,7 +184,7 @@ async fn ready_condition(app: &App<'_>) -> Result<Condition> {
     find(&status(app).await?.conditions, "Ready").cloned().context("the target has no Ready")
 }
 
-/// The container of a pod with this image tag.
+/// The container of a pod whose image ends in this tag or digest.
 async fn container(app: &App<'_>, tag: &str) -> Result<ContainerStatus> {
     let mut pods = app.pods().list(&ListParams::default()).await?.into_iter();
     // The status may name another tag of the same image.

@@ -144,6 +144,16 @@ async fn a_changed_setting_does_not_excuse_a_crashing_release() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_rollback_to_latest_starts_the_image_that_worked() -> Result<()> {
+    real_node::isolated("a_rollback_to_latest_starts_the_image_that_worked", async |node| {
+        let images = Images::new(node).await?;
+        install(node, &images, &[], &[]).await?;
+        evidence::moved_latest(node, &images).await
+    })
+    .await
+}
+
+#[tokio::test]
 async fn a_crash_loop_without_a_probe_is_never_ready() -> Result<()> {
     real_node::isolated("a_crash_loop_without_a_probe_is_never_ready", async |node| {
         let images = Images::new(node).await?;
