@@ -54,12 +54,6 @@ pub fn updated_with(group: &str) -> String {
 /// time.
 pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under way";
 
-/// Message of a pipeline's activation that ended in favour of the Release `name`. It orders
-/// activations that ended in the same second.
-pub fn replaced_by(name: &str) -> String {
-    format!("replaced by {name}")
-}
-
 /// The first Job of a migration that a stored message names. The plugin shows that Job's pod.
 pub fn job_in(message: &str) -> Option<&str> {
     let (_, rest) = message.split_once("the migration's Job ")?;
@@ -105,7 +99,6 @@ mod tests {
         assert_eq!([FIRST_PIN, RESTORE, REPAIR], ["first pin", "restore", "repair"]);
         assert_eq!(updated_with("shop"), "updated with the group shop");
         assert_eq!(FOREIGN_ROLLOUT, "a rollout that Belay did not begin is under way");
-        assert_eq!(replaced_by("api-0a1b2c3"), "replaced by api-0a1b2c3");
         assert_eq!(group_principal("shop"), "group shop");
         assert_eq!(annotations_read(&prefix), "belay.dev/* was read");
         assert_eq!(Activation::changed_by_message("helm"), "ChangedBy:helm");

@@ -6,9 +6,7 @@
 
 use belay_api::{
     Release,
-    annotations::AnnotationKey::{
-        self, Active, DeploymentEndTime, DeploymentStartTime, PreviousRelease,
-    },
+    annotations::AnnotationKey::{self, Active, DeploymentEndTime, DeploymentStartTime},
     conditions::{
         ConditionStatus::{False, True, Unknown},
         ReleaseState, find,
@@ -19,13 +17,13 @@ use belay_api::{
         ActiveReason, AnnotationsValidReason, HealthyReason, ReleaseReadyReason,
         RollbackRequiredReason,
     },
-    release::{Progress, ReleaseStatus},
+    release::{PreviousRelease, Progress, ReleaseStatus},
     target::EventReason,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Pipeline, by_age};
+use super::Pipeline;
 use crate::{
     history::{analysis_failure, end_time, is_same, last_activation, name, open_activation, tag},
     plan::{
@@ -67,13 +65,19 @@ fn unmark_active(release: &Release) -> Step {
 }
 
 impl Pipeline<'_> {
-    /// Ends an activation before it begins the next, so that at most one Release is ever active.
+    /// Returns the next write that makes the statuses agree with the annotations. It ends an
+    /// activation before it begins the next, so that at most one Release is ever active.
     pub(super) fn mirror(&self, findings: &mut Findings) -> Option<Step> {
         // Releases that turned active while the operator was down are activated in order.
         let next = self
             .releases()
             .filter(|release| self.is_marked_active(release) && open_activation(release).is_none())
             .min_by_key(|release| (self.deployment_order(release), name(release)));
+        if let Some(next) = next
+            && let Some(step) = self.record_predecessor(next)
+        {
+            return Some(step);
+        }
 
         for release in self.releases().filter(|release| open_activation(release).is_some()) {
             if !self.is_marked_active(release) {
@@ -140,27 +144,32 @@ impl Pipeline<'_> {
         }
     }
 
-    /// The Release that was active before this one: the one that the pipeline names, or else the
-    /// one that ran last.
+    /// Stores which Release this one replaces, before its first activation. Doing so while the
+    /// other one is still active matters when several Releases take turns within one second, because
+    /// their times could not tell their order afterwards.
+    fn record_predecessor(&self, release: &Release) -> Option<Step> {
+        if last_activation(release).is_some() {
+            return None;
+        }
+
+        let previous = PreviousRelease {
+            release_ref: self.history.reference(self.predecessor(release)?),
+            transition_time: Time(self.history.now),
+        };
+        update_release(release, |status| {
+            status.previous_release.get_or_insert(previous);
+        })
+    }
+
+    /// The Release that the pipeline names as the previous one, or else the one that ran last.
     fn predecessor(&self, release: &Release) -> Option<&Release> {
-        let history = &self.history;
-        if let Some(named) =
-            history.annotation(release, PreviousRelease).and_then(|name| history.release(name))
+        if let Some(name) = self.history.annotation(release, AnnotationKey::PreviousRelease)
+            && let Some(named) = self.history.release(name)
             && !is_same(named, release)
         {
             return Some(named);
         }
-
-        // Times are whole seconds and may tie, so prefer the Release whose last activation says
-        // that this one replaced it.
-        let replaced_by_it = Some(stored::replaced_by(name(release)));
-        let was_replaced = |other: &Release| {
-            last_activation(other).is_some_and(|last| last.message == replaced_by_it)
-        };
-        let ran = history.releases.iter().copied().filter(|other| last_activation(other).is_some());
-        ran.max_by(|left, right| {
-            was_replaced(left).cmp(&was_replaced(right)).then_with(|| by_age(left, right))
-        })
+        self.current()
     }
 
     fn begin_activation(&self, release: &Release, status: &mut ReleaseStatus) {
@@ -173,9 +182,8 @@ impl Pipeline<'_> {
         let initiator =
             rollback.map_or("pipeline", |rollback| &rollback.spec.initiated_by.principal);
 
-        let previous = self.predecessor(release).map(|previous| history.reference(previous));
         let is_first = status.activations.is_empty();
-        activate(status, now, initiator, None, previous);
+        activate(status, now, initiator, None, None);
 
         let conditions = &mut status.conditions;
         conditions.retain(|condition| condition.type_ != "Ready");
@@ -223,7 +231,7 @@ impl Pipeline<'_> {
             Verdict::Superseded
         };
 
-        let message = next.map(|next| stored::replaced_by(name(next)));
+        let message = next.map(|next| format!("replaced by {}", name(next)));
         put_condition(
             &mut status.conditions,
             ReleaseState::from(active),
