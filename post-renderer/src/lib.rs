@@ -2,7 +2,7 @@
 //! edited manifests.
 //!
 //! ```text
-//! stdin ─► split ─► scan ─► one GET per target ─► decide ─► splice ─► verify ─► stdout
+//! stdin ─► split ─► scan ─► one GET per workload ─► decide ─► splice ─► verify ─► stdout
 //! ```
 //!
 //! The core does no I/O and reads no clock.
@@ -25,7 +25,7 @@
 //!     spec:\n  template:\n    spec:\n      containers:\n      - name: app\n        \
 //!     image: web:1.0.0 # chart\n";
 //! let manifest = scan::read(input, "belay.dev")?;
-//! let container = &manifest.targets[0].containers[0];
+//! let container = &manifest.workloads[0].containers[0];
 //! assert_eq!(container.image.as_deref(), Some("web:1.0.0"));
 //!
 //! let edits = [Edit::image(&manifest, 0, 0, Action::Preserve("web:1.4.2"))];
@@ -44,4 +44,4 @@ pub mod report;
 
 #[doc(hidden)]
 pub use belay_editor::fuzzing;
-pub use belay_editor::{MAX_INPUT, MAX_NESTING, scan, splice, split, verify};
+pub use belay_editor::{MAX_INPUT, scan, splice, split, verify};

@@ -50,7 +50,7 @@ impl Decision {
             other => panic!("unknown decision {other}"),
         };
         let mut edits = Vec::new();
-        for (at, target) in manifest.targets.iter().enumerate() {
+        for (at, target) in manifest.workloads.iter().enumerate() {
             let differs =
                 |wanted: &Option<String>, is: &Option<String>| wanted.is_some() && wanted != is;
             if differs(&self.name, &target.name) || differs(&self.namespace, &target.namespace) {
@@ -88,7 +88,7 @@ fn equal<T: PartialEq + std::fmt::Debug>(what: &str, is: &T, wanted: &T) -> Resu
 fn run(input: &[u8], case: &Case) -> Result<Vec<u8>, String> {
     let manifest = scan::read(input, "belay.dev").map_err(|error| chain(&error))?;
     if let Some(targets) = case.targets {
-        equal("targets", &manifest.targets.len(), &targets)?;
+        equal("targets", &manifest.workloads.len(), &targets)?;
     }
     let mut edits = Vec::new();
     let mut instead = Vec::new();

@@ -173,7 +173,7 @@ proptest! {
         let text = manifest(&styles, deep, crlf, newline);
         let input = text.as_bytes();
         let read = scan::read(input, "belay.dev").unwrap();
-        prop_assert_eq!(read.targets.len(), 1);
+        prop_assert_eq!(read.workloads.len(), 1);
         let container = chosen.index(styles.len());
         let action =
             if strip { Action::Strip(live) } else { Action::Preserve(live) };

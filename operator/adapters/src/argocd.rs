@@ -16,7 +16,7 @@ use crate::{
 };
 
 const TIMEOUT: Duration = Duration::from_mins(1);
-/// Twice etcd's size limit for one object.
+/// The size limit of a response. It is twice etcd's limit for one object.
 const MAX_BYTES: usize = 3 << 20;
 
 /// Why a request to Argo CD got no response.
@@ -33,9 +33,9 @@ enum SendError {
 pub struct ArgoCd {
     /// The base URL, without a trailing slash.
     pub url: String,
-    /// Read before each request, so that the token can be rotated.
+    /// The file with the token. It is read before each request, so the token can be rotated.
     pub token_file: PathBuf,
-    /// Must not follow redirects or retry requests.
+    /// The HTTP client. It must not follow redirects or retry requests.
     pub http: reqwest::Client,
 }
 
@@ -43,44 +43,44 @@ impl ArgoCd {
     /// Takes the next step of a request and reports its state.
     pub async fn deploy(
         &self,
-        deployment: &ApplicationSync,
+        application_sync: &ApplicationSync,
         request: &DriverRequest,
     ) -> DriverAnswer {
-        let mut answer = match self.step(deployment, request).await {
+        let mut answer = match self.take_step(application_sync, request).await {
             Ok(answer) | Err(answer) => answer,
         };
 
-        answer.url = if answer.id.is_some() { Some(self.web_page(deployment)) } else { None };
+        answer.url = if answer.id.is_some() { Some(self.web_url(application_sync)) } else { None };
         answer
     }
 
     /// Returns the address of the Application in Argo CD's web interface.
-    fn web_page(&self, deployment: &ApplicationSync) -> String {
-        let page = format!("{}/{}", deployment.namespace, deployment.application);
+    fn web_url(&self, application_sync: &ApplicationSync) -> String {
+        let page = format!("{}/{}", application_sync.namespace, application_sync.application);
         // The namespace may be empty.
         format!("{}/applications/{}", self.url, page.trim_start_matches('/'))
     }
 
     /// Reads the Application, and makes at most one write. An error is the answer to report for a
     /// request that failed.
-    async fn step(
+    async fn take_step(
         &self,
-        deployment: &ApplicationSync,
+        application_sync: &ApplicationSync,
         request: &DriverRequest,
     ) -> Result<DriverAnswer, DriverAnswer> {
-        let path = format!("/api/v1/applications/{}", deployment.application);
-        let query = format!("?appNamespace={}", deployment.namespace);
+        let path = format!("/api/v1/applications/{}", application_sync.application);
+        let query = format!("?appNamespace={}", application_sync.namespace);
         let application = self
             .request_application(Method::GET, &format!("{path}{query}"), None)
             .await
-            .map_err(|answer| request.read_failed(answer))?;
+            .map_err(|answer| request.answer_for_failed_read(answer))?;
 
-        match deployment.next(&application, request) {
+        match application_sync.next_action(&application, request) {
             SyncAction::Report(answer) => Ok(answer),
             SyncAction::Patch(patch, answer_if_patched) => {
                 if !request.withdraw
-                    && let Some(windows) = self.sync_windows(&path, &query).await
-                    && let Some(wait) = deployment.wait_for_window(&windows)
+                    && let Some(windows) = self.read_sync_windows(&path, &query).await
+                    && let Some(wait) = application_sync.wait_for_window(&windows)
                 {
                     return Ok(wait);
                 }
@@ -98,7 +98,7 @@ impl ArgoCd {
 
     /// Returns the Application's sync windows, or `None` if they cannot be read. A closed window
     /// then shows as an error of the sync.
-    async fn sync_windows(&self, path: &str, query: &str) -> Option<Value> {
+    async fn read_sync_windows(&self, path: &str, query: &str) -> Option<Value> {
         match self.send(Method::GET, &format!("{path}/syncwindows{query}"), None).await {
             Ok(JsonResponse { status: 200, body }) => Some(body),
             _ => None,
@@ -124,10 +124,10 @@ impl ArgoCd {
             200 if response.body["spec"].is_object() => Ok(response.body),
             200 => Err(retry_later(&format!("{operation}: the answer is no Application"))),
             status if is_write => {
-                Err(ApplicationSync::write_failed(&operation, status, &response.body))
+                Err(ApplicationSync::answer_for_failed_write(&operation, status, &response.body))
             }
             403 | 404 => Ok(Value::Null),
-            status => Err(DriverAnswer::of_status(&operation, status, &response.body)),
+            status => Err(DriverAnswer::from_status(&operation, status, &response.body)),
         }
     }
 

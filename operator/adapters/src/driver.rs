@@ -10,13 +10,13 @@ pub(crate) struct JsonResponse {
 }
 
 impl JsonResponse {
-    /// A body that is not JSON, such as a proxy's error page, becomes `null`.
+    /// Parses a response. A body that is not JSON, such as a proxy's error page, becomes `null`.
     pub(crate) fn parse(status: u16, body: &[u8]) -> Self {
         Self { status, body: serde_json::from_slice(body).unwrap_or_default() }
     }
 }
 
 /// The answer after a temporary failure. It keeps the Rollback pending.
-pub(crate) fn retry_later(why: &str) -> DriverAnswer {
-    DriverAnswer::new(DeployState::Pending, format!("{why}; Belay tries again"))
+pub(crate) fn retry_later(reason: &str) -> DriverAnswer {
+    DriverAnswer::new(DeployState::Pending, format!("{reason}; Belay tries again"))
 }

@@ -7,7 +7,7 @@ use reqwest::{ClientBuilder, Url};
 use rustls::{ClientConfig, crypto::aws_lc_rs, pki_types::CertificateDer};
 use rustls_platform_verifier::Verifier;
 
-/// Sent to GitHub and to registries.
+/// The `User-Agent` that is sent to GitHub and to registries.
 pub(crate) const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -28,8 +28,8 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// `direct` lists the hosts that bypass the proxy, in the syntax of Go's `NO_PROXY`. `login` is
-    /// a user name and a password.
+    /// Describes the proxy at `url`. `direct` lists the hosts that bypass it, in the syntax of Go's
+    /// `NO_PROXY`. `login` is a user name and a password.
     pub fn new(url: &Url, direct: &[String], login: Option<(&str, &str)>) -> Self {
         let proxy = url.clone();
         let direct = direct.join(",");

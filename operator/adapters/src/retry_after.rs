@@ -25,8 +25,8 @@ pub(crate) fn in_body(body: &[u8], now: Timestamp) -> Option<Duration> {
     let start = body.get(..MAX_SEARCHED_BYTES).unwrap_or(body);
     let text = String::from_utf8_lossy(start).to_ascii_lowercase();
     let (_, rest) = text.split_once("retry-after:")?;
-    let word = rest.trim_start().split([',', '"', ' ', '\n', '}']).next()?;
-    parse(word, now).map(|wait| wait.clamp(MIN_DELAY, MAX_DELAY))
+    let value = rest.trim_start().split([',', '"', ' ', '\n', '}']).next()?;
+    parse(value, now).map(|wait| wait.clamp(MIN_DELAY, MAX_DELAY))
 }
 
 fn parse(text: &str, now: Timestamp) -> Option<Duration> {
@@ -85,7 +85,7 @@ fn is_out_of_range(text: &str) -> bool {
 }
 
 /// Parses the `Date` header. Other times in the response are relative to it.
-pub(crate) fn date(headers: &HeaderMap) -> Option<Timestamp> {
+pub(crate) fn parse_date_header(headers: &HeaderMap) -> Option<Timestamp> {
     let text = headers.get(header::DATE)?.to_str().ok()?;
     jiff::fmt::rfc2822::parse(text).ok().map(|time| time.timestamp())
 }
@@ -143,8 +143,8 @@ mod tests {
     #[test]
     fn the_date_of_an_answer_is_read() {
         let mut headers = HeaderMap::new();
-        assert_eq!(date(&headers), None);
+        assert_eq!(parse_date_header(&headers), None);
         headers.insert(header::DATE, HeaderValue::from_static("Sun, 01 Mar 2026 12:00:00 GMT"));
-        assert_eq!(date(&headers), Some("2026-03-01T12:00:00Z".parse().unwrap()));
+        assert_eq!(parse_date_header(&headers), Some("2026-03-01T12:00:00Z".parse().unwrap()));
     }
 }

@@ -79,9 +79,9 @@ impl Scene {
         let settings = NotifierSettings {
             lookup: DnsLookup::from_fn(|_| async { Ok(vec![Ipv4Addr::LOCALHOST.into()]) }),
             timing: Timing {
-                gather: SHORT,
-                interval: SHORT,
-                retry: SHORT,
+                gather_delay: SHORT,
+                min_interval: SHORT,
+                first_retry_delay: SHORT,
                 timeout: wait::SOON * 2,
             },
             ..NotifierSettings::new(
@@ -165,14 +165,14 @@ async fn retries_are_bounded_and_keep_the_id(
 async fn a_release_to_300_targets_is_three_spaced_messages() {
     let receiver = Receiver::start(None, &[]).unwrap();
     let mut scene = Scene::new(&[&receiver.origin()]);
-    scene.settings.timing.interval = Duration::from_millis(200);
+    scene.settings.timing.min_interval = Duration::from_millis(200);
     let _notifier = scene.send(300);
     scene.counted(0, DeliveryOutcome::Delivered, 300).await;
     let requests = receiver.requests();
     assert_eq!((requests.len(), receiver.events().len()), (3, 300));
     for pair in requests.windows(2) {
         assert_ne!(pair[0].id, pair[1].id);
-        assert!(pair[1].at - pair[0].at >= scene.settings.timing.interval);
+        assert!(pair[1].at - pair[0].at >= scene.settings.timing.min_interval);
     }
 }
 
@@ -207,7 +207,7 @@ async fn a_half_written_secret_sends_nothing_until_it_is_whole(
 ) {
     let receiver = Receiver::start(None, &[]).unwrap();
     let mut scene = Scene::new(&[&receiver.origin()]);
-    scene.settings.timing.retry = Duration::from_millis(300);
+    scene.settings.timing.first_retry_delay = Duration::from_millis(300);
     let path = scene.folders[0].path().join(file);
     content.map_or_else(|| fs::remove_file(&path), |content| fs::write(&path, content)).unwrap();
     let _notifier = scene.send(1);

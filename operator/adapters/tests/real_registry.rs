@@ -42,7 +42,7 @@ async fn what_was_pushed_is_found_under_its_digest_and_for_its_platform() {
     let image = world.image("acme/web:v1");
     let (digest, access) = access(world.client.head(&image, None).await);
     assert_eq!(digest, pushed);
-    let content = world.client.content(&image, &digest, &access, true).await.unwrap();
+    let content = world.client.read_content(&image, &digest, &access, true).await.unwrap();
     assert_eq!(platforms_of(&content), ["linux/amd64"]);
 
     let by_digest = world.image(&format!("acme/web@{pushed}"));
@@ -76,7 +76,7 @@ async fn an_index_is_found_as_an_index() {
     let image = world.image("acme/web:multi");
     let head = world.client.head(&image, None).await.unwrap();
     let ImagePresence::Found { digest, access } = head else { panic!("{head:?}") };
-    let content = world.client.content(&image, &digest, &access, true).await.unwrap();
+    let content = world.client.read_content(&image, &digest, &access, true).await.unwrap();
     let platforms: Vec<_> = platforms_of(&content);
     assert_eq!(platforms, ["linux/amd64", "linux/arm64"]);
 }

@@ -19,20 +19,22 @@ pub(crate) struct RepoAccess {
 /// Returns the source's answer for one target. It is `None` until the poller has read everything
 /// that the query asks for.
 pub(crate) fn source_fact(
-    view: &LastPoll,
+    last_poll: &LastPoll,
     query: &ReleaseQuery,
     access: RepoAccess,
 ) -> Option<Fact<SourceAnswer>> {
-    let read = view.reading.at;
-    let answer = match &view.reading.identity {
-        Ok(identity) if identity.private && !access.may_be_private => Ok(SourceAnswer::NotAllowed),
+    let read = last_poll.result.started_at;
+    let answer = match &last_poll.result.identity {
+        Ok(identity) if identity.is_private && !access.may_be_private => {
+            Ok(SourceAnswer::NotAllowed)
+        }
         Ok(identity) => {
-            let versions = view.reading.versions(&query.wants)?;
+            let versions = last_poll.result.versions(&query.wanted)?;
             versions.map(|releases| SourceAnswer::Found {
                 repository_id: Some(i64::try_from(identity.id).unwrap_or(i64::MAX)),
                 releases,
                 is_anonymous: access.is_anonymous,
-                is_low: view.is_low,
+                is_quota_low: last_poll.is_quota_low,
             })
         }
         Err(unknown) => Err(unknown),
@@ -51,11 +53,11 @@ pub(crate) fn source_fact(
         // Any other status comes from something between Belay and GitHub, such as a proxy, and may
         // be temporary.
         Err(ReadFailure::Denied { status }) => {
-            let why = format!("GitHub refuses the request for {} ({status})", query.repo);
-            return Some(Fact::Unknown { why, read });
+            let reason = format!("GitHub refuses the request for {} ({status})", query.repo);
+            return Some(Fact::Unknown { reason, read });
         }
-        Err(ReadFailure::Failed { why, .. }) => {
-            return Some(Fact::Unknown { why: why.clone(), read });
+        Err(ReadFailure::Failed { message: reason, .. }) => {
+            return Some(Fact::Unknown { reason: reason.clone(), read });
         }
     };
     Some(Fact::known(answer, read))

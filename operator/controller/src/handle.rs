@@ -1,7 +1,7 @@
 //! Connects the HTTP servers with the operator.
 //!
 //! The servers answer probes from the start, but the [`Operator`] exists only while this replica
-//! leads. They therefore hold a [`OperatorHandle`], into which the leader puts the operator.
+//! leads. They therefore hold an [`OperatorHandle`], into which the leader puts the operator.
 
 use std::{
     fmt,
@@ -9,7 +9,7 @@ use std::{
 };
 
 use crate::{
-    admin::{Hint, Inspect},
+    admin::{Hint, Hung, Inspect, NotReady},
     key::NamespacedName,
     metrics::{ForgeSample, Sample},
     operator::Operator,
@@ -23,10 +23,10 @@ use crate::{
 pub struct OperatorHandle(Arc<HandleState>);
 
 struct HandleState {
-    /// `None` unless this replica leads.
+    /// The operator, or `None` unless this replica leads.
     operator: Mutex<Option<Arc<Operator>>>,
     /// Why the operator is not ready. It is `None` once it is.
-    unready: Mutex<Option<String>>,
+    not_ready: Mutex<Option<NotReady>>,
     heartbeat: Heartbeat,
 }
 
@@ -34,7 +34,7 @@ impl Default for OperatorHandle {
     fn default() -> Self {
         Self(Arc::new(HandleState {
             operator: Mutex::new(None),
-            unready: Mutex::new(Some("starting".to_owned())),
+            not_ready: Mutex::new(Some(NotReady::Starting)),
             heartbeat: Heartbeat::default(),
         }))
     }
@@ -45,12 +45,12 @@ impl OperatorHandle {
         &self.0.heartbeat
     }
 
-    pub(crate) fn set_unready(&self, why: String) {
-        *self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
+    pub(crate) fn set_not_ready(&self, cause: NotReady) {
+        *self.0.not_ready.lock().unwrap_or_else(PoisonError::into_inner) = Some(cause);
     }
 
     pub(crate) fn set_ready(&self) {
-        *self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.0.not_ready.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
     pub(crate) fn set_operator(&self, operator: Option<Arc<Operator>>) {
@@ -72,7 +72,7 @@ impl OperatorHandle {
         let now = operator.clock.now();
         let mut sample = Sample {
             is_leader: operator.leadership.is_leader(),
-            targets: u64::try_from(operator.stores.workload_count()).unwrap_or(u64::MAX),
+            target_count: u64::try_from(operator.stores.workload_count()).unwrap_or(u64::MAX),
             statuses: operator.stores.all_targets(),
             rollbacks: operator.stores.all_rollbacks(),
             forge: ForgeSample::from_poller(&operator.github_poller, now),
@@ -98,23 +98,23 @@ impl OperatorHandle {
 
 impl fmt::Debug for OperatorHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Handle").field("ready", &self.ready()).finish_non_exhaustive()
+        f.debug_struct("OperatorHandle").field("ready", &self.check_ready()).finish_non_exhaustive()
     }
 }
 
 impl Inspect for OperatorHandle {
-    fn alive(&self) -> Result<(), String> {
+    fn check_alive(&self) -> Result<(), Hung> {
         self.0.heartbeat.check()
     }
 
-    fn ready(&self) -> Result<(), String> {
-        match &*self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) {
-            Some(why) => Err(why.clone()),
+    fn check_ready(&self) -> Result<(), NotReady> {
+        match &*self.0.not_ready.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(cause) => Err(cause.clone()),
             None => Ok(()),
         }
     }
 
-    fn debug(&self, namespace: &str, name: &str) -> Option<serde_json::Value> {
+    fn debug_page(&self, namespace: &str, name: &str) -> Option<serde_json::Value> {
         let operator = self.operator()?;
         let key = operator.stores.find_key(&NamespacedName::new(namespace, name))?;
 

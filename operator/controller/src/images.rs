@@ -9,10 +9,10 @@ use std::{
 };
 
 use belay_adapters::{
-    cluster::{ServerClock, read_keyring},
+    cluster::{SecretsError, ServerClock, read_keyring},
     registry::{
-        Access, Content, HostRefusal, Image, ImagePresence, IndexMember, Platform, Registry,
-        RegistryError, WorkloadCredentials,
+        Access, Content, HostRefusal, Image, ImagePresence, IndexMember, InvalidImage,
+        OperatorCredentialError, Platform, Registry, RegistryError, WorkloadCredentials,
     },
 };
 use belay_api::limits::{ITEM_MESSAGE, clip};
@@ -21,11 +21,21 @@ use belay_engine::observed::{Fact, ImageAnswer, ImageDetails};
 
 use crate::{
     config::{AllowRules, RegistryConfig},
-    stores::Workload,
+    stores::{NodePlatform, Workload},
 };
 
-/// The operating system and the architecture of a node.
-type NodePlatform = (String, String);
+/// Why an image could not be checked.
+#[derive(Debug, thiserror::Error)]
+enum CheckError {
+    #[error(transparent)]
+    InvalidImage(#[from] InvalidImage),
+    #[error(transparent)]
+    PullSecrets(#[from] SecretsError),
+    #[error(transparent)]
+    Credentials(#[from] OperatorCredentialError),
+    #[error(transparent)]
+    Registry(#[from] RegistryError),
+}
 
 /// The clients and the configuration for image checks.
 pub(crate) struct ImageChecker {
@@ -34,8 +44,8 @@ pub(crate) struct ImageChecker {
     pub(crate) config: RegistryConfig,
     /// The limits on what tenants can request.
     pub(crate) allow: AllowRules,
-    /// See [`ImageChecker::lock_for`].
-    pub(crate) locks: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
+    /// One lock for each registry, which [`ImageChecker::lock_for`] hands out.
+    pub(crate) digest_locks: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 /// The inputs of one image check.
@@ -91,7 +101,7 @@ impl ImageChecker {
     /// not delay the others.
     pub(crate) fn lock_for(&self, image: &str) -> Arc<tokio::sync::Mutex<()>> {
         let registry = Image::parse(image).map(|image| image.registry().to_owned());
-        let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut locks = self.digest_locks.lock().unwrap_or_else(PoisonError::into_inner);
         locks.retain(|_, lock| Arc::strong_count(lock) > 1);
         locks.entry(registry.unwrap_or_default()).or_default().clone()
     }
@@ -102,7 +112,9 @@ impl ImageChecker {
         let now = clock.now();
         match answer {
             Ok(answer) => Fact::known(answer, now),
-            Err(why) => Fact::Unknown { why: clip(&why, ITEM_MESSAGE), read: now },
+            Err(error) => {
+                Fact::Unknown { reason: clip(&error_chain(&error), ITEM_MESSAGE), read: now }
+            }
         }
     }
 
@@ -123,27 +135,27 @@ impl ImageChecker {
 
     /// Returns the credentials for a workload. `contacted` is the image on the host that Belay will
     /// contact. That may be a mirror, which needs its own credentials.
-    pub(crate) async fn credentials(
+    pub(crate) async fn read_credentials(
         &self,
         identity: &PullIdentity,
         contacted: &Image,
-    ) -> Result<WorkloadCredentials, String> {
+    ) -> Result<WorkloadCredentials, SecretsError> {
         let PullIdentity { namespace, pull_secrets, service_account } = identity;
         let pod = if self.config.read_pull_secrets {
             let keyring =
-                read_keyring(&self.client, namespace, pull_secrets, service_account).await;
-            keyring.map_err(|error| error_chain(&error))?.lookup(contacted)
+                read_keyring(&self.client, namespace, pull_secrets, service_account).await?;
+            keyring.lookup(contacted)
         } else {
             Vec::new()
         };
         Ok(WorkloadCredentials {
             pod,
-            as_operator: self.allow.shares_credentials(namespace, contacted),
+            may_use_operator_credentials: self.allow.shares_credentials(namespace, contacted),
         })
     }
 
-    async fn query_registry(&self, check: &ImageCheck) -> Result<ImageAnswer, String> {
-        let image = Image::parse(&check.image).map_err(|error| error_chain(&error))?;
+    async fn query_registry(&self, check: &ImageCheck) -> Result<ImageAnswer, CheckError> {
+        let image = Image::parse(&check.image)?;
         if !self.permits(check) {
             tracing::warn!(
                 image = check.image,
@@ -153,34 +165,37 @@ impl ImageChecker {
         }
 
         let contacted = self.config.mirrored(&image);
-        let credentials =
-            self.credentials(&PullIdentity::from_workload(&check.workload), &contacted).await?;
-        let checked = self.registry.check_with(&contacted, credentials).await?;
-        let answer = match checked.head {
+        let credentials = self
+            .read_credentials(&PullIdentity::from_workload(&check.workload), &contacted)
+            .await?;
+        let checked = self.registry.check_for_workload(&contacted, credentials).await?;
+        let answer = match checked.presence {
             Ok(ImagePresence::Found { digest, access, .. }) => {
-                self.describe(check, &contacted, digest, &access).await
+                self.inspect_image(check, &contacted, digest, &access).await
             }
             Ok(ImagePresence::Missing) => Ok(ImageAnswer::Missing),
-            Err(RegistryError::Denied { .. }) => Ok(ImageAnswer::Denied { secret: checked.secret }),
+            Err(RegistryError::Denied { .. }) => {
+                Ok(ImageAnswer::Denied { secret: checked.secret_name })
+            }
             Err(error) => Err(error),
         };
 
         match answer {
             Ok(answer) => Ok(answer),
-            Err(RegistryError::NotAllowed { host, why, .. }) => {
-                log_refused_host(&host, &why);
+            Err(RegistryError::NotAllowed { host, refusal, .. }) => {
+                log_refused_host(&host, &refusal);
                 Ok(ImageAnswer::NotAllowed)
             }
-            Err(RegistryError::Throttled { until, anonymous, .. }) => {
-                Ok(ImageAnswer::Throttled { until, anonymous })
+            Err(RegistryError::Throttled { until, is_anonymous, .. }) => {
+                Ok(ImageAnswer::Throttled { until, anonymous: is_anonymous })
             }
-            Err(error) => Err(error_chain(&error)),
+            Err(error) => Err(CheckError::Registry(error)),
         }
     }
 
     /// For an image that exists, reads the platforms, the date and the labels, as far as the check
     /// needs them.
-    async fn describe(
+    async fn inspect_image(
         &self,
         check: &ImageCheck,
         image: &Image,
@@ -190,7 +205,7 @@ impl ImageChecker {
         let with_platforms = self.config.check_platforms && !check.platforms.is_empty();
         let mut content = None;
         if with_platforms || check.needs_details {
-            match self.registry.content(image, &digest, access, check.needs_details).await {
+            match self.registry.read_content(image, &digest, access, check.needs_details).await {
                 Ok(read) => content = Some(read),
                 // The date and the labels are optional, so an image passes without them.
                 Err(error) if !with_platforms && error.is_permanent() => {}
@@ -213,21 +228,11 @@ impl ImageChecker {
 
         let nodes: Vec<_> =
             if with_platforms { check.platforms.iter().collect() } else { Vec::new() };
-        let mut members = self.registry.members(image, &digest, access).await?;
+        let mut members = self.registry.read_members(image, &digest, access).await?;
         let is_index = !members.is_empty();
         members.retain(|member| nodes.is_empty() || nodes.iter().any(|node| runs_on(member, node)));
 
-        // A mirror may hold only the platforms that the cluster uses. If the nodes' platforms are
-        // unknown, one manifest that exists is enough.
-        let mut present = Vec::new();
-        for member in &members {
-            if self.registry.has_member(image, member, access).await? {
-                present.push(member);
-                if nodes.is_empty() {
-                    break;
-                }
-            }
-        }
+        let present = self.find_present_members(image, &members, &nodes, access).await?;
         if present.is_empty()
             && let Some(first) = members.first()
         {
@@ -250,10 +255,32 @@ impl ImageChecker {
             if !is_index {
                 for_nodes.push(digest.clone());
             }
-            let labels = self.registry.details(image, &digest, access).await?;
+            let labels = self.registry.read_details(image, &digest, access).await?;
             details = Some(ImageDetails { for_nodes, ..labels }.into());
         }
         Ok(ImageAnswer::Present { digest: Some(digest), missing_platforms, built, details })
+    }
+
+    /// Returns the members of an index that the registry really has, because a mirror may hold only
+    /// the platforms that the cluster uses. If the nodes' platforms are unknown, the search stops
+    /// at the first member that exists.
+    async fn find_present_members<'m>(
+        &self,
+        image: &Image,
+        members: &'m [IndexMember],
+        nodes: &[&NodePlatform],
+        access: &Access,
+    ) -> Result<Vec<&'m IndexMember>, RegistryError> {
+        let mut present = Vec::new();
+        for member in members {
+            if self.registry.has_member(image, member, access).await? {
+                present.push(member);
+                if nodes.is_empty() {
+                    break;
+                }
+            }
+        }
+        Ok(present)
     }
 }
 

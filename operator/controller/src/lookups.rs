@@ -23,7 +23,7 @@ impl<Request, Answer> Default for Lookups<Request, Answer> {
 }
 
 impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
-    /// Returns `None` if the request is already pending.
+    /// Marks a request as pending, and returns its ticket. Returns `None` if it is already pending.
     pub(crate) fn start(&mut self, request: Request) -> Option<Ticket> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
 
@@ -74,7 +74,7 @@ impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
     }
 
     /// Removes all answers and returns the newest.
-    pub(crate) fn take(&mut self) -> Option<Answer> {
+    pub(crate) fn take_newest(&mut self) -> Option<Answer> {
         std::mem::take(&mut self.answers).pop().map(|(_, answer)| answer)
     }
 
@@ -110,7 +110,7 @@ mod tests {
         assert_eq!(lookups.get(&"web"), Some(&1), "the old answer stays until the new one comes");
         assert!(lookups.finish(again, 3));
         assert_eq!(lookups.answers(), [("api", 2), ("web", 3)]);
-        assert_eq!((lookups.take(), lookups.is_empty()), (Some(3), true));
+        assert_eq!((lookups.take_newest(), lookups.is_empty()), (Some(3), true));
     }
 
     #[test]

@@ -41,7 +41,8 @@ pub(crate) struct KeyState {
     // The next four fields belong to the target, so they are kept when its workload is replaced.
     pub(crate) templates: Lookups<Vec<TemplateQuery>, Result<Templates, TemplatesUnknown>>,
     pub(crate) analysis_error: Option<AnalysisError>,
-    /// The answer is `None` if the operator lost its Lease during the call.
+    /// The calls of a Rollback's driver, each with its answer and the time of that answer. A call
+    /// has no answer if the operator lost its Lease during it.
     pub(crate) driver_calls: Lookups<DriverCall, Option<(DriverRequest, DriverAnswer, Timestamp)>>,
     pub(crate) unreported: UnreportedWrites,
 
@@ -57,28 +58,28 @@ pub(crate) struct KeyState {
     pub(crate) digest_checks: Lookups<String, Fact<ImageAnswer>>,
     /// The reads of the workload's ScaledObject, by its name.
     pub(crate) scaler_reads: Lookups<String, ScalerRead>,
-    pub(crate) migration: Lookups<MigrationQuery, Fact<MigrationObjects>>,
+    pub(crate) migration_reads: Lookups<MigrationQuery, Fact<MigrationObjects>>,
     /// The last write of a migration's Job, if it was refused.
-    pub(crate) job_refused: Option<Box<RefusedJob>>,
+    pub(crate) refused_job: Option<Box<RefusedJob>>,
     /// What `image_checks` were checked with.
     checked_with: Option<CheckInputs>,
-    /// Tracks pending dry runs only. Their results are stored in `dry_run` or `refused`.
-    pub(crate) dry_runs: Lookups<Box<Intent>, ()>,
+    /// The dry runs that are pending. A result goes to `accepted_dry_run` or `refused_apply`.
+    pub(crate) pending_dry_runs: Lookups<Box<Intent>, ()>,
     /// The last dry run, if it was accepted and no apply has followed.
-    pub(crate) dry_run: Option<Arc<DryRun>>,
+    pub(crate) accepted_dry_run: Option<Arc<DryRun>>,
     /// The last apply or dry run, if it was refused.
-    pub(crate) refused: Option<RefusedApply>,
+    pub(crate) refused_apply: Option<RefusedApply>,
     /// The updates that admission has denied since the last accepted apply.
-    pub(crate) denied: Vec<RefusedApply>,
+    pub(crate) denied_updates: Vec<RefusedApply>,
     /// The last write of a pause, if it was refused.
-    pub(crate) pause_refused: Option<PauseRefused>,
+    pub(crate) refused_pause: Option<PauseRefused>,
     /// The open watch of the pods.
-    pub(crate) pods: Option<WatchedPods>,
+    pub(crate) watched_pods: Option<WatchedPods>,
     /// Whether an event has said that the pods cannot be watched.
-    pub(crate) limitation_recorded: bool,
+    pub(crate) is_limitation_recorded: bool,
     /// When the last pause that was proven to work was claimed, so that the metrics count each
     /// pause once.
-    pub(crate) counted_pause: Option<Timestamp>,
+    pub(crate) counted_pause_since: Option<Timestamp>,
     /// Whether the last reconcile ran before all Releases were listed, and the API server answered
     /// its write. The next reconcile then need not list the target's Releases again.
     pub(crate) continues_warm_up: bool,
@@ -145,7 +146,7 @@ impl ScalerRead {
 /// Why analysis could not be started.
 #[derive(Clone)]
 pub(crate) struct AnalysisError {
-    pub(crate) why: String,
+    pub(crate) message: String,
     pub(crate) retry_at: Timestamp,
     /// Whether the cause is that Argo Rollouts is not installed.
     pub(crate) is_not_installed: bool,
@@ -196,8 +197,8 @@ impl Memory {
     /// Whether this key already watches pods, or fewer than `limit` others do.
     pub(crate) fn may_watch_pods(&self, key: &Key, limit: usize) -> bool {
         let states = self.states();
-        states.get(key).is_some_and(|state| state.pods.is_some())
-            || states.values().filter(|state| state.pods.is_some()).count() < limit
+        states.get(key).is_some_and(|state| state.watched_pods.is_some())
+            || states.values().filter(|state| state.watched_pods.is_some()).count() < limit
     }
 }
 
@@ -265,31 +266,36 @@ impl KeyState {
         cause: RefusalCause,
         now: Timestamp,
     ) {
-        let refused =
-            RefusedApply::record(self.refused.as_ref(), &mut self.denied, intent, cause, now);
-        self.refused = Some(refused);
-        self.dry_run = None;
+        let refused = RefusedApply::record(
+            self.refused_apply.as_ref(),
+            &mut self.denied_updates,
+            intent,
+            cause,
+            now,
+        );
+        self.refused_apply = Some(refused);
+        self.accepted_dry_run = None;
     }
 
     /// Stores an accepted dry run. An earlier conflict is not forgotten, because the plan forces
     /// the apply only if it knows of that conflict.
     pub(crate) fn record_accepted_dry_run(&mut self, intent: Intent, now: Timestamp) {
-        self.refused.take_if(|refused| {
+        self.refused_apply.take_if(|refused| {
             refused.attempt.is_none() && !matches!(refused.cause, RefusalCause::Conflict { .. })
         });
-        self.denied.retain(|denied| denied.release != intent.release);
-        self.dry_run = Some(Arc::new(DryRun { intent, at: now }));
+        self.denied_updates.retain(|denied| denied.release != intent.release);
+        self.accepted_dry_run = Some(Arc::new(DryRun { intent, at: now }));
     }
 
     /// Stores a refused write of a pause, and counts how often in a row it was refused.
     pub(crate) fn record_refused_pause(&mut self, new: PauseRefused) {
-        let times = match &self.pause_refused {
+        let times = match &self.refused_pause {
             Some(old) if old.scaled_object == new.scaled_object && old.is_drop == new.is_drop => {
                 old.times
             }
             _ => 0,
         };
-        self.pause_refused = Some(PauseRefused { times: times.saturating_add(1), ..new });
+        self.refused_pause = Some(PauseRefused { times: times.saturating_add(1), ..new });
     }
 
     /// Remembers the notices of this reconcile, and returns those that the last one did not have.

@@ -21,11 +21,12 @@ use crate::{queue::Queue, stores::Stores};
 /// How long a namespace stays cached. This matters only for namespaces that are not polled, because
 /// all of their targets are deployed by pipelines.
 const CACHE_TTL: Duration = Duration::from_mins(5);
-/// A poll only keeps the status current. Belay reads the namespace again before each update.
+/// How often the namespaces are polled. A poll only keeps the status current, because Belay reads
+/// the namespace again before each update.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The delay between two requests. With many namespaces, polling all of them takes longer than
 /// `POLL_INTERVAL`.
-const BETWEEN_REQUESTS: Duration = Duration::from_millis(200);
+const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct NamespaceSettings {
@@ -39,7 +40,7 @@ pub(crate) struct NamespaceSettings {
 
 impl NamespaceSettings {
     fn from_metadata(metadata: ObjectMeta, prefix: &AnnotationPrefix) -> Self {
-        let frozen_by = HoldRecord::of_namespace(&metadata, prefix);
+        let frozen_by = HoldRecord::from_namespace(&metadata, prefix);
         let mut annotations = metadata.annotations.unwrap_or_default();
         let release_limit = annotations.remove(&prefix.key(AnnotationKey::ReleaseLimit));
         let hold = annotations.remove(&prefix.key(AnnotationKey::Hold));
@@ -115,15 +116,15 @@ impl Namespaces {
                 settings_after_403(namespace, last)
             }
             Err(error) => {
-                let why = error_chain(&error);
+                let reason = error_chain(&error);
                 tracing::warn!(
                     namespace,
-                    error = why,
+                    error = reason,
                     "read the namespace; until that works, no update starts and no Release is \
                      deleted"
                 );
                 NamespaceSettings {
-                    release_limit: ReleaseLimit::Unknown { why },
+                    release_limit: ReleaseLimit::Unknown { reason },
                     is_frozen: was_frozen,
                     frozen_by: was_frozen_by.clone(),
                     is_forbidden: false,
@@ -146,7 +147,7 @@ impl Namespaces {
     /// Polls the namespaces that have followed workloads. Never returns.
     pub(crate) async fn poll(&self) {
         let mut rounds = interval(POLL_INTERVAL);
-        let mut requests = interval(BETWEEN_REQUESTS);
+        let mut requests = interval(REQUEST_INTERVAL);
         for timer in [&mut rounds, &mut requests] {
             timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             timer.tick().await;
@@ -202,7 +203,7 @@ mod tests {
         };
         let limit = ReleaseLimit::Set("5".to_owned());
         let known = frozen(limit.clone(), false);
-        let unknown = frozen(ReleaseLimit::Unknown { why: "no answer".to_owned() }, false);
+        let unknown = frozen(ReleaseLimit::Unknown { reason: "no answer".to_owned() }, false);
         assert_eq!(settings_after_403("shop", Some(&known)), frozen(limit, true));
         assert_eq!(settings_after_403("shop", Some(&unknown)), frozen(ReleaseLimit::Unset, true));
     }

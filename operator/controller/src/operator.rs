@@ -48,7 +48,7 @@ pub(crate) struct Operator {
     pub(crate) image_checker: Arc<ImageChecker>,
     pub(crate) reader: Reader,
     pub(crate) writer: Writer,
-    pub(crate) scalers: ScalerReader,
+    pub(crate) scaler_reader: ScalerReader,
     pub(crate) pause_keys: PauseKeys,
     pub(crate) events: Events,
     pub(crate) metrics: Arc<Metrics>,
@@ -59,7 +59,7 @@ pub(crate) struct Operator {
     pub(crate) namespaces: Namespaces,
     pub(crate) leadership: Leadership,
     /// Reads the Leases of other installations of Belay.
-    pub(crate) leases: LeaseObserver,
+    pub(crate) lease_observer: LeaseObserver,
     /// Held from observing to planning, so that two targets never take the same rollout slot.
     pub(crate) planning_lock: Mutex<()>,
     /// The targets that may start an update before all Releases are listed.

@@ -38,7 +38,7 @@ fn run_command() -> Exit {
 
     let result = match cli.command {
         Command::Run(arguments) => match Config::from_arguments(&arguments) {
-            Ok(config) => run(&arguments, config),
+            Ok(config) => run_operator(&arguments, config),
             Err(error) => return report_usage(&Cli::usage_error("run", error)),
         },
         Command::Explain(arguments) => run_explain(&arguments),
@@ -59,26 +59,28 @@ fn report_usage(error: &clap::Error) -> Exit {
 }
 
 fn report_failure(error: &anyhow::Error) -> Exit {
+    // If standard error is closed, the exit code still reports the failure.
     let _ = writeln!(io::stderr(), "error: {error:#}");
     Exit::Failed
 }
 
-fn run(arguments: &Run, config: Config) -> Result<()> {
+fn run_operator(arguments: &Run, config: Config) -> Result<()> {
     install_logger(&arguments.log);
     install_tls_provider();
     raise_open_file_limit();
 
-    runtime()?.block_on(async {
+    build_runtime()?.block_on(async {
         let stop = stop_signal()?;
+        // The operator's future is large, so it is kept off the stack.
         Box::pin(start::run(config, stop)).await
     })
 }
 
 fn run_explain(arguments: &Explain) -> Result<()> {
     install_tls_provider();
-    let explanation = runtime()?.block_on(explain(arguments, Clock::system()))?;
+    let explanation = build_runtime()?.block_on(explain(arguments, Clock::system()))?;
     let text = match arguments.output {
-        Output::Table => explanation.table(),
+        Output::Table => explanation.to_table(),
         Output::Json => serde_json::to_string_pretty(&explanation)? + "\n",
     };
     print(&text)
@@ -88,7 +90,7 @@ fn run_release_pauses(arguments: &ReleasePauses) -> Result<()> {
     install_logger(&arguments.log);
     install_tls_provider();
 
-    runtime()?.block_on(async {
+    build_runtime()?.block_on(async {
         let stop = stop_signal()?;
         let mut out = io::stdout();
         tokio::select! {
@@ -108,6 +110,7 @@ fn run_replay(arguments: &Replay) -> Exit {
         Ok(Agreement::Different) => ("DIFFERENT from what was recorded", Exit::Failed),
         Err(error) => return report_failure(&error),
     };
+    // If standard error is closed, the exit code still reports the result.
     let _ = writeln!(io::stderr(), "{summary}");
     exit
 }
@@ -149,7 +152,7 @@ fn raise_open_file_limit() {}
 /// Builds a runtime in which all tasks share one thread. The operator mostly waits, and plans one
 /// target at a time anyway. More threads would spend CPU time waking each other, and the C library
 /// gives each its own heap arena.
-fn runtime() -> Result<Runtime> {
+fn build_runtime() -> Result<Runtime> {
     Builder::new_current_thread()
         .max_blocking_threads(MAX_BLOCKING_THREADS)
         .thread_stack_size(STACK_SIZE)

@@ -19,13 +19,13 @@ use tokio::{
     time::{Instant, MissedTickBehavior},
 };
 
-use crate::key::Key;
+use crate::{admin::Hung, key::Key};
 
 /// Longer delays are cut to this, because timers stop while a machine sleeps.
 const MAX_REQUEUE: Duration = Duration::from_mins(15);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
-/// Longer than the timeouts of all requests of one reconcile together, because a restart does not
-/// help against an API server that is down.
+/// A reconcile counts as hung after this time. It is longer than the timeouts of all its requests
+/// together, because a restart does not help against an API server that is down.
 const HUNG_AFTER: Duration = Duration::from_mins(5);
 
 /// Among the keys that are due, a variant that is listed earlier is reconciled first.
@@ -93,7 +93,7 @@ impl Queue {
         self.enqueue_after(key, Duration::ZERO);
     }
 
-    /// If a key is queued several times, it runs at the earliest of those times.
+    /// Queues a key after a delay. A key that is queued several times runs at the earliest time.
     pub(crate) fn enqueue_after(&self, key: &Key, wait: Duration) {
         let run_at = Instant::now() + wait.min(MAX_REQUEUE);
         // The receiver is gone during shutdown.
@@ -121,8 +121,8 @@ impl Heartbeat {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(beat);
     }
 
-    /// Fails with a message that says what hangs, if anything does.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    /// Fails if a reconcile or the work loop itself hangs.
+    pub(crate) fn check(&self) -> Result<(), Hung> {
         let beat = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let Some(Beat { since, key }) = beat else { return Ok(()) };
         if since.elapsed() < HUNG_AFTER {
@@ -133,7 +133,7 @@ impl Heartbeat {
             Some(key) => format!("the reconcile of {key}"),
             None => "the work loop".to_owned(),
         };
-        Err(format!("{subject} has hung for {} s; restart the operator", since.elapsed().as_secs()))
+        Err(Hung { subject, duration: since.elapsed() })
     }
 }
 

@@ -14,7 +14,7 @@ use belay_engine::{
 };
 use tokio::time::Instant;
 
-use crate::time::time_between;
+use crate::{cli::OperatorDeployment, time::time_between};
 
 /// The delay between two rounds.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -25,13 +25,13 @@ const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The options of `release-pauses`.
 #[derive(Debug, Clone)]
-pub(crate) struct ReleaseOptions {
+pub(crate) struct ReleasePausesOptions {
     /// `None` means all namespaces.
     pub(crate) namespace: Option<String>,
     /// Identifies Belay's pauses.
     pub(crate) writer: WriterSettings,
-    /// The namespace and name of an operator Deployment to stop first.
-    pub(crate) stop: Option<(String, String)>,
+    /// The operator to stop first.
+    pub(crate) stop: Option<OperatorDeployment>,
     /// How long to keep trying.
     pub(crate) timeout: Duration,
 }
@@ -44,20 +44,20 @@ pub(crate) struct ReleaseOptions {
 pub(crate) async fn release_pauses(
     client: kube::Client,
     clock: ServerClock,
-    options: &ReleaseOptions,
+    options: &ReleasePausesOptions,
     out: &mut (dyn Write + Send),
 ) -> Result<()> {
     let deadline = Instant::now() + options.timeout;
-    if let Some((namespace, name)) = &options.stop {
+    if let Some(OperatorDeployment { namespace, name }) = &options.stop {
         let stopper = OperatorStopper::new(client.clone(), clock.clock());
-        stop(&stopper, namespace, name, deadline).await?;
+        stop_operator(&stopper, namespace, name, deadline).await?;
     }
 
     let scalers = ScalerReader::new(client.clone(), clock.clock(), options.writer.pause.clone());
     let writer = Writer::new(client, clock.clock(), options.writer.clone());
 
     loop {
-        let round = release_all(&scalers, &writer, options, out).await?;
+        let round = remove_all_pauses(&scalers, &writer, options, out).await?;
         let is_clear = round.remaining.is_empty() && round.list_error.is_none();
         if is_clear && round.released == 0 {
             return Ok(());
@@ -73,7 +73,7 @@ pub(crate) async fn release_pauses(
         };
 
         if Instant::now() + wait >= deadline {
-            return Err(failure(&round));
+            return Err(timeout_error(&round));
         }
         wait_before_retry(wait).await;
     }
@@ -105,10 +105,10 @@ impl Round {
 }
 
 /// Lists the pauses once, and tries to remove each.
-async fn release_all(
+async fn remove_all_pauses(
     scalers: &ScalerReader,
     writer: &Writer,
-    options: &ReleaseOptions,
+    options: &ReleasePausesOptions,
     out: &mut (dyn Write + Send),
 ) -> Result<Round> {
     let mut round = Round::default();
@@ -123,10 +123,11 @@ async fn release_all(
 
     for pause in pauses {
         let name = format!("{}/{}", pause.namespace, pause.claim.scaled_object);
-        match release(writer, &pause).await {
+        match remove_pause(writer, &pause).await {
             Ok(()) => {
                 round.released += 1;
-                writeln!(out, "{name}: {}", describe(&pause)).context("write the result")?;
+                writeln!(out, "{name}: {}", describe_removal(&pause))
+                    .context("write the result")?;
             }
             Err(error) => {
                 round.note_throttling(&error);
@@ -139,25 +140,30 @@ async fn release_all(
 
 /// Removes one part of a pause per call: first the fields that Belay's field manager owns, then an
 /// earlier operator's marks, then Belay's annotations that another manager owns.
-async fn release(writer: &Writer, pause: &ClaimedScaledObject) -> Result<(), RequestError> {
+async fn remove_pause(writer: &Writer, pause: &ClaimedScaledObject) -> Result<(), RequestError> {
     let claim = &pause.claim;
-    let destination = WriteScope { namespace: &pause.namespace, target: "", workload: None };
+    // A write to a ScaledObject needs neither a target nor a workload.
+    let scope = WriteScope { namespace: &pause.namespace, target: "", workload: None };
     let scaled_object = claim.scaled_object.clone();
-    let from =
+    let precondition =
         Precondition { uid: claim.uid.clone(), resource_version: claim.resource_version.clone() };
 
     if pause.is_owned {
-        writer.act(destination, &Step::DropPause { scaled_object, from }).await?;
+        let step = Step::DropPause { scaled_object, precondition };
+        writer.act(scope, &step).await?;
     } else if !claim.marks.is_empty() {
         let marks = claim.marks.clone();
-        writer.act(destination, &Step::RemovePause { scaled_object, from, marks }).await?;
+        let step = Step::RemovePause { scaled_object, precondition, marks };
+        writer.act(scope, &step).await?;
     } else {
-        writer.remove_annotations(destination, &scaled_object, &from, &pause.left_over).await?;
+        writer
+            .remove_annotations(scope, &scaled_object, &precondition, &pause.left_over_keys)
+            .await?;
     }
     Ok(())
 }
 
-fn describe(pause: &ClaimedScaledObject) -> String {
+fn describe_removal(pause: &ClaimedScaledObject) -> String {
     if !pause.is_owned {
         return if pause.claim.marks.is_empty() {
             "removed what was left of a claim".to_owned()
@@ -174,7 +180,8 @@ fn describe(pause: &ClaimedScaledObject) -> String {
     }
 }
 
-fn failure(round: &Round) -> anyhow::Error {
+/// Builds the error that says what was left when the time ran out.
+fn timeout_error(round: &Round) -> anyhow::Error {
     if let Some(list_error) = &round.list_error {
         return anyhow::anyhow!(
             "it is not known whether pauses are left, since ScaledObjects could not be listed: \
@@ -199,7 +206,7 @@ fn failure(round: &Round) -> anyhow::Error {
 }
 
 /// Scales an operator to zero, and waits until it has stopped.
-async fn stop(
+async fn stop_operator(
     stopper: &OperatorStopper,
     namespace: &str,
     name: &str,
@@ -225,7 +232,7 @@ async fn stop(
     let give_up_at = (Instant::now() + STOP_TIMEOUT).min(deadline - RETRY_DELAY);
 
     loop {
-        let state = match stopper.is_held(namespace, name).await {
+        let state = match stopper.is_lease_held(namespace, name).await {
             Ok(false) if last_held.elapsed() >= grace => return Ok(()),
             Ok(false) => "a standby may still take over".to_owned(),
             Ok(true) => {

@@ -33,6 +33,7 @@ use tokio::{
 
 pub use crate::handle::OperatorHandle;
 use crate::{
+    admin::NotReady,
     config::OperatorOptions,
     images::ImageChecker,
     key::{Key, TargetId},
@@ -59,7 +60,7 @@ pub struct OperatorParts {
     /// The API server's time.
     pub clock: ServerClock,
     pub forge: Forge,
-    pub poll: PollerSettings,
+    pub poller_settings: PollerSettings,
     pub registry: Registry,
     /// The settings that decisions depend on.
     pub settings: Settings,
@@ -88,7 +89,7 @@ pub async fn operate(
     let election =
         Election::start(parts.client.clone(), parts.clock.clock(), lease_settings(&parts));
     let leadership = election.leadership();
-    handle.set_unready(format!("reading the Lease {instance}"));
+    handle.set_not_ready(NotReady::ReadingLease { name: instance.clone() });
 
     let work = async {
         tokio::select! {
@@ -100,10 +101,10 @@ pub async fn operate(
     };
     let outcome = tokio::select! {
         outcome = work => outcome,
-        error = lost_leadership(&leadership, &instance) => Err(error),
+        error = wait_for_lost_leadership(&leadership, &instance) => Err(error),
     };
 
-    handle.set_unready("shutting down".to_owned());
+    handle.set_not_ready(NotReady::ShuttingDown);
     handle.set_operator(None);
     if let Err(error) = election.release().await {
         tracing::warn!(error = error_chain(&error), "give the Lease back; it expires by itself");
@@ -112,7 +113,7 @@ pub async fn operate(
 }
 
 /// Waits until another replica has taken the Lease, and returns the error that ends this one.
-async fn lost_leadership(leadership: &Leadership, instance: &str) -> anyhow::Error {
+async fn wait_for_lost_leadership(leadership: &Leadership, instance: &str) -> anyhow::Error {
     match leadership.wait_for(|role| matches!(role, Role::Replaced { .. })).await {
         Some(Role::Replaced { by }) => {
             anyhow!("{by} has taken the Lease {instance}; after a restart this replica stands by")
@@ -123,18 +124,18 @@ async fn lost_leadership(leadership: &Leadership, instance: &str) -> anyhow::Err
 
 fn lease_settings(parts: &OperatorParts) -> LeaseSettings {
     let (namespace, name) = parts.settings.instance.split_once('/').unwrap_or_default();
-    let interval = belay_api::Duration::from_secs(parts.poll.interval.as_secs().max(1));
+    let interval = belay_api::Duration::from_secs(parts.poller_settings.interval.as_secs().max(1));
     let annotations = [
         (AnnotationKey::PollInterval, interval.to_string()),
-        (AnnotationKey::Build, belay_connect::build::name()),
+        (AnnotationKey::Build, belay_connect::build::version_with_commit()),
     ];
 
     LeaseSettings {
         annotations: annotations.map(|(key, value)| (parts.settings.prefix.key(key), value)).into(),
         namespace: namespace.to_owned(),
         name: name.to_owned(),
-        holder: parts.options.holder.clone(),
-        duration: parts.options.lease,
+        holder: parts.options.lease_holder.clone(),
+        duration: parts.options.lease_duration,
     }
 }
 
@@ -157,7 +158,7 @@ async fn run_as_leader(
     handle: &OperatorHandle,
     mut stop: impl Future<Output = ()> + Unpin,
 ) -> anyhow::Result<()> {
-    let namespace = parts.options.only.take();
+    let namespace = parts.options.namespace.take();
     let concurrency = parts.options.concurrency;
     let (queue, requests) = queue::channel();
     let background = Arc::default();
@@ -169,8 +170,8 @@ async fn run_as_leader(
 
     let mut tasks = JoinSet::new();
     // Nothing is sent on these channels. Each closes when all watches have dropped its sender.
-    let (starting, mut started) = mpsc::channel(1);
-    let (listing, mut listed) = mpsc::channel(1);
+    let (start_guard, mut started) = mpsc::channel(1);
+    let (ready_guard, mut listed) = mpsc::channel(1);
 
     tasks.spawn(requeue_claims_hourly(operator.stores.clone(), operator.queue.clone()));
     let watches = Watches {
@@ -178,14 +179,15 @@ async fn run_as_leader(
         namespace,
         stores: operator.stores.clone(),
         tasks: &mut tasks,
-        starting,
-        listing,
+        start_guard,
+        ready_guard,
     };
     start_watches(watches, &operator);
     let poller = operator.github_poller.clone();
+    // The poller needs no signal to stop, because dropping `tasks` aborts it.
     tasks.spawn(async move { poller.run(std::future::pending()).await });
 
-    handle.set_unready("reading the cluster".to_owned());
+    handle.set_not_ready(NotReady::ReadingCluster);
     let ready = async {
         listed.recv().await;
         handle.set_ready();
@@ -222,24 +224,33 @@ fn build_operator(
     queue: queue::Queue,
     background: Weak<Mutex<JoinSet<()>>>,
 ) -> anyhow::Result<(Arc<Operator>, impl Future<Output = ()>)> {
-    let OperatorParts { client, clock, forge, poll, registry, settings, options, metrics } = parts;
+    let OperatorParts {
+        client,
+        clock,
+        forge,
+        poller_settings,
+        registry,
+        settings,
+        options,
+        metrics,
+    } = parts;
     let client = leadership.fence(client);
     let stores = build_stores(&settings, &queue);
 
-    let github_poller = Arc::new(build_github_poller(forge, poll, queue.clone()));
+    let github_poller = Arc::new(build_github_poller(forge, poller_settings, queue.clone()));
     let writer = Writer::new(client.clone(), clock.clock(), writer_settings(&settings));
     let image_checker = Arc::new(ImageChecker {
         client: client.clone(),
         registry,
         config: options.registry,
-        locks: Mutex::default(),
+        digest_locks: Mutex::default(),
         allow: options.allow.clone(),
     });
     let tag_poller = Arc::new(TagPoller::new(
         image_checker.clone(),
         clock.clone(),
         queue.clone(),
-        poll.interval,
+        poller_settings.interval,
     ));
 
     let notifier = options.notify.map(|settings| {
@@ -257,11 +268,16 @@ fn build_operator(
 
     let operator = Arc::new(Operator {
         events,
-        leases: LeaseObserver::new(client.clone()).with_min_duration(options.absence),
+        lease_observer: LeaseObserver::new(client.clone())
+            .with_min_duration(options.takeover_delay),
         leadership,
         reader: Reader::new(client.clone(), clock.clock()),
-        scalers: ScalerReader::new(client.clone(), clock.clock(), PauseKeys::of(&settings)),
-        pause_keys: PauseKeys::of(&settings),
+        scaler_reader: ScalerReader::new(
+            client.clone(),
+            clock.clock(),
+            PauseKeys::from_settings(&settings),
+        ),
+        pause_keys: PauseKeys::from_settings(&settings),
         settings,
         clock,
         memory: Memory::default(),
@@ -301,7 +317,7 @@ fn writer_settings(settings: &Settings) -> WriterSettings {
     WriterSettings {
         prefix: settings.prefix.clone(),
         field_manager: settings.field_manager.clone(),
-        pause: PauseKeys::of(settings),
+        pause: PauseKeys::from_settings(settings),
         ..WriterSettings::default()
     }
 }
@@ -313,7 +329,7 @@ fn wake_waiting_targets_after_rollouts(operator: &Arc<Operator>) {
     let queue = operator.queue.clone();
     operator.stores.set_wake_waiting(move || {
         let Some(operator) = weak.upgrade() else { return };
-        for target in operator.slots.waiting() {
+        for target in operator.slots.targets_to_wake() {
             queue.enqueue(&Key::Target(target));
         }
     });
@@ -322,7 +338,7 @@ fn wake_waiting_targets_after_rollouts(operator: &Arc<Operator>) {
 fn build_stores(settings: &Settings, queue: &queue::Queue) -> Arc<Stores> {
     let queue = queue.clone();
     let enqueue = Box::new(move |key: &Key, delay| queue.enqueue_after(key, delay));
-    Arc::new(Stores::new(settings.prefix.clone(), PauseKeys::of(settings), enqueue))
+    Arc::new(Stores::new(settings.prefix.clone(), PauseKeys::from_settings(settings), enqueue))
 }
 
 /// Waits until the CRDs in the cluster are at least as new as this operator. Nothing is written
@@ -338,17 +354,17 @@ async fn wait_for_crds(client: &kube::Client, settings: &Settings, handle: &Oper
         if logged.as_ref() != Some(&why) {
             tracing::error!(problem = why, "the CRDs do not match; nothing is written");
         }
-        handle.set_unready(why.clone());
+        handle.set_not_ready(NotReady::UnusableCrds { message: why.clone() });
         logged = Some(why);
     }
 }
 
 fn start_watches(mut watches: Watches<'_>, operator: &Operator) {
-    watches.start(watches.api::<AutomatedRollbackPolicy>(), None);
-    watches.start(watches.api::<ScaledObject>(), None);
-    watches.start(watches.api::<WatchedRelease>(), None);
-    watches.start(watches.api::<Rollback>(), None);
-    watches.start(watches.api::<ReleaseTarget>(), None);
+    watches.start(watches.api::<AutomatedRollbackPolicy>());
+    watches.start(watches.api::<ScaledObject>());
+    watches.start(watches.api::<WatchedRelease>());
+    watches.start(watches.api::<Rollback>());
+    watches.start(watches.api::<ReleaseTarget>());
 
     for kind in &operator.settings.kinds {
         match kind {
@@ -362,10 +378,10 @@ fn start_watches(mut watches: Watches<'_>, operator: &Operator) {
 
     if operator.analysis.is_some() {
         let label = activation_label(&operator.settings.prefix);
-        watches.start(watches.api::<AnalysisRun>(), Some(label));
+        watches.start_with_selector(watches.api::<AnalysisRun>(), Some(label));
     }
     if operator.image_checker.config.check_platforms {
-        watches.start(Api::<Node>::all(watches.client.clone()), None);
+        watches.start(Api::<Node>::all(watches.client.clone()));
     }
 }
 
@@ -373,7 +389,7 @@ fn watch_workloads<K>(watches: &mut Watches<'_>)
 where
     K: k8s_openapi::Resource + Clone + Debug + Send + 'static,
 {
-    watches.start(watches.api::<WatchedWorkload<K>>(), None);
+    watches.start(watches.api::<WatchedWorkload<K>>());
 }
 
 /// Once an hour, queues every key that has a pause claim. The claim of an operator that is gone

@@ -40,7 +40,7 @@ impl RolloutSlots {
         let mut state = self.state();
         let held_before = state.starting.remove(target);
         let holds_now = match demand.slot {
-            Slot::Hold => true,
+            Slot::Take => true,
             Slot::Keep => held_before,
             Slot::Free => false,
         };
@@ -65,12 +65,12 @@ impl RolloutSlots {
         if frees_slot || stops_waiting { state.waiting_order.front().cloned() } else { None }
     }
 
-    pub(crate) fn starting(&self) -> Vec<TargetId> {
+    pub(crate) fn starting_targets(&self) -> Vec<TargetId> {
         self.state().starting.iter().cloned().collect()
     }
 
     /// The targets to reconcile when a rollout has ended.
-    pub(crate) fn waiting(&self) -> Vec<TargetId> {
+    pub(crate) fn targets_to_wake(&self) -> Vec<TargetId> {
         let state = self.state();
         state.waiting_order.front().into_iter().chain(&state.waiting_for_success).cloned().collect()
     }
@@ -87,10 +87,10 @@ mod tests {
     #[test]
     fn a_slot_is_held_until_it_is_freed() {
         let slots = RolloutSlots::default();
-        for (slot, held) in [(Slot::Keep, 0), (Slot::Hold, 1), (Slot::Keep, 1), (Slot::Free, 0)] {
+        for (slot, held) in [(Slot::Keep, 0), (Slot::Take, 1), (Slot::Keep, 1), (Slot::Free, 0)] {
             slots
                 .update(&target("web"), SharedLimitDemand { slot, ..SharedLimitDemand::default() });
-            assert_eq!(slots.starting(), vec![target("web"); held], "{slot:?}");
+            assert_eq!(slots.starting_targets(), vec![target("web"); held], "{slot:?}");
         }
     }
 
@@ -105,7 +105,7 @@ mod tests {
             ("a", waits, None, &["c"]),
             ("c", waits, None, &["c"]),
             ("other", idle, None, &["c"]),
-            ("c", SharedLimitDemand { slot: Slot::Hold, ..idle }, Some("b"), &["b"]),
+            ("c", SharedLimitDemand { slot: Slot::Take, ..idle }, Some("b"), &["b"]),
             ("c", idle, Some("b"), &["b"]),
             ("b", SharedLimitDemand { waits_for_success: true, ..idle }, Some("a"), &["a", "b"]),
             ("a", idle, None, &["b"]),
@@ -113,7 +113,7 @@ mod tests {
         ] {
             assert_eq!(slots.update(&target(name), demand), woken.map(target), "{name} {demand:?}");
             assert_eq!(
-                slots.waiting(),
+                slots.targets_to_wake(),
                 after_a_rollout.iter().copied().map(target).collect::<Vec<_>>()
             );
         }

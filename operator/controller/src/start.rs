@@ -17,7 +17,7 @@ use crate::{
     config::Config,
     listen::listen,
     metrics::Metrics,
-    release_pauses::{self, ReleaseOptions},
+    release_pauses::{self, ReleasePausesOptions},
     run::{OperatorHandle, OperatorParts, operate},
 };
 
@@ -37,7 +37,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     let metrics = Arc::new(Metrics::new());
     let handle = OperatorHandle::default();
     let sampled = handle.clone();
-    metrics.sample_with(move || sampled.sample());
+    metrics.set_sampler(move || sampled.sample());
 
     let admin_access = config.admin_access();
     let parts = build_parts(config, metrics.clone())?;
@@ -77,6 +77,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
 
 /// Completes when the channel's sender is dropped.
 async fn when_stopped(mut stopped: watch::Receiver<()>) {
+    // Nothing is ever sent, so this returns only with the error that the sender is gone.
     let _ = stopped.changed().await;
 }
 
@@ -90,11 +91,11 @@ pub(crate) async fn release_pauses(
         pause_marks: arguments.migrate_pause_mark.clone(),
         ..Settings::default()
     };
-    let options = ReleaseOptions {
+    let options = ReleasePausesOptions {
         namespace: arguments.namespace.clone(),
         writer: WriterSettings {
             prefix: settings.prefix.clone(),
-            pause: PauseKeys::of(&settings),
+            pause: PauseKeys::from_settings(&settings),
             ..WriterSettings::default()
         },
         stop: arguments.stop.clone(),
@@ -108,9 +109,9 @@ pub(crate) async fn release_pauses(
 
 fn connect(clock: &ServerClock) -> anyhow::Result<kube::Client> {
     let overrides = belay_connect::Overrides::default();
-    let endpoint = belay_connect::resolve(&overrides, &belay_connect::environment())
+    let endpoint = belay_connect::resolve(&overrides, &belay_connect::read_environment())
         .context("find the API server in KUBECONFIG, or by this pod's ServiceAccount")?;
-    cluster::client(&endpoint.config, clock).context("set up the client of the API server")
+    cluster::build_client(&endpoint.config, clock).context("set up the client of the API server")
 }
 
 async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
@@ -121,15 +122,15 @@ async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> 
 fn build_parts(config: Config, metrics: Arc<Metrics>) -> anyhow::Result<OperatorParts> {
     let clock = ServerClock::new();
     let client = connect(&clock)?;
-    let forge = config.forge.client(clock.clock())?;
-    let registry = config.options.registry.client(clock.clock())?;
+    let forge = config.forge.build_client(clock.clock())?;
+    let registry = config.options.registry.build_client(clock.clock())?;
     let seed = u64::from(std::process::id());
 
     Ok(OperatorParts {
         client,
         forge: Forge::new(forge),
-        poll: PollerSettings {
-            interval: Duration::from_secs(config.forge.interval.as_secs()),
+        poller_settings: PollerSettings {
+            interval: Duration::from_secs(config.forge.poll_interval.as_secs()),
             seed,
             ..PollerSettings::default()
         },

@@ -13,7 +13,9 @@ use std::{
 
 use belay_adapters::{
     cluster::ServerClock,
-    registry::{CredentialResult, Image, RegistryError, WorkloadCredentials},
+    registry::{
+        CredentialResult, Image, OperatorCredentialError, RegistryError, WorkloadCredentials,
+    },
 };
 use belay_api::limits::{ITEM_MESSAGE, clip};
 use belay_connect::error_chain;
@@ -94,8 +96,8 @@ impl TagPoller {
     }
 
     /// Asks for a poll of one repository, or of all for `None`.
-    pub(crate) fn hint(&self, only: Option<&Repository>) {
-        self.subscriptions().hint(only);
+    pub(crate) fn hint(&self, repository: Option<&Repository>) {
+        self.subscriptions().hint(repository);
     }
 
     fn list_permits(&self, registry: &str) -> Arc<Semaphore> {
@@ -156,6 +158,7 @@ impl TagPoller {
             }
             let hint_due = self.subscriptions().hint_due(&repository);
             let next = hint_due.map_or(next_poll, |due| due.min(next_poll));
+            // Wait for the next poll, or for a new request or hint, whichever comes first.
             let _ = timeout_at(next, wake.notified()).await;
         }
     }
@@ -217,10 +220,10 @@ impl TagPoller {
 
         let mut groups: Vec<(WorkloadCredentials, Vec<TagRequest>)> = Vec::new();
         for (identity, requests) in by_identity {
-            let credentials = match self.image_checker.credentials(&identity, image).await {
+            let credentials = match self.image_checker.read_credentials(&identity, image).await {
                 Ok(credentials) => credentials,
-                Err(why) => {
-                    self.answer_all(&requests, &PollAnswer::Unknown(why));
+                Err(error) => {
+                    self.answer_all(&requests, &PollAnswer::Unknown(error_chain(&error)));
                     continue;
                 }
             };
@@ -246,7 +249,7 @@ impl TagPoller {
             }
         }
 
-        let tried = self.image_checker.registry.tags(image, credentials, &filters).await;
+        let tried = self.image_checker.registry.list_tags(image, credentials, &filters).await;
         let shortlists = match value_or_answer(tried) {
             Ok(shortlists) => shortlists,
             Err(answer) => return self.answer_all(requests, &answer),
@@ -255,7 +258,7 @@ impl TagPoller {
         for request in requests {
             let position = filters.iter().position(|filter| *filter == request.query.filter);
             let shortlist = position.and_then(|position| shortlists.get(position));
-            let answer = SourceAnswer::tags(shortlist.cloned().unwrap_or_default());
+            let answer = SourceAnswer::from_tags(shortlist.cloned().unwrap_or_default());
             self.answer_all(std::slice::from_ref(request), &PollAnswer::Known(answer));
         }
     }
@@ -278,7 +281,7 @@ impl TagPoller {
         for request in requests {
             let since = self.first_seen(request, &digest).unwrap_or(now);
             let pin = Pin { digest: digest.clone(), since };
-            let answer = SourceAnswer::tags(Versions::of_fixed_tag(tag, pin));
+            let answer = SourceAnswer::from_tags(Versions::from_fixed_tag(tag, pin));
             self.answer_all(std::slice::from_ref(request), &PollAnswer::Known(answer));
         }
     }
@@ -303,7 +306,7 @@ impl TagPoller {
                         Some(tag) => format!("read {repository}:{tag}: {why}"),
                         None => format!("list {repository}: {why}"),
                     };
-                    Fact::Unknown { why: clip(&why, ITEM_MESSAGE), read }
+                    Fact::Unknown { reason: clip(&why, ITEM_MESSAGE), read }
                 }
             };
 
@@ -318,16 +321,19 @@ impl TagPoller {
 /// Returns what the registry found, or else the answer for all targets that share the request. That
 /// answer never names a Secret, because the same credential may have another name in another
 /// namespace.
-fn value_or_answer<T>(tried: Result<CredentialResult<T>, String>) -> Result<T, PollAnswer> {
-    let CredentialResult { found, secret } = tried.map_err(PollAnswer::Unknown)?;
-    let answer = match found {
+fn value_or_answer<T>(
+    tried: Result<CredentialResult<T>, OperatorCredentialError>,
+) -> Result<T, PollAnswer> {
+    let CredentialResult { outcome, secret_name } =
+        tried.map_err(|error| PollAnswer::Unknown(error.to_string()))?;
+    let answer = match outcome {
         Ok(Some(value)) => return Ok(value),
         Ok(None) => SourceAnswer::NotFound,
         Err(RegistryError::Denied { status, .. }) => {
-            SourceAnswer::Denied { is_anonymous: secret.is_none(), status }
+            SourceAnswer::Denied { is_anonymous: secret_name.is_none(), status }
         }
-        Err(RegistryError::NotAllowed { host, why, .. }) => {
-            log_refused_host(&host, &why);
+        Err(RegistryError::NotAllowed { host, refusal, .. }) => {
+            log_refused_host(&host, &refusal);
             SourceAnswer::NotAllowed
         }
         Err(RegistryError::Throttled { until, .. }) => SourceAnswer::Throttled { until },

@@ -11,9 +11,9 @@ use std::{
 use crate::key::Key;
 
 /// How many keys may save backups at a time.
-const TURNS: usize = 2;
+const MAX_TURNS: usize = 2;
 
-/// Keys in the order in which they asked. The first [`TURNS`] may write.
+/// Keys in the order in which they asked. The first [`MAX_TURNS`] may write.
 #[derive(Default)]
 pub(crate) struct BackupTurns(Mutex<VecDeque<Key>>);
 
@@ -23,22 +23,22 @@ impl BackupTurns {
     }
 
     /// Adds the key to those that wait, and returns whether it is its turn.
-    pub(crate) fn ask(&self, key: &Key) -> bool {
+    pub(crate) fn request_turn(&self, key: &Key) -> bool {
         let mut waiting = self.waiting();
         if let Some(position) = waiting.iter().position(|other| other == key) {
-            return position < TURNS;
+            return position < MAX_TURNS;
         }
 
         waiting.push_back(key.clone());
-        waiting.len() <= TURNS
+        waiting.len() <= MAX_TURNS
     }
 
     /// Ends the key's turn, if it has one, and returns the key whose turn begins.
     pub(crate) fn finish(&self, key: &Key) -> Option<Key> {
         let mut waiting = self.waiting();
-        let position = waiting.iter().take(TURNS).position(|other| other == key)?;
+        let position = waiting.iter().take(MAX_TURNS).position(|other| other == key)?;
         waiting.remove(position);
-        waiting.get(TURNS - 1).cloned()
+        waiting.get(MAX_TURNS - 1).cloned()
     }
 }
 
@@ -53,11 +53,11 @@ mod tests {
         let [a, b, c, d] =
             ["a", "b", "c", "d"].map(|name| Key::Target(TargetId::new("shop", name)));
         assert_eq!(
-            [&a, &b, &c, &d, &a].map(|key| turns.ask(key)),
+            [&a, &b, &c, &d, &a].map(|key| turns.request_turn(key)),
             [true, true, false, false, true]
         );
         assert_eq!(turns.finish(&d), None, "it keeps its place in the line");
-        assert_eq!((turns.finish(&b), turns.ask(&b)), (Some(c.clone()), false));
+        assert_eq!((turns.finish(&b), turns.request_turn(&b)), (Some(c.clone()), false));
         assert_eq!([&a, &c, &d].map(|key| turns.finish(key)), [Some(d), Some(b), None]);
     }
 }

@@ -30,9 +30,9 @@ pub(crate) struct Watches<'a> {
     pub(crate) tasks: &'a mut JoinSet<()>,
     /// Each watch holds a clone of this sender until it has read enough for reconciles to start.
     /// The channel closes when the last clone is dropped.
-    pub(crate) starting: mpsc::Sender<()>,
-    /// Like `starting`, but each watch holds its clone until its first list is complete.
-    pub(crate) listing: mpsc::Sender<()>,
+    pub(crate) start_guard: mpsc::Sender<()>,
+    /// Like `start_guard`, but each watch holds its clone until its first list is complete.
+    pub(crate) ready_guard: mpsc::Sender<()>,
 }
 
 impl Watches<'_> {
@@ -44,23 +44,33 @@ impl Watches<'_> {
         }
     }
 
-    /// Spawns a watch. `labels` is a label selector.
+    /// Spawns a watch of all objects of a kind.
     pub(crate) fn start<K: CachedKind + Clone + DeserializeOwned + Debug + Send + 'static>(
         &mut self,
         api: Api<K>,
-        labels: Option<String>,
+    ) {
+        self.start_with_selector(api, None);
+    }
+
+    /// Spawns a watch of the objects that match a label selector, or of all for `None`.
+    pub(crate) fn start_with_selector<
+        K: CachedKind + Clone + DeserializeOwned + Debug + Send + 'static,
+    >(
+        &mut self,
+        api: Api<K>,
+        label_selector: Option<String>,
     ) {
         let feeder = StoreFeeder {
             stores: self.stores.clone(),
-            starting: Some(self.starting.clone()),
-            listing: Some(self.listing.clone()),
+            start_guard: Some(self.start_guard.clone()),
+            ready_guard: Some(self.ready_guard.clone()),
             before_list: Vec::new(),
-            received: 0,
+            received_objects: 0,
             failures: 0,
             logged_status: None,
         };
         let config = watcher::Config {
-            label_selector: labels,
+            label_selector,
             ..watcher::Config::default().page_size(K::PAGE_SIZE)
         };
         self.tasks.spawn(watch(api, config, feeder));
@@ -70,12 +80,12 @@ impl Watches<'_> {
 /// Feeds the events of one kind into the stores.
 struct StoreFeeder {
     stores: Arc<Stores>,
-    starting: Option<mpsc::Sender<()>>,
-    listing: Option<mpsc::Sender<()>>,
+    start_guard: Option<mpsc::Sender<()>>,
+    ready_guard: Option<mpsc::Sender<()>>,
     /// The objects that were in the store when the current list started. Only these are removed if
     /// the list lacks them, because any other may be newer than the list.
     before_list: Vec<NamespacedName>,
-    received: u32,
+    received_objects: u32,
     failures: u32,
     /// The HTTP status of the last refusal that was logged.
     logged_status: Option<u16>,
@@ -84,8 +94,8 @@ struct StoreFeeder {
 impl StoreFeeder {
     /// Lets reconciles start and the operator become ready, as far as this kind is concerned.
     fn stop_delaying_startup(&mut self) {
-        self.starting = None;
-        self.listing = None;
+        self.start_guard = None;
+        self.ready_guard = None;
     }
 
     /// Handles an optional kind that is forbidden (403) or missing (404). The log says once what
@@ -114,11 +124,11 @@ impl StoreFeeder {
 impl<K: CachedKind> Cache<K> for StoreFeeder {
     fn put(&mut self, object: K) {
         object.put(&self.stores);
-        self.received = self.received.saturating_add(1);
+        self.received_objects = self.received_objects.saturating_add(1);
         // Let reconciles start early only once a full page has arrived. A shorter list is about to
         // end anyway.
-        if K::ALLOWS_EARLY_START && self.received >= K::PAGE_SIZE {
-            self.starting = None;
+        if K::ALLOWS_EARLY_START && self.received_objects >= K::PAGE_SIZE {
+            self.start_guard = None;
         }
     }
 
@@ -136,7 +146,7 @@ impl<K: CachedKind> Cache<K> for StoreFeeder {
                 K::remove(&self.stores, &id);
             }
         }
-        K::listed(&self.stores);
+        K::on_list_end(&self.stores);
 
         self.stop_delaying_startup();
         self.logged_status = None;

@@ -25,7 +25,7 @@ pub const NEEDS_PERSON: &str = "another try would stop every pod, so a person mu
 
 /// The ordinal that the block of a failed migration has, because a migration comes before any
 /// activation.
-pub const MIGRATION: i64 = 0;
+pub const MIGRATION_ORDINAL: i64 = 0;
 
 /// Refuses the versions above `to`, up to and including `from`, that existed when `from` was
 /// abandoned. The block of a digest refuses only that digest.
@@ -51,7 +51,7 @@ pub struct Block {
     /// When `from` was abandoned. This is taken from the activation, so it also works for
     /// annotations that older versions wrote.
     #[serde(skip)]
-    pub left: Option<Timestamp>,
+    pub abandoned_at: Option<Timestamp>,
     /// For versions without dates: the highest patch of the minor version of `to` that existed when
     /// `from` was abandoned. Higher patches were published later, so the block does not refuse
     /// them.
@@ -79,25 +79,26 @@ pub struct Allowed {
     pub ordinal: i64,
 }
 
+/// The annotation is not a block. If there is no source, it was too long to parse.
 #[derive(Debug, thiserror::Error)]
 #[error("read the annotation of a blocked Release")]
 pub struct InvalidBlock(#[source] Option<serde_json::Error>);
 
 impl Mark {
     pub fn rank(&self, pattern: &TagPattern) -> Rank {
-        Rank::of(&self.tag, pattern, self.published)
+        Rank::from_tag(&self.tag, pattern, self.published)
     }
 }
 
 impl Block {
     /// The value of `last_patch` for a return to `to`; `None` if the versions have dates, or none
     /// of that minor version is listed.
-    pub fn last_patch(to: &str, versions: &Versions, pattern: &TagPattern) -> Option<String> {
-        let to = Rank::of(to, pattern, None).version?;
+    pub fn find_last_patch(to: &str, versions: &Versions, pattern: &TagPattern) -> Option<String> {
+        let to = Rank::from_tag(to, pattern, None).version?;
         let undated =
             versions.items.iter().filter(|listed| listed.published.is_none() && !listed.draft);
         let patches = undated.filter_map(|listed| {
-            let version = Rank::of(&listed.tag, pattern, None).version?;
+            let version = Rank::from_tag(&listed.tag, pattern, None).version?;
             (version.is_same_minor_as(&to) && !version.is_prerelease())
                 .then_some((version, listed.tag.as_str()))
         });
@@ -105,7 +106,7 @@ impl Block {
     }
 
     /// The block that a Release carries. An unreadable annotation still blocks that Release.
-    pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
+    pub fn from_release(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Blocked)?;
         let block = Self::parse(text).unwrap_or_else(|_| Self {
             from: Mark { tag: tag(release).into(), published: None },
@@ -115,17 +116,19 @@ impl Block {
             count: 1,
             ordinal: last_activation(release).map_or(0, |last| last.ordinal),
             allowed: None,
-            left: None,
+            abandoned_at: None,
             last_patch: None,
         });
 
-        let left = if block.ordinal == MIGRATION {
-            MigrationRecord::read(release, prefix).and_then(Result::ok).map(|record| record.since)
+        let abandoned_at = if block.ordinal == MIGRATION_ORDINAL {
+            MigrationRecord::from_release(release, prefix)
+                .and_then(Result::ok)
+                .map(|record| record.since)
         } else {
             let activation = activations(release).iter().find(|run| run.ordinal == block.ordinal);
             activation.and_then(end_time)
         };
-        Some(Self { left, ..block })
+        Some(Self { abandoned_at, ..block })
     }
 
     /// Parses the annotation.
@@ -146,7 +149,7 @@ impl Block {
     }
 
     /// Whether the block is still in effect.
-    pub fn counts_at(&self, now: Timestamp) -> bool {
+    pub fn is_in_effect_at(&self, now: Timestamp) -> bool {
         self.until.is_none_or(|until| now < until)
     }
 
@@ -185,12 +188,12 @@ impl Block {
     /// Whether a version was published after `from` was abandoned. Without dates, `last_patch`
     /// shows that.
     fn is_hotfix(&self, rank: &Rank, pattern: &TagPattern) -> bool {
-        if self.left.zip(rank.published).is_some_and(|(left, published)| published > left) {
+        if self.abandoned_at.zip(rank.published).is_some_and(|(left, published)| published > left) {
             return true;
         }
 
         let Some(last_patch) = &self.last_patch else { return false };
-        let last_patch = Rank::of(last_patch, pattern, None);
+        let last_patch = Rank::from_tag(last_patch, pattern, None);
         rank.comparable_versions(&last_patch).is_some_and(|(own, last)| {
             own.is_same_minor_as(last)
                 && own > last
@@ -223,7 +226,7 @@ mod tests {
             count: 1,
             ordinal: 1,
             allowed: None,
-            left: None,
+            abandoned_at: None,
             last_patch: None,
         }
     }
@@ -280,7 +283,7 @@ mod tests {
         block.until = Some(at(3600));
         block.allowed = Some(Allowed { value: "v2.0.0".to_owned(), ordinal: 2 });
         assert_eq!(Block::parse(&block.to_annotation()).unwrap(), block);
-        assert!(block.counts_at(at(3599)) && !block.counts_at(at(3600)));
+        assert!(block.is_in_effect_at(at(3599)) && !block.is_in_effect_at(at(3600)));
     }
 
     #[rstest]

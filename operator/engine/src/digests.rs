@@ -26,17 +26,17 @@ pub struct Digests {
     /// By container, the digest that its pods ran. It is recorded only if the status lacks the
     /// registry's digest. Some runtimes report the manifest of their platform, so it need not equal
     /// the tag's digest.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub ran: BTreeMap<String, String>,
+    #[serde(rename = "ran", skip_serializing_if = "BTreeMap::is_empty")]
+    pub from_pods: BTreeMap<String, String>,
     /// For a fixed tag: the platforms of the nodes that its image lacks.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub lacks: Option<Vec<String>>,
+    #[serde(rename = "lacks", skip_serializing_if = "Option::is_none")]
+    pub missing_platforms: Option<Vec<String>>,
 }
 
 impl Digests {
-    /// Empty if the annotation is missing or damaged. Another index then counts as a new image, and
-    /// an approval that covered a migration's image is void.
-    pub fn read(release: &Release, prefix: &AnnotationPrefix) -> Self {
+    /// Reads a Release's digests. There are none if the annotation is missing or damaged. Another
+    /// index then counts as a new image, and an approval that covered a migration's image is void.
+    pub fn from_release(release: &Release, prefix: &AnnotationPrefix) -> Self {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Digests);
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
     }

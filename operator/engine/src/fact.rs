@@ -14,7 +14,8 @@ pub enum Fact<T> {
     /// The read failed. This never means that the object is absent.
     Unknown {
         /// A human-readable reason.
-        why: String,
+        #[serde(rename = "why")]
+        reason: String,
         read: Timestamp,
     },
 }
@@ -32,16 +33,17 @@ impl<T> Fact<T> {
     }
 
     /// When the read succeeded or failed.
-    pub fn read(&self) -> Timestamp {
+    pub fn read_time(&self) -> Timestamp {
         match self {
             Self::Known { read, .. } | Self::Unknown { read, .. } => *read,
         }
     }
 
+    /// Returns the value, or the reason why it is unknown.
     pub fn get(&self) -> Result<&T, &str> {
         match self {
             Self::Known { value, .. } => Ok(value),
-            Self::Unknown { why, .. } => Err(why),
+            Self::Unknown { reason, .. } => Err(reason),
         }
     }
 }

@@ -22,7 +22,8 @@ pub struct HoldRecord {
 }
 
 impl HoldRecord {
-    /// `None` if the text cannot be parsed, or somebody has since given `hold` another value.
+    /// Parses the annotation. Returns `None` if it is invalid, or if somebody has since given
+    /// `hold` another value.
     pub fn parse(text: &str, hold: &str) -> Option<Self> {
         let record: Self = serde_json::from_str(text).ok()?;
         if record.hold != hold {
@@ -37,7 +38,7 @@ impl HoldRecord {
 
     /// The record of a namespace's freeze. The operator cannot remove the record of a freeze that
     /// was ended by hand, so it does not count if another tool has written `hold` later.
-    pub fn of_namespace(metadata: &ObjectMeta, prefix: &AnnotationPrefix) -> Option<Self> {
+    pub fn from_namespace(metadata: &ObjectMeta, prefix: &AnnotationPrefix) -> Option<Self> {
         let hold = annotation(metadata, prefix, AnnotationKey::Hold)?;
         let held_by = annotation(metadata, prefix, AnnotationKey::HeldBy)?;
         let record = Self::parse(held_by, hold)?;
@@ -105,7 +106,7 @@ mod tests {
             "managedFields": [entry("hold", day_of_hold), entry("held-by", 2)],
         });
         let metadata = serde_json::from_value(metadata).unwrap();
-        let record = HoldRecord::of_namespace(&metadata, &AnnotationPrefix::default());
+        let record = HoldRecord::from_namespace(&metadata, &AnnotationPrefix::default());
         assert_eq!(record.map(|record| record.to_string()).as_deref(), expected);
     }
 }

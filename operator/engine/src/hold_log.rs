@@ -11,14 +11,14 @@ use serde::{Deserialize, Serialize};
 use crate::annotations::annotation;
 
 /// How many entries a Release keeps.
-pub const LIMIT: usize = 10;
+pub const MAX_LOGGED_HOLDS: usize = 10;
 
 /// One entry. The annotation is a list of them, and a stored format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoggedHold {
     /// Whether it was on the namespace.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub freeze: bool,
+    #[serde(rename = "freeze", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_freeze: bool,
     pub start: Timestamp,
     /// `None` while it lasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -31,7 +31,7 @@ pub struct LoggedHold {
 
 impl LoggedHold {
     /// A Release's entries, oldest first. An annotation that cannot be parsed has none.
-    pub fn all(release: &Release, prefix: &AnnotationPrefix) -> Vec<Self> {
+    pub fn all_from_release(release: &Release, prefix: &AnnotationPrefix) -> Vec<Self> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::HoldLog);
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
     }

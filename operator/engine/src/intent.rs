@@ -14,7 +14,7 @@ pub struct Precondition {
 }
 
 impl Precondition {
-    pub(crate) fn of(metadata: &ObjectMeta) -> Self {
+    pub(crate) fn from_metadata(metadata: &ObjectMeta) -> Self {
         Self {
             uid: metadata.uid.clone().unwrap_or_default(),
             resource_version: metadata.resource_version.clone().unwrap_or_default(),
@@ -45,7 +45,8 @@ pub enum ApplyReason {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Intent {
-    pub from: Precondition,
+    #[serde(rename = "from")]
+    pub precondition: Precondition,
     /// The workload's generation before the apply.
     pub generation: i64,
     /// One for each followed container.

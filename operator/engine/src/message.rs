@@ -1,7 +1,9 @@
-//! A message for users, with its cause and its advice kept apart.
+//! Messages for users, which a status and a notification show in different ways.
 
 use std::fmt;
 
+/// A cause, and the advice that goes with it.
+///
 /// A status shows both parts. A notification shows only the cause, and gets its next step from
 /// [`crate::advice`], which checks that the step is safe.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -15,13 +17,13 @@ pub struct Message {
 }
 
 impl Message {
-    pub(crate) fn advising(cause: impl Into<String>, advice: impl Into<String>) -> Self {
+    pub(crate) fn with_advice(cause: impl Into<String>, advice: impl Into<String>) -> Self {
         Self { cause: cause.into(), advice: Some(advice.into()), command: None }
     }
 
-    /// `purpose` comes before the command, as in "to go on".
+    /// A message that advises a command. `purpose` comes before the command, as in "to go on".
     pub(crate) fn with_command(cause: impl Into<String>, purpose: &str, command: String) -> Self {
-        let message = Self::advising(cause, format!("{purpose}: {command}"));
+        let message = Self::with_advice(cause, format!("{purpose}: {command}"));
         Self { command: Some(command), ..message }
     }
 }

@@ -19,6 +19,9 @@ use crate::{
     },
 };
 
+/// Earlier versions of Belay made a block permanent at this count, whoever was at fault.
+const EARLIER_MAX_TRIES: i32 = 3;
+
 /// Whether a Release is being rolled out: it is active, has no verdict and is not complete. A
 /// baking Release does not count against the limit on concurrent rollouts.
 pub fn is_rolling(release: &Release) -> bool {
@@ -41,7 +44,7 @@ pub enum Trial {
 
 impl Trial {
     /// Returns the repository, the tag and the result, if the Release has a result.
-    pub fn of<'r>(
+    pub fn from_release<'r>(
         release: &'r Release,
         prefix: &AnnotationPrefix,
     ) -> Option<(Source, &'r str, Self)> {
@@ -59,6 +62,7 @@ impl Trial {
 
 /// Whether a release failed in one of these trials and has not succeeded in any since.
 pub fn still_fails(trials: impl IntoIterator<Item = Trial>) -> bool {
+    // If a success began in the second in which a failure ended, the success counts as later.
     let latest = trials.into_iter().max_by_key(|trial| match *trial {
         Trial::Failed(end) => (end, false),
         Trial::Healthy(start) => (Some(start), true),
@@ -67,11 +71,11 @@ pub fn still_fails(trials: impl IntoIterator<Item = Trial>) -> bool {
 }
 
 /// The repository and tag of a Release that its target was rolled back from and has not run since.
-pub fn rolled_back<'r>(
+pub fn rolled_back_version<'r>(
     release: &'r Release,
     prefix: &AnnotationPrefix,
 ) -> Option<(Source, &'r str)> {
-    let block = block(release, prefix)?;
+    let block = parse_block(release, prefix)?;
     let last = last_activation(release)?;
     if block.to.is_none() || block.ordinal != last.ordinal || last.end_time.is_none() {
         return None;
@@ -81,7 +85,7 @@ pub fn rolled_back<'r>(
     Some((revision.source.as_deref()?.parse().ok()?, &revision.id))
 }
 
-fn block(release: &Release, prefix: &AnnotationPrefix) -> Option<Block> {
+fn parse_block(release: &Release, prefix: &AnnotationPrefix) -> Option<Block> {
     Block::parse(annotation(&release.metadata, prefix, AnnotationKey::Blocked)?).ok()
 }
 
@@ -89,10 +93,10 @@ fn block(release: &Release, prefix: &AnnotationPrefix) -> Option<Block> {
 /// at fault instead.
 fn failed_by_itself(release: &Release, prefix: &AnnotationPrefix) -> bool {
     has_failed(release)
-        && block(release, prefix).is_some_and(|block| {
-            // Earlier versions of Belay made the third block permanent, whoever was at fault.
-            let ran_out_of_tries =
-                block.count >= 3 && Evidence::of(release, false) != Evidence::Faulty;
+        && parse_block(release, prefix).is_some_and(|block| {
+            let fail_fast = false;
+            let ran_out_of_tries = block.count >= EARLIER_MAX_TRIES
+                && Evidence::from_release(release, fail_fast) != Evidence::Faulty;
             block.reason == BlockedReason::RolloutFailed && !ran_out_of_tries
         })
 }
@@ -174,7 +178,8 @@ mod tests {
             releases.push(release("b", "v2", &activation(Some("Healthy"), start, None), None));
         }
         let prefix = AnnotationPrefix::default();
-        let trials = releases.iter().filter_map(|release| Some(Trial::of(release, &prefix)?.2));
+        let trials =
+            releases.iter().filter_map(|release| Some(Trial::from_release(release, &prefix)?.2));
         assert_eq!(still_fails(trials), expected);
     }
 }

@@ -9,7 +9,7 @@ use belay_api::{
 use crate::version::VersionId;
 
 /// Returns the block that resulted from such a revert, while the older image is still running.
-pub fn reverted<'s>(target: &str, status: &'s TargetStatus) -> Option<&'s BlockStatus> {
+pub fn find_revert<'s>(target: &str, status: &'s TargetStatus) -> Option<&'s BlockStatus> {
     let target = target.parse().ok()?;
     let image = status.current.as_ref()?.image.as_deref()?;
 

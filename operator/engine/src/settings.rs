@@ -43,7 +43,8 @@ pub struct Settings {
     pub revert_window: Duration,
     /// Limit on concurrent rollouts.
     pub max_concurrent_rollouts: u32,
-    pub windows: Timings,
+    #[serde(rename = "windows")]
+    pub timings: Timings,
 }
 
 fn only_deployments() -> BTreeSet<WorkloadKind> {
@@ -59,27 +60,32 @@ fn default_pause_field_manager() -> String {
 #[serde(rename_all = "camelCase")]
 pub struct Timings {
     /// How long a pod must keep failing before the rollout fails early.
-    pub fast_failure: Duration,
+    #[serde(rename = "fastFailure")]
+    pub early_failure_after: Duration,
     /// The initial delay before reapplying an image that was reverted. It doubles each time.
-    pub reassert: Duration,
+    #[serde(rename = "reassert")]
+    pub reapply_delay: Duration,
     /// The initial delay between a Rollback's attempts, which doubles up to 2 minutes. Also the
     /// interval for polling a driver.
-    pub attempt: Duration,
+    #[serde(rename = "attempt")]
+    pub attempt_delay: Duration,
     /// The initial delay before checking a missing image again. It grows up to 5 minutes.
-    pub image: Duration,
+    #[serde(rename = "image")]
+    pub missing_image_delay: Duration,
     /// How long a temporary block lasts.
     pub temporary_block: Duration,
     /// How long a registry's answer stays valid.
-    pub image_answer: Duration,
+    #[serde(rename = "imageAnswer")]
+    pub image_answer_lifetime: Duration,
     /// The interval for checking whether an image has moved or is gone. `None` disables that.
-    #[serde(default)]
-    pub running_tag: Option<Duration>,
+    #[serde(rename = "runningTag", default)]
+    pub image_recheck_interval: Option<Duration>,
     /// How long to wait for proof that a pause took effect, or that autoscaling resumed.
-    #[serde(default = "default_pause_proof")]
-    pub pause_proof: Duration,
+    #[serde(rename = "pauseProof", default = "default_pause_proof")]
+    pub pause_proof_timeout: Duration,
     /// How long a source may fail before its targets stall.
-    #[serde(default = "default_source_timeout")]
-    pub source: Duration,
+    #[serde(rename = "source", default = "default_source_timeout")]
+    pub source_timeout: Duration,
 }
 
 fn default_source_timeout() -> Duration {
@@ -93,15 +99,15 @@ fn default_pause_proof() -> Duration {
 impl Default for Timings {
     fn default() -> Self {
         Self {
-            fast_failure: Duration::from_secs(30),
-            reassert: Duration::from_secs(60),
-            attempt: Duration::from_secs(15),
-            image: Duration::from_secs(15),
+            early_failure_after: Duration::from_secs(30),
+            reapply_delay: Duration::from_secs(60),
+            attempt_delay: Duration::from_secs(15),
+            missing_image_delay: Duration::from_secs(15),
             temporary_block: Duration::from_secs(3600),
-            image_answer: Duration::from_secs(300),
-            running_tag: Some(Duration::from_secs(3600)),
-            pause_proof: default_pause_proof(),
-            source: default_source_timeout(),
+            image_answer_lifetime: Duration::from_secs(300),
+            image_recheck_interval: Some(Duration::from_secs(3600)),
+            pause_proof_timeout: default_pause_proof(),
+            source_timeout: default_source_timeout(),
         }
     }
 }
@@ -122,7 +128,7 @@ impl Default for Settings {
             delete_stuck_pods: false,
             revert_window: Duration::from_secs(3600),
             max_concurrent_rollouts: 10,
-            windows: Timings::default(),
+            timings: Timings::default(),
         }
     }
 }

@@ -37,7 +37,8 @@ pub(crate) fn keep_earliest(wake: &mut Option<Timestamp>, time: Timestamp) {
     *wake = Some(wake.map_or(time, |wake| wake.min(time)));
 }
 
-/// Kubernetes stores whole seconds, and a stored time must equal the planned one.
+/// Rounds down to a whole second. Kubernetes stores no fractions, and a stored time must equal the
+/// planned one.
 pub(crate) fn whole_second(now: Timestamp) -> Timestamp {
     let floor =
         jiff::TimestampRound::new().smallest(jiff::Unit::Second).mode(jiff::RoundMode::Floor);

@@ -8,7 +8,8 @@ use belay_api::{AnnotationPrefix, gates::WaitReason, reasons::BlockedReason, tar
 use belay_engine::{
     Timestamp,
     annotations::{
-        AnnotatedWorkload, EnabledFeatures, LiveContainer, ParsedAnnotations, TargetSettings, read,
+        AnnotatedWorkload, EnabledFeatures, LiveContainer, ParsedAnnotations, TargetSettings,
+        parse_annotations,
     },
     block::{Block, Mark},
     selection::{
@@ -41,7 +42,7 @@ fn settings(annotations: &[(&str, &str)]) -> TargetSettings {
         applied: &AppliedContainers::default(),
         progress_deadline: None,
     };
-    match read(&AnnotationPrefix::default(), subject, EnabledFeatures::default()) {
+    match parse_annotations(&AnnotationPrefix::default(), subject, EnabledFeatures::default()) {
         ParsedAnnotations::Followed { settings, .. } => *settings,
         other => panic!("{other}"),
     }
@@ -105,10 +106,10 @@ impl<'a> Case<'a> {
                 running: self.running,
                 blocks: &self.blocks,
                 allowed: self.allowed,
-                missing: &self.missing,
+                missing_images: &self.missing,
                 flaws: &BTreeMap::new(),
                 approvals: &BTreeMap::new(),
-                seen: &BTreeMap::new(),
+                first_seen: &BTreeMap::new(),
                 now: at(NOW),
             },
         )
@@ -265,7 +266,10 @@ fn an_unclear_selection_chooses_nothing_and_says_why(
 ) {
     let selection = Case::new(annotations, releases, image_tag).select();
     assert_eq!(selection.chosen(), None);
-    assert!(selection.unclear.as_ref().is_some_and(|text| text.contains(words)), "{selection:#?}");
+    assert!(
+        selection.unclear_note.as_ref().is_some_and(|text| text.contains(words)),
+        "{selection:#?}"
+    );
 }
 
 #[test]
@@ -307,7 +311,7 @@ fn every_candidate_has_its_reason_best_first() {
     assert_eq!(selection.chosen().unwrap().image_tag, "1.6.0");
     // v1.7.0 is old enough a day after it was published.
     let free = Some((WaitReason::MinAge, at(999 * HOUR + 24 * HOUR)));
-    assert_eq!(selection.free, free);
+    assert_eq!(selection.next_opening, free);
     for candidate in &selection.candidates {
         assert_eq!(candidate.gate.is_none(), candidate.message.is_empty(), "{}", candidate.tag);
     }
@@ -340,7 +344,7 @@ fn block(from: &str, to: Option<&str>, until: Option<i64>) -> Block {
         count: 1,
         ordinal: 1,
         allowed: None,
-        left: None,
+        abandoned_at: None,
         last_patch: None,
     }
 }
@@ -376,7 +380,7 @@ fn a_temporary_block_ends_by_itself(
     case.blocks = vec![block("v2.0.0", None, until)];
     assert_eq!(case.chosen().as_deref(), expected);
     let free = free.map(|second| (WaitReason::BlockExpires, at(second)));
-    assert_eq!(case.select().free, free);
+    assert_eq!(case.select().next_opening, free);
 }
 
 #[test]
@@ -384,7 +388,7 @@ fn of_two_blocks_the_longer_one_counts() {
     let mut case = Case::new(&[], "v2.0.0", "1.9.2");
     case.blocks =
         vec![block("v2.0.0", None, Some(NOW + 60)), block("v2.1.0", Some("v1.9.2"), None)];
-    assert_eq!(case.select().free, None);
+    assert_eq!(case.select().next_opening, None);
     assert_eq!(case.chosen(), None);
 }
 
@@ -400,7 +404,7 @@ fn a_missing_image_yields_after_an_hour(
     let mut case = Case::new(&annotations, "v1.2.0 v1.1.0", "1.0.0");
     case.missing.insert("v1.2.0".to_owned(), MissingImage { since: at(NOW - age) });
     assert_eq!(case.chosen().as_deref(), expected);
-    assert_eq!(case.select().overdue, overdue);
+    assert_eq!(case.select().overdue_image_tags, overdue);
 }
 
 #[test]

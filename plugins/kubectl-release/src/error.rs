@@ -113,7 +113,7 @@ impl Error {
         let reason =
             if status.reason.is_empty() { status.code.to_string() } else { status.reason.clone() };
 
-        let mut error = Self::new(class, message).reason(reason);
+        let mut error = Self::new(class, message).with_reason(reason);
         error.names_object =
             status.details.as_ref().is_some_and(|details| !details.name.is_empty());
         error
@@ -121,9 +121,9 @@ impl Error {
 
     /// Converts a kube error. `attempt` names the request.
     pub fn from_kube(attempt: &str, error: &kube::Error) -> Self {
-        if let Some(proxy) = ProxyError::within(error) {
+        if let Some(proxy) = ProxyError::find_in(error) {
             return Self::new(ErrorClass::Unreachable, format!("{attempt}: {proxy}"))
-                .hint(&proxy.hint);
+                .with_hint(&proxy.hint);
         }
 
         match error {
@@ -147,21 +147,21 @@ impl Error {
     }
 
     #[must_use]
-    pub fn reason(mut self, reason: impl Into<String>) -> Self {
+    pub fn with_reason(mut self, reason: impl Into<String>) -> Self {
         self.reason = Some(reason.into());
         self
     }
 
     /// Adds a line that explains the error.
     #[must_use]
-    pub fn cause(mut self, line: impl Into<String>) -> Self {
+    pub fn with_cause(mut self, line: impl Into<String>) -> Self {
         self.causes.push(line.into());
         self
     }
 
     /// Adds a line that says what to do next.
     #[must_use]
-    pub fn hint(mut self, line: impl Into<String>) -> Self {
+    pub fn with_hint(mut self, line: impl Into<String>) -> Self {
         self.hints.push(line.into());
         self
     }
@@ -291,7 +291,7 @@ mod tests {
 
     #[test]
     fn detail_is_printed_only_when_verbose() {
-        let mut error = Error::usage("no").cause("a").hint("b");
+        let mut error = Error::usage("no").with_cause("a").with_hint("b");
         error.detail = Some("c".to_owned());
         assert_eq!(error.lines(Verbosity::Normal), ["error: no", "cause: a", "hint: b"]);
         assert_eq!(error.lines(Verbosity::Verbose).len(), 4);

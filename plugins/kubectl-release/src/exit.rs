@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+/// How a run of the plugin ends. [`Exit::describe`] gives the meaning of each code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
     Done = 0,
@@ -28,7 +29,7 @@ impl Exit {
         Self::ClosedPipe,
     ];
 
-    /// The description in the help.
+    /// Returns the description in the help.
     pub const fn describe(self) -> &'static str {
         match self {
             Self::Done => "done, the condition is met, or there was nothing to do",

@@ -15,9 +15,9 @@ use crate::print::{Line, Style};
 /// Which standard streams are terminals, and the terminal's size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Terminal {
-    pub stdin: bool,
-    pub stdout: bool,
-    pub stderr: bool,
+    pub stdin_is_tty: bool,
+    pub stdout_is_tty: bool,
+    pub stderr_is_tty: bool,
     /// The number of columns, or `None` without a terminal.
     pub width: Option<u16>,
     /// The number of rows.
@@ -33,7 +33,8 @@ pub struct ScreenSize {
 /// The size that is assumed if the terminal does not report one.
 const DEFAULT_SIZE: ScreenSize = ScreenSize { columns: 80, rows: 24 };
 
-/// All of the plugin's input and output goes through this.
+/// The streams, terminal, environment and clock through which the plugin does all its input and
+/// output.
 pub struct Console {
     stdin: Box<dyn BufRead + Send>,
     stdout: Box<dyn Write + Send>,
@@ -51,7 +52,7 @@ pub struct Console {
 
 impl fmt::Debug for Console {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Out").field("terminal", &self.terminal).finish_non_exhaustive()
+        f.debug_struct("Console").field("terminal", &self.terminal).finish_non_exhaustive()
     }
 }
 
@@ -87,12 +88,12 @@ impl Write for Stream {
 
 impl Console {
     /// Uses the process's own streams, environment and clock.
-    pub fn real() -> Self {
+    pub fn from_process() -> Self {
         let size = terminal_size::terminal_size();
         let terminal = Terminal {
-            stdin: io::stdin().is_terminal(),
-            stdout: io::stdout().is_terminal(),
-            stderr: io::stderr().is_terminal(),
+            stdin_is_tty: io::stdin().is_terminal(),
+            stdout_is_tty: io::stdout().is_terminal(),
+            stderr_is_tty: io::stderr().is_terminal(),
             width: size.map(|(width, _)| width.0),
             height: size.map(|(_, height)| height.0),
         };
@@ -120,7 +121,7 @@ impl Console {
         stdin: &str,
     ) -> (Self, Captured) {
         let captured = Captured::default();
-        let out = Self {
+        let console = Self {
             stdin: Box::new(io::Cursor::new(stdin.to_owned())),
             stdout: Box::new(captured.stdout.clone()),
             stderr: Box::new(captured.stderr.clone()),
@@ -130,7 +131,7 @@ impl Console {
             style: Style::default(),
             error_style: Style::default(),
         };
-        (out, captured)
+        (console, captured)
     }
 
     pub fn now(&self) -> Timestamp {
@@ -138,7 +139,7 @@ impl Console {
     }
 
     /// Returns the terminal's size now, which may have changed since the start.
-    pub fn size(&self) -> ScreenSize {
+    pub fn current_size(&self) -> ScreenSize {
         // Captured output has a fixed clock, and must not depend on the real terminal either.
         let is_captured = self.fixed_time.is_some();
         if !is_captured && let Some((width, height)) = terminal_size::terminal_size() {
@@ -153,7 +154,7 @@ impl Console {
 
     /// Returns the terminal's width, if standard output goes to a terminal.
     pub fn columns(&self) -> Option<usize> {
-        if self.terminal.stdout { self.terminal.width.map(usize::from) } else { None }
+        if self.terminal.stdout_is_tty { self.terminal.width.map(usize::from) } else { None }
     }
 
     /// Returns an environment variable, unless it is unset or empty.
@@ -162,27 +163,37 @@ impl Console {
     }
 
     /// Prints a line of the result on standard output.
-    pub fn line(&mut self, line: impl Into<Line>) -> io::Result<()> {
-        let text = self.render(&line.into(), self.style, self.terminal.stdout);
+    pub fn print_line(&mut self, line: impl Into<Line>) -> io::Result<()> {
+        let text = self.render(&line.into(), self.style, self.terminal.stdout_is_tty);
         writeln!(self.stdout, "{text}")
     }
 
-    pub fn lines(&mut self, lines: impl IntoIterator<Item = impl Into<Line>>) -> io::Result<()> {
-        lines.into_iter().try_for_each(|line| self.line(line))
+    pub fn print_lines(
+        &mut self,
+        lines: impl IntoIterator<Item = impl Into<Line>>,
+    ) -> io::Result<()> {
+        lines.into_iter().try_for_each(|line| self.print_line(line))
     }
 
     /// Prints a warning, hint or note on standard error.
-    pub fn note(&mut self, line: impl Into<Line>) -> io::Result<()> {
+    pub fn print_note(&mut self, line: impl Into<Line>) -> io::Result<()> {
         self.stdout.flush()?;
-        let text = self.render(&line.into().hanging(2), self.error_style, self.terminal.stderr);
+        let text = self.render(
+            &line.into().with_hanging_indent(2),
+            self.error_style,
+            self.terminal.stderr_is_tty,
+        );
         writeln!(self.stderr, "{text}")
     }
 
-    pub fn notes(&mut self, lines: impl IntoIterator<Item = impl Into<Line>>) -> io::Result<()> {
-        lines.into_iter().try_for_each(|line| self.note(line))
+    pub fn print_notes(
+        &mut self,
+        lines: impl IntoIterator<Item = impl Into<Line>>,
+    ) -> io::Result<()> {
+        lines.into_iter().try_for_each(|line| self.print_note(line))
     }
 
-    /// Wraps only on a terminal, so that logs and pipes get whole lines.
+    /// Renders a line. It wraps only on a terminal, so that logs and pipes get whole lines.
     fn render(&self, line: &Line, style: Style, is_terminal: bool) -> String {
         match self.terminal.width {
             Some(columns) if is_terminal => {
@@ -219,7 +230,7 @@ impl Console {
     }
 
     /// Writes text to standard output without sanitizing or colouring it.
-    pub fn raw(&mut self, text: &str) -> io::Result<()> {
+    pub fn write_raw(&mut self, text: &str) -> io::Result<()> {
         self.stdout.write_all(text.as_bytes())
     }
 

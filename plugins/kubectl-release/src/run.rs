@@ -24,7 +24,7 @@ pub fn main() -> ExitCode {
     clap_complete::CompleteEnv::with_factory(Cli::command).complete();
 
     let arguments = expand_shim(std::env::args_os().collect());
-    let mut out = Console::real();
+    let mut out = Console::from_process();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let exit = match runtime {
         Ok(runtime) => {
@@ -35,7 +35,7 @@ pub fn main() -> ExitCode {
         }
         Err(error) => {
             let error = Error::other(format!("start: {error}"));
-            report(&error, Verbosity::Normal, &mut out)
+            report_error(&error, Verbosity::Normal, &mut out)
         }
     };
     exit.into()
@@ -73,7 +73,7 @@ pub async fn run(arguments: Vec<OsString>, out: &mut Console) -> Exit {
         let mut session = Session::new(cli.global, out);
         tokio::select! {
             biased;
-            () = interrupted() => Ok(Exit::Interrupted),
+            () = wait_for_interrupt() => Ok(Exit::Interrupted),
             result = dispatch(&mut cli.verb, &mut session) => result,
         }
     };
@@ -85,28 +85,25 @@ pub async fn run(arguments: Vec<OsString>, out: &mut Console) -> Exit {
         },
         Err(error) => error,
     };
-    report(&error, verbosity, out)
+    report_error(&error, verbosity, out)
 }
 
 /// Waits for Ctrl-C. If no handler can be installed, it waits forever.
-async fn interrupted() {
+async fn wait_for_interrupt() {
     if tokio::signal::ctrl_c().await.is_err() {
         std::future::pending::<()>().await;
     }
 }
 
+/// Runs a verb. Each future is boxed, because some are large, and this function's own future would
+/// be as large as the largest.
 async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Error> {
     Box::pin(verbs::names::resolve(verb, session)).await?;
-    match verb {
-        Verb::Status(args) if args.no_headers => args.output.omit_headers(),
-        Verb::History(args) if args.no_headers => args.output.omit_headers(),
-        Verb::Owners(args) if args.no_headers => args.output.omit_headers(),
-        _ => {}
-    }
+    apply_no_headers(verb);
 
     match &*verb {
-        Verb::Status(args) => verbs::status::run(args, session).await,
-        Verb::History(args) => verbs::history::run(args, session).await,
+        Verb::Status(args) => Box::pin(verbs::status::run(args, session)).await,
+        Verb::History(args) => Box::pin(verbs::history::run(args, session)).await,
         Verb::Rollback(args) => Box::pin(verbs::rollback::run(args, session)).await,
         Verb::Hold(args) => Box::pin(verbs::hold::run(args, session)).await,
         Verb::Approve(args) => Box::pin(verbs::approve::run(args, session)).await,
@@ -114,15 +111,25 @@ async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Er
         Verb::Resume(args) => Box::pin(verbs::resume::run(args, session)).await,
         Verb::Adopt(args) => Box::pin(verbs::adopt::run(args, session)).await,
         Verb::Leave(args) => Box::pin(verbs::leave::run(args, session)).await,
-        Verb::Record(args) => verbs::record::run(args, session).await,
+        Verb::Record(args) => Box::pin(verbs::record::run(args, session)).await,
         Verb::Values(args) => Box::pin(verbs::values::run(args, session)).await,
-        Verb::Owners(args) => verbs::owners::run(args, session).await,
+        Verb::Owners(args) => Box::pin(verbs::owners::run(args, session)).await,
         Verb::Dashboard(args) => Box::pin(verbs::dashboard::run(args, session)).await,
-        Verb::Why(args) => verbs::why::run(args, session).await,
-        Verb::Doctor(args) => verbs::doctor::run(args, session).await,
-        Verb::Version(args) => verbs::version::run(args, session).await,
+        Verb::Why(args) => Box::pin(verbs::why::run(args, session)).await,
+        Verb::Doctor(args) => Box::pin(verbs::doctor::run(args, session)).await,
+        Verb::Version(args) => Box::pin(verbs::version::run(args, session)).await,
         Verb::Completion(args) => verbs::completion::run(args, session),
-        Verb::Complete(args) => verbs::completion::complete(args, session).await,
+        Verb::Complete(args) => Box::pin(verbs::completion::complete(args, session)).await,
+    }
+}
+
+/// Passes a verb's `--no-headers` on to `-o custom-columns`.
+fn apply_no_headers(verb: &mut Verb) {
+    match verb {
+        Verb::Status(args) if args.no_headers => args.output.omit_headers(),
+        Verb::History(args) if args.no_headers => args.output.omit_headers(),
+        Verb::Owners(args) if args.no_headers => args.output.omit_headers(),
+        _ => {}
     }
 }
 
@@ -135,7 +142,8 @@ fn print_usage(error: &clap::Error, out: &mut Console) -> Exit {
         text.push_str("hint: the verb that stops updates is `hold`\n");
     }
 
-    let written = if is_requested { out.raw(&text) } else { out.notes(text.trim_end().lines()) };
+    let written =
+        if is_requested { out.write_raw(&text) } else { out.print_notes(text.trim_end().lines()) };
     match written.and_then(|()| out.flush()) {
         Ok(()) if is_requested => Exit::Done,
         Ok(()) => Exit::Usage,
@@ -143,8 +151,8 @@ fn print_usage(error: &clap::Error, out: &mut Console) -> Exit {
     }
 }
 
-fn report(error: &Error, verbosity: Verbosity, out: &mut Console) -> Exit {
+fn report_error(error: &Error, verbosity: Verbosity, out: &mut Console) -> Exit {
     // If standard error is closed, there is nowhere to report to.
-    let _ = out.notes(error.lines(verbosity));
+    let _ = out.print_notes(error.lines(verbosity));
     error.exit()
 }

@@ -24,8 +24,8 @@ pub struct Session<'a> {
 /// run goes on only if its plan is the one that the person has agreed to.
 #[derive(Debug, Default)]
 pub struct Review {
-    /// `None` in the first run.
-    pub agreed: Option<Vec<String>>,
+    /// The plan that the person has agreed to. It is `None` in the first run.
+    pub agreed_plan: Option<Vec<String>>,
     /// The plan of this run. It stays `None` if the verb has nothing to do, or fails before it has
     /// a plan.
     pub plan: Option<Vec<String>>,
@@ -33,7 +33,7 @@ pub struct Review {
 
 impl Review {
     pub fn is_agreed(&self) -> bool {
-        self.plan.is_some() && self.plan == self.agreed
+        self.plan.is_some() && self.plan == self.agreed_plan
     }
 }
 
@@ -42,12 +42,14 @@ impl<'a> Session<'a> {
     pub fn new(global: GlobalArgs, out: &'a mut Console) -> Self {
         let style = &global.style;
         let choice = if style.no_color { ColorChoice::Never } else { style.color };
-        let ascii = style.ascii || !is_utf8(|name| out.variable(name));
-        let stdout_colour = choice.uses_colour(out.terminal.stdout, |name| out.variable(name));
-        let stderr_colour = choice.uses_colour(out.terminal.stderr, |name| out.variable(name));
+        let is_ascii_only = style.ascii || !is_utf8(|name| out.variable(name));
+        let stdout_colour =
+            choice.uses_colour(out.terminal.stdout_is_tty, |name| out.variable(name));
+        let stderr_colour =
+            choice.uses_colour(out.terminal.stderr_is_tty, |name| out.variable(name));
 
-        out.style = Style { colour: stdout_colour, ascii };
-        out.error_style = Style { colour: stderr_colour, ascii };
+        out.style = Style { uses_colour: stdout_colour, is_ascii_only };
+        out.error_style = Style { uses_colour: stderr_colour, is_ascii_only };
         Self { global, out, review: None, cluster: None }
     }
 
@@ -73,10 +75,10 @@ impl<'a> Session<'a> {
     /// Asks a yes-or-no question, with no as the default.
     ///
     /// # Errors
-    /// [`Class::Usage`](crate::Class::Usage) with `refusal`, unless standard input and standard
-    /// error are both terminals.
+    /// A usage error with the message `refusal`, unless standard input and standard error are both
+    /// terminals.
     pub fn confirm(&mut self, question: &str, refusal: &str) -> Result<bool, Error> {
-        if !(self.out.terminal.stdin && self.out.terminal.stderr) {
+        if !(self.out.terminal.stdin_is_tty && self.out.terminal.stderr_is_tty) {
             return Err(Error::usage(refusal));
         }
 

@@ -6,7 +6,7 @@ use crate::{
     scan::{self, Field, Form, Manifest},
     splice::{self, Action, Edit, EditOutcome},
     split,
-    verify::{self, VerifyError},
+    verify::{self, Stage, VerifyError},
 };
 
 /// More edits per input would only slow the fuzzer down.
@@ -29,10 +29,10 @@ pub fn fuzz(data: &[u8]) {
 
 /// Edits a number and two collections of each workload. That may fail, but must not panic.
 fn edit_other_fields(manifest: &Manifest<'_>) {
-    for target in manifest.targets.iter().take(MAX_EDITS) {
+    for workload in manifest.workloads.iter().take(MAX_EDITS) {
         for key in ["replicas", "selector", "template"] {
-            let path = target.in_document(&FieldPath::of_fields(["spec", key]));
-            let field = manifest.field(target.document, path, String::new());
+            let path = workload.in_document(&FieldPath::of_fields(["spec", key]));
+            let field = manifest.locate_field(workload.document, path, String::new());
             for action in [Action::Preserve(5.into()), Action::Strip(5.into())] {
                 let edits = [Edit { field: field.clone(), action }];
                 if let Ok(spliced) = splice::apply(manifest, &edits) {
@@ -57,8 +57,8 @@ fn edit_images(manifest: &Manifest<'_>) {
 }
 
 fn image_edits(manifest: &Manifest<'_>, action: Action<&str>) -> Vec<Edit> {
-    let edits = manifest.targets.iter().enumerate().flat_map(|(index, target)| {
-        (0..target.containers.len())
+    let edits = manifest.workloads.iter().enumerate().flat_map(|(index, workload)| {
+        (0..workload.containers.len())
             .map(move |container| Edit::image(manifest, index, container, action))
     });
     edits.take(MAX_EDITS).collect()
@@ -70,7 +70,10 @@ fn check_split(data: &[u8]) {
     for (index, document) in documents.iter().enumerate() {
         assert_eq!(document.range.start, end, "a gap before document {index}");
         assert!(document.range.end > end, "document {index} is empty");
-        assert!(document.range.contains(&document.body) || document.body == document.range.end);
+        assert!(
+            document.range.contains(&document.body_start)
+                || document.body_start == document.range.end
+        );
         assert!(index == 0 || data[document.range.clone()].starts_with(b"---"));
         end = document.range.end;
     }
@@ -89,7 +92,7 @@ fn check_edits(manifest: &Manifest<'_>, edits: &[Edit]) {
         Ok(()) => check_verified(manifest, edits, &spliced),
         // An edit may fail if only one parser can read the document, or if the two disagree.
         // Otherwise ordinary images must be editable.
-        Err(VerifyError::Unreadable { when: "before", .. }) => {}
+        Err(VerifyError::Unreadable { when: Stage::Before, .. }) => {}
         Err(error) => assert!(
             !edits.iter().all(|edit| is_ordinary(manifest, edit)),
             "{error:?}\n{}",
@@ -123,7 +126,7 @@ fn check_verified(manifest: &Manifest<'_>, edits: &[Edit], spliced: &splice::Spl
 
     for (edit, outcome) in edits.iter().zip(&spliced.outcomes) {
         let Field { document, path, layout, .. } = &edit.field;
-        let after = rescanned.field(*document, path.clone(), String::new()).layout;
+        let after = rescanned.locate_field(*document, path.clone(), String::new()).layout;
         match outcome {
             EditOutcome::Stripped => assert!(!after.is_present()),
             EditOutcome::Preserved | EditOutcome::PreservedInstead(_) => {

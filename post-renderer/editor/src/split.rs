@@ -21,7 +21,7 @@ pub struct Document {
     pub range: Range<usize>,
     /// The start of its YAML, after the separator and any spaces. `--- {a: b}` and
     /// `---apiVersion: v1` are thus read as Helm reads them.
-    pub body: usize,
+    pub body_start: usize,
     /// Whether it has more than whitespace, comments, directives and end markers. If the output
     /// lost all such documents, Helm would delete the release's objects.
     pub has_content: bool,
@@ -29,22 +29,22 @@ pub struct Document {
 
 impl Document {
     pub fn body<'a>(&self, input: &'a [u8]) -> &'a [u8] {
-        input.get(self.body..self.range.end).unwrap_or_default()
+        input.get(self.body_start..self.range.end).unwrap_or_default()
     }
 
     fn new(input: &[u8], range: Range<usize>) -> Self {
-        let mut body = range.start;
-        if body == 0 && input.starts_with(BOM) {
-            body += BOM.len();
+        let mut body_start = range.start;
+        if body_start == 0 && input.starts_with(BOM) {
+            body_start += BOM.len();
         }
-        if input[body..range.end].starts_with(SEPARATOR) {
-            body += SEPARATOR.len();
-            let rest = &input[body..range.end];
-            body += rest.iter().take_while(|byte| matches!(byte, b' ' | b'\t')).count();
+        if input[body_start..range.end].starts_with(SEPARATOR) {
+            body_start += SEPARATOR.len();
+            let rest = &input[body_start..range.end];
+            body_start += rest.iter().take_while(|byte| matches!(byte, b' ' | b'\t')).count();
         }
 
-        let has_content = has_content(&input[body..range.end]);
-        Self { range, body, has_content }
+        let has_content = has_content(&input[body_start..range.end]);
+        Self { range, body_start, has_content }
     }
 }
 

@@ -10,7 +10,7 @@ use belay_ownership::{Element, FieldPath};
 use crate::{
     scan::{
         Entry, Form, Layout, Obstacle, Position,
-        origin::{Origin, Reached, origin},
+        origin::{Origin, Reached, find_origin},
     },
     splice::{
         Replacement,
@@ -39,10 +39,10 @@ pub enum SetError {
 /// must not start with a byte order mark.
 pub fn set(file: &str, path: &FieldPath, value: &str) -> Result<String, SetError> {
     let impossible = |obstacle: Obstacle| SetError::Impossible {
-        position: Position::of(file.as_bytes(), obstacle.offset),
+        position: Position::from_offset(file.as_bytes(), obstacle.offset),
         reason: obstacle.reason,
     };
-    let origin = origin(file, path).map_err(impossible)?;
+    let origin = find_origin(file, path).map_err(impossible)?;
 
     let mut missing = Vec::new();
     for element in &path.elements()[origin.depth..] {
@@ -61,6 +61,7 @@ pub fn set(file: &str, path: &FieldPath, value: &str) -> Result<String, SetError
     Ok(edited)
 }
 
+/// The string to set, and how far the file has its path.
 struct ValueEdit<'a> {
     input: &'a [u8],
     origin: &'a Origin,
@@ -78,7 +79,7 @@ impl ValueEdit<'_> {
             Reached::Mapping(layout) if self.missing.is_empty() => {
                 Err(Obstacle { offset: layout.offset, reason: "it holds a mapping" })
             }
-            Reached::Mapping(layout) if layout.flow => Ok(vec![self.add_in_flow(layout)]),
+            Reached::Mapping(layout) if layout.is_flow => Ok(vec![self.add_in_flow(layout)]),
             Reached::Mapping(layout) => Ok(vec![self.add_in_block(layout)?]),
             Reached::Value { parent, entry } => self.overwrite(parent, entry),
         }
@@ -98,7 +99,7 @@ impl ValueEdit<'_> {
         if entry.text.is_some() {
             return obstacle("there is a single value in place of a mapping");
         }
-        if entry.form == Form::Empty && !parent.flow {
+        if entry.form == Form::Empty && !parent.is_flow {
             let end = text::line_end(self.input, entry.key.end);
             let column = text::column(self.input, entry.key.start) + self.indent();
             return Ok(vec![self.lines_after(end, column)]);

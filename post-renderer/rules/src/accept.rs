@@ -5,12 +5,10 @@
 //! in a chart with several images, an option that names no workload accepts only the images that
 //! this upgrade changes or that are newer than the running ones.
 
-use std::cmp::Ordering;
-
 use super::{
     ImageDecision, ImageQuestion, ImageVerdict, Settings,
     history::ChartChange,
-    kept::{Following, accept_option, compare, is_pinned},
+    kept::{Following, accept_option, is_higher, is_pinned},
     parse_image,
 };
 
@@ -20,9 +18,9 @@ pub enum AcceptImage {
     #[default]
     No,
     /// The option names no workload.
-    Yes,
+    Unnamed,
     /// The option names these workloads, each as `NAME` or `KIND/NAME`.
-    Of(Vec<String>),
+    Named(Vec<String>),
 }
 
 impl AcceptImage {
@@ -68,15 +66,15 @@ pub fn decide(
 
     match &settings.accept_image {
         AcceptImage::No => return None,
-        AcceptImage::Of(values)
+        AcceptImage::Named(values)
             if !values.iter().any(|value| names_workload(value, kind, name)) =>
         {
             return None;
         }
-        AcceptImage::Of(_) => {}
-        AcceptImage::Yes => {
-            let is_higher = compare(chart, running) == Some(Ordering::Greater);
-            if settings.has_several_images && !is_higher && *change != ChartChange::Yes {
+        AcceptImage::Named(_) => {}
+        AcceptImage::Unnamed => {
+            let is_meant = is_higher(chart, running) || *change == ChartChange::Yes;
+            if settings.has_several_images && !is_meant {
                 let kept = verdict.decision.image()?;
                 return Some(format!(
                     "{kind} {namespace}/{name} stays on {kept}, because this upgrade does not \
@@ -103,17 +101,23 @@ mod tests {
     use crate::{LiveState, Role};
 
     fn of(value: &str) -> AcceptImage {
-        AcceptImage::Of(vec![value.to_owned()])
+        AcceptImage::Named(vec![value.to_owned()])
     }
 
     /// The Deployment `till` runs 4.2.0.
     #[rstest]
-    #[case::the_only_image("4.1.0", ChartChange::No, false, AcceptImage::Yes, true)]
-    #[case::higher("4.3.0", ChartChange::No, true, AcceptImage::Yes, true)]
-    #[case::lowered_now("4.1.0", ChartChange::Yes, true, AcceptImage::Yes, true)]
-    #[case::merely_behind("4.1.0", ChartChange::No, true, AcceptImage::Yes, false)]
-    #[case::without_an_order("9be01fa", ChartChange::No, true, AcceptImage::Yes, false)]
-    #[case::in_doubt("4.1.0", ChartChange::Unknown(String::new()), true, AcceptImage::Yes, false)]
+    #[case::the_only_image("4.1.0", ChartChange::No, false, AcceptImage::Unnamed, true)]
+    #[case::higher("4.3.0", ChartChange::No, true, AcceptImage::Unnamed, true)]
+    #[case::lowered_now("4.1.0", ChartChange::Yes, true, AcceptImage::Unnamed, true)]
+    #[case::merely_behind("4.1.0", ChartChange::No, true, AcceptImage::Unnamed, false)]
+    #[case::without_an_order("9be01fa", ChartChange::No, true, AcceptImage::Unnamed, false)]
+    #[case::in_doubt(
+        "4.1.0",
+        ChartChange::Unknown(String::new()),
+        true,
+        AcceptImage::Unnamed,
+        false
+    )]
     #[case::named("4.1.0", ChartChange::No, true, of("till"), true)]
     #[case::named_with_its_kind("4.1.0", ChartChange::No, true, of("deployment/till"), true)]
     #[case::another_kind_is_named("4.3.0", ChartChange::Yes, true, of("statefulset/till"), false)]
@@ -144,7 +148,7 @@ mod tests {
         let hint = decide(&question, &mut verdict, Following::ByImage, &change, &settings);
 
         assert_eq!(verdict.is_accepted, is_accepted);
-        let needs_hint = !is_accepted && settings.accept_image == AcceptImage::Yes;
+        let needs_hint = !is_accepted && settings.accept_image == AcceptImage::Unnamed;
         assert_eq!(hint.is_some_and(|hint| hint.contains("--accept-image=till`")), needs_hint);
     }
 }

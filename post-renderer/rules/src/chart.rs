@@ -18,7 +18,7 @@ use super::{
     history::PreviousObject,
     hooks, jobs,
     kept::KeptImage,
-    object::{items, kind_and_name, namespace_or, put},
+    object::{items, kind_and_name, namespace_or, set_field},
     parse_image, tag_of,
 };
 
@@ -46,11 +46,11 @@ pub struct ChartWorkload {
     pub settings: BTreeMap<String, String>,
     pub containers: Vec<LiveContainer>,
     /// The images that its containers name in a command, an argument or a variable.
-    pub arguments: Vec<String>,
+    pub argument_images: Vec<String>,
 }
 
 impl ChartWorkload {
-    /// `namespace` is the default for an object that does not set one.
+    /// Reads an object that has a pod template. `namespace` applies if the object sets none.
     pub fn from_object(object: &Value, namespace: &str, prefix: &AnnotationPrefix) -> Option<Self> {
         let template_path = jobs::pod_spec_path(object)?.strip_suffix("spec")?;
         let (kind, name) = kind_and_name(object);
@@ -76,7 +76,7 @@ impl ChartWorkload {
             runs,
             settings: collect_settings(object, template_path, prefix),
             containers: containers.collect(),
-            arguments: images_in_arguments(object),
+            argument_images: images_in_arguments(object),
         })
     }
 
@@ -99,7 +99,7 @@ impl ChartWorkload {
                     .find(|image| chart_value.matches(image)),
             };
             if let Some(rendered @ Value::String(_)) = rendered {
-                put(&mut object, path.elements(), rendered);
+                set_field(&mut object, path.elements(), rendered);
             }
         }
 
@@ -107,7 +107,7 @@ impl ChartWorkload {
     }
 
     /// Whether the kept image belongs to one of its containers.
-    pub(crate) fn keeps(&self, image: &KeptImage) -> bool {
+    pub(crate) fn has_kept_image(&self, image: &KeptImage) -> bool {
         self.kind == image.kind && self.namespace == image.namespace && self.name == image.name
     }
 
@@ -120,14 +120,14 @@ impl ChartWorkload {
         self.kind == other.kind && self.namespace == other.namespace && self.name == other.name
     }
 
-    /// For example `Deployment web`.
+    /// Formats its kind and name, such as `Deployment web`.
     pub(crate) fn short_name(&self) -> String {
         format!("{} {}", self.kind, self.name)
     }
 
     /// What its settings say about which containers to follow.
     pub(crate) fn container_choice(&self) -> ContainerChoice<'_> {
-        ContainerChoice::of(|key| self.setting(key))
+        ContainerChoice::from_annotations(|key| self.setting(key))
     }
 
     /// Whether the operator can follow this kind.
@@ -162,7 +162,7 @@ impl ChartWorkload {
         self.containers
             .iter()
             .filter_map(|container| parse_image(&container.image))
-            .filter(|image| image.repository().is_copy_of(wanted.repository()))
+            .filter(|image| image.repository().is_mirror_ignoring_prefix(wanted.repository()))
             .any(|image| match image.tag() {
                 None | Some("latest") => true,
                 Some(tag) => Some(tag) == wanted.tag() || Version::find(tag).is_some(),
@@ -231,7 +231,7 @@ fn images_in_arguments(object: &Value) -> Vec<String> {
     images
 }
 
-/// For example `Deployment shop/web`.
+/// Formats the workload like `Deployment shop/web`.
 impl fmt::Display for ChartWorkload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}/{}", self.kind, self.namespace, self.name)
@@ -313,7 +313,7 @@ pub(crate) mod tests {
                 pod["containers"][0]["args"] = json!([format!("{key}={value}")]);
             } else {
                 let name: ContainerName = key.parse().unwrap();
-                let list = pod[name.list()].as_array_mut().unwrap();
+                let list = pod[name.list_field()].as_array_mut().unwrap();
                 list.push(json!({ "name": name.name, "image": value }));
             }
         }

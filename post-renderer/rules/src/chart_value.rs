@@ -17,7 +17,7 @@ use sha2::{Digest as _, Sha256};
 use super::{is_secret, object::kind_and_name};
 
 /// The comment's prefix, in all versions of the format.
-pub const MARK: &str = "# belay-chart-value:";
+pub const COMMENT_PREFIX: &str = "# belay-chart-value:";
 
 const VERSION: &str = "v1";
 
@@ -46,7 +46,8 @@ enum StoredValue {
     /// Null if the chart does not render the field.
     Value(Value),
     Sha256(String),
-    /// The live value was kept although the chart may have changed the field.
+    /// The live value was kept although the chart may have changed the field. The `bool` is always
+    /// true, and only gives the stored key a value.
     Unknown(bool),
 }
 
@@ -134,18 +135,20 @@ impl ChartValue {
 
     /// Formats the comment, without a line break. It is ASCII, because YAML parsers disagree about
     /// Unicode line breaks.
-    pub fn comment(&self) -> String {
+    pub fn to_comment(&self) -> String {
         let mut json = String::new();
         for unit in json!(self).to_string().encode_utf16() {
+            // Writing to a String cannot fail.
             let _ = match u8::try_from(unit) {
                 Ok(byte @ b' '..=b'~') => json.write_char(byte.into()),
                 _ => write!(json, "\\u{unit:04x}"),
             };
         }
-        format!("{MARK} {VERSION} {} {json}", checksum(&json))
+        format!("{COMMENT_PREFIX} {VERSION} {} {json}", checksum(&json))
     }
 
-    /// Parses the text after [`MARK`]. Returns `None` if it was edited or a newer version wrote it.
+    /// Parses the text after [`COMMENT_PREFIX`]. Returns `None` if it was edited or a newer
+    /// version wrote it.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (version, rest) = text.trim().split_once(' ')?;
         let (stored_checksum, json) = rest.split_once(' ')?;
@@ -175,7 +178,7 @@ mod tests {
     use super::*;
 
     fn read(line: &str) -> Option<ChartValue> {
-        ChartValue::parse(line.strip_prefix(MARK)?)
+        ChartValue::parse(line.strip_prefix(COMMENT_PREFIX)?)
     }
 
     /// The checksums were computed with `sha256sum`.
@@ -185,7 +188,7 @@ mod tests {
     fn the_stored_format_is_fixed(#[case] kind: &str, #[case] value: Value, #[case] line: &str) {
         let chart_value =
             ChartValue::new(kind, "web", &FieldPath::of_fields(["spec", "size"]), &value);
-        assert_eq!(chart_value.comment(), format!("# belay-chart-value: {line}"));
+        assert_eq!(chart_value.to_comment(), format!("# belay-chart-value: {line}"));
         assert!(ChartValue::parse(line).unwrap().matches(&value));
     }
 
@@ -206,7 +209,7 @@ mod tests {
         value: Value,
     ) {
         let path = FieldPath::of_fields(["a.b'\n"]).join(Element::item("port", 80));
-        let line = ChartValue::new(kind, "web", &path, &value).comment();
+        let line = ChartValue::new(kind, "web", &path, &value).to_comment();
         assert!(line.len() < 250 && line.bytes().all(|byte| matches!(byte, b' '..=b'~')), "{line}");
         assert!(kind != "Secret" || !line.contains("hunter2"), "{line}");
 
@@ -224,7 +227,7 @@ mod tests {
     #[case::newer(" v1 ", " v2 ")]
     #[case::much_newer(" v1 ", " v10 ")]
     fn a_changed_comment_is_not_trusted(#[case] from: &str, #[case] to: &str) {
-        let line = ChartValue::new("A", "b", &FieldPath::of_fields(["c"]), &json!(2)).comment();
+        let line = ChartValue::new("A", "b", &FieldPath::of_fields(["c"]), &json!(2)).to_comment();
         assert_eq!(read(&line.replace(from, to)), None);
     }
 }

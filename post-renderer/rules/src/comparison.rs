@@ -1,6 +1,8 @@
 //! Compares a rendered object with the live one.
 
-use belay_ownership::{Element, Entry, FieldPath, Identity, Operation, Ownership, Schema};
+use belay_ownership::{
+    Element, Entry, FieldPath, Identity, Operation, Ownership, Problem, ReadError, Schema,
+};
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
@@ -28,9 +30,18 @@ pub struct Comparison {
     pub(crate) is_restored: bool,
 }
 
+/// Why the managedFields of an object cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum OwnershipError {
+    #[error(transparent)]
+    Unreadable(#[from] ReadError),
+    #[error("its managedFields: the entry of {manager:?}: {problem}")]
+    UndecodableEntry { manager: String, problem: Problem },
+}
+
 impl Comparison {
     /// Fails if the live object's managedFields cannot be decoded.
-    pub fn new(chart: &Value, live: Value) -> Result<Self, String> {
+    pub fn new(chart: &Value, live: Value) -> Result<Self, OwnershipError> {
         let ownership = decode_ownership(&live)?;
         let mut body = chart.clone();
         let string_data = move_string_data(&mut body);
@@ -52,7 +63,7 @@ impl Comparison {
             .filter(|entry| entry.operation() == Operation::Apply)
             .filter(|entry| settings.is_helm(entry.identity()))
             .map(Entry::manager)
-            .max_by_key(|manager| *manager == settings.helm)
+            .max_by_key(|manager| *manager == settings.helm_manager)
             .unwrap_or("helm")
     }
 
@@ -96,14 +107,13 @@ pub(crate) fn move_string_data(object: &mut Value) -> Value {
 }
 
 /// Decodes an object's managedFields. Fails if any entry cannot be decoded.
-pub(crate) fn decode_ownership(object: &Value) -> Result<Ownership, String> {
-    let ownership = Ownership::from_value(&object["metadata"]["managedFields"])
-        .map_err(|error| error.to_string())?;
+pub(crate) fn decode_ownership(object: &Value) -> Result<Ownership, OwnershipError> {
+    let ownership = Ownership::from_value(&object["metadata"]["managedFields"])?;
     if let Some(entry) = ownership.undecodable().first() {
-        return Err(format!(
-            "its managedFields: the entry of {:?}: {}",
-            entry.manager, entry.problem
-        ));
+        return Err(OwnershipError::UndecodableEntry {
+            manager: entry.manager.clone(),
+            problem: entry.problem.clone(),
+        });
     }
     Ok(ownership.with_schema(Schema::Metadata))
 }

@@ -3,7 +3,7 @@
 use belay_ownership::FieldPath;
 use serde_json::Value;
 
-use super::{Settings, chart_value::ChartValue, object::display_name, one_line, replicas};
+use super::{ObjectName, Settings, chart_value::ChartValue, one_line, replicas};
 
 /// Values are truncated to this many characters in the report.
 const MAX_SHOWN_CHARS: usize = 120;
@@ -84,31 +84,25 @@ impl FieldVerdict {
 
     /// Formats the line in the report, such as `preserve Deployment shop/web .spec.replicas 2 -> 5
     /// (HorizontalPodAutoscaler web)`.
-    pub fn sentence(&self, kind: &str, namespace: &str, name: &str) -> String {
-        let word = match self.decision {
+    pub fn to_sentence(&self, object: ObjectName<'_>) -> String {
+        let verb = match self.decision {
             FieldDecision::Preserve => "preserve",
             FieldDecision::Strip => "strip",
             FieldDecision::Pass => "pass",
             FieldDecision::Fail => "fail",
         };
-        let object = display_name(kind, namespace, name);
         let field = self.container.clone().unwrap_or_else(|| self.path.to_string());
         let values = if self.decision.keeps() {
-            format_values(kind, [&self.chart, &self.live]).join(" -> ")
+            format_values(object.kind, [&self.chart, &self.live]).join(" -> ")
         } else {
-            shorten(&format_value(kind, &self.chart), 0)
+            shorten(&format_value(object.kind, &self.chart), 0)
         };
 
-        one_line(&format!("{word} {object} {field} {values} ({})", self.reason))
+        one_line(&format!("{verb} {object} {field} {values} ({})", self.reason))
     }
 
     /// Formats the warnings about this field. They never show a value of a Secret.
-    pub fn warnings(
-        &self,
-        (kind, namespace, name): (&str, &str, &str),
-        settings: &Settings,
-    ) -> Vec<String> {
-        let object = display_name(kind, namespace, name);
+    pub fn format_warnings(&self, object: ObjectName<'_>, settings: &Settings) -> Vec<String> {
         let mut warnings = Vec::new();
         if let Some(warning) = &self.warning {
             // A warning about an image names it, so all containers of that image share one.
@@ -124,7 +118,7 @@ impl FieldVerdict {
             && !self.has_keda
             && self.chart != 0;
         if stays_stopped {
-            let start = replicas::how_to_start((kind, namespace, name), &self.chart, settings);
+            let start = replicas::how_to_start(object, &self.chart, settings);
             warnings.push(format!("{object} stays at 0 replicas ({}); {start}", self.reason));
         }
         warnings

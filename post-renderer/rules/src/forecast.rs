@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use super::{
     ApplyMode, Comparison, Settings,
-    comparison::{decode_ownership, leaves},
+    comparison::{OwnershipError, decode_ownership, leaves},
     history::{CurrentField, PreviousObject},
-    object::{api_group, enclosing_items, is_image_field, is_subset, put},
+    object::{api_group, enclosing_items, is_image_field, is_subset, set_field},
 };
 
 /// The built-in API groups under `.k8s.io` whose types Helm knows, without that suffix.
@@ -75,7 +75,7 @@ impl Comparison {
     /// Undoes `belay`'s edits, as far as its comments recorded the chart's values. Returns the
     /// drift that a dry run cannot show, because only a digest was recorded or the chart has no
     /// value.
-    pub fn restore(&mut self, previous: PreviousObject<'_>, settings: &Settings) -> Vec<Drift> {
+    pub fn undo_edits(&mut self, previous: PreviousObject<'_>, settings: &Settings) -> Vec<Drift> {
         let server_side = settings.apply == ApplyMode::ServerSide;
         let has_pods =
             matches!(previous.object()["apiVersion"].as_str(), Some("apps/v1" | "batch/v1"));
@@ -91,7 +91,7 @@ impl Comparison {
                 Some(Value::Null) => Value::Null,
                 Some(chart) => {
                     self.is_restored |=
-                        put(&mut self.body, path.elements(), chart.clone()).is_some();
+                        set_field(&mut self.body, path.elements(), chart.clone()).is_some();
                     continue;
                 }
                 None => chart_value.placeholder().into(),
@@ -121,7 +121,7 @@ impl Comparison {
             }
             let Some(chart) = path.value_in(&self.body) else { continue };
             let drift = self.field_drift(path, chart.clone(), settings);
-            put(&mut self.body, path.elements(), drift.live.clone());
+            set_field(&mut self.body, path.elements(), drift.live.clone());
             let conflicts = settings.apply == ApplyMode::ServerSide;
             refused.push(Drift { conflicts, is_refused: true, ..drift });
         }
@@ -157,15 +157,15 @@ impl Comparison {
     /// # Errors
     ///
     /// Fails if the managedFields of `applied` cannot be decoded.
-    pub fn drift(
+    pub fn compute_drift(
         &self,
         reported: &[ReportedConflict],
         applied: &Value,
         settings: &Settings,
-    ) -> Result<Vec<Drift>, String> {
+    ) -> Result<Vec<Drift>, OwnershipError> {
         let server_side = settings.apply == ApplyMode::ServerSide;
         let ownership = decode_ownership(applied)?;
-        let rendered = ownership.entry(&Identity::applier(&settings.helm)).map(leaves);
+        let rendered = ownership.entry(&Identity::applier(&settings.helm_manager)).map(leaves);
 
         let mut drifts = Vec::new();
         for path in rendered.unwrap_or_default() {

@@ -37,7 +37,7 @@ impl HandedPart {
             }
         };
 
-        let fields = kind.pod_spec_path().iter().copied().chain([container.list()]);
+        let fields = kind.pod_spec_path().iter().copied().chain([container.list_field()]);
         let mut keys: Vec<_> = fields.map(|field| format!("f:{field}")).collect();
         keys.push(format!("k:{}", json!({ "name": container.name })));
         if matches!(self, Self::Image(_)) {

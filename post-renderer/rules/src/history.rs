@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::{
     ApplyMode, Mode, Settings,
-    chart_value::{ChartValue, MARK},
+    chart_value::{COMMENT_PREFIX, ChartValue},
     comparison::move_string_data,
     object::{api_group, kind_and_name, namespace_or},
     random,
@@ -64,7 +64,7 @@ impl Revision {
         let mut is_signed = false;
 
         for document in record.manifest.split("\n---") {
-            let comments = document.lines().filter_map(|line| line.strip_prefix(MARK));
+            let comments = document.lines().filter_map(|line| line.strip_prefix(COMMENT_PREFIX));
             let chart_values: Vec<_> = comments.map(ChartValue::parse).collect();
             has_chart_values |= !chart_values.is_empty();
             is_signed |=
@@ -117,10 +117,10 @@ pub enum UnknownPrevious {
     Damaged(u64),
     /// Older versions of `belay` edited fields without leaving a comment.
     #[error("an earlier belay may have edited revision {0}, which has no comments")]
-    Unmarked(u64),
+    Uncommented(u64),
     /// The revision's comment says that the value was already unknown then.
     #[error("it was already unknown in revision {0}")]
-    Unsettled(u64),
+    AlreadyUnknown(u64),
     /// Only a failed revision has the object, and Helm may not have applied it.
     #[error("revision {0} failed, and may not have delivered it")]
     Failed(u64),
@@ -136,12 +136,6 @@ pub enum ChartChange {
     Unknown(String),
 }
 
-impl ChartChange {
-    fn unless(is_same: bool) -> Self {
-        if is_same { Self::No } else { Self::Yes }
-    }
-}
-
 /// A field's current state.
 #[derive(Debug, Clone, Copy)]
 pub struct CurrentField<'a> {
@@ -152,7 +146,7 @@ pub struct CurrentField<'a> {
 }
 
 impl History {
-    /// `parse` returns the objects in one YAML document.
+    /// Indexes the objects of these records. `parse` returns the objects in one YAML document.
     pub fn new(
         namespace: &str,
         records: impl IntoIterator<Item = Record>,
@@ -178,7 +172,7 @@ impl History {
     }
 
     /// The objects of the first record. Helm deletes those that the next manifest lacks.
-    pub fn current(&self) -> impl Iterator<Item = PreviousObject<'_>> {
+    pub fn current_objects(&self) -> impl Iterator<Item = PreviousObject<'_>> {
         let first = self.revisions.iter().take(1);
         first.flat_map(|revision| {
             revision.objects.values().map(move |stored| PreviousObject { revision, stored })
@@ -186,7 +180,7 @@ impl History {
     }
 
     /// Whether these are the same object, in whichever API version.
-    pub fn is_same(&self, left: &Value, right: &Value) -> bool {
+    pub fn is_same_object(&self, left: &Value, right: &Value) -> bool {
         left["metadata"]["name"] == right["metadata"]["name"]
             && ObjectKey::new(left, &self.namespace) == ObjectKey::new(right, &self.namespace)
     }
@@ -214,7 +208,7 @@ impl<'h> PreviousObject<'h> {
     }
 
     /// Returns a stored string. A Secret's `stringData` is found too.
-    pub fn text(self, path: &FieldPath) -> Option<String> {
+    pub fn stored_text(self, path: &FieldPath) -> Option<String> {
         match path.elements() {
             [Element::Field(map), Element::Field(key)] if &**map == "stringData" => {
                 decode_base64(self.object()["data"][&**key].as_str()?)
@@ -255,7 +249,7 @@ impl<'h> PreviousObject<'h> {
         let revision = self.record().revision;
         if let Some(chart_value) = self.chart_values().get(field.path) {
             if chart_value.is_unknown() {
-                return Err(UnknownPrevious::Unsettled(revision));
+                return Err(UnknownPrevious::AlreadyUnknown(revision));
             }
             return Ok(chart_value.clone());
         }
@@ -266,7 +260,7 @@ impl<'h> PreviousObject<'h> {
                 return Err(UnknownPrevious::Damaged(revision));
             }
             if self.may_be_edited(field, settings) {
-                return Err(UnknownPrevious::Unmarked(revision));
+                return Err(UnknownPrevious::Uncommented(revision));
             }
         }
         Ok(ChartValue::in_object(self.object(), field.path, stored))
@@ -280,7 +274,8 @@ impl<'h> PreviousObject<'h> {
     pub fn change_of(self, path: &FieldPath, image: &str) -> ChartChange {
         let record = self.record();
         if let Some(chart_value) = self.chart_values().get(path) {
-            return ChartChange::unless(chart_value.matches(&image.into()));
+            let is_same = chart_value.matches(&image.into());
+            return if is_same { ChartChange::No } else { ChartChange::Yes };
         }
         if self.stored.has_damaged_chart_value {
             return ChartChange::Unknown(UnknownPrevious::Damaged(record.revision).to_string());
@@ -290,7 +285,7 @@ impl<'h> PreviousObject<'h> {
         let is_from_chart =
             stored.as_str().is_some_and(|stored| record.has_probably_rendered(stored));
         if self.revision.is_signed || record.revision == 1 || is_from_chart {
-            ChartChange::unless(stored == image)
+            if stored == image { ChartChange::No } else { ChartChange::Yes }
         } else if record.has_probably_rendered(image) {
             ChartChange::No
         } else {
@@ -312,7 +307,7 @@ impl<'h> PreviousObject<'h> {
             return false;
         }
 
-        let server_side = record.apply == ApplyMode::ServerSide;
+        let server_side = record.next_apply == ApplyMode::ServerSide;
         if self.stored(field.path).is_null() {
             // Only under server-side apply did `belay` strip fields.
             server_side
@@ -329,16 +324,16 @@ mod tests {
 
     use super::*;
 
-    const UNMARKED: Result<bool, UnknownPrevious> = Err(UnknownPrevious::Unmarked(4));
+    const UNCOMMENTED: Result<bool, UnknownPrevious> = Err(UnknownPrevious::Uncommented(4));
 
     fn comment(name: &str, value: u8) -> String {
-        ChartValue::new("Pool", name, &FieldPath::of_fields(["size"]), &value.into()).comment()
+        ChartValue::new("Pool", name, &FieldPath::of_fields(["size"]), &value.into()).to_comment()
     }
 
     fn unknown() -> String {
         ChartValue::new("Pool", "a", &FieldPath::of_fields(["size"]), &2.into())
             .into_unknown()
-            .comment()
+            .to_comment()
     }
 
     /// `Ok` holds whether the chart is unchanged.
@@ -351,10 +346,10 @@ mod tests {
     #[case::preserved_then_changed("csa", json!(5), comment("a", 2), 3, Ok(false))]
     #[case::stripped("ssa", json!(null), comment("a", 2), 2, Ok(true))]
     #[case::added_beside_a_comment("ssa", json!(null), comment("b", 2), 2, Ok(false))]
-    #[case::changed_after_a_run_without_edits("csa", json!(2), ChartValue::signature().comment(), 8, Ok(false))]
-    #[case::preserved_without_a_comment("csa", json!(5), String::new(), 2, UNMARKED)]
-    #[case::stripped_without_a_comment("ssa", json!(null), String::new(), 2, UNMARKED)]
-    #[case::unsettled("csa", json!(5), unknown(), 2, Err(UnknownPrevious::Unsettled(4)))]
+    #[case::changed_after_a_run_without_edits("csa", json!(2), ChartValue::signature().to_comment(), 8, Ok(false))]
+    #[case::preserved_without_a_comment("csa", json!(5), String::new(), 2, UNCOMMENTED)]
+    #[case::stripped_without_a_comment("ssa", json!(null), String::new(), 2, UNCOMMENTED)]
+    #[case::already_unknown("csa", json!(5), unknown(), 2, Err(UnknownPrevious::AlreadyUnknown(4)))]
     #[case::damaged("csa", json!(5), comment("a", 2).replace(":2", ":1"), 2, Err(UnknownPrevious::Damaged(4)))]
     fn a_revision_tells_whether_the_chart_changed_a_field(
         #[case] method: &str,
@@ -400,7 +395,7 @@ mod tests {
         let record = json!({
             "name": "web", "version": 4, "chart": { "metadata": { "appVersion": "3.0.0" } },
             "config": { "image": { "tag": set }, "color": "red" },
-            "manifest": if is_signed { ChartValue::signature().comment() } else { comment("b", 2) },
+            "manifest": if is_signed { ChartValue::signature().to_comment() } else { comment("b", 2) },
         });
         let records = [serde_json::from_value(record).unwrap()];
         let history = History::new("shop", records, |_| vec![object.clone()]);

@@ -25,8 +25,8 @@ pub fn decide(question: &ImageQuestion<'_>, settings: &Settings) -> ImageVerdict
     }
 
     let object = match &question.live {
-        LiveState::Unknown { why } => {
-            return fail(question, &format!("the live object could not be read: {why}"));
+        LiveState::Unknown { reason } => {
+            return fail(question, &format!("the live object could not be read: {reason}"));
         }
         LiveState::NotFound => return pass(question, "not found: first install"),
         LiveState::Unnamed => {
@@ -45,11 +45,11 @@ pub fn decide(question: &ImageQuestion<'_>, settings: &Settings) -> ImageVerdict
     }
 
     match describe_other_release(object, settings) {
-        Some(why) if settings.take_ownership => {
-            let warnings = vec![format!("{why}; --take-ownership takes it")];
+        Some(reason) if settings.take_ownership => {
+            let warnings = vec![format!("{reason}; --take-ownership takes it")];
             decide_for_object(question, settings, object, warnings)
         }
-        Some(why) => fail(question, &why),
+        Some(reason) => fail(question, &reason),
         None => verdict,
     }
 }
@@ -68,7 +68,7 @@ fn pass_with_warning(
 }
 
 fn fail(question: &ImageQuestion<'_>, why: &str) -> ImageVerdict {
-    ImageVerdict::new(question, ImageDecision::Fail { why: why.to_owned() }, why)
+    ImageVerdict::new(question, ImageDecision::Fail { reason: why.to_owned() }, why)
 }
 
 /// Returns a message if the object belongs to another Helm release.
@@ -144,7 +144,8 @@ struct ImageOwners<'o> {
 
 impl<'o> ImageOwners<'o> {
     fn find(container: &'o LiveContainer, settings: &Settings) -> Self {
-        let mut others = container.owners.iter().filter(|owner| owner.manager != settings.helm);
+        let mut others =
+            container.owners.iter().filter(|owner| owner.manager != settings.helm_manager);
         let listed = others.clone().find(|owner| settings.owners.contains(&owner.manager));
         let other = listed.or_else(|| others.find(|owner| !is_helm(&owner.manager)));
         Self { other, is_listed: listed.is_some() }
@@ -182,7 +183,7 @@ impl Choice {
     }
 
     fn fail(why: &str) -> Self {
-        Self { decision: ImageDecision::Fail { why: why.to_owned() }, reason: why.to_owned() }
+        Self { decision: ImageDecision::Fail { reason: why.to_owned() }, reason: why.to_owned() }
     }
 }
 
@@ -230,7 +231,7 @@ fn forced_by_mode(settings: &Settings, owner: &Owner, image: &str) -> Option<Cho
     match (settings.mode, settings.apply) {
         (Mode::Auto, _) => None,
         (Mode::Preserve, _) => Some(Choice::preserve(image, owner.to_string())),
-        (Mode::Strip, ApplyMode::ServerSide) if !settings.force => {
+        (Mode::Strip, ApplyMode::ServerSide) if !settings.force_replace => {
             Some(Choice::keep(image, owner, settings))
         }
         (Mode::Strip, ApplyMode::ClientSide | ApplyMode::ServerSide) => Some(Choice::fail(
@@ -267,7 +268,7 @@ fn to_verdict(
             let why = "the chart sets no image, and an absent one is never added";
             return pass_with_warning(question, warnings, why);
         }
-        if settings.force && settings.apply == ApplyMode::ServerSide {
+        if settings.force_replace && settings.apply == ApplyMode::ServerSide {
             warnings.push("Helm refuses to replace by force under server-side apply".to_owned());
         }
     }
@@ -310,7 +311,7 @@ fn repository_change(
             "{change}, accepted this once by --accept-repository: Helm installs {chart}"
         )));
     }
-    if wanted.is_copy_of(live) {
+    if wanted.is_mirror_ignoring_prefix(live) {
         return None;
     }
     Some(RepositoryChange::Refused(format!(

@@ -4,8 +4,6 @@
 //! Deployment's image, the Job would run another version than the pods, and might migrate the data
 //! ahead of them.
 
-use std::cmp::Ordering;
-
 use belay_ownership::{Element, FieldPath};
 use belay_workload::version::Version;
 use serde_json::Value;
@@ -15,7 +13,10 @@ use super::{
     chart_value::ChartValue,
     history::{ChartChange, PreviousObject},
     hooks::is_hook,
-    kept::{ACCEPT_ADVICE, KeptImage, compare, is_pinned, leader, without_needless_digest},
+    kept::{
+        ACCEPT_ADVICE, KeptImage, compare, find_leader, is_higher, is_pinned,
+        without_needless_digest,
+    },
     object::{items, kind_and_name},
     parse_image, tag_of,
 };
@@ -38,8 +39,8 @@ pub fn takes_image_from_workload(object: &Value) -> bool {
     is_hook(object) || object["apiVersion"] == "batch/v1"
 }
 
-/// Whether the decision needs the live object. A Job's template is immutable, and Helm recreates
-/// only hooks.
+/// Whether the object is a Job whose image cannot change, so that the decision needs the live
+/// object. A Job's template is immutable, and Helm recreates only hooks.
 pub fn is_immutable(object: &Value) -> bool {
     object["kind"] == "Job" && !is_hook(object)
 }
@@ -91,7 +92,7 @@ impl<'a> Follower<'a> {
     /// image than the chart's.
     pub fn needs_decision(self) -> bool {
         images(self.object).iter().any(|image| {
-            leader(image.image, self.namespace, self.kept).is_some()
+            find_leader(image.image, self.namespace, self.kept).is_some()
                 || (is_immutable(self.object) && self.may_have_had_another_image(image))
         })
     }
@@ -136,7 +137,7 @@ impl<'a> Follower<'a> {
         let leader = if self.has_own_verdict(container) {
             None
         } else {
-            leader(image, self.namespace, self.kept)
+            find_leader(image, self.namespace, self.kept)
         };
 
         match live {
@@ -184,7 +185,7 @@ impl<'a> Follower<'a> {
         image: &str,
         live: &'a str,
     ) -> Option<JobChoice<'a>> {
-        let has_leader = leader(image, self.namespace, self.kept).is_some();
+        let has_leader = find_leader(image, self.namespace, self.kept).is_some();
         let change = self.revisions.first().map(|deployed| deployed.change_of(path, image));
         // A revision in which the chart said the same as now has given the Job its image.
         let is_unchanged = self.revisions.iter().any(|revision| {
@@ -201,7 +202,7 @@ impl<'a> Follower<'a> {
         }
 
         let is_in_doubt = live != image && !is_unchanged && change != Some(ChartChange::No);
-        let is_behind_chart = compare(live, image) == Some(Ordering::Less);
+        let is_behind_chart = is_higher(image, live);
         let mut warning = None;
         if is_in_doubt || is_behind_chart {
             warning = Some(format!(
@@ -217,7 +218,7 @@ impl<'a> Follower<'a> {
     /// Gives the container the image that `leader` runs, unless that would do harm.
     fn follow(self, path: &FieldPath, image: &str, leader: &'a KeptImage) -> JobChoice<'a> {
         let live = &leader.live;
-        let workload = leader.workload();
+        let workload = leader.workload_name();
         let own_change = self.own_change(path, image);
         let change = own_change.as_ref().unwrap_or(&leader.change);
         let is_same = is_pinned(image, live) || image == live;
@@ -247,7 +248,7 @@ impl<'a> Follower<'a> {
 
         if let Some(other) = self.kept.iter().find(|kept| kept.chart == image && kept.live != *live)
         {
-            let other = format!("{} runs {}", other.workload(), other.live);
+            let other = format!("{} runs {}", other.workload_name(), other.live);
             let reason = format!("as {workload}; warning: {other}");
             return JobChoice::preserve(live, reason, Some(format!("gets {live}, but {other}")));
         }
@@ -417,7 +418,7 @@ mod tests {
         let stored = own.map(|tag| object(kind, tag));
         let chart_value =
             ChartValue::in_object(&rendered, &images(&rendered)[0].path, &before.into());
-        let record = json!({ "name": "till", "version": 6, "manifest": chart_value.comment() });
+        let record = json!({ "name": "till", "version": 6, "manifest": chart_value.to_comment() });
         let records = [serde_json::from_value(record).unwrap()];
         let history = History::new("shop", records, |_| Vec::from_iter(stored.clone()));
         let kept = Vec::from_iter(runs.map(|tag| KeptImage {
@@ -455,7 +456,7 @@ mod tests {
         let chart_value =
             ChartValue::in_object(object, &images(object)[0].path, &kept[0].chart.as_str().into());
         let failed = json!({
-            "name": "till", "version": 6, "manifest": chart_value.comment(),
+            "name": "till", "version": 6, "manifest": chart_value.to_comment(),
             "info": { "status": "failed" },
         });
         let records = [serde_json::from_value(failed).unwrap()];

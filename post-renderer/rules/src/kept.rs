@@ -14,8 +14,8 @@ use belay_workload::{
     version::Version,
 };
 
-pub use self::versions::compare;
 use self::versions::version_of;
+pub use self::versions::{compare, is_higher};
 pub(crate) use self::versions::{is_pinned, is_same_version, without_needless_digest};
 use super::{
     ImageDecision, ImageQuestion, ImageVerdict, Settings, history::ChartChange, parse_image, tag_of,
@@ -42,20 +42,24 @@ pub struct KeptImage {
 pub(crate) const ACCEPT_ADVICE: &str = "upgrade once with `--post-renderer-args=--accept-image`";
 
 impl KeptImage {
-    /// For example `Deployment shop/web`.
-    pub fn workload(&self) -> String {
+    /// Formats the name of its workload, such as `Deployment shop/web`.
+    pub fn workload_name(&self) -> String {
         format!("{} {}/{}", self.kind, self.namespace, self.name)
     }
 
     /// Whether the chart names a higher version than the one that is kept.
     pub fn is_behind_chart(&self) -> bool {
-        compare(&self.chart, &self.live) == Some(Ordering::Greater)
+        is_higher(&self.chart, &self.live)
     }
 
     /// Returns a warning if the chart has changed the image and that change is not applied. There
     /// is none for a placeholder that is not an image reference, which was never meant to run.
     /// `unapproved` are the target's versions that wait for an approval.
-    pub(crate) fn warning(&self, unapproved: &[String], settings: &Settings) -> Option<String> {
+    pub(crate) fn describe_override(
+        &self,
+        unapproved: &[String],
+        settings: &Settings,
+    ) -> Option<String> {
         let doubt = match &self.change {
             ChartChange::No => return None,
             ChartChange::Yes => String::new(),
@@ -84,8 +88,8 @@ impl KeptImage {
             _ => format!("image {wanted} is overridden by the live {running}"),
         };
         let waiting = unapproved.iter().find(|tag| self.is_charts_version(tag));
-        let advice = self.advice(waiting.map(String::as_str), settings);
-        Some(format!("{}: the chart's {overridden}{doubt}. {advice}", self.workload()))
+        let advice = self.how_to_run_chart_image(waiting.map(String::as_str), settings);
+        Some(format!("{}: the chart's {overridden}{doubt}. {advice}", self.workload_name()))
     }
 
     /// Whether a tag names the chart's version, however it is spelled.
@@ -98,7 +102,7 @@ impl KeptImage {
     }
 
     /// Says how to run the chart's image. `waiting` is its version, if that waits for an approval.
-    fn advice(&self, waiting: Option<&str>, settings: &Settings) -> String {
+    fn how_to_run_chart_image(&self, waiting: Option<&str>, settings: &Settings) -> String {
         let flags = format!("-n {}{}", quote(&self.namespace), settings.cluster_flags);
         // Among several images, the bare option lowers only a tag that the same upgrade changes.
         let accept = if settings.has_several_images && !self.is_behind_chart() {
@@ -131,7 +135,7 @@ impl KeptImage {
         format!(
             "{}: the chart's image {} is overridden by the live {}. To move it to {}, \
              {set_tag}{ACCEPT_ADVICE}",
-            self.workload(),
+            self.workload_name(),
             self.chart.trim(),
             self.live,
             chart.repository(),
@@ -142,7 +146,7 @@ impl KeptImage {
 /// Among the workloads for which the chart renders `image`, returns the one whose live image hooks,
 /// Jobs and new group members get. Workloads in the same namespace are preferred. Among those the
 /// lowest version wins, so that a Job is never newer than a workload's code.
-pub fn leader<'k>(
+pub fn find_leader<'k>(
     image: &str,
     namespace: &str,
     kept: impl IntoIterator<Item = &'k KeptImage>,
@@ -175,7 +179,7 @@ pub fn decide_group_member(
     }
 
     let decision = ImageDecision::Preserve { image: image.to_owned() };
-    Some(ImageVerdict::new(question, decision, &format!("{reason} {}", leader.workload())))
+    Some(ImageVerdict::new(question, decision, &format!("{reason} {}", leader.workload_name())))
 }
 
 /// Whether Belay follows a container after this upgrade, and why.
@@ -197,7 +201,7 @@ pub fn decide_like_rest_of_pod(
     leader: &str,
 ) -> Option<ImageVerdict> {
     let chart = question.chart_image?;
-    let is_ahead = compare(chart, leader) == Some(Ordering::Greater);
+    let is_ahead = is_higher(chart, leader);
     let joins = match following {
         Following::No => is_init && is_ahead,
         // A container that already runs the chart's image is left alone. Otherwise the first
@@ -301,11 +305,11 @@ mod tests {
         };
         let settings = Settings { cluster_flags: " --context=a".into(), ..Settings::default() };
 
-        let line = kept.warning(&[], &settings);
+        let line = kept.describe_override(&[], &settings);
         assert!(line.as_ref().is_none_or(|line| line.contains(ACCEPT_ADVICE)), "{line:?}");
 
         let approve = "`kubectl release approve tills v4.10.0 -n shop --context=a`";
-        let waiting = kept.warning(&["v4.10.0".to_owned()], &settings);
+        let waiting = kept.describe_override(&["v4.10.0".to_owned()], &settings);
         let is_waiting = line.is_some() && kept.is_behind_chart();
         assert_eq!(waiting.is_some_and(|line| line.contains(approve)), is_waiting);
 
@@ -323,7 +327,7 @@ mod tests {
             ..KeptImage::default()
         };
 
-        let line = kept.warning(&[], &Settings::default()).unwrap();
+        let line = kept.describe_override(&[], &Settings::default()).unwrap();
 
         let advice =
             format!("new.example/acme/till, set the chart's tag to 4.2.0 and {ACCEPT_ADVICE}");
@@ -361,6 +365,6 @@ mod tests {
             live: format!("web:{tag}"),
             ..KeptImage::default()
         });
-        assert_eq!(leader("web:1.0.0", namespace, &kept).unwrap().live, expected);
+        assert_eq!(find_leader("web:1.0.0", namespace, &kept).unwrap().live, expected);
     }
 }

@@ -6,8 +6,8 @@
 //! - Other fields have their own rules: [`jobs`], [`replicas`], [`by_hand`], and
 //!   [`Comparison::decide`] for any field that a controller owns. They ask [`history`] whether the
 //!   chart has changed the field.
-//! - [`review`] looks at a [`chart`] as a whole, and [`way_back`] at a later rollback.
-//!   They only give advice.
+//! - [`review`] looks at a [`chart`] as a whole, and [`rollback`] at a later rollback. They only
+//!   give advice.
 //! - [`mark`] and [`handover`] say what `belay` itself writes to the cluster.
 //!
 //! Every function here is pure. This crate is internal to Belay's programs.
@@ -36,16 +36,16 @@ pub mod recreated;
 pub mod replicas;
 mod report;
 pub mod review;
+pub mod rollback;
 mod settings;
-pub mod way_back;
 
 use belay_workload::image::ImageRef;
 
 pub use self::{
-    comparison::Comparison,
+    comparison::{Comparison, OwnershipError},
     field::{FetchError, FieldDecision, FieldVerdict, format_values, is_secret},
     image::decide,
-    object::item_index,
+    object::{ObjectName, item_index},
     owned::SharedFields,
     question::{Followed, ImageQuestion, LiveContainer, LiveObject, LiveState, Owner, Role},
     report::{ImageDecision, ImageVerdict, one_line},

@@ -25,7 +25,7 @@ pub struct FollowedImage<'a> {
     /// Absent for a container that this upgrade adds.
     pub live: Option<&'a str>,
     /// Whether only Helm owns the live image.
-    pub is_helms: bool,
+    pub is_owned_by_helm: bool,
     /// The image in `belay`'s output. A stripped one is absent.
     pub output: Option<&'a str>,
     pub is_accepted: bool,
@@ -37,17 +37,17 @@ pub struct WorkloadUpgrade<'a> {
     pub containers: Vec<FollowedImage<'a>>,
     /// The images in the revisions that a rollback of this upgrade may return to, if they are
     /// known.
-    pub restorable: Option<Vec<&'a str>>,
+    pub restorable_images: Option<Vec<&'a str>>,
     /// Whether the release has not been upgraded since its install.
-    pub is_first: bool,
+    pub is_first_upgrade: bool,
     /// The mark of the previous upgrade.
-    pub earlier: Option<UpgradeMark>,
+    pub earlier_mark: Option<UpgradeMark>,
     /// Whether the operator has updated the workload, so that `helmGuard` protects it.
     pub is_guarded: bool,
     /// Whether Helm rolls back by itself if the upgrade fails.
     pub is_atomic: bool,
     /// When Helm last wrote to the workload.
-    pub helm_wrote: Option<Timestamp>,
+    pub last_helm_write: Option<Timestamp>,
     pub helm_timeout: Option<Duration>,
     pub now: Timestamp,
 }
@@ -55,10 +55,10 @@ pub struct WorkloadUpgrade<'a> {
 impl WorkloadUpgrade<'_> {
     /// Builds the mark. Returns `None` if neither this upgrade nor its rollback can change an
     /// image, and no earlier mark lists one. That is the usual case under server-side apply.
-    pub fn mark(&self) -> Option<UpgradeMark> {
+    pub fn build_mark(&self) -> Option<UpgradeMark> {
         let mut keeps = BTreeSet::new();
         let mut accepted = BTreeSet::new();
-        let mut images: BTreeSet<_> = self.restorable.iter().flatten().copied().collect();
+        let mut images: BTreeSet<_> = self.restorable_images.iter().flatten().copied().collect();
 
         for container in &self.containers {
             keeps.extend(container.live);
@@ -77,8 +77,12 @@ impl WorkloadUpgrade<'_> {
         }
 
         let writes_an_image = self.containers.iter().any(|container| container.output.is_some());
-        let is_earlier_empty = self.earlier.as_ref().is_none_or(|mark| mark.images.is_empty());
-        if images.is_empty() && self.restorable.is_some() && !writes_an_image && is_earlier_empty {
+        let is_earlier_empty = self.earlier_mark.as_ref().is_none_or(|mark| mark.images.is_empty());
+        if images.is_empty()
+            && self.restorable_images.is_some()
+            && !writes_an_image
+            && is_earlier_empty
+        {
             return None;
         }
 
@@ -95,9 +99,9 @@ impl WorkloadUpgrade<'_> {
             start: Some(UpgradeStart {
                 time: self.now,
                 keeps: to_strings(keeps),
-                helm_wrote: self.helm_wrote,
+                helm_wrote: self.last_helm_write,
                 atomic: self.is_atomic,
-                unknown_revisions: self.restorable.is_none(),
+                unknown_revisions: self.restorable_images.is_none(),
             }),
         })
     }
@@ -108,17 +112,18 @@ impl WorkloadUpgrade<'_> {
         if container.output.is_some() && container.output != container.live {
             return container.output;
         }
-        let is_chosen =
-            container.is_helms && !self.is_first && self.unrepaired_upgrade(container).is_none();
+        let is_chosen = container.is_owned_by_helm
+            && !self.is_first_upgrade
+            && self.unrepaired_upgrade(container).is_none();
         if is_chosen { container.live } else { None }
     }
 
     /// Returns the start of the previous upgrade, if that upgrade has put the live image back by
     /// accident. The operator may be down, so the new mark must still name the version to restore.
     fn unrepaired_upgrade(&self, container: &FollowedImage<'_>) -> Option<&UpgradeStart> {
-        let earlier = self.earlier.as_ref()?;
+        let earlier = self.earlier_mark.as_ref()?;
         let live = container.live?;
-        let is_accident = container.is_helms && earlier.lists(live);
+        let is_accident = container.is_owned_by_helm && earlier.lists(live);
         if is_accident { earlier.start.as_ref() } else { None }
     }
 
@@ -136,7 +141,7 @@ impl WorkloadUpgrade<'_> {
 }
 
 /// Tells the operator that a workload is created with `image`, which ran before it was deleted.
-pub fn of_recreated(image: &str, now: Timestamp) -> UpgradeMark {
+pub fn for_recreated(image: &str, now: Timestamp) -> UpgradeMark {
     let keeps = to_strings([image].into());
     let start = UpgradeStart {
         time: now,
@@ -161,24 +166,24 @@ mod tests {
     /// The operator has updated the container to `till:2`, and `belay` preserves that.
     const PRESERVED: FollowedImage<'_> = FollowedImage {
         live: Some("till:2"),
-        is_helms: false,
+        is_owned_by_helm: false,
         output: Some("till:2"),
         is_accepted: false,
     };
     const STRIPPED: FollowedImage<'_> = FollowedImage { output: None, ..PRESERVED };
     const ACCEPTED: FollowedImage<'_> =
         FollowedImage { output: Some("till:3"), is_accepted: true, ..PRESERVED };
-    const CHOSEN: FollowedImage<'_> = FollowedImage { is_helms: true, ..PRESERVED };
+    const CHOSEN: FollowedImage<'_> = FollowedImage { is_owned_by_helm: true, ..PRESERVED };
 
     fn upgrade<'a>(container: FollowedImage<'a>, restorable: &[&'a str]) -> WorkloadUpgrade<'a> {
         WorkloadUpgrade {
             containers: vec![container],
-            restorable: Some(restorable.to_vec()),
-            is_first: false,
-            earlier: None,
+            restorable_images: Some(restorable.to_vec()),
+            is_first_upgrade: false,
+            earlier_mark: None,
             is_guarded: true,
             is_atomic: false,
-            helm_wrote: None,
+            last_helm_write: None,
             helm_timeout: None,
             now: Timestamp::UNIX_EPOCH,
         }
@@ -200,7 +205,7 @@ mod tests {
         #[case] restorable: &[&str],
         #[case] expected: [&str; 3],
     ) {
-        let mark = upgrade(container, restorable).mark().unwrap();
+        let mark = upgrade(container, restorable).build_mark().unwrap();
 
         assert_eq!([&mark.images, &mark.accepted, &mark.unguarded].map(tags), expected);
         assert_eq!(tags(&mark.start.unwrap().keeps), "2");
@@ -208,20 +213,24 @@ mod tests {
 
     #[test]
     fn stripped_revisions_need_no_mark_once_the_earlier_one_is_replaced() {
-        let first = upgrade(STRIPPED, &["till:1"]).mark();
-        let second = WorkloadUpgrade { earlier: first, ..upgrade(STRIPPED, &[]) }.mark();
+        let first = upgrade(STRIPPED, &["till:1"]).build_mark();
+        let second = WorkloadUpgrade { earlier_mark: first, ..upgrade(STRIPPED, &[]) }.build_mark();
         assert!(!second.as_ref().unwrap().lists("till:1"));
 
-        assert_eq!(WorkloadUpgrade { earlier: second, ..upgrade(STRIPPED, &[]) }.mark(), None);
+        assert_eq!(
+            WorkloadUpgrade { earlier_mark: second, ..upgrade(STRIPPED, &[]) }.build_mark(),
+            None
+        );
     }
 
     #[test]
     fn retries_go_on_keeping_the_version_that_the_operator_has_not_repaired_yet() {
         let rolled_back = FollowedImage { live: Some("till:1"), output: Some("till:1"), ..CHOSEN };
-        let mut mark = upgrade(PRESERVED, &["till:1"]).mark();
+        let mut mark = upgrade(PRESERVED, &["till:1"]).build_mark();
 
         for _ in 0..2 {
-            mark = WorkloadUpgrade { earlier: mark, ..upgrade(rolled_back, &["till:1"]) }.mark();
+            mark = WorkloadUpgrade { earlier_mark: mark, ..upgrade(rolled_back, &["till:1"]) }
+                .build_mark();
             let mark = mark.as_ref().unwrap();
             assert!(mark.keeps("till:2") && mark.lists("till:1"), "{mark:?}");
         }
@@ -236,7 +245,8 @@ mod tests {
         #[case] expected: i64,
     ) {
         let helm_timeout = timeout.map(Duration::from_secs);
-        let mark = WorkloadUpgrade { helm_timeout, ..upgrade(PRESERVED, &[]) }.mark().unwrap();
+        let mark =
+            WorkloadUpgrade { helm_timeout, ..upgrade(PRESERVED, &[]) }.build_mark().unwrap();
         assert_eq!(mark.until.as_second(), expected);
     }
 }

@@ -1,5 +1,7 @@
 //! Helpers for reading and changing a Kubernetes object that is held as JSON.
 
+use std::fmt;
+
 use belay_ownership::{Element, FieldPath};
 use serde_json::Value;
 
@@ -23,12 +25,23 @@ pub(crate) fn namespace_or<'a>(object: &'a Value, default: &'a str) -> &'a str {
     }
 }
 
-/// Formats `KIND NAMESPACE/NAME`, or `KIND NAME` if the namespace is empty.
-pub(crate) fn display_name(kind: &str, namespace: &str, name: &str) -> String {
-    if namespace.is_empty() {
-        format!("{kind} {name}")
-    } else {
-        format!("{kind} {namespace}/{name}")
+/// An object as messages name it.
+#[derive(Debug, Clone, Copy)]
+pub struct ObjectName<'a> {
+    pub kind: &'a str,
+    /// Empty for a cluster-scoped kind, or if an offline run does not know it.
+    pub namespace: &'a str,
+    pub name: &'a str,
+}
+
+impl fmt::Display for ObjectName<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { kind, namespace, name } = self;
+        if namespace.is_empty() {
+            write!(f, "{kind} {name}")
+        } else {
+            write!(f, "{kind} {namespace}/{name}")
+        }
     }
 }
 
@@ -58,16 +71,16 @@ pub(crate) fn is_image_field(path: &FieldPath) -> bool {
 }
 
 /// Sets a field. Returns `None`, and changes nothing, if the field's parent does not exist.
-pub(crate) fn put(object: &mut Value, path: &[Element], value: Value) -> Option<()> {
+pub(crate) fn set_field(object: &mut Value, path: &[Element], value: Value) -> Option<()> {
     match path {
         [Element::Field(key)] => {
             object.as_object_mut()?.insert(key.to_string(), value);
             Some(())
         }
-        [Element::Field(key), rest @ ..] => put(object.get_mut(&**key)?, rest, value),
+        [Element::Field(key), rest @ ..] => set_field(object.get_mut(&**key)?, rest, value),
         [item, rest @ ..] => {
             let index = item_index(object, item)?;
-            put(&mut object[index], rest, value)
+            set_field(&mut object[index], rest, value)
         }
         [] => None,
     }

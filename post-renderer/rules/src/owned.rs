@@ -18,7 +18,7 @@ use super::{
     forecast::is_built_in,
     history::{CurrentField, PreviousObject, UnknownPrevious},
     jobs,
-    object::{is_image_field, is_subset, kind_and_name, put},
+    object::{is_image_field, is_subset, kind_and_name, set_field},
     owners::KeepField,
     record::decode_base64,
 };
@@ -48,10 +48,10 @@ impl SharedFields {
 
 impl Comparison {
     /// Finds the rendered fields that a manager selected by `--keep-owner` owns.
-    pub fn shared(&self, settings: &Settings) -> SharedFields {
+    pub fn find_shared_fields(&self, settings: &Settings) -> SharedFields {
         let mut shared = BTreeMap::new();
         for entry in self.ownership.entries() {
-            if entry.subresource() == "status" || !settings.keeps(entry.identity()) {
+            if entry.subresource() == "status" || !settings.keeps_fields_of(entry.identity()) {
                 continue;
             }
 
@@ -66,7 +66,7 @@ impl Comparison {
                 let is_shared = if chart == live {
                     !is_image && !self.owners(&path).iter().any(|owner| settings.is_helm(owner))
                 } else {
-                    !is_image || settings.is_named(entry.identity())
+                    !is_image || settings.is_named_by_keep_owner(entry.identity())
                 };
                 if is_shared {
                     shared.entry(path).or_insert_with(|| SharedField {
@@ -141,6 +141,7 @@ impl Comparison {
         verdicts
     }
 
+    /// Keeps the live value of one field, unless the chart has changed it or may have.
     fn decide_field(
         &self,
         path: FieldPath,
@@ -165,7 +166,8 @@ impl Comparison {
             Ok(previous) => self.is_unchanged(&path, field, *previous, settings),
             Err(why) => Err(why.clone()),
         };
-        let unknown = match is_unchanged {
+        // This is set if the value is kept although the chart's earlier one is unknown.
+        let doubt = match is_unchanged {
             _ if is_always_kept => None,
             Ok(true) => None,
             Ok(false) => {
@@ -200,11 +202,11 @@ impl Comparison {
         let detail = if is_always_kept { ", --keep-field" } else { "" };
         FieldVerdict {
             live: needed,
-            chart_value: Some(match unknown {
+            chart_value: Some(match doubt {
                 Some(_) => chart_value.into_unknown(),
                 None => chart_value,
             }),
-            warning: unknown.map(|why| {
+            warning: doubt.map(|why| {
                 format!(
                     "keeps its live value, because the chart's earlier one is unknown: {why}. If \
                      the live value is right, pass --keep-field={option} to belay once; otherwise \
@@ -217,7 +219,7 @@ impl Comparison {
 
     /// Whether the versions of `belay` that wrote no comments kept this field.
     fn was_always_kept(&self, path: &FieldPath, settings: &Settings) -> bool {
-        self.owners(path).iter().any(|owner| settings.always_kept(owner))
+        self.owners(path).iter().any(|owner| settings.was_kept_without_comments(owner))
     }
 
     /// Whether the chart renders the value that Helm has applied before.
@@ -233,7 +235,7 @@ impl Comparison {
 
         // If no older `belay` kept the field, a stored value that is neither missing nor the live
         // value came from the chart, and the chart has changed it since.
-        if matches!(rendered, Err(UnknownPrevious::Unmarked(_)))
+        if matches!(rendered, Err(UnknownPrevious::Uncommented(_)))
             && !self.was_always_kept(path, settings)
             && ![&Value::Null, &field.live].contains(&previous.stored(path))
         {
@@ -253,7 +255,7 @@ impl Comparison {
         let mut object = self.body.clone();
         for (path, field) in &shared.0 {
             if kept.contains(&&self.rendered_path(path)) {
-                put(&mut object, path.elements(), field.live.clone());
+                set_field(&mut object, path.elements(), field.live.clone());
             }
         }
         object
@@ -275,7 +277,7 @@ impl Comparison {
         previous: Option<PreviousObject<'_>>,
         settings: &Settings,
     ) -> Value {
-        if settings.apply != ApplyMode::ClientSide || settings.force {
+        if settings.apply != ApplyMode::ClientSide || settings.force_replace {
             return field.live.clone();
         }
 
@@ -304,7 +306,7 @@ impl Comparison {
     ) -> Option<FieldVerdict> {
         let paths = self.ownership.entries().flat_map(Entry::paths);
         let mut rendered = paths.filter(|path| path.value_in(&self.body).is_some());
-        if !settings.keeps(&conflict.identity())
+        if !settings.keeps_fields_of(&conflict.identity())
             || rendered.any(|path| path.api_spelling() == conflict.field)
         {
             return None;
@@ -351,7 +353,7 @@ impl FieldVerdict {
     /// Falls back to the chart's value, because the API server rejects the live value in
     /// combination with the chart's other values.
     #[must_use]
-    pub fn refused(self) -> Self {
+    pub fn into_refused(self) -> Self {
         let warning = format!(
             "gets the chart's value, because the API server refuses the one from {} together with \
              the rest of the chart",
@@ -370,14 +372,14 @@ impl FieldVerdict {
 
     /// Puts the chart's value in place of the live one, for output that is printed and not applied.
     #[must_use]
-    pub fn concealed(self) -> Self {
+    pub fn into_concealed(self) -> Self {
         let reason = format!("{}; a dry run shows the chart's value", self.reason);
         Self { live: self.chart.clone(), reason, ..self }
     }
 }
 
 impl SharedField {
-    /// The verdict's reason is the manager's name, followed by `detail`.
+    /// Builds a verdict whose reason is the manager's name, followed by `detail`.
     fn verdict(&self, decision: FieldDecision, path: FieldPath, detail: &str) -> FieldVerdict {
         let reason = format!("{}{detail}", self.manager);
         FieldVerdict::new(decision, path, self.chart.clone(), self.live.clone(), reason)

@@ -6,7 +6,7 @@
 
 use std::str::FromStr;
 
-use belay_ownership::{Element, FieldPath, Identity, Query, Segment};
+use belay_ownership::{Element, FieldPath, Identity, PathError, Query, Segment};
 use belay_workload::{is_gitops, is_helm};
 
 use super::Settings;
@@ -56,8 +56,8 @@ pub fn is_controller(manager: &str) -> bool {
 
 impl Settings {
     /// Whether `--keep-owner` selects this owner.
-    pub fn keeps(&self, owner: &Identity) -> bool {
-        if self.is_named(owner) {
+    pub fn keeps_fields_of(&self, owner: &Identity) -> bool {
+        if self.is_named_by_keep_owner(owner) {
             return true;
         }
 
@@ -68,15 +68,15 @@ impl Settings {
     }
 
     /// Whether the versions of `belay` that wrote no comments kept this owner's fields.
-    pub fn always_kept(&self, owner: &Identity) -> bool {
-        self.keeps(owner)
-            && (self.is_named(owner)
+    pub fn was_kept_without_comments(&self, owner: &Identity) -> bool {
+        self.keeps_fields_of(owner)
+            && (self.is_named_by_keep_owner(owner)
                 || owner.subresource() == "scale"
                 || owner.manager() == "cert-manager-cainjector")
     }
 
     /// Whether `--keep-owner` selects this owner by its name, rather than by a keyword.
-    pub(crate) fn is_named(&self, owner: &Identity) -> bool {
+    pub(crate) fn is_named_by_keep_owner(&self, owner: &Identity) -> bool {
         self.keep_owners.iter().any(|name| name == owner.manager())
     }
 }
@@ -118,17 +118,23 @@ impl std::fmt::Display for KeepField {
     }
 }
 
-impl FromStr for KeepField {
-    type Err = String;
+/// Why a value of `--keep-field` is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum KeepFieldError {
+    #[error("expected KIND/NAME:.PATH, such as Secret/tls:.data")]
+    Form,
+    #[error("{0}: {problem}", problem = .0.problem)]
+    Path(PathError),
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let expected = "expected KIND/NAME:.PATH, such as Secret/tls:.data";
-        let (kind, rest) = text.split_once('/').ok_or(expected)?;
+impl FromStr for KeepField {
+    type Err = KeepFieldError;
+
+    fn from_str(text: &str) -> Result<Self, KeepFieldError> {
+        let (kind, rest) = text.split_once('/').ok_or(KeepFieldError::Form)?;
         // A Role's name may contain colons.
-        let colon = rest.find(":.").or_else(|| rest.find(":[")).ok_or(expected)?;
-        let path = rest[colon + 1..]
-            .parse::<Query>()
-            .map_err(|error| format!("{error}: {}", error.problem))?;
+        let colon = rest.find(":.").or_else(|| rest.find(":[")).ok_or(KeepFieldError::Form)?;
+        let path = rest[colon + 1..].parse::<Query>().map_err(KeepFieldError::Path)?;
         Ok(Self { kind: kind.to_owned(), name: rest[..colon].to_owned(), path })
     }
 }

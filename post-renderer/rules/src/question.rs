@@ -47,7 +47,7 @@ pub enum LiveState {
     /// The read failed: 401, 403, 5xx, a timeout, a TLS error, or an invalid response.
     Unknown {
         /// The reason, as part of a sentence.
-        why: String,
+        reason: String,
     },
 }
 
@@ -77,9 +77,9 @@ pub enum Followed {
 }
 
 impl Followed {
-    /// The arguments say whether the annotations `release` and `repo` are present.
-    pub fn of(release: bool, repo: bool) -> Self {
-        match (release, repo) {
+    /// Decides by whether the workload has the annotations `release` and `repo`.
+    pub fn from_annotations(has_release: bool, has_repo: bool) -> Self {
+        match (has_release, has_repo) {
             (true, true) => Self::Yes,
             (true, false) => Self::Formerly,
             (false, _) => Self::No,
@@ -101,8 +101,8 @@ pub struct Owner {
 }
 
 impl From<&Identity> for Owner {
-    fn from(entry: &Identity) -> Self {
-        Self { manager: entry.manager().to_owned(), operation: entry.operation() }
+    fn from(identity: &Identity) -> Self {
+        Self { manager: identity.manager().to_owned(), operation: identity.operation() }
     }
 }
 

@@ -33,11 +33,11 @@ pub struct Record {
     pub status: String,
     pub method: ApplyMethod,
     /// How Helm 4 will apply the next revision by default.
-    pub apply: ApplyMode,
+    pub next_apply: ApplyMode,
     /// The chart's name.
     pub chart: String,
     /// The chart's version.
-    pub version: String,
+    pub chart_version: String,
     /// The manifest that was applied, after any post-renderer.
     pub manifest: String,
     /// The manifests of the hooks, except those that get their image from `belay-image`.
@@ -74,15 +74,15 @@ impl Record {
 
     /// Whether a template looks up a live workload's containers. A record omits the templates of
     /// dependencies, so `belay-image` is detected by the call to it.
-    pub fn looks_up(&self) -> bool {
+    pub fn looks_up_live_images(&self) -> bool {
         self.sources
             .iter()
             .any(|source| source.contains(BELAY_IMAGE) || looks_up_containers(source))
     }
 
     /// The chart as `helm list` shows it, such as `web-2.4.0`.
-    pub fn chart_name(&self) -> String {
-        format!("{}-{}", self.chart, self.version)
+    pub fn chart_and_version(&self) -> String {
+        format!("{}-{}", self.chart, self.chart_version)
     }
 
     /// The text of a template, unless it belongs to a dependency.
@@ -206,13 +206,13 @@ impl From<RawRecord> for Record {
                 Some("csa") => ApplyMethod::ClientSide,
                 _ => ApplyMethod::Unspecified,
             },
-            apply: match raw.apply_method.as_deref() {
+            next_apply: match raw.apply_method.as_deref() {
                 Some("ssa") => ApplyMode::ServerSide,
                 None | Some("" | "csa") => ApplyMode::ClientSide,
                 Some(_) => ApplyMode::Unknown,
             },
             chart: metadata.name,
-            version: metadata.version,
+            chart_version: metadata.version,
             manifest: raw.manifest.unwrap_or_default(),
             hooks: hooks.into_iter().map(|hook| hook.manifest).collect(),
             upgrade_hooks,
@@ -280,8 +280,11 @@ mod tests {
         #[case] expected: (ApplyMethod, ApplyMode),
     ) {
         let read = Record::deserialize(record(&method)).unwrap();
-        assert_eq!((read.revision, (read.method, read.apply)), (7, expected));
-        assert_eq!((read.status.as_str(), read.chart_name().as_str()), ("deployed", "web-2.4.0"));
+        assert_eq!((read.revision, (read.method, read.next_apply)), (7, expected));
+        assert_eq!(
+            (read.status.as_str(), read.chart_and_version().as_str()),
+            ("deployed", "web-2.4.0")
+        );
     }
 
     #[rstest]

@@ -4,8 +4,6 @@
 //! and it may not understand the data that the newer one has written. Wherever the operator might
 //! decide otherwise, the chart's image passes, and the decision stays with the operator.
 
-use std::cmp::Ordering;
-
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release,
     annotations::AnnotationKey,
@@ -16,7 +14,7 @@ use belay_api::{
 };
 use belay_workload::image::is_writable;
 
-use super::{ImageDecision, ImageQuestion, ImageVerdict, kept::compare, parse_image};
+use super::{ImageDecision, ImageQuestion, ImageVerdict, kept::is_higher, parse_image};
 
 /// Returns the verdict for a followed container of a workload that does not exist. `releases` are
 /// those of its target.
@@ -53,7 +51,7 @@ fn is_newer_version(image: &str, chart_image: &str) -> bool {
     parsed.repository() == chart.repository()
         && !parsed.is_other_variant(&chart)
         && is_writable(image)
-        && compare(image, chart_image) == Some(Ordering::Greater)
+        && is_higher(image, chart_image)
 }
 
 /// Whether the last run was healthy, or was one of Belay's updates that had no verdict yet.

@@ -12,11 +12,11 @@ use belay_ownership::{FieldPath, Identity};
 use serde_json::{Value, json};
 
 use super::{
-    ApplyMode, FetchError, FieldDecision, FieldVerdict, Settings,
+    ApplyMode, FetchError, FieldDecision, FieldVerdict, ObjectName, Settings,
     chart_value::ChartValue,
     history::{CurrentField, History, PreviousObject, UnknownPrevious},
     owners::is_controller,
-    way_back::survives,
+    rollback::survives_removal,
 };
 
 /// A kind of object, by the names that the API server knows it by.
@@ -57,6 +57,9 @@ pub struct Autoscaler {
 /// The result of looking for a workload's autoscalers.
 pub type AutoscalerSearch = Result<Option<Autoscaler>, FetchError>;
 
+/// A workload in the deployed revision, and then in a failed one after it.
+pub type WorkloadRevisions<'a> = Result<&'a [PreviousObject<'a>], &'a UnknownPrevious>;
+
 /// A workload's rendered and live replica counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Replicas {
@@ -79,10 +82,12 @@ impl Replicas {
         settings: &Settings,
         deployed_has_none: impl FnOnce() -> bool,
     ) -> bool {
-        self.chart.is_null()
-            && !settings.force
-            && !self.is_owned_by_helm(settings)
-            && deployed_has_none()
+        self.is_unset(settings) && !self.is_owned_by_helm(settings) && deployed_has_none()
+    }
+
+    /// Whether the chart renders no count, and Helm does not replace the whole workload.
+    fn is_unset(&self, settings: &Settings) -> bool {
+        self.chart.is_null() && !settings.force_replace
     }
 
     /// Whether the decision depends on what the chart rendered last time.
@@ -94,36 +99,43 @@ impl Replicas {
     /// workload. It stops the workload if it says 0, unless KEDA has started the workload since the
     /// chart first said so. It starts a stopped workload if its count has changed from 0.
     ///
-    /// `previous` begins with the deployed revision. A failed revision after that counts too, since
-    /// Helm may have applied it.
+    /// A failed revision after the deployed one counts too, since Helm may have applied it.
     fn starts_or_stops(
         &self,
         autoscaler: &Autoscaler,
-        previous: &Result<Vec<PreviousObject<'_>>, UnknownPrevious>,
+        previous: WorkloadRevisions<'_>,
         settings: &Settings,
     ) -> Result<bool, UnknownPrevious> {
+        if !self.may_start_or_stop() {
+            return Ok(false);
+        }
+
         let field = CurrentField { path: &path(), chart: &self.chart, owners: &self.owners };
-        let stops = self.chart == 0;
+        let says_zero = self.chart == 0;
         let is_by_hand = self.is_owned_only_by(|owner| !is_controller(owner.manager()));
-        if stops && (!autoscaler.is_keda || is_by_hand) {
+        if says_zero && (!autoscaler.is_keda || is_by_hand) {
             return Ok(true);
         }
 
         // If Helm alone owns the live count and the deployed revision does not have it, it comes
         // from a revision whose record was not read.
-        let deployed = previous.iter().flatten().next();
+        let deployed = deployed_revision(previous);
         if self.is_owned_only_by(|owner| settings.is_helm(owner))
             && deployed.is_none_or(|deployed| *deployed.stored(field.path) != self.live)
         {
             return Ok(true);
         }
 
-        let revisions = previous.as_ref().map_err(UnknownPrevious::clone)?;
+        let revisions = previous.map_err(UnknownPrevious::clone)?;
         let mut unknown = deployed.and_then(|deployed| deployed.check_applied(field.path).err());
         for revision in revisions {
             match revision.rendered(field, settings) {
-                Ok(chart_value) if chart_value.matches(&0.into()) != stops => return Ok(true),
-                Ok(_) => {}
+                Ok(chart_value) => {
+                    let said_zero = chart_value.matches(&Value::from(0));
+                    if said_zero != says_zero {
+                        return Ok(true);
+                    }
+                }
                 Err(why) => unknown = unknown.or(Some(why)),
             }
         }
@@ -137,12 +149,15 @@ impl Replicas {
         FieldVerdict::new(decision, path(), self.chart.clone(), self.live.into(), reason)
     }
 
-    fn keep(&self, reason: String, settings: &Settings) -> FieldVerdict {
+    fn keep(&self, workload: ObjectName<'_>, reason: String, settings: &Settings) -> FieldVerdict {
         // If Helm owns the field, stripping it would reset the count to 1.
-        if self.is_owned_by_helm(settings) {
-            return self.verdict(FieldDecision::Preserve, reason);
-        }
-        self.verdict(settings.how_to_keep(), reason)
+        let decision = if self.is_owned_by_helm(settings) {
+            FieldDecision::Preserve
+        } else {
+            settings.how_to_keep()
+        };
+        let chart_value = ChartValue::new(workload.kind, workload.name, &path(), &self.chart);
+        FieldVerdict { chart_value: Some(chart_value), ..self.verdict(decision, reason) }
     }
 
     fn pass(&self, reason: String, warning: Option<String>) -> FieldVerdict {
@@ -161,12 +176,15 @@ impl Replicas {
 /// Whether an HPA or KEDA set the replicas and no autoscaler remains. The chart's count then
 /// applies again, even if `--keep-owner` selects that owner.
 pub fn is_left_over(owners: &[Identity], autoscaler: &AutoscalerSearch) -> bool {
-    *autoscaler == Ok(None)
-        && owners.iter().any(|owner| AUTOSCALER_MANAGERS.contains(&owner.manager()))
+    *autoscaler == Ok(None) && is_set_by_autoscaler(owners)
+}
+
+fn is_set_by_autoscaler(owners: &[Identity]) -> bool {
+    owners.iter().any(|owner| AUTOSCALER_MANAGERS.contains(&owner.manager()))
 }
 
 /// Finds the autoscalers that target an `apps` workload, among the objects of one namespace.
-pub fn autoscaler<'o>(
+pub fn find_autoscaler<'o>(
     objects: impl IntoIterator<Item = &'o Value>,
     kind: &str,
     name: &str,
@@ -229,7 +247,7 @@ pub fn is_outgoing<'h>(
     }
 
     let release = metadata["annotations"]["meta.helm.sh/release-name"].as_str();
-    if survives(live) || (release.is_none() && !is_owned) {
+    if survives_removal(live) || (release.is_none() && !is_owned) {
         return false;
     }
 
@@ -239,7 +257,9 @@ pub fn is_outgoing<'h>(
         "metadata": { "name": name, "namespace": metadata["namespace"] },
     });
     match history() {
-        Some(history) => history.current().any(|stored| history.is_same(stored.object(), &object)),
+        Some(history) => {
+            history.current_objects().any(|stored| history.is_same_object(stored.object(), &object))
+        }
         None => release.is_some() && release == settings.release.as_deref(),
     }
 }
@@ -252,17 +272,15 @@ pub fn combine_searches(left: AutoscalerSearch, right: AutoscalerSearch) -> Auto
         (Err(FetchError::Forbidden(left)), Err(FetchError::Forbidden(right))) => {
             Err(FetchError::Forbidden(format!("{left}; {right}")))
         }
+        // A failure ends the run and a missing permission only warns, so the failure wins.
         (_, Err(why @ FetchError::Failed(_))) | (Err(why), _) | (Ok(None), Err(why)) => Err(why),
         (Ok(None), Ok(None)) => Ok(None),
     }
 }
 
-/// Advice on starting a workload that has 0 replicas, because its autoscaler may never do so.
-pub(crate) fn how_to_start(
-    (kind, namespace, name): (&str, &str, &str),
-    chart: &Value,
-    settings: &Settings,
-) -> String {
+/// Says how to start a workload that has 0 replicas, because its autoscaler may never do so.
+pub(crate) fn how_to_start(workload: ObjectName<'_>, chart: &Value, settings: &Settings) -> String {
+    let ObjectName { kind, namespace, name } = workload;
     let workload = format!("{}/{name}", kind.to_lowercase());
     let count = chart.as_i64().unwrap_or(1);
     format!(
@@ -275,73 +293,100 @@ pub(crate) fn how_to_start(
 
 /// Decides replicas that [differ](Replicas::differ). Returns `None` if the chart merely changes a
 /// count that Helm set.
-pub fn decide<'h>(
-    (kind, namespace, name): (&str, &str, &str),
+pub fn decide(
+    workload: ObjectName<'_>,
     replicas: &Replicas,
-    autoscaler: &AutoscalerSearch,
-    previous: impl Fn() -> Result<Vec<PreviousObject<'h>>, UnknownPrevious>,
+    search: &AutoscalerSearch,
+    previous: WorkloadRevisions<'_>,
     settings: &Settings,
 ) -> Option<FieldVerdict> {
-    let live = replicas.live;
-    let chart_wins = match autoscaler {
-        Ok(Some(autoscaler)) if replicas.may_start_or_stop() => {
-            replicas.starts_or_stops(autoscaler, &previous(), settings)
-        }
-        _ => Ok(false),
-    };
-    let deployed = || previous().ok()?.first().copied();
-    let sets_none = replicas.chart.is_null() && !settings.force;
-
-    let mut verdict = match autoscaler {
-        Ok(Some(Autoscaler { names, .. })) if chart_wins == Ok(true) => {
-            // A client-side patch does not touch a field that neither manifest has.
-            let is_untouched = sets_none
-                && settings.apply == ApplyMode::ClientSide
-                && deployed().is_some_and(|deployed| deployed.stored(&path()).is_null());
-            if is_untouched {
-                let start = how_to_start((kind, namespace, name), &replicas.chart, settings);
-                let warning =
-                    format!("stays at 0 from a failed revision, as the chart sets none; {start}");
-                let reason = format!("a failed revision stopped it, despite {names}");
-                replicas.pass(reason, Some(warning))
-            } else {
-                let verb = if live == 0 { "starts" } else { "stops" };
-                replicas.pass(format!("the chart {verb} it, despite {names}"), None)
-            }
-        }
-        Ok(Some(autoscaler)) => replicas.keep(autoscaler.names.clone(), settings),
-        // Helm would delete the count that `belay` added, which plain Helm would have left alone.
-        Ok(None) if sets_none && deployed().is_some_and(has_count_added_by_belay) => {
-            replicas.keep("the chart sets none".to_owned(), settings)
-        }
-        Ok(None) if is_left_over(&replicas.owners, autoscaler) => {
-            let advice = "if Helm reports a conflict, add --force-conflicts once";
-            replicas.pass(format!("the autoscaler that set {live} is gone; {advice}"), None)
-        }
-        Ok(None) if replicas.is_owned_by_helm(settings) => return None,
-        Ok(None) => replicas.pass(format!("{live} live, but no autoscaler targets it"), None),
-        Err(error) => decide_after_failed_search(replicas, error),
-    };
-    verdict.has_keda = matches!(autoscaler, Ok(Some(autoscaler)) if autoscaler.is_keda);
-
-    let mut chart_value = ChartValue::new(kind, name, &path(), &replicas.chart);
-    if let Err(why) = chart_wins {
-        chart_value = chart_value.into_unknown();
-        // A count that stays at 0 has a warning of its own, unless KEDA will raise it.
-        if live != 0 {
-            verdict.warning = Some(format!(
-                "keeps its live value, because the chart's earlier one is unknown: {why}. To stop \
-                 the workload, scale it to 0 with kubectl"
-            ));
-        }
+    match search {
+        Ok(Some(autoscaler)) => Some(FieldVerdict {
+            has_keda: autoscaler.is_keda,
+            ..decide_with_autoscaler(workload, replicas, autoscaler, previous, settings)
+        }),
+        Ok(None) => decide_without_autoscaler(workload, replicas, previous, settings),
+        Err(error) => Some(decide_after_failed_search(replicas, error)),
     }
-    if verdict.decision.keeps() {
-        verdict.chart_value = Some(chart_value);
-    }
-    Some(verdict)
 }
 
-/// A missing permission only gets a warning, because plain Helm does not need it.
+/// Keeps the autoscaler's count, unless the chart is known to start or stop the workload.
+fn decide_with_autoscaler(
+    workload: ObjectName<'_>,
+    replicas: &Replicas,
+    autoscaler: &Autoscaler,
+    previous: WorkloadRevisions<'_>,
+    settings: &Settings,
+) -> FieldVerdict {
+    let names = &autoscaler.names;
+    match replicas.starts_or_stops(autoscaler, previous, settings) {
+        Ok(true) => pass_despite_autoscaler(workload, replicas, names, previous, settings),
+        Ok(false) => replicas.keep(workload, names.clone(), settings),
+        Err(why) => {
+            let mut verdict = replicas.keep(workload, names.clone(), settings);
+            verdict.chart_value = verdict.chart_value.map(ChartValue::into_unknown);
+            // A count that stays at 0 has a warning of its own, unless KEDA will raise it.
+            if replicas.live != 0 {
+                verdict.warning = Some(format!(
+                    "keeps its live value, because the chart's earlier one is unknown: {why}. To \
+                     stop the workload, scale it to 0 with kubectl"
+                ));
+            }
+            verdict
+        }
+    }
+}
+
+/// Lets the chart start or stop a workload that the autoscalers with these `names` target.
+fn pass_despite_autoscaler(
+    workload: ObjectName<'_>,
+    replicas: &Replicas,
+    names: &str,
+    previous: WorkloadRevisions<'_>,
+    settings: &Settings,
+) -> FieldVerdict {
+    // A client-side patch does not touch a field that neither manifest has.
+    let is_untouched = replicas.is_unset(settings)
+        && settings.apply == ApplyMode::ClientSide
+        && deployed_revision(previous).is_some_and(|deployed| deployed.stored(&path()).is_null());
+    if is_untouched {
+        let start = how_to_start(workload, &replicas.chart, settings);
+        let warning = format!("stays at 0 from a failed revision, as the chart sets none; {start}");
+        let reason = format!("a failed revision stopped it, despite {names}");
+        return replicas.pass(reason, Some(warning));
+    }
+
+    let verb = if replicas.live == 0 { "starts" } else { "stops" };
+    replicas.pass(format!("the chart {verb} it, despite {names}"), None)
+}
+
+/// Leaves the count to Helm, unless that would delete a count that `belay` has added. Plain Helm
+/// would have left that one alone.
+fn decide_without_autoscaler(
+    workload: ObjectName<'_>,
+    replicas: &Replicas,
+    previous: WorkloadRevisions<'_>,
+    settings: &Settings,
+) -> Option<FieldVerdict> {
+    let deployed = deployed_revision(previous);
+    if replicas.is_unset(settings) && deployed.is_some_and(has_count_added_by_belay) {
+        return Some(replicas.keep(workload, "the chart sets none".to_owned(), settings));
+    }
+
+    let live = replicas.live;
+    let reason = if is_set_by_autoscaler(&replicas.owners) {
+        let advice = "if Helm reports a conflict, add --force-conflicts once";
+        format!("the autoscaler that set {live} is gone; {advice}")
+    } else if replicas.is_owned_by_helm(settings) {
+        return None;
+    } else {
+        format!("{live} live, but no autoscaler targets it")
+    };
+    Some(replicas.pass(reason, None))
+}
+
+/// Fails the run, except that a missing permission only gets a warning. Plain Helm does not need
+/// that permission.
 fn decide_after_failed_search(replicas: &Replicas, error: &FetchError) -> FieldVerdict {
     let live = replicas.live;
     let problem = format!("its autoscalers could not be listed: {error}");
@@ -352,6 +397,10 @@ fn decide_after_failed_search(replicas: &Replicas, error: &FetchError) -> FieldV
         }
         FetchError::Failed(_) => replicas.verdict(FieldDecision::Fail, problem),
     }
+}
+
+fn deployed_revision(revisions: WorkloadRevisions<'_>) -> Option<PreviousObject<'_>> {
+    revisions.ok()?.first().copied()
 }
 
 /// Whether `belay` wrote a count into this revision although the chart rendered none.
@@ -382,7 +431,7 @@ mod tests {
     ) {
         let spec = json!({ "scaleTargetRef": target });
         let object = json!({ "apiVersion": version, "kind": "ScaledObject", "spec": spec });
-        assert_eq!(autoscaler([&object], "Deployment", "web").is_some(), expected);
+        assert_eq!(find_autoscaler([&object], "Deployment", "web").is_some(), expected);
     }
 
     #[rstest]

@@ -1,6 +1,6 @@
 //! Decisions about an image, and their lines in the report.
 
-use super::{ImageQuestion, object::display_name};
+use super::{ImageQuestion, ObjectName};
 
 /// What to do with one container's image.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub enum ImageDecision {
     /// Leave the manifest unchanged.
     Pass { warning: Option<String> },
     /// Fail the run.
-    Fail { why: String },
+    Fail { reason: String },
 }
 
 impl ImageDecision {
@@ -29,7 +29,7 @@ impl ImageDecision {
         }
     }
 
-    pub fn word(&self) -> &'static str {
+    pub fn verb(&self) -> &'static str {
         match self {
             Self::Preserve { .. } => "preserve",
             Self::Strip { .. } => "strip",
@@ -60,9 +60,8 @@ impl ImageVerdict {
             Some(image) => format!(" -> {image}"),
             None => String::new(),
         };
-        let word = decision.word();
-        // The namespace may be unknown in an offline run.
-        let workload = display_name(kind, namespace, name);
+        let verb = decision.verb();
+        let workload = ObjectName { kind, namespace, name };
         let warning = match &decision {
             ImageDecision::Pass { warning: Some(warning) } if warning != reason => {
                 format!("; warning: {warning}")
@@ -70,7 +69,7 @@ impl ImageVerdict {
             _ => String::new(),
         };
 
-        let sentence = format!("{word} {workload} {container} {chart}{arrow} ({reason}{warning})");
+        let sentence = format!("{verb} {workload} {container} {chart}{arrow} ({reason}{warning})");
         Self { decision, sentence: one_line(&sentence), notes: Vec::new(), is_accepted: false }
     }
 }

@@ -85,7 +85,7 @@ impl Hint {
 }
 
 /// Says why the operator may not follow a kind. Returns `None` for a Deployment.
-pub fn kind_limit(kind: &str) -> Option<String> {
+pub fn describe_kind_limit(kind: &str) -> Option<String> {
     match kind.parse() {
         Ok(WorkloadKind::Deployment) => None,
         Ok(known) if WorkloadKind::FOLLOWABLE.contains(&known) => {
@@ -108,7 +108,7 @@ impl Messages {
             self.by_leader.insert(leader.to_owned(), advice);
             return;
         };
-        message.is_harm |= advice.is_harm;
+        message.is_harmful |= advice.is_harmful;
         message.sentence = format!("{}. {}", message.sentence, advice.sentence);
     }
 
@@ -118,12 +118,12 @@ impl Messages {
         } else {
             format!("{leader}: {text}")
         };
-        self.add(leader, Advice { is_harm: false, sentence });
+        self.add(leader, Advice { is_harmful: false, sentence });
     }
 }
 
 impl<'a> Chart<'a> {
-    pub fn hints(self) -> Vec<Hint> {
+    pub fn find_hints(self) -> Vec<Hint> {
         let (hints, _) = self.review();
         hints
     }
@@ -135,19 +135,19 @@ impl<'a> Chart<'a> {
         let source_images = self.source_images();
         for workload in self.workloads.iter().filter(|workload| workload.runs == Runs::Always) {
             if workload.setting(AnnotationKey::Repo).is_none() {
-                hints.extend(self.missing_repo(workload));
-            } else if let Some(hint) = self.other_product(workload, &source_images) {
+                hints.extend(self.missing_repo_hint(workload));
+            } else if let Some(hint) = self.other_product_hint(workload, &source_images) {
                 hints.push(hint);
             } else if workload.is_followable() {
-                hints.extend(self.invalid_settings(workload));
+                hints.extend(self.invalid_setting_hints(workload));
                 leaders.push(workload);
             } else {
-                hints.extend(self.never_followed(workload));
+                hints.extend(self.never_followed_hint(workload));
             }
         }
 
-        let applications = Application::all(self, leaders);
-        hints.extend(applications.iter().flat_map(Application::hints));
+        let applications = Application::find_all(self, leaders);
+        hints.extend(applications.iter().flat_map(Application::find_hints));
         (hints, applications)
     }
 
@@ -155,7 +155,7 @@ impl<'a> Chart<'a> {
     /// `overrides`, names the parts that run another version than `kept`, and ends with the hints
     /// that did not yet apply to the `earlier` revision. `earlier` is called only if there are
     /// hints.
-    pub fn advice(
+    pub fn build_advice(
         self,
         kept: &[KeptImage],
         overrides: Vec<Override<'_>>,
@@ -165,7 +165,7 @@ impl<'a> Chart<'a> {
         let earlier_hints = if hints.is_empty() {
             Vec::new()
         } else {
-            Chart { workloads: &earlier(), ..self }.hints()
+            Chart { workloads: &earlier(), ..self }.find_hints()
         };
         let known_causes: BTreeSet<_> = earlier_hints.iter().map(Hint::cause).collect();
 
@@ -176,9 +176,9 @@ impl<'a> Chart<'a> {
                 applications.iter().find(|application| application.workload_of(image).is_some());
             let leader = match application {
                 Some(application) => application.leader.to_string(),
-                None => image.workload(),
+                None => image.workload_name(),
             };
-            messages.add(&leader, Advice { is_harm: true, sentence: warning });
+            messages.add(&leader, Advice { is_harmful: true, sentence: warning });
             overridden.insert(leader);
         }
 
@@ -210,7 +210,7 @@ impl<'a> Chart<'a> {
         messages.by_leader.into_values().collect()
     }
 
-    fn missing_repo(self, workload: &ChartWorkload) -> Option<Hint> {
+    fn missing_repo_hint(self, workload: &ChartWorkload) -> Option<Hint> {
         workload.setting(AnnotationKey::Range)?;
         let range = self.prefix.key(AnnotationKey::Range);
         let repo = self.prefix.key(AnnotationKey::Repo);
@@ -218,14 +218,14 @@ impl<'a> Chart<'a> {
         Some(Hint::new(Topic::InvalidSetting, workload, problem, format!("Add {repo}")))
     }
 
-    fn never_followed(self, workload: &ChartWorkload) -> Option<Hint> {
-        let problem = kind_limit(&workload.kind)?;
+    fn never_followed_hint(self, workload: &ChartWorkload) -> Option<Hint> {
+        let problem = describe_kind_limit(&workload.kind)?;
         let repo = self.prefix.key(AnnotationKey::Repo);
         let fix = format!("It gets only the chart's image, so remove {repo} from it");
         Some(Hint::new(Topic::Kind, workload, problem, fix))
     }
 
-    fn invalid_settings(self, workload: &ChartWorkload) -> Vec<Hint> {
+    fn invalid_setting_hints(self, workload: &ChartWorkload) -> Vec<Hint> {
         let annotations = workload
             .settings
             .iter()
@@ -242,11 +242,14 @@ impl<'a> Chart<'a> {
 
         // Only the operator knows which of its features are enabled.
         let support = EnabledFeatures { scaled_objects: true, image_check_skip: true };
-        let (problems, unknown) = match annotations::read(self.prefix, subject, support) {
-            ParsedAnnotations::NotFollowed => return Vec::new(),
-            ParsedAnnotations::Problems(problems) => (problems, Vec::new()),
-            ParsedAnnotations::Followed { settings, unknown } => (settings.gate_problems, unknown),
-        };
+        let (problems, unknown) =
+            match annotations::parse_annotations(self.prefix, subject, support) {
+                ParsedAnnotations::NotFollowed => return Vec::new(),
+                ParsedAnnotations::Problems(problems) => (problems, Vec::new()),
+                ParsedAnnotations::Followed { settings, unknown } => {
+                    (settings.gate_problems, unknown)
+                }
+            };
 
         let hint = |problem, fix| Hint::new(Topic::InvalidSetting, workload, problem, fix);
         let container_key = self.prefix.key(AnnotationKey::Container);
@@ -281,7 +284,10 @@ impl<'a> Chart<'a> {
             let Some(repo) = workload.setting(AnnotationKey::Repo) else { continue };
             let Some(image) = followed_image(workload) else { continue };
             let choice = workload.container_choice();
-            if choice.repository().is_some_and(|named| !named.is_copy_of(image.repository())) {
+            if choice
+                .repository()
+                .is_some_and(|named| !named.is_mirror_ignoring_prefix(image.repository()))
+            {
                 continue;
             }
 
@@ -295,7 +301,7 @@ impl<'a> Chart<'a> {
 
     /// Finds a workload whose settings follow a source that none of its images comes from. That
     /// happens when a chart gives the same annotations to an application and to its database.
-    fn other_product(
+    fn other_product_hint(
         self,
         workload: &ChartWorkload,
         source_images: &BTreeMap<&str, ImageRef>,
@@ -309,7 +315,7 @@ impl<'a> Chart<'a> {
 
         // One source may build several images, but then they have the same version.
         let runs_image_of_source = images.clone().any(|image| {
-            image.repository().is_copy_of(expected)
+            image.repository().is_mirror_ignoring_prefix(expected)
                 || source_image
                     .is_some_and(|source| release_numbers(source) == release_numbers(&image))
         });
@@ -336,7 +342,7 @@ impl<'a> Chart<'a> {
 
     /// Finds the hooks that Belay's updates would skip. Returns `None` if no hook has an image that
     /// the workload or its group follows, or if they have a migration.
-    pub fn skipped_hook(self, workload: &'a ChartWorkload) -> Option<Hint> {
+    pub fn skipped_hook_hint(self, workload: &'a ChartWorkload) -> Option<Hint> {
         let members = self.workloads.iter().filter(|other| workload.is_in_group_with(other));
         let followed: Vec<_> =
             members.chain([workload]).flat_map(ChartWorkload::followed).collect();
@@ -480,18 +486,18 @@ mod tests {
         let prefix = AnnotationPrefix::default();
         let review = Chart { workloads: &now, prefix: &prefix, release: Some("till") };
 
-        let hints = review.hints();
+        let hints = review.find_hints();
         assert_eq!(hints.len(), expected.len(), "{hints:#?}");
         for (hint, (topic, words)) in hints.iter().zip(expected) {
             let text = format!("{}. {}", hint.problem, hint.fix);
             assert!(hint.topic == *topic && text.contains(words), "{hint:#?}");
         }
 
-        let advice = review.advice(&[], Vec::new(), Vec::new);
+        let advice = review.build_advice(&[], Vec::new(), Vec::new);
         assert_eq!(advice.len(), expected.len(), "{advice:#?}");
-        assert!(advice.iter().all(|advice| !advice.is_harm), "{advice:#?}");
+        assert!(advice.iter().all(|advice| !advice.is_harmful), "{advice:#?}");
         let earlier = chart.replace("4.0", "3.9").replace("hook schema", "hook schema-39");
-        assert_eq!(review.advice(&[], Vec::new(), || workloads(&earlier)), []);
+        assert_eq!(review.build_advice(&[], Vec::new(), || workloads(&earlier)), []);
     }
 
     /// Adds the annotations of a message to the workloads that it names.
@@ -537,13 +543,14 @@ mod tests {
         let mut workloads = workloads(chart);
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };
-        let [advice] = &chart.advice(&[], Vec::new(), Vec::new)[..] else {
+        let [advice] = &chart.build_advice(&[], Vec::new(), Vec::new)[..] else {
             panic!("not one message")
         };
 
         paste(&advice.sentence, &mut workloads);
 
-        let hints = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") }.hints();
+        let hints =
+            Chart { workloads: &workloads, prefix: &prefix, release: Some("till") }.find_hints();
         let was_mentioned =
             |hint: &Hint| advice.sentence.contains(hint.problem.split(", and ").next().unwrap());
         assert!(hints.iter().all(was_mentioned), "{}\n{hints:#?}", advice.sentence);

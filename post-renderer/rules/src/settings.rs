@@ -34,7 +34,7 @@ pub struct Settings {
     pub mode: Mode,
     pub apply: ApplyMode,
     /// Whether Helm replaces objects: `--force` in Helm 3, `--force-replace` in Helm 4.
-    pub force: bool,
+    pub force_replace: bool,
     /// Helm 4's `--force-conflicts`.
     pub force_conflicts: bool,
     /// Whether an object may be deleted or changed before Helm applies it, as by a hook. A stripped
@@ -47,7 +47,7 @@ pub struct Settings {
     /// `--keep-field`: fields that are kept even if the chart changes them.
     pub keep_fields: Vec<KeepField>,
     /// The field manager of the program that runs the post-renderer.
-    pub helm: String,
+    pub helm_manager: String,
     /// The name of the release being upgraded, if known.
     pub release: Option<String>,
     /// That release's namespace, if known.
@@ -70,13 +70,13 @@ impl Default for Settings {
         Self {
             mode: Mode::Auto,
             apply: ApplyMode::Unknown,
-            force: false,
+            force_replace: false,
             force_conflicts: false,
             may_vanish: false,
             owners: vec!["belay-operator".to_owned()],
             keep_owners: vec![CONTROLLERS.to_owned()],
             keep_fields: Vec::new(),
-            helm: "helm".to_owned(),
+            helm_manager: "helm".to_owned(),
             release: None,
             release_namespace: None,
             accept_repository: false,
@@ -107,7 +107,7 @@ impl Settings {
 
     /// Whether a field that another manager owns would survive being stripped.
     pub(crate) fn may_strip(&self) -> bool {
-        self.apply == ApplyMode::ServerSide && !self.force && !self.may_vanish
+        self.apply == ApplyMode::ServerSide && !self.force_replace && !self.may_vanish
     }
 
     pub(crate) fn is_helm(&self, owner: &Identity) -> bool {
@@ -116,6 +116,6 @@ impl Settings {
 
     /// Whether a field manager is Helm, by one of its usual names or by that of this run.
     pub fn is_helm_manager(&self, manager: &str) -> bool {
-        is_helm(manager) || manager == self.helm
+        is_helm(manager) || manager == self.helm_manager
     }
 }

@@ -52,7 +52,7 @@ fn settings(apply: ApplyMode) -> Settings {
 fn summary(verdict: &ImageVerdict) -> &'static str {
     match &verdict.decision {
         ImageDecision::Pass { warning: Some(_) } => "pass+warn",
-        decision => decision.word(),
+        decision => decision.verb(),
     }
 }
 
@@ -103,7 +103,8 @@ fn an_unreadable_workload_fails(
     #[values(CSA, SSA, ApplyMode::Unknown)] apply: ApplyMode,
     #[values("401 Unauthorized", "403 Forbidden", "timeout", "503", "no JSON")] why: &str,
 ) {
-    let verdict = decide(&ask(CHART, LiveState::Unknown { why: why.to_owned() }), &settings(apply));
+    let verdict =
+        decide(&ask(CHART, LiveState::Unknown { reason: why.to_owned() }), &settings(apply));
     assert_eq!(summary(&verdict), "fail");
     assert!(verdict.sentence.contains(why), "{}", verdict.sentence);
 }
@@ -114,7 +115,7 @@ fn offline_passes_everything(
     #[values(Mode::Auto, Mode::Preserve, Mode::Strip)] mode: Mode,
 ) {
     let settings = Settings { offline: true, mode, ..settings(apply) };
-    let question = ask(CHART, LiveState::Unknown { why: "not asked".to_owned() });
+    let question = ask(CHART, LiveState::Unknown { reason: "not asked".to_owned() });
     let question = ImageQuestion { namespace: "", ..question };
     let verdict = decide(&question, &settings);
     assert_eq!(verdict.decision, ImageDecision::PASS);
@@ -229,7 +230,7 @@ fn force_preserves_what_would_be_kept(
     #[case] expected: &str,
     #[values(CSA, SSA, ApplyMode::Unknown)] apply: ApplyMode,
 ) {
-    let settings = Settings { force: true, ..settings(apply) };
+    let settings = Settings { force_replace: true, ..settings(apply) };
     let verdict = decide(&ask(CHART, LiveState::Found(live(followed, owners))), &settings);
     assert_eq!(summary(&verdict), expected, "{verdict:?}");
     let refused = verdict.notes.iter().any(|note| note.contains("Helm refuses"));
@@ -358,7 +359,7 @@ fn a_mirror_counts_as_the_same_repository(
 #[test]
 fn an_image_that_only_helm_owns_is_not_stripped_under_any_of_its_names() {
     for manager in ["helm", "Go-http-client", "terraform-provider-helm_v3.0.2_x5", "deployer"] {
-        let settings = Settings { helm: "deployer".to_owned(), ..settings(SSA) };
+        let settings = Settings { helm_manager: "deployer".to_owned(), ..settings(SSA) };
         assert_eq!(
             summary(&decide(
                 &ask(CHART, LiveState::Found(live(Followed::Yes, &[manager]))),
@@ -389,6 +390,6 @@ fn a_dry_run_uses_helms_field_manager(
     let entries: Vec<_> = appliers.iter().map(entry).collect();
     let live = json!({"metadata": {"managedFields": entries}});
     let comparison = Comparison::new(&json!({}), live).unwrap();
-    let settings = Settings { helm: parent.to_owned(), ..Settings::default() };
+    let settings = Settings { helm_manager: parent.to_owned(), ..Settings::default() };
     assert_eq!(comparison.helm_manager(&settings), expected);
 }

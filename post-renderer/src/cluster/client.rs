@@ -43,18 +43,21 @@ impl Cluster {
     pub fn new(destination: &Destination, retry_for: Duration) -> Result<Self, ConfigError> {
         let server = destination.server.value.clone();
         let client_error = |cause| ConfigError::Client { server: server.clone(), cause };
-        let proxy =
-            Proxy::of(&destination.config, &Overrides::default(), &belay_connect::environment())
-                .map_err(|error| client_error(format!("{error}; {}", error.hint).into()))?;
+        let proxy = Proxy::choose(
+            &destination.config,
+            &Overrides::default(),
+            &belay_connect::read_environment(),
+        )
+        .map_err(|error| client_error(format!("{error}; {}", error.hint).into()))?;
 
         let options = belay_connect::TransportOptions {
             agent: USER_AGENT,
             proxy,
             retry_for,
-            multiplex: true,
+            uses_http2: true,
         };
         let service =
-            belay_connect::transport(&destination.config, options).map_err(client_error)?;
+            belay_connect::build_transport(&destination.config, options).map_err(client_error)?;
         let token = destination.config.auth_info.token.clone();
         Ok(Self { service, server, token, first_response_time: Arc::default() })
     }
@@ -79,9 +82,9 @@ impl Cluster {
         request: http::request::Builder,
         body: Body,
     ) -> Result<(StatusCode, Bytes), FetchError> {
-        let request = request.body(body).map_err(|error| self.unreachable(&error))?;
+        let request = request.body(body).map_err(|error| self.unreachable_error(&error))?;
         let response = self.service.clone().oneshot(request).await;
-        let response = response.map_err(|error| self.unreachable(error.as_ref()))?;
+        let response = response.map_err(|error| self.unreachable_error(error.as_ref()))?;
         if let Some(date) = response.headers().get(header::DATE)
             && let Ok(time) = DateTimeParser::new().parse_timestamp(date.as_bytes())
         {
@@ -93,11 +96,11 @@ impl Cluster {
         let body = body.collect().await.map_err(|error| {
             if error.is::<LengthLimitError>() {
                 let limit = MAX_RESPONSE_BYTES >> 20;
-                return self.failed(&format!(
+                return self.server_error(&format!(
                     "gave an answer that is larger than {limit} MiB, as no object is"
                 ));
             }
-            self.unreachable(error.as_ref())
+            self.unreachable_error(error.as_ref())
         })?;
         let body = body.to_bytes();
         if status == StatusCode::OK {

@@ -107,11 +107,11 @@ fn load(access: &Access) -> Result<Destination, ConfigError> {
         ..Overrides::default()
     };
 
-    let endpoint = belay_connect::resolve(&overrides, &belay_connect::environment())
+    let endpoint = belay_connect::resolve(&overrides, &belay_connect::read_environment())
         .map_err(ConfigError::Resolve)?;
     let server = Sourced::new(endpoint.server(), server_source);
     let context =
-        if endpoint.in_cluster { Some("in-cluster".to_owned()) } else { endpoint.context };
+        if endpoint.is_in_cluster { Some("in-cluster".to_owned()) } else { endpoint.context };
     Ok(Destination {
         server,
         context: context.map(|name| Sourced::new(name, context_source)),

@@ -1,6 +1,7 @@
 //! Errors in reading live objects, worded so that the user can act on them.
 
-use belay_connect::{ProxyError, error_chain};
+use belay_connect::{ProxyError, error_chain, helm_record::InvalidRecord};
+use belay_ownership::Undecodable;
 use belay_render_rules::FetchError;
 use http::StatusCode;
 
@@ -8,7 +9,6 @@ use crate::cluster::{Cluster, status::Status};
 
 /// The configuration does not allow a connection to the cluster.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ConfigError {
     /// Neither the options, a kubeconfig nor the in-cluster configuration give a server.
     #[error("{0}{hint}", hint = hint(.0))]
@@ -47,41 +47,63 @@ fn hint(error: &belay_connect::ConfigError) -> &'static str {
     }
 }
 
+/// Why a response is not what was asked for, as part of a sentence.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum InvalidResponse {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("it is another object")]
+    AnotherObject,
+    #[error("it is a {0}")]
+    AnotherKind(String),
+    #[error("it has no {0}")]
+    Missing(&'static str),
+    #[error("its managedFields: the entry of {:?}: {}", .0.manager, .0.problem)]
+    ManagedFields(Box<Undecodable>),
+    #[error("a 404 that is not the API server's: {0}")]
+    ForeignNotFound(String),
+    #[error(transparent)]
+    Record(#[from] InvalidRecord),
+}
+
 impl Cluster {
-    /// `predicate` is the rest of a sentence whose subject is the API server.
-    pub(super) fn failed(&self, predicate: &str) -> FetchError {
+    /// Builds an error from the rest of a sentence whose subject is the API server.
+    pub(super) fn server_error(&self, predicate: &str) -> FetchError {
         FetchError::Failed(format!("{} {predicate}", self.server))
     }
 
     /// The error for a request that got no response. It includes all causes, because Helm shows the
     /// user nothing else.
-    pub(super) fn unreachable(&self, error: &(dyn std::error::Error + 'static)) -> FetchError {
-        let why = match ProxyError::within(error) {
+    pub(super) fn unreachable_error(
+        &self,
+        error: &(dyn std::error::Error + 'static),
+    ) -> FetchError {
+        let why = match ProxyError::find_in(error) {
             Some(proxy) => format!("{proxy}; {}", proxy.hint),
             None => error_chain(error),
         };
-        self.failed(&format!(
+        self.server_error(&format!(
             "cannot be reached: {why}; check the cluster; `--offline`, for `helm template` and \
              client dry runs, contacts none"
         ))
     }
 
-    pub(super) fn invalid_response(&self, wanted: &str, why: &str) -> FetchError {
-        self.failed(&format!("gave an answer that is not {wanted}: {why}"))
+    pub(super) fn invalid_response(&self, wanted: &str, why: &InvalidResponse) -> FetchError {
+        self.server_error(&format!("gave an answer that is not {wanted}: {why}"))
     }
 
     /// The error for a status other than 200 or 404. `rule` is the RBAC rule to suggest on a 403.
-    pub(super) fn refused(&self, status: StatusCode, body: &[u8], rule: &str) -> FetchError {
+    pub(super) fn status_error(&self, status: StatusCode, body: &[u8], rule: &str) -> FetchError {
         let message = Status::parse(body).message;
         match status.as_u16() {
-            401 => self.failed(
+            401 => self.server_error(
                 "did not authenticate the request (401); check the credentials of the kubeconfig",
             ),
             403 => FetchError::Forbidden(format!("{message} (403); the rule to add: {rule}")),
-            code @ 300..=399 => self.failed(&format!(
+            code @ 300..=399 => self.server_error(&format!(
                 "redirects ({code}), which is not followed: is it an API server?"
             )),
-            code => self.failed(&format!("answered {code}: {message}")),
+            code => self.server_error(&format!("answered {code}: {message}")),
         }
     }
 }

@@ -17,8 +17,9 @@ use serde_json::Value;
 use crate::{
     cluster::{
         Cluster,
+        error::InvalidResponse,
         objects::{FetchedObject, JSON, first_then_rest},
-        path::{collection, rule, segment},
+        path::{collection_path, encode_segment, rbac_rule},
         status::check_not_found,
     },
     scan::WorkloadKind,
@@ -39,13 +40,13 @@ impl WorkloadKey {
 
     pub(super) fn api_path(&self) -> Result<String, FetchError> {
         let workloads =
-            collection(self.kind.api_version(), self.kind.plural(), Some(&self.namespace))?;
-        Ok(format!("{workloads}/{}", segment(&self.name)?))
+            collection_path(self.kind.api_version(), self.kind.plural(), Some(&self.namespace))?;
+        Ok(format!("{workloads}/{}", encode_segment(&self.name)?))
     }
 
     /// The RBAC rule that allows `verb` on the workload.
     pub(super) fn rbac_rule(&self, verb: &str) -> String {
-        rule(self.kind.api_version(), self.kind.plural(), verb, Some(&self.namespace))
+        rbac_rule(self.kind.api_version(), self.kind.plural(), verb, Some(&self.namespace))
     }
 }
 
@@ -79,8 +80,14 @@ pub struct LiveWorkload {
     pub(crate) is_being_deleted: bool,
     containers: Vec<belay_workload::LiveContainer>,
     prefix: AnnotationPrefix,
-    /// The response body and request path, so that `--fields all` needs no second GET.
-    response: Option<(Bytes, String)>,
+    /// Kept so that `--fields all` needs no second GET.
+    response: Option<Response>,
+}
+
+#[derive(Debug)]
+struct Response {
+    request_path: String,
+    body: Bytes,
 }
 
 #[derive(Debug, Deserialize)]
@@ -106,15 +113,15 @@ struct RawMetadata {
 
 impl Cluster {
     /// Reads each workload with one GET. Results are in the order of `keys`.
-    pub async fn workloads(
+    pub async fn read_workloads(
         &self,
         keys: &[WorkloadKey],
         prefix: &AnnotationPrefix,
     ) -> Vec<WorkloadRead> {
-        first_then_rest(keys.iter().map(|key| self.workload(key, prefix))).await
+        first_then_rest(keys.iter().map(|key| self.read_workload(key, prefix))).await
     }
 
-    pub(crate) async fn workload(
+    pub(crate) async fn read_workload(
         &self,
         key: &WorkloadKey,
         prefix: &AnnotationPrefix,
@@ -122,46 +129,44 @@ impl Cluster {
         let path = key.api_path()?;
         let (status, body) = self.get(&path, JSON).await?;
 
-        let invalid = |why: String| self.invalid_response(&key.to_string(), &why);
+        let invalid = |why: InvalidResponse| self.invalid_response(&key.to_string(), &why);
         match status {
             StatusCode::OK => {
                 let workload = parse(key, &body, prefix).map_err(invalid)?;
-                Ok(Some(LiveWorkload { response: Some((body, path)), ..workload }))
+                let response = Some(Response { request_path: path, body });
+                Ok(Some(LiveWorkload { response, ..workload }))
             }
             StatusCode::NOT_FOUND => {
                 check_not_found(&key.name, &body).map_err(invalid)?;
                 Ok(None)
             }
-            _ => Err(self.refused(status, &body, &key.rbac_rule("get"))),
+            _ => Err(self.status_error(status, &body, &key.rbac_rule("get"))),
         }
     }
 }
 
-/// Parses a workload. The error says why `body` is not the workload that `key` names.
+/// Parses `body`, which must be the workload that `key` names.
 pub(super) fn parse(
     key: &WorkloadKey,
     body: &[u8],
     prefix: &AnnotationPrefix,
-) -> Result<LiveWorkload, String> {
-    let object: RawWorkload = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+) -> Result<LiveWorkload, InvalidResponse> {
+    let object: RawWorkload = serde_json::from_slice(body)?;
     let RawMetadata { name, namespace, annotations, deletion_timestamp, managed_fields } =
         object.metadata;
 
-    if WorkloadKind::of(&object.api_version, &object.kind) != Some(key.kind)
+    if WorkloadKind::from_type_meta(&object.api_version, &object.kind) != Some(key.kind)
         || name != key.name
         || namespace != key.namespace
     {
-        return Err("it is another object".to_owned());
+        return Err(InvalidResponse::AnotherObject);
     }
     if let Some(undecodable) = managed_fields.undecodable().first() {
         // The entry that cannot be decoded might own the image.
-        return Err(format!(
-            "its managedFields: the entry of {:?}: {}",
-            undecodable.manager, undecodable.problem
-        ));
+        return Err(InvalidResponse::ManagedFields(Box::new(undecodable.clone())));
     }
 
-    let pod = object.spec.pod().ok_or("it has no pod template")?;
+    let pod = object.spec.pod().ok_or(InvalidResponse::Missing("pod template"))?;
     Ok(LiveWorkload {
         kind: key.kind,
         annotations: annotations.unwrap_or_default(),
@@ -177,8 +182,9 @@ pub(super) fn parse(
 impl LiveWorkload {
     /// Returns the whole object, or `None` if it came from a file.
     pub(crate) fn whole_object(&self) -> Option<FetchedObject> {
-        let (body, path) = self.response.as_ref()?;
-        Some(FetchedObject { value: serde_json::from_slice(body).ok()?, path: Some(path.clone()) })
+        let Response { request_path, body } = self.response.as_ref()?;
+        let value = serde_json::from_slice(body).ok()?;
+        Some(FetchedObject { value, path: Some(request_path.clone()) })
     }
 
     pub fn release_name(&self) -> Option<&str> {
@@ -223,7 +229,7 @@ impl LiveWorkload {
     /// Which images the operator has applied.
     pub(crate) fn applied(&self) -> AppliedContainers {
         let release = self.prefix.key(AnnotationKey::Release);
-        AppliedContainers::of(self.kind, &self.containers, &self.ownership, &release)
+        AppliedContainers::from_ownership(self.kind, &self.containers, &self.ownership, &release)
     }
 
     /// The containers that Belay may be following.
@@ -231,7 +237,7 @@ impl LiveWorkload {
         if self.annotation(AnnotationKey::Repo).is_none() {
             return Vec::new();
         }
-        let choice = ContainerChoice::of(|key| self.annotation(key));
+        let choice = ContainerChoice::from_annotations(|key| self.annotation(key));
         choice.possibly_followed(&self.containers, &self.applied())
     }
 
@@ -246,7 +252,7 @@ impl LiveWorkload {
 
     /// Converts the workload and one of its containers into the input of the rules. `was_kept` says
     /// whether the deployed revision holds an image in place of the chart's.
-    pub fn state_of(
+    pub fn to_live_state(
         &self,
         name: &ContainerName,
         after_upgrade: AfterUpgrade,

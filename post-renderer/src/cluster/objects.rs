@@ -13,7 +13,8 @@ use serde_json::Value;
 use crate::cluster::{
     Cluster,
     built_in::{self, ApiResource},
-    path::{base, collection, rule, segment},
+    error::InvalidResponse,
+    path::{base_path, collection_path, encode_segment, rbac_rule},
     status::check_not_found,
 };
 
@@ -33,8 +34,8 @@ pub(crate) struct ObjectRef<'o> {
 }
 
 impl<'o> ObjectRef<'o> {
-    /// `namespace` is the default for an object that does not set one.
-    pub(crate) fn of(object: &'o Value, namespace: &'o str) -> Self {
+    /// Identifies `object`. `namespace` applies if the object sets none.
+    pub(crate) fn from_object(object: &'o Value, namespace: &'o str) -> Self {
         let text = |pointer| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
         let own_namespace = text("/metadata/namespace");
         Self {
@@ -81,7 +82,7 @@ pub(super) async fn first_then_rest<T>(
 impl Cluster {
     /// Reads each object with one GET, plus one discovery request per API version that has a custom
     /// kind.
-    pub(crate) async fn objects(
+    pub(crate) async fn read_objects(
         &self,
         wanted: &[ObjectRef<'_>],
     ) -> Vec<Result<Option<FetchedObject>, FetchError>> {
@@ -102,7 +103,9 @@ impl Cluster {
                 resource = find_resource(resources, object.kind);
             }
             match resource {
-                Some(resource) if !object.name.is_empty() => self.object(*object, resource).await,
+                Some(resource) if !object.name.is_empty() => {
+                    self.read_object(*object, resource).await
+                }
                 _ => Ok(None),
             }
         });
@@ -111,19 +114,23 @@ impl Cluster {
 
     /// Returns the resources that the API server serves in an API version.
     async fn discover(&self, api_version: &str) -> Result<Vec<Value>, FetchError> {
-        let path = base(api_version)?;
+        let path = base_path(api_version)?;
         let rule = format!("nonResourceURLs: [\"{path}\"], verbs: [\"get\"] in a ClusterRole");
-        Ok(self.page(&path, "resources", &rule).await?.items)
+        Ok(self.read_page(&path, "resources", &rule).await?.items)
     }
 
-    async fn object(
+    async fn read_object(
         &self,
         wanted: ObjectRef<'_>,
         ApiResource { name: resource, is_namespaced }: ApiResource<'_>,
     ) -> Result<Option<FetchedObject>, FetchError> {
         let ObjectRef { api_version, kind, namespace, name } = wanted;
         let namespace = if is_namespaced { Some(namespace) } else { None };
-        let path = format!("{}/{}", collection(api_version, resource, namespace)?, segment(name)?);
+        let path = format!(
+            "{}/{}",
+            collection_path(api_version, resource, namespace)?,
+            encode_segment(name)?
+        );
 
         let (status, body) = self.get(&path, JSON).await?;
         let value: Value = serde_json::from_slice(&body).unwrap_or_default();
@@ -131,11 +138,15 @@ impl Cluster {
             StatusCode::OK if value["kind"] == kind && value["metadata"]["name"] == name => {
                 Ok(Some(FetchedObject { value, path: Some(path) }))
             }
-            StatusCode::OK => Err(self.invalid_response(&path, "it is another object")),
+            StatusCode::OK => Err(self.invalid_response(&path, &InvalidResponse::AnotherObject)),
             StatusCode::NOT_FOUND => check_not_found(name, &body)
                 .map(|()| None)
                 .map_err(|why| self.invalid_response(&path, &why)),
-            _ => Err(self.refused(status, &body, &rule(api_version, resource, "get", namespace))),
+            _ => Err(self.status_error(
+                status,
+                &body,
+                &rbac_rule(api_version, resource, "get", namespace),
+            )),
         }
     }
 
@@ -146,17 +157,18 @@ impl Cluster {
         namespace: &str,
         field_selector: Option<&str>,
     ) -> Result<Vec<Value>, FetchError> {
-        let mut first_path = collection(api_version, resource, Some(namespace))? + "?limit=500";
+        let mut first_path =
+            collection_path(api_version, resource, Some(namespace))? + "?limit=500";
         if let Some(selector) = field_selector {
             first_path.push_str("&fieldSelector=");
             first_path.extend(utf8_percent_encode(selector, NON_ALPHANUMERIC));
         }
 
-        let rule = rule(api_version, resource, "list", Some(namespace));
+        let rule = rbac_rule(api_version, resource, "list", Some(namespace));
         let mut all_items = Vec::new();
         let mut next = Some(first_path.clone());
         while let Some(path) = next {
-            let page = self.page(&path, "items", &rule).await?;
+            let page = self.read_page(&path, "items", &rule).await?;
             all_items.extend(page.items);
             next = page.continue_token.map(|token| {
                 format!("{first_path}&continue={}", utf8_percent_encode(&token, NON_ALPHANUMERIC))
@@ -172,7 +184,12 @@ impl Cluster {
     }
 
     /// Reads one page, whose items are under `key` in the response.
-    async fn page(&self, path: &str, key: &str, rule: &str) -> Result<Page, FetchError> {
+    async fn read_page(
+        &self,
+        path: &str,
+        key: &'static str,
+        rule: &str,
+    ) -> Result<Page, FetchError> {
         let (status, body) = self.get(path, JSON).await?;
         let mut list: Value = serde_json::from_slice(&body).unwrap_or_default();
         // The API server reports an unserved kind in one of these two ways. A proxy's 404 matches
@@ -183,9 +200,9 @@ impl Cluster {
                 let token = list["metadata"]["continue"].as_str().filter(|token| !token.is_empty());
                 Ok(Page { items, continue_token: token.map(str::to_owned) })
             }
-            (StatusCode::OK, _) => Err(self.invalid_response(path, &format!("it has no {key}"))),
+            (StatusCode::OK, _) => Err(self.invalid_response(path, &InvalidResponse::Missing(key))),
             (StatusCode::NOT_FOUND, _) if is_unserved => Ok(Page::default()),
-            _ => Err(self.refused(status, &body, rule)),
+            _ => Err(self.status_error(status, &body, rule)),
         }
     }
 
@@ -235,7 +252,7 @@ impl Cluster {
         // The error response may quote the Secret's data.
         let is_hidden = object["kind"].as_str().is_some_and(is_secret);
         let shown_body = if is_hidden { b"(hidden)" } else { &body[..] };
-        Err(self.refused(status, shown_body, &format!("\"patch\" on {path}")))
+        Err(self.status_error(status, shown_body, &format!("\"patch\" on {path}")))
     }
 }
 

@@ -8,7 +8,7 @@ const SEGMENT: &AsciiSet =
     &CONTROLS.add(b' ').add(b'"').add(b'#').add(b'%').add(b'/').add(b'<').add(b'>').add(b'?');
 
 /// Validates and encodes a name as a path segment.
-pub(super) fn segment(text: &str) -> Result<String, FetchError> {
+pub(super) fn encode_segment(text: &str) -> Result<String, FetchError> {
     // The same rule as in client-go.
     if text.is_empty() || text == "." || text == ".." || text.contains(['/', '%']) {
         return Err(FetchError::Failed(format!("{text:?} is no name of an object")));
@@ -16,28 +16,35 @@ pub(super) fn segment(text: &str) -> Result<String, FetchError> {
     Ok(utf8_percent_encode(text, SEGMENT).to_string())
 }
 
-pub(super) fn base(api_version: &str) -> Result<String, FetchError> {
+pub(super) fn base_path(api_version: &str) -> Result<String, FetchError> {
     Ok(match api_version.split_once('/') {
-        Some((group, version)) => format!("/apis/{}/{}", segment(group)?, segment(version)?),
-        None => format!("/api/{}", segment(api_version)?),
+        Some((group, version)) => {
+            format!("/apis/{}/{}", encode_segment(group)?, encode_segment(version)?)
+        }
+        None => format!("/api/{}", encode_segment(api_version)?),
     })
 }
 
-pub(super) fn collection(
+pub(super) fn collection_path(
     version: &str,
     resource: &str,
     namespace: Option<&str>,
 ) -> Result<String, FetchError> {
-    let base = base(version)?;
-    let resource = segment(resource)?;
+    let base = base_path(version)?;
+    let resource = encode_segment(resource)?;
     Ok(match namespace {
-        Some(namespace) => format!("{base}/namespaces/{}/{resource}", segment(namespace)?),
+        Some(namespace) => format!("{base}/namespaces/{}/{resource}", encode_segment(namespace)?),
         None => format!("{base}/{resource}"),
     })
 }
 
 /// Formats the RBAC rule that would allow a request.
-pub(super) fn rule(version: &str, resource: &str, verb: &str, namespace: Option<&str>) -> String {
+pub(super) fn rbac_rule(
+    version: &str,
+    resource: &str,
+    verb: &str,
+    namespace: Option<&str>,
+) -> String {
     let group = version.split_once('/').map_or("", |(group, _)| group);
     let role = match namespace {
         Some(name) => format!("Role of the namespace {name}"),
@@ -63,6 +70,6 @@ mod tests {
     #[case(".", None)]
     #[case("", None)]
     fn a_name_is_one_segment_of_a_path(#[case] name: &str, #[case] expected: Option<&str>) {
-        assert_eq!(segment(name).ok().as_deref(), expected);
+        assert_eq!(encode_segment(name).ok().as_deref(), expected);
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use belay_connect::helm_record::{self, StorageDriver};
+use belay_connect::helm_record::{self, InvalidRecord, StorageDriver};
 use belay_render_rules::{FetchError, record::Record};
 use bytes::Bytes;
 use http::StatusCode;
@@ -14,8 +14,9 @@ use serde_json::Value;
 
 use crate::cluster::{
     Cluster,
+    error::InvalidResponse,
     objects::JSON,
-    path::{collection, rule, segment},
+    path::{collection_path, encode_segment, rbac_rule},
 };
 
 const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
@@ -57,7 +58,7 @@ pub(crate) struct NamedRecord {
 
 impl Cluster {
     /// Reads a release's records, with one LIST of their metadata and one GET for each record.
-    pub(crate) async fn records(
+    pub(crate) async fn read_records(
         &self,
         driver: StorageDriver,
         namespace: &str,
@@ -68,24 +69,29 @@ impl Cluster {
             if status == StatusCode::OK {
                 return Ok(body);
             }
-            Err(self.refused(status, &body, &rule("v1", driver.resource(), verb, Some(namespace))))
+            Err(self.status_error(
+                status,
+                &body,
+                &rbac_rule("v1", driver.resource(), verb, Some(namespace)),
+            ))
         };
         let wanted = format!("the records of the release {namespace}/{release}");
-        let invalid_response = |why: String| self.invalid_response(&wanted, &why);
+        let invalid_response = |why: InvalidResponse| self.invalid_response(&wanted, &why);
 
-        let records_path = collection("v1", driver.resource(), Some(namespace))?;
+        let records_path = collection_path("v1", driver.resource(), Some(namespace))?;
         let selector = format!("owner=helm,name={release}");
         let query = utf8_percent_encode(&selector, NON_ALPHANUMERIC);
         let body =
             get(format!("{records_path}?labelSelector={query}"), METADATA_LIST, "list").await?;
         let list: MetadataList =
-            serde_json::from_slice(&body).map_err(|error| invalid_response(error.to_string()))?;
+            serde_json::from_slice(&body).map_err(|error| invalid_response(error.into()))?;
         if !list.kind.ends_with("List") {
-            return Err(invalid_response(format!("it is a {}", list.kind)));
+            return Err(invalid_response(InvalidResponse::AnotherKind(list.kind)));
         }
 
         let read = async |name: &str| {
-            let body = get(format!("{records_path}/{}", segment(name)?), JSON, "get").await?;
+            let body =
+                get(format!("{records_path}/{}", encode_segment(name)?), JSON, "get").await?;
             decode(driver, &body).map_err(invalid_response)
         };
         let items =
@@ -103,11 +109,13 @@ impl Cluster {
     }
 }
 
-fn decode(driver: StorageDriver, object: &[u8]) -> Result<Record, String> {
-    let object: Value = serde_json::from_slice(object).map_err(|error| error.to_string())?;
-    let release = object["data"]["release"].as_str().ok_or("it has no key `release`")?;
+fn decode(driver: StorageDriver, object: &[u8]) -> Result<Record, InvalidResponse> {
+    let object: Value = serde_json::from_slice(object)?;
+    let release = object["data"]["release"].as_str().ok_or(InvalidRecord::NoReleaseKey)?;
     let release = match driver {
-        StorageDriver::Secret => BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?,
+        StorageDriver::Secret => {
+            BASE64_STANDARD.decode(release).map_err(|_| InvalidRecord::NotBase64)?
+        }
         StorageDriver::ConfigMap => release.into(),
     };
 

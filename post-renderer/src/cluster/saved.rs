@@ -40,7 +40,7 @@ pub(crate) fn read_saved(
 
 fn read(path: &Path, prefix: &AnnotationPrefix) -> Result<SavedObjects, BoxError> {
     let mut workloads = BTreeMap::new();
-    let objects = file::objects(&file::read(path)?)?;
+    let objects = file::parse_objects(&file::read(path)?)?;
     for object in &objects {
         let Some(key) = workload_key(object)? else { continue };
         // Without managedFields, every image would appear to belong to the chart.
@@ -57,11 +57,11 @@ fn read(path: &Path, prefix: &AnnotationPrefix) -> Result<SavedObjects, BoxError
     Ok(SavedObjects { workloads, objects })
 }
 
-/// Returns `None` if the object is not a workload.
+/// Identifies an object, if it is a workload.
 fn workload_key(object: &Value) -> Result<Option<WorkloadKey>, BoxError> {
     let api_version = required_text(object, "/apiVersion")?;
     let kind = required_text(object, "/kind")?;
-    let Some(kind) = WorkloadKind::of(api_version, kind) else { return Ok(None) };
+    let Some(kind) = WorkloadKind::from_type_meta(api_version, kind) else { return Ok(None) };
 
     let namespace = required_text(object, "/metadata/namespace")?;
     let name = required_text(object, "/metadata/name")?;

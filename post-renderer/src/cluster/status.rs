@@ -3,6 +3,8 @@
 use belay_connect::redact::one_line;
 use serde::Deserialize;
 
+use super::error::InvalidResponse;
+
 /// How much of a response that is not a `Status`, such as a proxy's page, is shown.
 const MAX_SHOWN_BYTES: usize = 200;
 
@@ -37,13 +39,13 @@ impl Status {
 
 /// Checks that a 404 is the API server's `NotFound` for this object. Otherwise a proxy's 404 page
 /// would look like a first install.
-pub(super) fn check_not_found(name: &str, body: &[u8]) -> Result<(), String> {
+pub(super) fn check_not_found(name: &str, body: &[u8]) -> Result<(), InvalidResponse> {
     let status = Status::parse(body);
     let names_object = status.details.as_ref().is_some_and(|details| details.name == name);
     if status.kind == "Status" && status.reason == "NotFound" && names_object {
         return Ok(());
     }
-    Err(format!("a 404 that is not the API server's: {}", status.message))
+    Err(InvalidResponse::ForeignNotFound(status.message))
 }
 
 #[cfg(test)]

@@ -59,6 +59,6 @@ impl Cluster {
         if status.is_success() {
             return Ok(());
         }
-        Err(self.refused(status, &body, &workload.rbac_rule("patch")))
+        Err(self.status_error(status, &body, &workload.rbac_rule("patch")))
     }
 }

@@ -28,6 +28,7 @@ pub fn ask(helm: &Path, arguments: &[&str]) -> Option<String> {
     });
 
     if child.kill().is_ok() {
+        // The wait only keeps the child from remaining as a zombie, so its result does not matter.
         let _ = child.wait();
     }
     answer.ok()??

@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use belay_connect::helm_record::StorageDriver;
+use belay_connect::helm_record::{StorageDriver, UnsupportedDriver};
 
 use super::{KubeFlags, Secret, parse_bool};
 
@@ -14,7 +14,7 @@ pub struct Environment {
     /// also ours.
     pub kube: KubeFlags,
     /// `HELM_DRIVER`, or the reason why that driver's records cannot be read.
-    pub driver: Result<StorageDriver, &'static str>,
+    pub driver: Result<StorageDriver, UnsupportedDriver>,
     /// `HELM_PLUGIN_NAME`. Helm 4 sets it for a post-renderer. Under Helm 3 it is set only if a
     /// plugin started Helm.
     pub plugin_name: Option<String>,
@@ -45,7 +45,7 @@ pub fn read(variable: &dyn Fn(&str) -> Option<String>) -> Environment {
     };
     Environment {
         kube,
-        driver: StorageDriver::of(non_empty("HELM_DRIVER").as_deref()),
+        driver: StorageDriver::from_variable(non_empty("HELM_DRIVER").as_deref()),
         plugin_name: non_empty("HELM_PLUGIN_NAME"),
     }
 }

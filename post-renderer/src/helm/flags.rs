@@ -70,18 +70,18 @@ pub struct Flag {
     pub short: Option<char>,
     pub arity: Arity,
     /// The commands that declare the flag.
-    pub on: &'static [Scope],
+    pub scopes: &'static [Scope],
     /// The major versions of Helm that declare the flag this way.
     pub majors: &'static [u8],
     /// If `--help` hides the flag, the reason.
-    pub hidden: Option<&'static str>,
+    pub hidden_reason: Option<&'static str>,
     pub meaning: Meaning,
 }
 
 impl Flag {
-    const fn new(name: &'static str, arity: Arity, on: &'static [Scope]) -> Self {
+    const fn new(name: &'static str, arity: Arity, scopes: &'static [Scope]) -> Self {
         let meaning = Meaning::Nothing;
-        Self { name, short: None, arity, on, majors: &[3, 4], hidden: None, meaning }
+        Self { name, short: None, arity, scopes, majors: &[3, 4], hidden_reason: None, meaning }
     }
 
     const fn short(self, short: char) -> Self {
@@ -93,7 +93,7 @@ impl Flag {
     }
 
     const fn hidden(self, reason: &'static str) -> Self {
-        Self { hidden: Some(reason), ..self }
+        Self { hidden_reason: Some(reason), ..self }
     }
 
     const fn means(self, meaning: Meaning) -> Self {
@@ -101,8 +101,8 @@ impl Flag {
     }
 
     /// Whether the flag is valid in this scope.
-    pub(super) fn known_to(&self, scope: Scope) -> bool {
-        self.on.contains(&Scope::Root) || self.on.contains(&scope)
+    pub(super) fn is_known_to(&self, scope: Scope) -> bool {
+        self.scopes.contains(&Scope::Root) || self.scopes.contains(&scope)
     }
 }
 
@@ -264,16 +264,16 @@ pub(super) static UNKNOWN_FLAG_KINDS: [Flag; 4] =
 pub(super) type LearnedFlags = BTreeMap<String, &'static Flag>;
 
 /// Looks up a flag by its long name.
-pub fn long(name: &str, scope: Scope) -> Option<&'static Flag> {
-    FLAGS.iter().find(|flag| flag.name == name && flag.known_to(scope))
+pub fn find_long(name: &str, scope: Scope) -> Option<&'static Flag> {
+    FLAGS.iter().find(|flag| flag.name == name && flag.is_known_to(scope))
 }
 
 /// Looks up a flag by its short name.
-pub fn short(name: u8, scope: Scope) -> Option<&'static Flag> {
+pub fn find_short(name: u8, scope: Scope) -> Option<&'static Flag> {
     // Cached, because this may run for every letter of the command line.
     static SHORT: LazyLock<Vec<&Flag>> =
         LazyLock::new(|| FLAGS.iter().filter(|flag| flag.short.is_some()).collect());
-    SHORT.iter().find(|flag| flag.short == Some(name.into()) && flag.known_to(scope)).copied()
+    SHORT.iter().find(|flag| flag.short == Some(name.into()) && flag.is_known_to(scope)).copied()
 }
 
 #[cfg(test)]
@@ -286,8 +286,9 @@ mod tests {
     fn rows_of_one_name_agree_on_whether_the_next_word_is_their_value() {
         for (index, flag) in FLAGS.iter().enumerate() {
             for other in &FLAGS[index + 1..] {
-                let share_a_scope =
-                    SCOPES.iter().any(|scope| flag.known_to(*scope) && other.known_to(*scope));
+                let share_a_scope = SCOPES
+                    .iter()
+                    .any(|scope| flag.is_known_to(*scope) && other.is_known_to(*scope));
                 if !share_a_scope || flag.name != other.name {
                     let same_short = flag.short.is_some() && flag.short == other.short;
                     assert!(!share_a_scope || !same_short, "{flag:?} {other:?}");
@@ -305,15 +306,15 @@ mod tests {
     #[test]
     fn every_row_can_be_found_by_its_names() {
         for flag in FLAGS {
-            for scope in flag.on {
-                assert_eq!(long(flag.name, *scope).unwrap().name, flag.name);
+            for scope in flag.scopes {
+                assert_eq!(find_long(flag.name, *scope).unwrap().name, flag.name);
                 if let Some(name) = flag.short {
-                    assert_eq!(short(name as u8, *scope).unwrap().name, flag.name);
+                    assert_eq!(find_short(name as u8, *scope).unwrap().name, flag.name);
                 }
             }
         }
-        assert!(long("install", Scope::Install).is_none(), "a flag of upgrade alone");
-        assert!(long("values", Scope::Root).is_none(), "not one of Helm itself");
-        assert!(long("namespace", Scope::Template).is_some(), "one of Helm itself");
+        assert!(find_long("install", Scope::Install).is_none(), "a flag of upgrade alone");
+        assert!(find_long("values", Scope::Root).is_none(), "not one of Helm itself");
+        assert!(find_long("namespace", Scope::Template).is_some(), "one of Helm itself");
     }
 }

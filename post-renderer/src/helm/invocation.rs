@@ -72,7 +72,7 @@ pub enum ParseProblem {
 
 impl ParseProblem {
     /// Formats the problem as a whole sentence, with advice if there is any.
-    pub fn explained(self) -> String {
+    pub fn explain(self) -> String {
         let advice = match self {
             Self::UnknownFlag { .. } => " (write it as --FLAG=VALUE, or a switch as --FLAG=true)",
             _ => "",
@@ -90,7 +90,7 @@ impl ParseProblem {
 ///
 /// `None` and `false` mean that the flag is unset, so Helm falls back to its environment and
 /// defaults. An empty value is also unset, but overrides the variable: `-n ""` selects the
-/// kubeconfig's namespace even if `HELM_NAMESPACE` is set. See [`Invocation::given`].
+/// kubeconfig's namespace even if `HELM_NAMESPACE` is set. See [`Invocation::given_flags`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Invocation {
     pub command: Command,
@@ -105,11 +105,11 @@ pub struct Invocation {
     pub kube: KubeFlags,
     /// The long names of the connection flags that appeared, in order. Each overrides its
     /// environment variable, even with an empty or `false` value.
-    pub given: Vec<&'static str>,
-    /// The flags in [`Invocation::given`] that Helm found by accident in another argument. Helm's
-    /// first pass does not know the command's flags, so `--post-renderer-args -n` and `-fnope.yaml`
-    /// set the namespace. The forms `--post-renderer-args=-n` and `--values=nope.yaml` do not.
-    pub accidental: Vec<&'static str>,
+    pub given_flags: Vec<&'static str>,
+    /// The given flags that Helm found by accident in another argument. Helm's first pass does not
+    /// know the command's flags, so `--post-renderer-args -n` and `-fnope.yaml` set the namespace.
+    /// The forms `--post-renderer-args=-n` and `--values=nope.yaml` do not.
+    pub accidental_flags: Vec<&'static str>,
     /// `--server-side`. Also `None` for a value that Helm rejects.
     pub server_side: Option<ServerSide>,
     /// `--dry-run`. `helm template` is always a dry run, so there `--validate` and Helm 3's
@@ -131,7 +131,7 @@ pub struct Invocation {
     /// The program that `--post-renderer` names, or the plugin in Helm 4.
     pub post_renderer: Option<String>,
     /// Whether Helm started this process indirectly, for example through a shell script.
-    pub behind_script: bool,
+    pub is_behind_script: bool,
     pub process_id: Option<u32>,
     pub executable: Option<PathBuf>,
 }

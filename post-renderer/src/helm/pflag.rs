@@ -18,18 +18,17 @@ pub(super) type OnFlag<'t, 'a> =
 
 #[derive(Default)]
 pub(super) struct ParsedArguments<'a> {
-    /// The positional arguments.
-    pub(super) names: Vec<&'a str>,
+    pub(super) positional: Vec<&'a str>,
     pub(super) problem: Option<ParseProblem>,
     /// The first flag that is not known and might take the next argument, with its dashes.
-    pub(super) unknown: Option<String>,
+    pub(super) unknown_flag: Option<String>,
 }
 
 /// Parses all arguments but the one at index `skip`, as the command of this scope does.
 ///
 /// [`Scope::Root`] gives Helm's first pass: it skips unknown flags and what looks like their
 /// values, and stops silently at the first error.
-pub(super) fn read<'a>(
+pub(super) fn parse<'a>(
     args: &'a [String],
     skip: Option<usize>,
     scope: Scope,
@@ -50,12 +49,12 @@ pub(super) fn read<'a>(
         reader.position = reader.next;
         let step = match word.strip_prefix('-') {
             None | Some("") => {
-                reader.parsed.names.push(word);
+                reader.parsed.positional.push(word);
                 Ok(())
             }
             Some("-") => {
                 while let Some(word) = reader.next_word() {
-                    reader.parsed.names.push(word);
+                    reader.parsed.positional.push(word);
                 }
                 Ok(())
             }
@@ -114,13 +113,13 @@ impl<'a> ArgumentReader<'_, 'a> {
     }
 
     fn learned(&self, name: &str) -> Option<&'static Flag> {
-        self.learned.get(name).copied().filter(|flag| flag.known_to(self.scope))
+        self.learned.get(name).copied().filter(|flag| flag.is_known_to(self.scope))
     }
 
     /// Handles an unknown flag, whose value may be the next argument.
     fn skip_unknown(&mut self, name: String) -> Result<(), ParseProblem> {
         if !self.learned.contains_key(&name) {
-            self.parsed.unknown.get_or_insert(name);
+            self.parsed.unknown_flag.get_or_insert(name);
         }
         if self.scope != Scope::Root {
             return Err(ParseProblem::UnknownFlag { argument: self.position });
@@ -141,7 +140,7 @@ impl<'a> ArgumentReader<'_, 'a> {
             None => (text, None),
         };
         let dashed = format!("--{name}");
-        let mut flag = flags::long(name, self.scope);
+        let mut flag = flags::find_long(name, self.scope);
         if flag.is_none() && value.is_none() {
             flag = self.learned(&dashed);
         }
@@ -172,7 +171,7 @@ impl<'a> ArgumentReader<'_, 'a> {
 
             let has_equals_sign = rest.len() > 2 && rest[1] == b'=';
             let dashed = format!("-{}", char::from(letter));
-            let mut flag = flags::short(letter, self.scope);
+            let mut flag = flags::find_short(letter, self.scope);
             if flag.is_none() && letter.is_ascii() && !has_equals_sign {
                 flag = self.learned(&dashed);
             }

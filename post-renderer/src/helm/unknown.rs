@@ -7,7 +7,7 @@
 
 use super::{
     Command, Invocation,
-    command_line::parse_with,
+    command_line::{Reading, parse_with},
     flags::{Arity, LearnedFlags, Scope, UNKNOWN_FLAG_KINDS},
 };
 
@@ -17,8 +17,8 @@ const MAX_UNKNOWN: usize = 3;
 /// Parses the arguments that follow the program name. `help` returns Helm's help for a command, and
 /// is called only if the readings of an unknown flag differ.
 pub fn parse(args: &[String], help: impl FnOnce(&str) -> Option<String>) -> Invocation {
-    let (uncertain, unknown) = parse_with(args, &LearnedFlags::new());
-    if unknown.is_none() {
+    let Reading { invocation: uncertain, unknown_flag } = parse_with(args, &LearnedFlags::new());
+    if unknown_flag.is_none() {
         return uncertain;
     }
 
@@ -43,8 +43,8 @@ fn readings(
     learned: &LearnedFlags,
     remaining_flags: usize,
 ) -> Option<Vec<Invocation>> {
-    let (invocation, unknown) = parse_with(args, learned);
-    let Some(name) = unknown else {
+    let Reading { invocation, unknown_flag } = parse_with(args, learned);
+    let Some(name) = unknown_flag else {
         return Some(if invocation.problem.is_none() { vec![invocation] } else { Vec::new() });
     };
 
@@ -79,7 +79,8 @@ fn flags_in(help: &str) -> LearnedFlags {
         // `[=…]` shows the value that the flag has if it stands alone.
         let takes_next = !value_type.is_empty() && !head.contains("[=");
         let kind = UNKNOWN_FLAG_KINDS.iter().find(|flag| {
-            (flag.arity == Arity::Value) == takes_next && (flag.on == [Scope::Root]) == is_global
+            (flag.arity == Arity::Value) == takes_next
+                && (flag.scopes == [Scope::Root]) == is_global
         });
 
         if let Some(kind) = kind {

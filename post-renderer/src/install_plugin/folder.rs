@@ -15,7 +15,7 @@ const NAME: &str = "belay";
 const MANIFEST: &str = "plugin.yaml";
 
 /// The first line of a manifest that belay wrote and may therefore replace.
-const MARK: &str = "# Written by `belay install-plugin`.\n";
+const MANIFEST_HEADER: &str = "# Written by `belay install-plugin`.\n";
 
 /// Returns a `plugin.yaml` that runs the program from the plugin's folder. An absolute path would
 /// not work, because Helm splits the command at spaces.
@@ -30,7 +30,7 @@ pub fn manifest() -> String {
 /// Creates or updates the plugin, and returns its folder.
 pub(super) fn install(helm: &Helm, program: &Path) -> Result<PathBuf, InstallError> {
     let first = helm.plugins.first().ok_or(InstallError::NoPluginFolder)?;
-    let earlier = installed(helm)?;
+    let earlier = find_installed(helm)?;
     let is_new = earlier.is_none();
     let folder = earlier.unwrap_or_else(|| first.join(NAME));
     let write_error = |cause: io::Error| {
@@ -44,7 +44,7 @@ pub(super) fn install(helm: &Helm, program: &Path) -> Result<PathBuf, InstallErr
     if is_new {
         fs::create_dir_all(first).and_then(|()| fs::create_dir(&folder)).map_err(write_error)?;
     }
-    let result = fill(&folder, program);
+    let result = write_files(&folder, program);
     if result.is_err() && is_new {
         // Report the original error, not a failed cleanup.
         let _ = fs::remove_dir_all(&folder);
@@ -55,7 +55,7 @@ pub(super) fn install(helm: &Helm, program: &Path) -> Result<PathBuf, InstallErr
 
 /// Finds the folder of an earlier installation. Fails if any folder holds another plugin with this
 /// name, because Helm rejects duplicates.
-fn installed(helm: &Helm) -> Result<Option<PathBuf>, InstallError> {
+fn find_installed(helm: &Helm) -> Result<Option<PathBuf>, InstallError> {
     let mut own_folder = None;
     for plugins in &helm.plugins {
         let entries = fs::read_dir(plugins).and_then(Iterator::collect::<io::Result<Vec<_>>>);
@@ -65,7 +65,7 @@ fn installed(helm: &Helm) -> Result<Option<PathBuf>, InstallError> {
             let text = String::from_utf8_lossy(&bytes);
             let plugin =
                 serde_yaml::from_str::<serde_yaml::Value>(text.trim_start_matches('\u{feff}'));
-            if text.starts_with(MARK) {
+            if text.starts_with(MANIFEST_HEADER) {
                 own_folder = Some(entry.path());
             } else if plugin.is_ok_and(|plugin| plugin["name"] == NAME) {
                 let helm = helm.program.clone();
@@ -89,7 +89,7 @@ fn if_present<T>(path: &Path, read: io::Result<T>) -> Result<Option<T>, InstallE
 
 /// Puts the program and the manifest into the folder. The manifest comes last, so that Helm never
 /// sees an incomplete plugin.
-fn fill(folder: &Path, program: &Path) -> io::Result<()> {
+fn write_files(folder: &Path, program: &Path) -> io::Result<()> {
     let link = folder.join(NAME).with_extension(env::consts::EXE_EXTENSION);
     // The program may have been started through this same link.
     let program = program.canonicalize()?;
@@ -100,7 +100,9 @@ fn fill(folder: &Path, program: &Path) -> io::Result<()> {
         #[cfg(not(unix))]
         replace(&link, |new| fs::copy(&program, new).map(drop))?;
     }
-    replace(&folder.join(MANIFEST), |new| fs::write(new, format!("{MARK}{}", manifest())))
+    replace(&folder.join(MANIFEST), |new| {
+        fs::write(new, format!("{MANIFEST_HEADER}{}", manifest()))
+    })
 }
 
 /// Replaces a file atomically, in case Helm is running.
@@ -108,6 +110,7 @@ fn replace(file: &Path, create: impl FnOnce(&Path) -> io::Result<()>) -> io::Res
     let new = file.with_extension(format!("{}.new", std::process::id()));
     let result = create(&new).and_then(|()| fs::rename(&new, file));
     if result.is_err() {
+        // Report the original error, not a failed cleanup.
         let _ = fs::remove_file(&new);
     }
     result

@@ -74,6 +74,7 @@ enum InstallError {
     Write { folder: PathBuf, cause: io::Error, advice: &'static str },
 }
 
+/// Installs the plugin. Errors from printing are ignored, as in [`main`].
 fn run(cli: InstallCli) -> Result<(), InstallError> {
     let helms = match cli.helm {
         Some(program) => vec![Helm::ask(&program)?],

@@ -11,13 +11,13 @@ use std::{fmt, path::PathBuf};
 
 pub use self::options::LocationOptions;
 use crate::helm::{Environment, Parent, Secret};
-use resolve::{Sources, agreed};
+use resolve::{Sources, ensure_agreement};
 
 /// Where the value of a setting comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
     /// One of belay's options, by its long name.
-    Belay(&'static str),
+    BelayOption(&'static str),
     /// The environment variable for that option.
     BelayVariable(&'static str),
     /// One of Helm's environment variables.
@@ -32,7 +32,7 @@ pub enum Source {
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Belay(flag) => write!(f, "--{flag}"),
+            Self::BelayOption(flag) => write!(f, "--{flag}"),
             Self::BelayVariable(flag) => {
                 write!(f, "BELAY_{}", flag.to_uppercase().replace('-', "_"))
             }
@@ -57,7 +57,7 @@ impl<T> Sourced<T> {
     }
 
     fn is_belays(&self) -> bool {
-        matches!(self.source, Source::Belay(_) | Source::BelayVariable(_))
+        matches!(self.source, Source::BelayOption(_) | Source::BelayVariable(_))
     }
 }
 
@@ -92,7 +92,6 @@ pub struct Location {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum LocateError {
     /// Two sources disagree about a setting.
     #[error(
@@ -118,7 +117,7 @@ pub enum LocateError {
     },
 }
 
-/// Works out where Helm applies. `named_by_documents` means that every target sets its own
+/// Works out where Helm applies. `named_by_documents` means that every workload sets its own
 /// namespace.
 ///
 /// # Errors
@@ -131,8 +130,8 @@ pub fn locate(
     named_by_documents: bool,
 ) -> Result<Location, LocateError> {
     let helm = parent.helm();
-    let mut access = access(&Sources { given, environment, helm })?;
-    let namespace = namespace(given, environment, parent)?;
+    let mut access = resolve_access(&Sources { given, environment, helm })?;
+    let namespace = resolve_namespace(given, environment, parent)?;
 
     if let Some(why) = why_defaults_are_unknown(parent) {
         if access.kubeconfig.is_none() && access.context.is_none() && access.server.is_none() {
@@ -156,70 +155,79 @@ pub fn locate(
 }
 
 /// Returns the namespace from belay's options, the environment or Helm's command line.
-pub(crate) fn namespace(
+pub(crate) fn resolve_namespace(
     given: &LocationOptions,
     environment: &Environment,
     parent: &Parent,
 ) -> Result<Option<Sourced<String>>, LocateError> {
     let sources = Sources { given, environment, helm: parent.helm() };
-    sources.get("the namespace", "namespace", "HELM_NAMESPACE", |flags| flags.namespace.as_ref())
+    sources
+        .resolve("the namespace", "namespace", "HELM_NAMESPACE", |flags| flags.namespace.as_ref())
 }
 
 /// Returns the release name from belay's options or Helm's command line.
-pub(crate) fn release(
+pub(crate) fn resolve_release(
     given: &LocationOptions,
     parent: &Parent,
 ) -> Result<Option<Sourced<String>>, LocateError> {
     let helms = parent.helm().and_then(|helm| helm.release.clone());
     let helms = helms.map(|name| Sourced::new(name, Source::HelmCommandLine));
-    agreed("the release", given.sourced("release", given.release.clone()), helms)
+    ensure_agreement("the release", given.sourced("release", given.release.clone()), helms)
 }
 
 /// Returns the reason why Helm's defaults cannot be assumed, if there is one.
 fn why_defaults_are_unknown(parent: &Parent) -> Option<String> {
     Some(match parent {
-        Parent::Helm(helm) => helm.problem?.explained(),
+        Parent::Helm(helm) => helm.problem?.explain(),
         Parent::Other { program } => {
             format!("the parent process is {program}, not Helm, so its command line tells nothing")
         }
-        Parent::Hidden { why } => format!("the parent's command line cannot be read: {why}"),
+        Parent::Hidden { reason } => format!("the parent's command line cannot be read: {reason}"),
     })
 }
 
-fn access(sources: &Sources<'_>) -> Result<Access, LocateError> {
+fn resolve_access(sources: &Sources<'_>) -> Result<Access, LocateError> {
     // Helm's flag overrides the variable, even as `=false`.
     let helms_tls = match sources.helm {
-        Some(helm) if helm.given.contains(&"kube-insecure-skip-tls-verify") => &helm.kube,
+        Some(helm) if helm.given_flags.contains(&"kube-insecure-skip-tls-verify") => &helm.kube,
         _ => &sources.environment.kube,
     };
 
     Ok(Access {
-        kubeconfig: sources
-            .get("the kubeconfig", "kubeconfig", "KUBECONFIG", |flags| flags.kubeconfig.as_ref())?,
-        context: sources.get("the context", "kube-context", "HELM_KUBECONTEXT", |flags| {
+        kubeconfig: sources.resolve("the kubeconfig", "kubeconfig", "KUBECONFIG", |flags| {
+            flags.kubeconfig.as_ref()
+        })?,
+        context: sources.resolve("the context", "kube-context", "HELM_KUBECONTEXT", |flags| {
             flags.kube_context.as_ref()
         })?,
-        server: sources.get("the API server", "kube-apiserver", "HELM_KUBEAPISERVER", |flags| {
-            flags.kube_apiserver.as_ref()
+        server: sources.resolve(
+            "the API server",
+            "kube-apiserver",
+            "HELM_KUBEAPISERVER",
+            |flags| flags.kube_apiserver.as_ref(),
+        )?,
+        token: sources.resolve("the token", "kube-token", "HELM_KUBETOKEN", |flags| {
+            flags.kube_token.as_ref()
         })?,
-        token: sources
-            .get("the token", "kube-token", "HELM_KUBETOKEN", |flags| flags.kube_token.as_ref())?,
-        ca_file: sources.get(
+        ca_file: sources.resolve(
             "the certificate authority",
             "kube-ca-file",
             "HELM_KUBECAFILE",
             |flags| flags.kube_ca_file.as_ref(),
         )?,
-        as_user: sources.get("the user to act as", "kube-as-user", "HELM_KUBEASUSER", |flags| {
-            flags.kube_as_user.as_ref()
-        })?,
-        as_groups: sources.get(
+        as_user: sources.resolve(
+            "the user to act as",
+            "kube-as-user",
+            "HELM_KUBEASUSER",
+            |flags| flags.kube_as_user.as_ref(),
+        )?,
+        as_groups: sources.resolve(
             "the groups to act as",
             "kube-as-group",
             "HELM_KUBEASGROUPS",
             |flags| Some(&flags.kube_as_group).filter(|groups| !groups.is_empty()),
         )?,
-        tls_server_name: sources.get(
+        tls_server_name: sources.resolve(
             "the TLS server name",
             "kube-tls-server-name",
             "HELM_KUBETLS_SERVER_NAME",

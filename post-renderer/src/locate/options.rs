@@ -13,14 +13,15 @@ pub struct LocationOptions {
     pub kube: KubeFlags,
     pub release: Option<String>,
     /// The long names of the options that were set through environment variables.
-    pub variables: Vec<String>,
+    pub set_by_variable: Vec<String>,
 }
 
 impl LocationOptions {
     /// Pairs the value of an option with its source, which is the flag or its variable.
     pub(super) fn sourced<T>(&self, flag: &'static str, value: Option<T>) -> Option<Sourced<T>> {
-        let is_variable = self.variables.iter().any(|name| name == flag);
-        let source = if is_variable { Source::BelayVariable(flag) } else { Source::Belay(flag) };
+        let is_variable = self.set_by_variable.iter().any(|name| name == flag);
+        let source =
+            if is_variable { Source::BelayVariable(flag) } else { Source::BelayOption(flag) };
         Some(Sourced::new(value?, source))
     }
 }

@@ -16,7 +16,7 @@ pub(super) struct Sources<'s> {
 
 impl Sources<'_> {
     /// Resolves the setting with this flag and Helm variable. `setting` is its name in errors.
-    pub(super) fn get<T: SettingValue>(
+    pub(super) fn resolve<T: SettingValue>(
         &self,
         setting: &'static str,
         flag: &'static str,
@@ -30,13 +30,17 @@ impl Sources<'_> {
         // Without a visible Helm, belay's option wins.
         let Some(helm) = self.helm else { return Ok(ours.or(variable)) };
         // A flag with an empty value is unset, but still overrides the variable.
-        let variable = if helm.given.contains(&flag) { None } else { variable };
-        agreed(setting, ours, setting_from(&helm.kube, Source::HelmCommandLine).or(variable))
+        let variable = if helm.given_flags.contains(&flag) { None } else { variable };
+        ensure_agreement(
+            setting,
+            ours,
+            setting_from(&helm.kube, Source::HelmCommandLine).or(variable),
+        )
     }
 }
 
 /// Returns Helm's value, or else belay's. Fails if they differ.
-pub(super) fn agreed<T: SettingValue>(
+pub(super) fn ensure_agreement<T: SettingValue>(
     setting: &'static str,
     ours: Option<Sourced<T>>,
     helms: Option<Sourced<T>>,

@@ -3,7 +3,7 @@ use rstest::rstest;
 use super::*;
 use crate::helm::Invocation;
 
-const OPTION: Source = Source::Belay("namespace");
+const OPTION: Source = Source::BelayOption("namespace");
 
 fn helm(change: impl FnOnce(&mut Invocation)) -> Parent {
     let words = ["upgrade", "web", "./chart", "--post-renderer", "belay"].map(str::to_owned);
@@ -17,7 +17,7 @@ fn shell() -> Parent {
 }
 
 fn hidden() -> Parent {
-    Parent::Hidden { why: "this platform does not show it".to_owned() }
+    Parent::Hidden { reason: "this platform does not show it".to_owned() }
 }
 
 fn namespace(value: &str) -> LocationOptions {
@@ -43,7 +43,7 @@ fn a_plain_helm_upgrade_uses_helms_defaults() {
     assert_eq!(location.access, Access::default());
     assert_eq!(location.helm_access, None);
     assert_eq!(location.namespace, None);
-    let release = release(&LocationOptions::default(), &helm(|_| {})).unwrap();
+    let release = resolve_release(&LocationOptions::default(), &helm(|_| {})).unwrap();
     assert_eq!(release, Some(Sourced::new("web".to_owned(), Source::HelmCommandLine)));
 }
 
@@ -158,7 +158,7 @@ fn the_run_fails_if_no_source_says_where_helm_applies(
 
 #[test]
 fn an_empty_flag_hides_helms_variable() {
-    let parent = helm(|helm| helm.given = vec!["namespace"]);
+    let parent = helm(|helm| helm.given_flags = vec!["namespace"]);
     assert_eq!(
         locate(&LocationOptions::default(), &variable("a"), &parent, false).unwrap().namespace,
         None
@@ -198,13 +198,16 @@ fn an_option_that_replaces_a_default_of_helms_must_lead_to_the_same_server() {
 #[rstest]
 #[case::the_option(vec![], "--release")]
 #[case::its_variable(vec!["release".to_owned()], "BELAY_RELEASE")]
-fn a_release_that_contradicts_helm_fails(#[case] variables: Vec<String>, #[case] source: &str) {
+fn a_release_that_contradicts_helm_fails(
+    #[case] set_by_variable: Vec<String>,
+    #[case] source: &str,
+) {
     let given = LocationOptions {
         release: Some("api".to_owned()),
-        variables,
+        set_by_variable,
         ..LocationOptions::default()
     };
-    let error = release(&given, &helm(|_| {})).unwrap_err().to_string();
+    let error = resolve_release(&given, &helm(|_| {})).unwrap_err().to_string();
     assert!(error.contains(&format!("the release: {source} says \"api\"")), "{error}");
 }
 
@@ -219,7 +222,7 @@ fn certificates_are_checked_unless_helm_does_not(
     #[case] expected: bool,
 ) {
     let parent = helm(|helm| {
-        helm.given.extend(flag.map(|_| "kube-insecure-skip-tls-verify"));
+        helm.given_flags.extend(flag.map(|_| "kube-insecure-skip-tls-verify"));
         helm.kube.kube_insecure_skip_tls_verify = flag.unwrap_or_default();
     });
     let mut environment = nothing();

@@ -269,7 +269,9 @@ impl Reporting {
                 || env::var(variable).is_ok_and(|value| matches!(&*value, "1" | "true"))
         };
 
-        let format = value("--report", "BELAY_REPORT").map(|word| Format::from_str(&word, false));
+        let ignore_case = false;
+        let format =
+            value("--report", "BELAY_REPORT").map(|word| Format::from_str(&word, ignore_case));
         Self {
             log_file: value("--log-file", "BELAY_LOG_FILE").map(Into::into),
             format: format.and_then(Result::ok).unwrap_or(Format::Text),
@@ -339,9 +341,9 @@ impl Cli {
         let workloads: Vec<_> =
             values.iter().filter(|word| switch(word).is_err()).cloned().collect();
         if !workloads.is_empty() {
-            AcceptImage::Of(workloads)
+            AcceptImage::Named(workloads)
         } else if values.last().is_some_and(|word| matches!(switch(word), Ok(true))) {
-            AcceptImage::Yes
+            AcceptImage::Unnamed
         } else {
             AcceptImage::No
         }
@@ -361,7 +363,7 @@ impl Cli {
         &self.location
     }
 
-    fn location_options(&self, variables: Vec<String>) -> LocationOptions {
+    fn location_options(&self, set_by_variable: Vec<String>) -> LocationOptions {
         let mut kube = self.kube.clone();
         let mut release = self.release.clone();
 
@@ -378,7 +380,7 @@ impl Cli {
         for path in [&mut kube.kubeconfig, &mut kube.kube_ca_file] {
             *path = path.take().map(absolute);
         }
-        LocationOptions { kube, release, variables }
+        LocationOptions { kube, release, set_by_variable }
     }
 }
 
@@ -461,10 +463,10 @@ mod tests {
 
     #[rstest]
     #[case(&[], AcceptImage::No)]
-    #[case(&["--accept-image"], AcceptImage::Yes)]
-    #[case(&["--accept-image=YES"], AcceptImage::Yes)]
+    #[case(&["--accept-image"], AcceptImage::Unnamed)]
+    #[case(&["--accept-image=YES"], AcceptImage::Unnamed)]
     #[case(&["--accept-image=0"], AcceptImage::No)]
-    #[case(&["--accept-image=a,b", "--accept-image=c"], AcceptImage::Of(["a", "b", "c"].map(String::from).into()))]
+    #[case(&["--accept-image=a,b", "--accept-image=c"], AcceptImage::Named(["a", "b", "c"].map(String::from).into()))]
     fn accept_image_is_a_switch_or_names_workloads(
         #[case] words: &[&str],
         #[case] expected: AcceptImage,

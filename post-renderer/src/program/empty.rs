@@ -62,8 +62,9 @@ fn may_delete(
     }
 
     let (_, observed) = observe(context, manifest, &[], report)?;
-    let is_empty =
-        observed.history(|_| true).is_ok_and(|history| history.current().next().is_none());
+    let is_empty = observed
+        .parse_history(|_| true)
+        .is_ok_and(|history| history.current_objects().next().is_none());
     Ok(!is_empty && !observed.is_new())
 }
 
@@ -96,5 +97,5 @@ fn is_this_program(name: &Path) -> bool {
 /// step.
 fn is_fed_by_helm(context: &Context) -> bool {
     let is_redirected = fs::metadata("/dev/stdin").is_ok_and(|stdin| stdin.is_file());
-    !is_redirected && !context.parent.helm().is_some_and(|helm| helm.behind_script)
+    !is_redirected && !context.parent.helm().is_some_and(|helm| helm.is_behind_script)
 }

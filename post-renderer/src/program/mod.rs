@@ -87,7 +87,7 @@ pub fn main() -> ExitCode {
 
     let cli = match Cli::parse_from(env::args_os()) {
         Ok(cli) => cli,
-        Err(error) => return usage(&error, under_helm, helm_id).into(),
+        Err(error) => return print_usage(&error, under_helm, helm_id).into(),
     };
 
     let reporter = Reporter::new(cli.reporting(), under_helm, helm_id);
@@ -112,12 +112,13 @@ pub fn main() -> ExitCode {
             Err(_) => Exit::Failed.into(),
         };
     }
+    // The run has succeeded, and a closed standard error does not change that.
     let _ = io::stderr().write_all(text.as_bytes());
     Exit::Done.into()
 }
 
 /// Prints the help, the version, or a usage error.
-fn usage(error: &clap::Error, under_helm: bool, helm_id: Option<u32>) -> Exit {
+fn print_usage(error: &clap::Error, under_helm: bool, helm_id: Option<u32>) -> Exit {
     if !error.use_stderr() {
         return if error.print().is_ok() { Exit::Done } else { Exit::Failed };
     }
@@ -127,13 +128,13 @@ fn usage(error: &clap::Error, under_helm: bool, helm_id: Option<u32>) -> Exit {
     let why = first_paragraph.collect::<Vec<_>>().join(" ").replacen("error: ", "", 1);
 
     let reporter = Reporter::new(Reporting::salvage(env::args_os()), under_helm, helm_id);
-    let (_, has_reached_helm) = reporter.fail_without_stderr(&Report::new(), why);
-    if has_reached_helm || error.print().is_ok() { Exit::Usage } else { Exit::Failed }
+    let failure = reporter.fail_without_stderr(&Report::new(), why);
+    if failure.has_reached_helm || error.print().is_ok() { Exit::Usage } else { Exit::Failed }
 }
 
 fn run(context: &Context, report: &mut Report) -> Result<(), RunError> {
     // Under Helm 3, a wrapper script may redirect the report, so `--explain` is allowed there.
-    let is_direct = context.parent.helm().is_some_and(|helm| !helm.behind_script);
+    let is_direct = context.parent.helm().is_some_and(|helm| !helm.is_behind_script);
     if context.cli.explain && (is_direct || context.environment.plugin_name.is_some()) {
         return Err(RunError::ExplainUnderHelm);
     }

@@ -17,7 +17,7 @@ use crate::{
     split,
 };
 
-const OUTPUT_DIR: &str = "`helm template --output-dir` writes its files without belay's changes, \
+const OUTPUT_DIR_WARNING: &str = "`helm template --output-dir` writes its files without belay's changes, \
     so they have the chart's images, which may be outdated. Leave that flag out, and redirect the \
     output";
 
@@ -45,12 +45,12 @@ fn keep_fields<'i>(
 ) -> Result<Cow<'i, [u8]>, RunError> {
     report.input.documents = split::count(&manifest.documents);
     report.input.workloads =
-        manifest.targets.iter().filter(|target| is_always_read(target)).count();
+        manifest.workloads.iter().filter(|workload| is_always_read(workload)).count();
 
     // Helm 3 has written the files by now. Helm 4 writes what it gets back.
     let has_output_dir = context.parent.helm().is_some_and(|helm| helm.has_output_dir);
     if has_output_dir && !read::is_from_helm_4(manifest) && !context.cli.offline {
-        report.warn([OUTPUT_DIR.to_owned()]);
+        report.warn([OUTPUT_DIR_WARNING.to_owned()]);
     }
 
     if manifest.input.trim_ascii().is_empty() {
@@ -60,7 +60,7 @@ fn keep_fields<'i>(
     }
     refuse_without_cluster(context)?;
 
-    let (reader, observed) = read::release(context, manifest, report)?;
+    let (reader, observed) = read::read_release(context, manifest, report)?;
     let revisions = Revisions::parse(context, &observed);
     let run = Run::new(context, manifest, &observed, &revisions);
     let related = RelatedObjects::read(&run, &reader, report)?;
@@ -70,7 +70,7 @@ fn keep_fields<'i>(
     decisions.complete(&run, report)?;
 
     let output = edit::apply(&run, manifest, &decisions, report)?;
-    check::output(&run, &reader, &related, &decisions, &output, report)?;
+    check::check_output(&run, &reader, &related, &decisions, &output, report)?;
     refuse_if_strict(context, report)?;
 
     if let Some(connection) = &reader.connection {

@@ -89,7 +89,7 @@ async fn hand_over(
 
     let mut attempts = 0;
     loop {
-        let workload = match cluster.workload(key, &run.context.cli.annotation_prefix).await {
+        let workload = match cluster.read_workload(key, &run.context.cli.annotation_prefix).await {
             Ok(workload) => workload,
             Err(cause) => {
                 return Err(WriteError::Read { workload: key.to_string(), purpose, cause });

@@ -195,18 +195,18 @@ impl Report {
     }
 
     /// Formats only where the run looked, and how Helm applies.
-    pub fn text_of_settings(self) -> String {
+    pub fn into_settings_text(self) -> String {
         let Self { server, context, namespace, release, apply, .. } = self;
-        Self { server, context, namespace, release, apply, ..Self::new() }.text()
+        Self { server, context, namespace, release, apply, ..Self::new() }.to_text()
     }
 
     /// Formats the report with one line per fact, decision, note and error.
-    pub fn text(&self) -> String {
-        text::text(self)
+    pub fn to_text(&self) -> String {
+        text::format_report(self)
     }
 
     /// Formats the report as one line of JSON.
-    pub fn json(&self) -> String {
+    pub fn to_json(&self) -> String {
         serde_json::to_string(self).unwrap_or_else(|error| {
             // Unreachable: the report holds only strings and numbers.
             serde_json::json!({ "succeeded": false, "error": error.to_string() }).to_string()

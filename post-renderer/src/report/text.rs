@@ -6,7 +6,7 @@ use belay_render_rules::one_line;
 
 use crate::report::{Fact, Report};
 
-pub(super) fn text(report: &Report) -> String {
+pub(super) fn format_report(report: &Report) -> String {
     let mut text = String::new();
     let mut line = |words: &str| {
         // Writing to a String cannot fail.
@@ -77,7 +77,7 @@ mod tests {
             ..Report::new()
         };
         assert_eq!(
-            report.text(),
+            report.to_text(),
             "server: https://cluster (from: helm default)\n\
              pass Deployment shop/web app a:1 (--offline)\n\
              note: two\u{fffd}lines\n\
@@ -88,6 +88,6 @@ mod tests {
     #[test]
     fn a_run_without_workloads_says_so() {
         let report = Report { succeeded: true, ..Report::new() };
-        assert_eq!(report.text(), "no workload in the manifests: nothing to decide\n");
+        assert_eq!(report.to_text(), "no workload in the manifests: nothing to decide\n");
     }
 }

@@ -8,7 +8,7 @@ use k8s_openapi::NamespaceResourceScope;
 use kube::{Resource, ResourceExt as _, api::ObjectMeta};
 use serde::Deserialize;
 
-/// A longer message of an AnalysisRun is truncated.
+/// The length to which the message of an AnalysisRun is truncated.
 const MAX_MESSAGE: usize = 500;
 
 /// An AnalysisRun without its metrics and measurements.
@@ -46,9 +46,9 @@ impl AnalysisRun {
             name: self.name_any(),
             release: owner.uid.clone(),
             ordinal,
-            health: self.is_label_true("health"),
-            rollback: self.is_label_true("rollback"),
-            result: RunResult::of(phase, self.spec.terminate),
+            affects_health: self.is_label_true("health"),
+            affects_rollback: self.is_label_true("rollback"),
+            result: RunResult::from_phase(phase, self.spec.terminate),
             message: belay_api::limits::clip(message, MAX_MESSAGE),
         };
 

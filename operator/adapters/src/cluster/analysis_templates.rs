@@ -16,7 +16,7 @@ use crate::Clock;
 #[derive(Debug)]
 pub struct TemplatesUnknown {
     /// A message for users.
-    pub why: String,
+    pub message: String,
     /// The template CRDs are not installed, so no template can apply.
     pub is_not_installed: bool,
 }
@@ -30,7 +30,7 @@ struct TemplateList {
 ///
 /// # Errors
 /// A list request failed.
-pub async fn analysis_templates(
+pub async fn list_analysis_templates(
     client: &Client,
     namespace: &str,
     queries: Vec<TemplateQuery>,
@@ -59,12 +59,15 @@ pub async fn analysis_templates(
             }
             Err(error) if error.is_not_found() => {
                 return Err(TemplatesUnknown {
-                    why: format!("the cluster has no {kind}s: install Argo Rollouts"),
+                    message: format!("the cluster has no {kind}s: install Argo Rollouts"),
                     is_not_installed: templates.found.is_empty(),
                 });
             }
             Err(error) => {
-                return Err(TemplatesUnknown { why: error_chain(&error), is_not_installed: false });
+                return Err(TemplatesUnknown {
+                    message: error_chain(&error),
+                    is_not_installed: false,
+                });
             }
         }
     }

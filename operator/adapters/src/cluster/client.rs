@@ -12,16 +12,16 @@ use crate::retry_after;
 
 const USER_AGENT: &str = concat!("belay-operator/", env!("CARGO_PKG_VERSION"));
 
-/// Used if the configuration sets no read timeout. It outlasts a quiet watch, and the API server
-/// gives up on any other request after this time too.
+/// The read timeout, unless the configuration sets one. It outlasts a quiet watch, and the API
+/// server gives up on any other request after this time too.
 const READ_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Builds the operator's Kubernetes client. Must be called inside a Tokio runtime.
 ///
 /// # Errors
 /// The credentials or certificates cannot be used.
-pub fn client(config: &kube::Config, clock: &ServerClock) -> kube::Result<kube::Client> {
-    Ok(client_with_transport(config, clock, transport(config)?))
+pub fn build_client(config: &kube::Config, clock: &ServerClock) -> kube::Result<kube::Client> {
+    Ok(build_client_with_transport(config, clock, build_transport(config)?))
 }
 
 /// Builds the connection to the API server. It does not retry, because the reconciler decides when
@@ -30,7 +30,7 @@ pub fn client(config: &kube::Config, clock: &ServerClock) -> kube::Result<kube::
 ///
 /// # Errors
 /// The credentials or certificates cannot be used.
-pub fn transport(config: &kube::Config) -> kube::Result<Transport> {
+pub fn build_transport(config: &kube::Config) -> kube::Result<Transport> {
     // An error means that a provider is installed already.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 
@@ -40,13 +40,13 @@ pub fn transport(config: &kube::Config) -> kube::Result<Transport> {
         agent: USER_AGENT,
         proxy: None,
         retry_for: Duration::ZERO,
-        multiplex: false,
+        uses_http2: false,
     };
-    belay_connect::transport(&config, options).map_err(kube::Error::Service)
+    belay_connect::build_transport(&config, options).map_err(kube::Error::Service)
 }
 
 /// Builds a client on top of `transport` that updates `clock` from the `Date` of every response.
-pub fn client_with_transport<S, B>(
+pub fn build_client_with_transport<S, B>(
     config: &kube::Config,
     clock: &ServerClock,
     transport: S,
@@ -64,7 +64,7 @@ where
         let sent_at = Instant::now();
         async move {
             let response: Response<B> = response.await?;
-            if let Some(date) = retry_after::date(response.headers()) {
+            if let Some(date) = retry_after::parse_date_header(response.headers()) {
                 clock.record_date(date, sent_at);
             }
             Ok::<_, S::Error>(response)
@@ -99,7 +99,7 @@ mod tests {
         let config = kube::Config::new("https://proxy.example/clusters/one".parse().unwrap());
         let served = server.clone();
         let send = tower::service_fn(move |request| served.clone().serve(request));
-        let client = client_with_transport(&config, &clock, send);
+        let client = build_client_with_transport(&config, &clock, send);
         let api: Api<ConfigMap> = Api::namespaced(client, "shop");
         let time = |text: &str| text.parse::<jiff::Timestamp>().unwrap();
 
@@ -129,7 +129,7 @@ mod tests {
             config.root_cert = Some(vec![certificate.der().to_vec()]);
             config.tls_server_name = name.map(str::to_owned);
             let api: Api<ConfigMap> =
-                Api::default_namespaced(client(&config, &ServerClock::new()).unwrap());
+                Api::default_namespaced(build_client(&config, &ServerClock::new()).unwrap());
             let answer = api.get("a").await;
             assert_eq!(answer.is_ok(), is_trusted, "{answer:?}");
         }
@@ -141,7 +141,7 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let mut config = kube::Config::new(format!("http://{address}").parse().unwrap());
         config.read_timeout = Some(Duration::from_millis(20));
-        let client = client(&config, &ServerClock::new()).unwrap();
+        let client = build_client(&config, &ServerClock::new()).unwrap();
         let ask = client.apiserver_version();
         // The server accepts the connection and never responds.
         let (answer, connection) = tokio::join!(ask, listener.accept());

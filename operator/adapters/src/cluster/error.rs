@@ -40,8 +40,8 @@ impl RequestError {
     }
 
     /// The error of a request that could not be built.
-    pub(super) fn unsendable(operation: &str, why: impl Display) -> Self {
-        Self::new(operation, ErrorClass::Bug, Cause::Unsendable(why.to_string()))
+    pub(super) fn unsendable(operation: &str, reason: impl Display) -> Self {
+        Self::new(operation, ErrorClass::Bug, Cause::Unsendable(reason.to_string()))
     }
 
     /// Reclassifies the error, for a caller who knows that the object has changed although the

@@ -27,7 +27,7 @@ pub struct Events(mpsc::Sender<Batch>);
 /// The events of one reconcile, and the object that they are about.
 struct Batch {
     regarding: ObjectReference,
-    notices: Vec<PlannedEvent>,
+    events: Vec<PlannedEvent>,
 }
 
 impl Events {
@@ -44,26 +44,26 @@ impl Events {
         let (sender, mut queue) = mpsc::channel(QUEUE_LENGTH);
 
         let publisher = async move {
-            while let Some(Batch { regarding, notices }) = queue.recv().await {
-                for notice in &notices {
-                    publish(&recorder, &regarding, notice).await;
+            while let Some(Batch { regarding, events }) = queue.recv().await {
+                for planned in &events {
+                    publish(&recorder, &regarding, planned).await;
                 }
             }
         };
         (Self(sender), publisher)
     }
 
-    /// Queues events without waiting. A notice that repeats within six minutes raises the count of
-    /// the first event.
-    pub fn queue(&self, regarding: ObjectReference, notices: Vec<PlannedEvent>) {
-        if notices.is_empty() {
+    /// Queues events without waiting. An event that repeats within six minutes raises the count of
+    /// the first.
+    pub fn queue(&self, regarding: ObjectReference, events: Vec<PlannedEvent>) {
+        if events.is_empty() {
             return;
         }
 
-        if let Err(refused) = self.0.try_send(Batch { regarding, notices }) {
-            let Batch { regarding, notices } = refused.into_inner();
-            for notice in &notices {
-                log_dropped_event(&regarding, notice, "too many events are waiting");
+        if let Err(error) = self.0.try_send(Batch { regarding, events }) {
+            let Batch { regarding, events } = error.into_inner();
+            for planned in &events {
+                log_dropped_event(&regarding, planned, "too many events are waiting");
             }
         }
     }
@@ -81,36 +81,38 @@ pub fn workload_reference(namespace: &str, workload: &WorkloadFacts) -> ObjectRe
     }
 }
 
-async fn publish(recorder: &Recorder, regarding: &ObjectReference, notice: &PlannedEvent) {
-    let event = to_event(notice);
+async fn publish(recorder: &Recorder, regarding: &ObjectReference, planned: &PlannedEvent) {
+    let event = to_event(planned);
     let published = recorder.publish(&event, regarding);
-    let why = match tokio::time::timeout(REQUEST_TIMEOUT, published).await {
+    let cause = match tokio::time::timeout(REQUEST_TIMEOUT, published).await {
         Ok(Ok(())) => return,
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("no answer within {} s", REQUEST_TIMEOUT.as_secs()),
     };
-    log_dropped_event(regarding, notice, &why);
+    log_dropped_event(regarding, planned, &cause);
 }
 
-fn log_dropped_event(regarding: &ObjectReference, notice: &PlannedEvent, why: &str) {
+fn log_dropped_event(regarding: &ObjectReference, planned: &PlannedEvent, cause: &str) {
     tracing::warn!(
         namespace = regarding.namespace,
         kind = regarding.kind,
         name = regarding.name,
-        reason = notice.reason,
-        why,
+        reason = planned.reason,
+        why = cause,
         "an event was not sent"
     );
 }
 
-fn to_event(notice: &PlannedEvent) -> Event {
+fn to_event(planned: &PlannedEvent) -> Event {
     // The recorder merges events that have the same action, and keeps the first one's note. A hash
     // of the message in the action keeps different messages apart.
-    let message_hash = Signature::of(&notice.message, []);
+    let no_revisions = [];
+    let message_hash = Signature::of(&planned.message, no_revisions);
+
     Event {
-        type_: if notice.is_warning { EventType::Warning } else { EventType::Normal },
-        reason: limits::clip(&notice.reason, MAX_REASON),
-        note: Some(clip_bytes(&notice.message, MAX_NOTE)),
+        type_: if planned.is_warning { EventType::Warning } else { EventType::Normal },
+        reason: limits::clip(&planned.reason, MAX_REASON),
+        note: Some(clip_bytes(&planned.message, MAX_NOTE)),
         action: format!("Report-{}", message_hash.as_str()),
         secondary: None,
     }

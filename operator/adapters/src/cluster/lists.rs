@@ -20,7 +20,7 @@ use super::ServerClock;
 use crate::retry_after;
 
 /// How many times a refused page is requested again, as in client-go.
-const RETRIES: usize = 10;
+const MAX_PAGE_RETRIES: usize = 10;
 
 /// Delays lists and watches until the time that the API server asked for, and repeats a refused
 /// later page. A refused first page fails at once, so that its caller knows that its cache is
@@ -49,7 +49,7 @@ where
         }
 
         let is_later_page = has_parameter(&request, "continue=");
-        let retries = if is_later_page { RETRIES } else { 0 };
+        let retries = if is_later_page { MAX_PAGE_RETRIES } else { 0 };
         let mut backoff = DefaultBackoff::default().take(retries);
         let (head, _) = request.into_parts();
         let path = head.uri.path();
@@ -83,6 +83,7 @@ where
         }
     }
 
+    /// Returns when `path` may be requested again, if that is in the future.
     fn allowed_from(&self, path: &str) -> Option<Instant> {
         let mut times = self.not_before.lock().unwrap_or_else(PoisonError::into_inner);
         times.retain(|_, time| *time > Instant::now());

@@ -1,7 +1,6 @@
 //! Reads the Job of a migration, or its template.
 
 use belay_api::AnnotationPrefix;
-use belay_connect::error_chain;
 use belay_engine::{
     migration::{
         EarlierPod, JOB_LABEL, JobFacts, JobState, MigrationObjects, MigrationQuery,
@@ -22,24 +21,21 @@ use super::{
 };
 use crate::Clock;
 
-/// A Job retries six times by default, with one pod each.
+/// How many of a Job's pods are read. By default a Job retries six times, with one pod each.
 const MAX_PODS: u32 = 20;
 const PAGE_SIZE: u32 = 250;
 
 /// Reads the Job that `query` names. If it does not exist yet, reads the CronJob that is its
 /// template.
-///
-/// # Errors
-/// A read failed. The error is a message for users.
 pub async fn read_migration(
     client: &Client,
     namespace: &str,
     query: &MigrationQuery,
     prefix: &AnnotationPrefix,
-) -> Result<MigrationObjects, String> {
+) -> Result<MigrationObjects, RequestError> {
     let sender = ApiSender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
     let reader = MigrationReader { sender, namespace, prefix };
-    reader.read(query).await.map_err(|error| error_chain(&error))
+    reader.read(query).await
 }
 
 struct MigrationReader<'a> {
@@ -55,17 +51,17 @@ impl MigrationReader<'_> {
             return self.read_template(query).await;
         };
 
-        let mut job = JobFacts::of(&object);
-        let mut earlier = None;
+        let mut job = JobFacts::from_job(&object);
+        let mut earlier_pod = None;
         match job.state {
-            JobState::New => earlier = self.earlier_pod(&query.job).await?,
+            JobState::New => earlier_pod = self.find_earlier_pod(&query.job).await?,
             // Pods only add detail to a message, so the Job's result does not wait for them.
             JobState::Running | JobState::Failed(_) => {
-                job = self.with_details(&object, &job.uid).await.unwrap_or(job);
+                job = self.read_details(&object, &job.uid).await.unwrap_or(job);
             }
             JobState::Suspended | JobState::Queued(_) | JobState::Succeeded => {}
         }
-        Ok(MigrationObjects { job: Some(job), template: None, earlier })
+        Ok(MigrationObjects { job: Some(job), template: None, earlier_pod })
     }
 
     /// Reads what is needed to create a Job that does not exist yet.
@@ -75,13 +71,15 @@ impl MigrationReader<'_> {
     ) -> Result<MigrationObjects, RequestError> {
         let Some(name) = &query.template else { return Ok(MigrationObjects::default()) };
         let cron_job = self.sender.get_opt::<slim::CronJob>(self.namespace, name).await?;
-        let template = cron_job.map(|cron_job| MigrationTemplate::of(&cron_job, self.prefix));
-        let earlier = self.earlier_pod(&query.job).await?;
-        Ok(MigrationObjects { job: None, template, earlier })
+        let template =
+            cron_job.map(|cron_job| MigrationTemplate::from_cron_job(&cron_job, self.prefix));
+        let earlier_pod = self.find_earlier_pod(&query.job).await?;
+        Ok(MigrationObjects { job: None, template, earlier_pod })
     }
 
-    /// Adds what the Job's pods show and, if no pod is active, what its events show.
-    async fn with_details(&self, object: &slim::Job, uid: &str) -> Result<JobFacts, RequestError> {
+    /// Returns the Job's facts with what its pods show and, if no pod is active, what its events
+    /// show.
+    async fn read_details(&self, object: &slim::Job, uid: &str) -> Result<JobFacts, RequestError> {
         let selector = format!("batch.kubernetes.io/controller-uid={uid}");
         let params = ListParams::default().labels(&selector).limit(MAX_PODS);
         let request = request_builder::<Pod>(self.namespace).list(&params);
@@ -100,7 +98,7 @@ impl MigrationReader<'_> {
     }
 
     /// Looks for an unfinished pod of an earlier migration, which must not run beside `job`.
-    async fn earlier_pod(&self, job: &str) -> Result<Option<EarlierPod>, RequestError> {
+    async fn find_earlier_pod(&self, job: &str) -> Result<Option<EarlierPod>, RequestError> {
         let unfinished = "status.phase!=Succeeded,status.phase!=Failed";
         let mut params =
             ListParams::default().labels(JOB_LABEL).fields(unfinished).limit(PAGE_SIZE);
@@ -108,7 +106,7 @@ impl MigrationReader<'_> {
             let request = request_builder::<Pod>(self.namespace).list_metadata(&params);
             let page: ObjectList<PartialObjectMeta<Pod>> =
                 self.sender.send("list the pods of earlier migrations", request).await?;
-            let earlier = EarlierPod::among(job, page.items.iter().map(|pod| &pod.metadata));
+            let earlier = EarlierPod::find_among(job, page.items.iter().map(|pod| &pod.metadata));
             params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
             if earlier.is_some() || params.continue_token.is_none() {
                 return Ok(earlier);

@@ -1,12 +1,12 @@
 //! Everything that the operator reads from the API server or writes to it.
 //!
-//! - [`client()`] builds the client, and [`ServerClock`] tracks the server's time.
+//! - [`build_client`] builds the client, and [`ServerClock`] tracks the server's time.
 //! - [`Writer`] carries out one [`Step`](belay_engine::plan::Step) and writes the ReleaseTarget.
 //!   The [`ErrorClass`] of a [`RequestError`] says whether to retry.
 //! - [`Reader`] reads workloads, Releases and Rollbacks from the API server, not from the caches.
 //! - [`ScalerReader`] reads a ScaledObject and its HPA, and [`PauseKeys`] tells who owns its pause.
 //! - [`PodWatch`] watches the pods of one workload during a rollout.
-//! - [`keyring`] reads pull secrets, and [`check_crds`] checks the version of the CRDs.
+//! - [`read_keyring`] reads pull secrets, and [`check_crds`] checks the version of the CRDs.
 //! - [`Election`] elects this operator's leader, and [`LeaseObserver`] observes the Leases of other
 //!   installations.
 //! - [`OperatorStopper`] stops another operator.
@@ -39,8 +39,8 @@ mod write;
 
 pub use self::{
     analysis::AnalysisRun,
-    analysis_templates::{TemplatesUnknown, analysis_templates},
-    client::{client, client_with_transport, transport},
+    analysis_templates::{TemplatesUnknown, list_analysis_templates},
+    client::{build_client, build_client_with_transport, build_transport},
     clock::{JumpGuard, ServerClock},
     error::{ErrorClass, RequestError},
     events::{Events, workload_reference},

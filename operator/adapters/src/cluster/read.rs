@@ -25,8 +25,8 @@ impl Reader {
         Self { sender: ApiSender::new(client, clock, REQUEST_TIMEOUT) }
     }
 
-    /// Returns `None` if the workload does not exist.
-    pub async fn workload(
+    /// Reads a workload, or returns `None` if it does not exist.
+    pub async fn read_workload(
         &self,
         kind: WorkloadKind,
         namespace: &str,
@@ -37,7 +37,7 @@ impl Reader {
     }
 
     /// Lists one page of the workloads of a kind.
-    pub async fn workloads(
+    pub async fn list_workloads(
         &self,
         kind: WorkloadKind,
         namespace: &str,
@@ -54,8 +54,8 @@ impl Reader {
         Ok(list)
     }
 
-    /// Returns `None` if the Release does not exist.
-    pub async fn release(
+    /// Reads a Release, or returns `None` if it does not exist.
+    pub async fn read_release(
         &self,
         namespace: &str,
         name: &str,
@@ -67,7 +67,7 @@ impl Reader {
     }
 
     /// Lists the Rollbacks of a target.
-    pub async fn rollbacks(
+    pub async fn list_rollbacks(
         &self,
         namespace: &str,
         target: &str,

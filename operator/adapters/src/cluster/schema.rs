@@ -20,12 +20,12 @@ use crate::clock::Clock;
 /// Why the operator must not write yet.
 #[derive(Debug, thiserror::Error)]
 pub enum SchemaProblem {
-    #[error("the CustomResourceDefinition {name} is not in the cluster: {ADVICE}")]
+    #[error("the CustomResourceDefinition {name} is not in the cluster: {UPGRADE_ADVICE}")]
     Missing { name: String },
     /// A CRD is older than this operator, or has no valid schema version.
     #[error(
         "the CustomResourceDefinition {name} has {}, and this operator needs {SCHEMA_VERSION}: \
-         {ADVICE}",
+         {UPGRADE_ADVICE}",
         describe_version(*.found)
     )]
     Older {
@@ -34,10 +34,10 @@ pub enum SchemaProblem {
         found: Option<u32>,
     },
     #[error("read the CustomResourceDefinition {name}")]
-    Unread { name: String, source: RequestError },
+    Unreadable { name: String, source: RequestError },
 }
 
-const ADVICE: &str = "run `helm upgrade` with the chart of this operator's version";
+const UPGRADE_ADVICE: &str = "run `helm upgrade` with the chart of this operator's version";
 
 fn describe_version(found: Option<u32>) -> String {
     match found {
@@ -65,7 +65,7 @@ pub async fn check_crds(client: &Client, prefix: &AnnotationPrefix) -> Result<()
                 }
             }
             Ok(None) => return Err(SchemaProblem::Missing { name }),
-            Err(source) => return Err(SchemaProblem::Unread { name, source }),
+            Err(source) => return Err(SchemaProblem::Unreadable { name, source }),
         }
     }
     Ok(())
@@ -118,7 +118,7 @@ mod tests {
         let problem = check(answers(version)).await.unwrap_err();
         let expected = format!(
             "the CustomResourceDefinition releasetargets.belay.dev {says}, and this operator \
-             needs {SCHEMA_VERSION}: {ADVICE}"
+             needs {SCHEMA_VERSION}: {UPGRADE_ADVICE}"
         );
         assert_eq!(problem, expected);
     }
@@ -128,7 +128,7 @@ mod tests {
         let missing = Scripted::refusal(404, "NotFound", "", json!({ "name": "x" }));
         let problem = check(vec![missing]).await.unwrap_err();
         let name = "the CustomResourceDefinition releases.belay.dev is not in the cluster: ";
-        assert_eq!(problem, format!("{name}{ADVICE}"));
+        assert_eq!(problem, format!("{name}{UPGRADE_ADVICE}"));
     }
 
     #[tokio::test]
@@ -136,6 +136,6 @@ mod tests {
         let unavailable = Scripted::refusal(503, "ServiceUnavailable", "later", json!({}));
         let server = Server::answering([unavailable]);
         let problem = check_crds(&server.client(), &prefix()).await.unwrap_err();
-        assert!(matches!(problem, SchemaProblem::Unread { .. }), "{problem}");
+        assert!(matches!(problem, SchemaProblem::Unreadable { .. }), "{problem}");
     }
 }

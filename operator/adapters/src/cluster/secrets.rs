@@ -12,17 +12,20 @@ use crate::{
     registry::{Keyring, PullSecret, UnreadableSecret},
 };
 
-const NO_PERMISSION: &str =
-    "the operator lacks the permission, which a RoleBinding to its role pull-secrets grants";
-
 /// Why a workload's pull secrets could not be read. It never includes a Secret's content.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretsError {
-    /// A Secret or ServiceAccount could not be read.
-    #[error("{attempt}: {why}")]
-    Unread { attempt: String, why: &'static str },
+    /// The operator may not read a Secret or ServiceAccount.
+    #[error(
+        "{operation}: the operator lacks the permission, which a RoleBinding to its role \
+         pull-secrets grants"
+    )]
+    Denied { operation: String },
+    /// The request for a Secret or ServiceAccount failed for another reason.
+    #[error("{operation}: {category}")]
+    Request { operation: String, category: &'static str },
     /// The Secret is not a pull secret that a kubelet could parse.
-    #[error("use Secret {namespace}/{}", .source.secret())]
+    #[error("use Secret {namespace}/{}", .source.secret_name())]
     Content { namespace: String, source: UnreadableSecret },
 }
 
@@ -55,7 +58,7 @@ pub async fn read_keyring(
     let mut secrets = Vec::new();
     for name in Keyring::secret_names(&pod, account.as_ref()) {
         let Some(secret) = get::<Secret>(&sender, namespace, &name).await? else { continue };
-        let secret = PullSecret::read(&secret)
+        let secret = PullSecret::from_secret(&secret)
             .map_err(|source| SecretsError::Content { namespace: namespace.to_owned(), source })?;
         secrets.push(secret);
     }
@@ -71,7 +74,7 @@ async fn get_service_account(
     match get(sender, namespace, name).await {
         // A namespace that does not let the operator read ServiceAccounts can still use public
         // images.
-        Err(SecretsError::Unread { why: NO_PERMISSION, .. }) => Ok(None),
+        Err(SecretsError::Denied { .. }) => Ok(None),
         result => result,
     }
 }
@@ -82,12 +85,12 @@ async fn get<K: Namespaced>(
     name: &str,
 ) -> Result<Option<K>, SecretsError> {
     // Leave out the cause: a parse error may quote the Secret.
-    sender.get_opt(namespace, name).await.map_err(|error| SecretsError::Unread {
-        attempt: error.to_string(),
-        why: match error.class() {
-            ErrorClass::Denied => NO_PERMISSION,
-            _ => error.category(),
-        },
+    sender.get_opt(namespace, name).await.map_err(|error| {
+        let operation = error.to_string();
+        match error.class() {
+            ErrorClass::Denied => SecretsError::Denied { operation },
+            _ => SecretsError::Request { operation, category: error.category() },
+        }
     })
 }
 
@@ -135,7 +138,7 @@ mod tests {
 
     fn secrets_for(keyring: &Keyring, image: &str) -> Vec<String> {
         let credentials = keyring.lookup(&Image::parse(image).unwrap());
-        credentials.iter().map(|credential| credential.secret().to_owned()).collect()
+        credentials.iter().map(|credential| credential.secret_name().to_owned()).collect()
     }
 
     #[tokio::test]

@@ -10,7 +10,7 @@ use belay_engine::workload::WorkloadKind;
 use http::{Request, Uri, response::Parts};
 use http_body_util::BodyExt as _;
 use jiff::Timestamp;
-use k8s_openapi::NamespaceResourceScope as Scope;
+use k8s_openapi::NamespaceResourceScope;
 use kube::{
     Client, Resource,
     api::{GetParams, ListParams},
@@ -29,16 +29,19 @@ use crate::{
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay after a 429 without `Retry-After`.
 const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);
-/// An error body that is not a `Status` is truncated to this length.
+/// The length to which an error body that is not a `Status` is truncated.
 const MAX_MESSAGE: usize = 500;
 
 /// A namespaced kind.
 pub(super) trait Namespaced:
-    Resource<DynamicType = (), Scope = Scope> + DeserializeOwned
+    Resource<DynamicType = (), Scope = NamespaceResourceScope> + DeserializeOwned
 {
 }
 
-impl<K: Resource<DynamicType = (), Scope = Scope> + DeserializeOwned> Namespaced for K {}
+impl<K> Namespaced for K where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + DeserializeOwned
+{
+}
 
 /// A request from kube's request builder, which may have failed to build it.
 type BuiltRequest = Result<Request<Vec<u8>>, request::Error>;
@@ -158,14 +161,14 @@ impl ApiSender {
 
     /// Turns an error response into an error of the right class.
     fn classify_response(&self, operation: &str, head: &Parts, body: &[u8]) -> RequestError {
-        let now = retry_after::date(&head.headers).unwrap_or_else(|| self.clock.now());
+        let now = retry_after::parse_date_header(&head.headers).unwrap_or_else(|| self.clock.now());
         let mut status = parse_status(body);
         status.code = head.status.as_u16();
 
         let requested_wait =
             retry_after::in_headers(&head.headers, now).or_else(|| wait_in_body(&status));
 
-        let class = class_of(&status, requested_wait, now);
+        let class = classify_status(&status, requested_wait, now);
         RequestError::new(operation, class, Cause::Refused(Box::new(status)))
     }
 }
@@ -184,7 +187,11 @@ fn wait_in_body(status: &Status) -> Option<Duration> {
 }
 
 /// Classifies an error response. `requested_wait` is the delay that the API server asked for.
-fn class_of(status: &Status, requested_wait: Option<Duration>, now: Timestamp) -> ErrorClass {
+fn classify_status(
+    status: &Status,
+    requested_wait: Option<Duration>,
+    now: Timestamp,
+) -> ErrorClass {
     let throttled_for = |wait| ErrorClass::Throttled { until: clock::after(now, wait) };
     match (status.code, requested_wait) {
         (429, wait) => throttled_for(wait.unwrap_or(DEFAULT_RETRY_AFTER)),

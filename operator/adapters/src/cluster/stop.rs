@@ -44,7 +44,7 @@ impl OperatorStopper {
 
     /// Whether the operator's Lease has a holder. Releasing it is the last thing that the operator
     /// does.
-    pub async fn is_held(&self, namespace: &str, name: &str) -> Result<bool, RequestError> {
+    pub async fn is_lease_held(&self, namespace: &str, name: &str) -> Result<bool, RequestError> {
         let lease: Option<Lease> = self.sender.get_opt(namespace, name).await?;
         Ok(lease.is_some_and(|lease| holder(&lease).is_some()))
     }

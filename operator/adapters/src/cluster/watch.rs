@@ -13,7 +13,7 @@ use kube::{
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-/// The server ends each watch after this time, so that a quiet watch can be told from a dead
+/// The time after which the server ends each watch, so that a quiet watch can be told from a dead
 /// connection. If kube hears nothing for five seconds more, it resumes on a new connection.
 const WATCH_SECONDS: u32 = 45;
 
@@ -99,7 +99,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::{
-        ServerClock, client_with_transport,
+        ServerClock, build_client_with_transport,
         fake::{Scripted, Server},
     };
 
@@ -137,7 +137,8 @@ mod tests {
         let served = server.clone();
         let send = tower::service_fn(move |request| served.clone().serve(request));
         let config = kube::Config::new("https://api.example".parse().unwrap());
-        let api = Api::<ConfigMap>::all(client_with_transport(&config, &ServerClock::new(), send));
+        let api =
+            Api::<ConfigMap>::all(build_client_with_transport(&config, &ServerClock::new(), send));
 
         let mut listed = ObjectNames::new();
         let watching = watch(api, watcher::Config::default(), &mut listed);

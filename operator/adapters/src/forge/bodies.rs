@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, de};
 
 use crate::json_object::JsonObject;
 
-/// Git accepts no tag that is longer than this.
+/// The length of the longest tag that Git accepts.
 const MAX_TAG_BYTES: usize = 1_024;
 
 /// A release from GitHub's API, without its notes and assets.

@@ -194,7 +194,7 @@ fn read_quota(headers: &HeaderMap, now: Timestamp) -> Option<Quota> {
     let reset = reset.unwrap_or(Timestamp::MAX);
 
     // Measure the delay on the server's clock, which may differ from ours, and cap it at a day.
-    let wait = between(retry_after::date(headers).unwrap_or(now), reset);
+    let wait = between(retry_after::parse_date_header(headers).unwrap_or(now), reset);
     Some(Quota { limit, remaining, reset: after(now, wait.min(retry_after::MAX_DELAY)) })
 }
 

@@ -70,7 +70,7 @@ impl ForgeClient {
     where
         T: DeserializeOwned + Send + Sync + 'static,
     {
-        let session = self.session().await?;
+        let session = self.load_session().await?;
         // `acquire` fails only on a closed semaphore, and this one is never closed.
         let slot = self.slots.acquire().await;
         if let Some(until) = self.budget().throttled_until(self.now()) {
@@ -88,11 +88,11 @@ impl ForgeClient {
             headers.insert(name, value);
         }
 
-        let sent = match session.ready().await {
+        let result = match session.authorized_client().await {
             Ok(octocrab) => octocrab._get_with_headers(path, Some(headers)).await,
             Err(error) => Err(error),
         };
-        let (head, body) = match sent {
+        let (head, body) = match result {
             Ok(response) => response.into_parts(),
             Err(error) => return self.classify_error(path, error),
         };
@@ -107,18 +107,19 @@ impl ForgeClient {
         Ok(match status {
             200 => {
                 let value = Arc::new(parse_body(path, &body)?);
-                let page = Page { value, more: has_next_page(&head.headers) };
+                let page = Page { value, has_next: has_next_page(&head.headers) };
                 self.cache_page(&session, path, &head.headers, &page);
-                ForgeResponse::Found { page, fresh: true }
+                ForgeResponse::Found { page, is_modified: true }
             }
             304 => match cached {
                 Some(cached) if cached.validator.is_contradicted(&head.headers) => {
                     // The 304 is about another release, so ask again without a condition.
                     lock(&self.etags).forget(session.serial, path);
                     drop(slot);
+                    // An async function can call itself only through a box.
                     return Box::pin(self.get(path)).await;
                 }
-                Some(CachedPage { page, .. }) => ForgeResponse::Found { page, fresh: false },
+                Some(CachedPage { page, .. }) => ForgeResponse::Found { page, is_modified: false },
                 None => ForgeResponse::from_status(status),
             },
             404 => {
@@ -156,7 +157,7 @@ impl ForgeClient {
         path: &str,
         body: Option<&Value>,
     ) -> Result<JsonResponse, ForgeError> {
-        let session = self.session().await?;
+        let session = self.load_session().await?;
         let _slot = self.slots.acquire().await;
         if let Some(until) = self.budget().throttled_until(self.now()) {
             return Ok(rate_limited(until));
@@ -185,7 +186,7 @@ impl ForgeClient {
     }
 
     /// Returns the session for the current credential, and starts a new one if it has changed.
-    async fn session(&self) -> Result<Arc<Session>, ForgeError> {
+    async fn load_session(&self) -> Result<Arc<Session>, ForgeError> {
         let mut current = self.session.lock().await;
         let loaded = self.settings.credential.load().await?;
         let serial = match current.as_ref() {
@@ -208,7 +209,7 @@ impl ForgeClient {
         Ok(session)
     }
 
-    /// Classifies a request that got no response. The result is an [`ForgeResponse`] only if GitHub
+    /// Classifies a request that got no response. The result is a [`ForgeResponse`] only if GitHub
     /// refused the installation token that the request needed.
     fn classify_error<T>(
         &self,
@@ -232,7 +233,7 @@ impl ForgeClient {
                 Err(ForgeError::Deadline { path, timeout: self.settings.timeout })
             }
             TransportError::TooLarge => {
-                Err(ForgeError::TooLarge { path, limit: self.settings.limit })
+                Err(ForgeError::TooLarge { path, limit: self.settings.size_limit })
             }
             TransportError::Token { status, headers, mentions_limit } => {
                 // A rate limit on the token request delays this client too, but its quota headers
@@ -255,7 +256,7 @@ impl ForgeClient {
 
 impl fmt::Debug for ForgeClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Client").field("settings", &self.settings).finish_non_exhaustive()
+        f.debug_struct("ForgeClient").field("settings", &self.settings).finish_non_exhaustive()
     }
 }
 
@@ -264,7 +265,7 @@ async fn get_or_post(
     path: &str,
     body: Option<&Value>,
 ) -> Result<http::Response<Bytes>, octocrab::Error> {
-    let octocrab = session.ready().await?;
+    let octocrab = session.authorized_client().await?;
     let response = if body.is_some() {
         octocrab._post(path, body).await?
     } else {
@@ -282,7 +283,7 @@ fn rate_limited(until: Timestamp) -> JsonResponse {
 /// The response to report for a request that got no installation token.
 fn token_failure(refusal: &ForgeResponse<()>) -> JsonResponse {
     match *refusal {
-        ForgeResponse::Unknown { why: ReadFailure::Denied { status }, .. } => {
+        ForgeResponse::Unknown { failure: ReadFailure::Denied { status }, .. } => {
             JsonResponse { status, body: Value::Null }
         }
         _ => JsonResponse { status: 503, body: json!({ "message": "no installation token" }) },
@@ -305,7 +306,7 @@ fn parse_body<T: DeserializeOwned>(path: &str, body: &[u8]) -> Result<T, ForgeEr
     })
 }
 
-/// Ignores poisoning: the guarded values stay consistent if a holder panics.
+/// Locks a mutex even if it is poisoned. The guarded values stay consistent if a holder panics.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

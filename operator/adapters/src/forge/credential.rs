@@ -91,5 +91,5 @@ async fn read(path: &Path) -> Result<String, ForgeError> {
 }
 
 fn malformed(path: &Path, problem: &'static str) -> ForgeError {
-    ForgeError::CredentialForm { path: path.to_owned(), problem }
+    ForgeError::MalformedCredential { path: path.to_owned(), problem }
 }

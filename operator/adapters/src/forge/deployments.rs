@@ -36,27 +36,27 @@ impl Forge {
         request: &DriverRequest,
         may_deploy: impl Fn(&str) -> bool,
     ) -> DriverAnswer {
-        match self.step(deployment, request, None).await {
+        match self.take_step(deployment, request, None).await {
             Ok(answer) => return answer,
             Err(Interruption::Report(answer)) => return *answer,
             Err(Interruption::Renamed) => {}
         }
 
         let old_name = &deployment.repo;
-        let Some(new_name) = self.new_name(old_name).await else {
+        let Some(new_name) = self.read_new_name(old_name).await else {
             return new_name_unknown(old_name);
         };
         let refusal = if request.withdraw || may_deploy(&new_name) {
             None
         } else {
-            let why = format!(
+            let message = format!(
                 "{old_name} is now {new_name}; add that name to the chart's allowDeployments"
             );
-            Some(DriverAnswer::new(DeployState::Refused, why))
+            Some(DriverAnswer::new(DeployState::Refused, message))
         };
 
         let renamed = GithubDeployment { repo: new_name, ..deployment.clone() };
-        match self.step(&renamed, request, refusal).await {
+        match self.take_step(&renamed, request, refusal).await {
             Ok(answer) => answer,
             Err(Interruption::Report(answer)) => *answer,
             Err(Interruption::Renamed) => new_name_unknown(old_name),
@@ -65,16 +65,17 @@ impl Forge {
 
     /// Finds or creates the deployment, and reads its statuses. If `refusal` is set, it is reported
     /// instead of creating a deployment.
-    async fn step(
+    async fn take_step(
         &self,
         deployment: &GithubDeployment,
         request: &DriverRequest,
         refusal: Option<DriverAnswer>,
     ) -> Result<DriverAnswer, Interruption> {
         let repo = &deployment.repo;
-        let Ok(client) = self.client_for(owner(repo)).await else {
-            let why = format!("no installation of the operator's GitHub App is known for {repo}");
-            return Ok(retry_later(&why));
+        let Ok(client) = self.find_client(owner(repo)).await else {
+            let message =
+                format!("no installation of the operator's GitHub App is known for {repo}");
+            return Ok(retry_later(&message));
         };
 
         let path = format!("/repos/{repo}/deployments");
@@ -83,8 +84,8 @@ impl Forge {
             None => find_or_create(&client, &path, deployment, request, refusal).await?,
         };
 
-        match list(&client, &format!("{path}/{id}/statuses?per_page=100"), request).await {
-            Ok(statuses) => Ok(deployment.answer(id, &statuses)),
+        match read_list(&client, &format!("{path}/{id}/statuses?per_page=100"), request).await {
+            Ok(statuses) => Ok(deployment.interpret_statuses(id, &statuses)),
             // Keep the id, because the list may not show the new deployment yet.
             Err(Interruption::Report(answer)) => {
                 Ok(DriverAnswer { id: Some(id.to_string()), ..*answer })
@@ -94,8 +95,8 @@ impl Forge {
     }
 
     /// Returns the current name of a repository that was renamed, if it can be read.
-    async fn new_name(&self, old_name: &str) -> Option<String> {
-        let client = self.client_for(owner(old_name)).await.ok()?;
+    async fn read_new_name(&self, old_name: &str) -> Option<String> {
+        let client = self.find_client(owner(old_name)).await.ok()?;
         let redirect = client.get::<Value>(&format!("/repos/{old_name}")).await.ok()?;
         let id = redirect.renamed_id()?;
 
@@ -117,26 +118,27 @@ async fn find_or_create(
     // List first, because the response to an earlier POST may have been lost.
     let git_ref = deployment.body["ref"].as_str().unwrap_or_default();
     let git_ref = utf8_percent_encode(git_ref, NON_ALPHANUMERIC).to_string();
-    let listed = list(client, &format!("{path}?ref={git_ref}&per_page=100"), request).await?;
+    let listed = read_list(client, &format!("{path}?ref={git_ref}&per_page=100"), request).await?;
     if let Some(existing) = listed.iter().find(|candidate| deployment.is_same_deployment(candidate))
     {
         return existing["id"].as_u64().ok_or_else(|| unreadable(path));
     }
 
-    if let Some(answer) = refusal.or_else(|| deployment.instead_of_creating(request)) {
+    if let Some(answer) = refusal.or_else(|| deployment.answer_instead_of_creating(request)) {
         return Err(answer.into());
     }
     let created: Value = send(client, path, Some(&deployment.body)).await?;
     created["id"].as_u64().ok_or_else(|| unreadable(path))
 }
 
-async fn list(
+/// Reads a list of deployments or of their statuses.
+async fn read_list(
     client: &ForgeClient,
     path: &str,
     request: &DriverRequest,
 ) -> Result<Vec<Value>, Interruption> {
     match send(client, path, None).await {
-        Err(Interruption::Report(answer)) => Err(request.read_failed(*answer).into()),
+        Err(Interruption::Report(answer)) => Err(request.answer_for_failed_read(*answer).into()),
         result => result,
     }
 }
@@ -158,7 +160,7 @@ async fn send<T: DeserializeOwned>(
         status => {
             let method = if body.is_some() { "POST" } else { "GET" };
             let operation = format!("{method} {path} on GitHub");
-            Err(DriverAnswer::of_status(&operation, status, &response.body).into())
+            Err(DriverAnswer::from_status(&operation, status, &response.body).into())
         }
     }
 }

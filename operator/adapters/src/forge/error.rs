@@ -2,7 +2,8 @@
 
 use std::{path::PathBuf, time::Duration};
 
-/// A request that got no usable response. An error status is an [`Answer`](super::Answer) instead.
+/// A request that got no usable response. An error status is a
+/// [`ForgeResponse`](super::ForgeResponse) instead.
 #[derive(Debug, thiserror::Error)]
 pub enum ForgeError {
     /// The token or key file cannot be read. No request is sent without it.
@@ -10,7 +11,7 @@ pub enum ForgeError {
     Credential { path: PathBuf, source: std::io::Error },
     /// The file does not contain a token or a key.
     #[error("use the content of {path:?} as GitHub's credential: {problem}")]
-    CredentialForm {
+    MalformedCredential {
         path: PathBuf,
         /// Never contains the file's content.
         problem: &'static str,
@@ -37,7 +38,7 @@ impl ForgeError {
     /// A low-cardinality label for metrics.
     pub fn category(&self) -> &'static str {
         match self {
-            Self::Credential { .. } | Self::CredentialForm { .. } => "credential",
+            Self::Credential { .. } | Self::MalformedCredential { .. } => "credential",
             Self::Transport { .. } => "transport",
             Self::Deadline { .. } => "deadline",
             Self::TooLarge { .. } => "too-large",

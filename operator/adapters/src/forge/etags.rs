@@ -31,7 +31,7 @@ struct LastModified {
 }
 
 impl Validator {
-    /// Returns `None` if the response has no ETag.
+    /// Extracts the validators of a response, or returns `None` if it has no ETag.
     pub(crate) fn from_response(path: &str, headers: &HeaderMap, now: Timestamp) -> Option<Self> {
         let etag = headers.get(header::ETAG)?.clone();
 
@@ -78,7 +78,7 @@ pub(crate) struct CachedPage<T> {
 struct CacheEntry {
     validator: Validator,
     value: Arc<dyn Any + Send + Sync>,
-    more: bool,
+    has_next: bool,
     /// The value of [`EtagCache::uses`] when the entry was last read or written.
     last_used: u64,
 }
@@ -86,14 +86,14 @@ struct CacheEntry {
 /// An LRU cache of responses, by the serial number of the credential and by path.
 pub(crate) struct EtagCache {
     entries: HashMap<(u64, String), CacheEntry>,
-    limit: usize,
+    capacity: usize,
     /// Counts reads and writes, to order the entries by their last use.
     uses: u64,
 }
 
 impl EtagCache {
-    pub(crate) fn new(limit: usize) -> Self {
-        Self { entries: HashMap::new(), limit: limit.max(1), uses: 0 }
+    pub(crate) fn new(capacity: usize) -> Self {
+        Self { entries: HashMap::new(), capacity: capacity.max(1), uses: 0 }
     }
 
     /// Returns the cached page, if it holds a `T`.
@@ -106,7 +106,7 @@ impl EtagCache {
         let entry = self.entries.get_mut(&(credential, path.to_owned()))?;
         entry.last_used = self.uses;
 
-        let page = Page { value: entry.value.clone().downcast().ok()?, more: entry.more };
+        let page = Page { value: entry.value.clone().downcast().ok()?, has_next: entry.has_next };
         Some(CachedPage { page, validator: entry.validator.clone() })
     }
 
@@ -125,12 +125,12 @@ impl EtagCache {
         let entry = CacheEntry {
             validator,
             value: page.value.clone(),
-            more: page.more,
+            has_next: page.has_next,
             last_used: self.uses,
         };
         self.entries.insert((credential, path.to_owned()), entry);
 
-        while self.entries.len() > self.limit {
+        while self.entries.len() > self.capacity {
             let oldest = self.entries.iter().min_by_key(|(_, entry)| entry.last_used);
             let Some(key) = oldest.map(|(key, _)| key.clone()) else { break };
             self.entries.remove(&key);
@@ -156,7 +156,7 @@ mod tests {
     }
 
     fn page(value: u32) -> Page<u32> {
-        Page { value: Arc::new(value), more: false }
+        Page { value: Arc::new(value), has_next: false }
     }
 
     fn value(etags: &mut EtagCache, credential: u64, path: &str) -> Option<u32> {

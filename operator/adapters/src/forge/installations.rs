@@ -14,7 +14,7 @@ use crate::clock::between;
 
 /// How long the list is cached. Reading an unchanged list costs no rate limit.
 const LIST_TTL: Duration = Duration::from_mins(1);
-/// With 100 installations on each page, this is enough for 1,000.
+/// How many pages are read. With 100 installations on each, this is enough for 1,000.
 const MAX_PAGES: u32 = 10;
 
 #[derive(Debug, Clone, Deserialize)]
@@ -35,7 +35,7 @@ impl Installation {
         self.account.as_ref()?.login.as_deref()
     }
 
-    fn is_of(&self, owner: &str) -> bool {
+    fn belongs_to(&self, owner: &str) -> bool {
         self.login().is_some_and(|login| login.eq_ignore_ascii_case(owner))
     }
 
@@ -65,7 +65,8 @@ impl Installations {
     /// which can still read public repositories.
     pub(super) fn client_for(&self, owner: &str) -> Option<Arc<ForgeClient>> {
         let known = self.known();
-        let chosen = known.iter().find(|entry| entry.installation.is_of(owner)).or_else(|| {
+        let own = known.iter().find(|entry| entry.installation.belongs_to(owner));
+        let chosen = own.or_else(|| {
             known.iter().find(|entry| entry.installation.can_read_public_repositories())
         })?;
         Some(chosen.client.clone())
@@ -86,7 +87,7 @@ impl Installations {
         }
 
         *listed_at = Some(now);
-        let mut installations = list(app).await?;
+        let mut installations = list_installations(app).await?;
         installations.sort_by_key(|installation| installation.id);
 
         // An installation keeps its client, which holds its token, its budget and its ETags.
@@ -119,19 +120,19 @@ fn new_client(
     client.map(Arc::new).map_err(|error| ReadFailure::from(&error))
 }
 
-async fn list(app: &ForgeClient) -> Result<Vec<Installation>, ReadFailure> {
+async fn list_installations(app: &ForgeClient) -> Result<Vec<Installation>, ReadFailure> {
     let mut installations = Vec::new();
     for number in 1..=MAX_PAGES {
         let path = format!("/app/installations?per_page=100&page={number}");
         let page = match app.get::<Vec<Installation>>(&path).await.into() {
             ForgeResponse::Found { page, .. } => page,
-            ForgeResponse::Unknown { why, .. } => return Err(why),
+            ForgeResponse::Unknown { failure, .. } => return Err(failure),
             ForgeResponse::Missing | ForgeResponse::Moved(_) => {
                 return Err(ReadFailure::Denied { status: 404 });
             }
         };
         installations.extend(page.value.iter().cloned());
-        if !page.more {
+        if !page.has_next {
             break;
         }
     }

@@ -1,13 +1,13 @@
 //! Reads a GitHub repository's releases and identity.
 //!
 //! - [`ForgeClient`] sends one conditional request with one credential, within its [`Budget`], and
-//!   returns an [`ForgeResponse`]. It never retries.
+//!   returns a [`ForgeResponse`]. It never retries.
 //! - [`Forge`] reads one repository: its identity, its latest release and its list of releases. It
 //!   follows a rename by the numeric id.
 //! - [`Poller`] polls each repository once for all its followers, at the time that [`next_poll`]
 //!   computes.
 //!
-//! Anything that could not be read is an [`ReadFailure`] with the reason, never an empty value.
+//! Anything that could not be read is a [`ReadFailure`] with the reason, never an empty value.
 
 mod bodies;
 mod budget;

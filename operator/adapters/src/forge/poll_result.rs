@@ -14,9 +14,9 @@ pub struct RepoIdentity {
     pub id: u64,
     /// The current `owner/name`.
     pub full_name: String,
-    pub private: bool,
+    pub is_private: bool,
     /// Whether the requested name is an old one, which redirects here or no longer exists.
-    pub moved: bool,
+    pub is_renamed: bool,
 }
 
 /// Why something could not be read. None of the variants means that it does not exist.
@@ -31,7 +31,7 @@ pub enum ReadFailure {
     /// GitHub failed, is unreachable, or sent a malformed response.
     Failed {
         /// A message for users. It never quotes the response.
-        why: String,
+        message: String,
         /// A label for metrics.
         category: &'static str,
     },
@@ -39,16 +39,16 @@ pub enum ReadFailure {
 
 impl ReadFailure {
     /// GitHub's response is well-formed, but Belay cannot use it.
-    pub(super) fn unexpected(why: &str) -> Self {
-        Self::Failed { why: why.to_owned(), category: "unexpected" }
+    pub(super) fn unexpected(message: &str) -> Self {
+        Self::Failed { message: message.to_owned(), category: "unexpected" }
     }
 }
 
 impl From<&ForgeError> for ReadFailure {
     fn from(error: &ForgeError) -> Self {
-        let why = belay_connect::error_chain(error);
+        let message = belay_connect::error_chain(error);
         Self::Failed {
-            why: belay_api::limits::clip(&why, belay_api::limits::ITEM_MESSAGE),
+            message: belay_api::limits::clip(&message, belay_api::limits::ITEM_MESSAGE),
             category: error.category(),
         }
     }
@@ -59,7 +59,7 @@ impl From<&ForgeError> for ReadFailure {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PollResult {
     /// When the read began.
-    pub at: Timestamp,
+    pub started_at: Timestamp,
     /// The repository that the other parts belong to.
     pub identity: Result<RepoIdentity, ReadFailure>,
     /// GitHub's latest release, or `Ok(None)` if the repository has none.
@@ -80,33 +80,37 @@ pub struct PollResult {
 /// Request counts, for metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RequestCounts {
-    pub all: u32,
+    pub total: u32,
     /// Requests that got a 304.
     pub not_modified: u32,
 }
 
 impl PollResult {
     /// Returns a result in which every requested part failed for the same reason.
-    pub(crate) fn unknown(at: Timestamp, wants: &WantedReleases, why: &ReadFailure) -> Self {
-        fn failed_if<T>(is_wanted: bool, why: &ReadFailure) -> Option<Result<T, ReadFailure>> {
-            if is_wanted { Some(Err(why.clone())) } else { None }
+    pub(crate) fn unknown(
+        started_at: Timestamp,
+        wants: &WantedReleases,
+        failure: &ReadFailure,
+    ) -> Self {
+        fn failed_if<T>(is_wanted: bool, failure: &ReadFailure) -> Option<Result<T, ReadFailure>> {
+            if is_wanted { Some(Err(failure.clone())) } else { None }
         }
 
         Self {
-            at,
-            identity: Err(why.clone()),
-            latest: failed_if(wants.latest, why),
-            list: failed_if(wants.list, why),
-            recent: failed_if(wants.recent, why),
-            backport: failed_if(wants.backport, why),
-            commits: failed_if(wants.commits, why),
-            tags: wants.tags.iter().map(|tag| (tag.clone(), Err(why.clone()))).collect(),
+            started_at,
+            identity: Err(failure.clone()),
+            latest: failed_if(wants.needs_latest, failure),
+            list: failed_if(wants.needs_all_pages, failure),
+            recent: failed_if(wants.needs_first_page, failure),
+            backport: failed_if(wants.needs_backport_check, failure),
+            commits: failed_if(wants.needs_commits, failure),
+            tags: wants.tags.iter().map(|tag| (tag.clone(), Err(failure.clone()))).collect(),
             requests: RequestCounts::default(),
         }
     }
 
     /// Returns the first reason why a part is unknown.
-    pub fn problem(&self) -> Option<&ReadFailure> {
+    pub fn first_failure(&self) -> Option<&ReadFailure> {
         fn error<T>(part: Option<&Result<T, ReadFailure>>) -> Option<&ReadFailure> {
             part?.as_ref().err()
         }
@@ -124,8 +128,17 @@ impl PollResult {
     /// counts are ignored. So are the tags that only other followers want, because they change with
     /// every update.
     pub fn has_same_content(&self, other: &Self, wants: &WantedReleases) -> bool {
-        let Self { at: _, identity, latest, list, recent, backport, commits, tags, requests: _ } =
-            self;
+        let Self {
+            started_at: _,
+            identity,
+            latest,
+            list,
+            recent,
+            backport,
+            commits,
+            tags,
+            requests: _,
+        } = self;
 
         *identity == other.identity
             && *latest == other.latest
@@ -133,7 +146,7 @@ impl PollResult {
             && *recent == other.recent
             && *backport == other.backport
             && *commits == other.commits
-            && self.problem() == other.problem()
+            && self.first_failure() == other.first_failure()
             && wants.tags.iter().all(|tag| tags.get(tag) == other.tags.get(tag))
     }
 }

@@ -52,7 +52,7 @@ pub struct Poller {
 }
 
 impl Poller {
-    /// `on_change` must not block.
+    /// Creates a poller without followers. `on_change` must not block.
     pub fn new(
         forge: Forge,
         settings: PollerSettings,
@@ -84,7 +84,7 @@ impl Poller {
         state.update_wants(query.repo, now);
         drop(state);
 
-        self.forget(abandoned);
+        self.forget_abandoned(abandoned);
         self.wake.notify_one();
     }
 
@@ -95,7 +95,7 @@ impl Poller {
         let abandoned = previous.and_then(|previous| state.update_wants(previous.repo, now));
         drop(state);
 
-        self.forget(abandoned);
+        self.forget_abandoned(abandoned);
     }
 
     /// Polls a repository now, if it has followers. Hints in quick succession share one later poll.
@@ -111,15 +111,15 @@ impl Poller {
     }
 
     /// Drops the cached state of a repository that has lost its last follower.
-    fn forget(&self, abandoned: Option<RepoSlug>) {
+    fn forget_abandoned(&self, abandoned: Option<RepoSlug>) {
         if let Some(repo) = abandoned {
             self.forge.forget(&repo);
         }
     }
 
     /// Returns the result of a repository's last poll, if there was one.
-    pub fn view(&self, repo: &RepoSlug) -> Option<Arc<LastPoll>> {
-        self.state().repositories.get(repo)?.view.clone()
+    pub fn last_poll(&self, repo: &RepoSlug) -> Option<Arc<LastPoll>> {
+        self.state().repositories.get(repo)?.last_poll.clone()
     }
 
     /// Returns when a repository was last read without an error, and whether it was private.
@@ -140,10 +140,10 @@ impl Poller {
             let free_slots = concurrency.saturating_sub(running.len());
             let DuePolls { polls, next_due } = self.state().take_due(self.now(), free_slots);
             self.report_overdue();
-            for (repo, wants) in polls {
+            for query in polls {
                 running.push(async move {
-                    let result = self.forge.read(&repo, &wants).await;
-                    (repo, wants, result)
+                    let result = self.forge.read(&query.repo, &query.wanted).await;
+                    (query, result)
                 });
             }
 
@@ -151,8 +151,8 @@ impl Poller {
             let wake_at = if running.len() < concurrency { next_due } else { None };
             tokio::select! {
                 () = &mut stop => return,
-                Some((repo, wants, result)) = running.next() => {
-                    self.record(&repo, &wants, result);
+                Some((query, result)) = running.next() => {
+                    self.finish_poll(&query.repo, &query.wanted, result);
                 }
                 () = self.wait_for_wake_up(wake_at) => {}
             }
@@ -181,24 +181,25 @@ impl Poller {
             Some(time) => between(self.now(), time).min(MAX_SLEEP),
             None => MAX_SLEEP,
         };
+        // The caller does the same after a timeout as after a notification.
         let _ = tokio::time::timeout(wait, self.wake.notified()).await;
     }
 
     /// Stores the result of a poll, schedules the next one, and tells the followers for whom
     /// something has changed.
-    fn record(&self, repo: &RepoSlug, wants: &WantedReleases, result: PollResult) {
+    fn finish_poll(&self, repo: &RepoSlug, wants: &WantedReleases, result: PollResult) {
         let now = self.now();
         let is_anonymous = self.forge.client().is_anonymous();
         let budget = self.forge.budget(repo);
-        let is_low = budget.is_low(now);
+        let is_quota_low = budget.is_low(now);
 
         let mut state = self.state();
         state.totals.add(&result);
         let pace = PollPace {
             interval: self.settings.interval,
-            anonymous: is_anonymous,
-            repositories: state.count_polled(is_anonymous),
-            requests: result.requests.all,
+            is_anonymous,
+            repository_count: state.count_polled(is_anonymous),
+            requests_per_poll: result.requests.total,
             quota: budget.quota(now),
         };
         let Some(entry) = state.repositories.get_mut(repo) else {
@@ -211,18 +212,18 @@ impl Poller {
         let outcome = entry.record_poll(&result);
         let seed = jitter_seed(self.settings.seed, repo, entry.poll_count);
         let regular_poll = next_poll(now, outcome, &pace, seed);
-        let next = entry.schedule(regular_poll, result.at, now);
+        let next_due = entry.schedule(regular_poll, result.started_at, now);
 
-        let new = Arc::new(LastPoll { reading: result, next, is_low });
-        let old = entry.view.replace(new.clone());
+        let new = Arc::new(LastPoll { result, next_due, is_quota_low });
+        let old = entry.last_poll.replace(new.clone());
         let followers = state.followers_of(repo, |wants| {
             let Some(old) = &old else { return true };
-            old.is_low != new.is_low || !old.reading.has_same_content(&new.reading, wants)
+            old.is_quota_low != new.is_quota_low || !old.result.has_same_content(&new.result, wants)
         });
         drop(state);
 
         let changed = !followers.is_empty();
-        tracing::debug!(%repo, %next, changed, ?wants, "read a repository");
+        tracing::debug!(%repo, next = %next_due, changed, ?wants, "read a repository");
         if changed {
             (self.on_change)(repo, &followers);
         }

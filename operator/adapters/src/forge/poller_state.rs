@@ -13,7 +13,7 @@ use crate::clock::{after, between};
 const MAX_CLOCK_SETBACK: Duration = Duration::from_mins(1);
 
 /// When a poll is this late, the result of the previous one no longer counts as current.
-const OVERDUE: Duration = Duration::from_mins(5);
+const MAX_POLL_DELAY: Duration = Duration::from_mins(5);
 
 /// The minimum interval between two polls of a repository that hints trigger.
 const MIN_HINT_INTERVAL: Duration = Duration::from_secs(5);
@@ -21,17 +21,17 @@ const MIN_HINT_INTERVAL: Duration = Duration::from_secs(5);
 /// The result of a repository's last poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LastPoll {
-    pub reading: PollResult,
+    pub result: PollResult,
     /// When the next poll is due.
-    pub next: Timestamp,
+    pub next_due: Timestamp,
     /// Whether the credential's rate limit was nearly exhausted at the time.
-    pub is_low: bool,
+    pub is_quota_low: bool,
 }
 
 /// Counters since the start, for metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PollTotals {
-    pub readings: u64,
+    pub polls: u64,
     /// Requests that were sent.
     pub requests: u64,
     /// Requests that got a 304.
@@ -42,12 +42,12 @@ pub struct PollTotals {
 
 impl PollTotals {
     pub(super) fn add(&mut self, result: &PollResult) {
-        let RequestCounts { all, not_modified } = result.requests;
-        self.readings += 1;
-        self.requests += u64::from(all);
+        let RequestCounts { total, not_modified } = result.requests;
+        self.polls += 1;
+        self.requests += u64::from(total);
         self.not_modified += u64::from(not_modified);
-        if result.problem().is_none() {
-            self.last_success = self.last_success.max(Some(result.at));
+        if result.first_failure().is_none() {
+            self.last_success = self.last_success.max(Some(result.started_at));
         }
     }
 }
@@ -61,7 +61,7 @@ pub(super) struct PollerState {
 
 /// The polls to start now.
 pub(super) struct DuePolls {
-    pub(super) polls: Vec<(RepoSlug, WantedReleases)>,
+    pub(super) polls: Vec<ReleaseQuery>,
     /// When the first of the remaining repositories is due.
     pub(super) next_due: Option<Timestamp>,
 }
@@ -75,7 +75,7 @@ impl PollerState {
     ) -> Vec<String> {
         self.followers
             .iter()
-            .filter(|(_, query)| query.repo == *repo && is_affected(&query.wants))
+            .filter(|(_, query)| query.repo == *repo && is_affected(&query.wanted))
             .map(|(follower, _)| follower.clone())
             .collect()
     }
@@ -92,7 +92,7 @@ impl PollerState {
     pub(super) fn update_wants(&mut self, repo: RepoSlug, now: Timestamp) -> Option<RepoSlug> {
         let mut wants: Option<WantedReleases> = None;
         for query in self.followers.values().filter(|query| query.repo == repo) {
-            wants.get_or_insert_default().join(&query.wants);
+            wants.get_or_insert_default().merge(&query.wanted);
         }
         let Some(wants) = wants else {
             self.repositories.remove(&repo);
@@ -121,7 +121,7 @@ impl PollerState {
                 return DuePolls { polls, next_due: Some(due) };
             }
             entry.due = None;
-            polls.push((repo.clone(), entry.wants.clone()));
+            polls.push(ReleaseQuery { repo: repo.clone(), wanted: entry.wants.clone() });
         }
         DuePolls { polls, next_due: None }
     }
@@ -132,13 +132,13 @@ impl PollerState {
     pub(super) fn mark_overdue(&mut self, now: Timestamp) -> Vec<RepoSlug> {
         let mut overdue = Vec::new();
         for (repo, entry) in &mut self.repositories {
-            if entry.due.is_some_and(|due| between(due, now) > OVERDUE)
-                && let Some(view) = entry.view.as_mut()
-                && view.reading.problem().is_none()
+            if entry.due.is_some_and(|due| between(due, now) > MAX_POLL_DELAY)
+                && let Some(last_poll) = entry.last_poll.as_mut()
+                && last_poll.result.first_failure().is_none()
             {
-                let why = "GitHub is so slow that the poll is five minutes late".to_owned();
-                let why = ReadFailure::Failed { why, category: "deadline" };
-                Arc::make_mut(view).reading = PollResult::unknown(now, &entry.wants, &why);
+                let message = "GitHub is so slow that the poll is five minutes late".to_owned();
+                let failure = ReadFailure::Failed { message, category: "deadline" };
+                Arc::make_mut(last_poll).result = PollResult::unknown(now, &entry.wants, &failure);
                 overdue.push(repo.clone());
             }
         }
@@ -162,7 +162,7 @@ pub(super) struct FollowedRepo {
     pub(super) poll_count: u64,
     /// When it was last read without an error, and whether it was private.
     pub(super) last_read: Option<(Timestamp, bool)>,
-    pub(super) view: Option<Arc<LastPoll>>,
+    pub(super) last_poll: Option<Arc<LastPoll>>,
 }
 
 impl FollowedRepo {
@@ -174,7 +174,7 @@ impl FollowedRepo {
     /// cannot exceed a rate limit, because the client enforces that, and reports it in the result.
     fn set_wants(&mut self, wants: WantedReleases, now: Timestamp) {
         let mut joined = self.wants.clone();
-        joined.join(&wants);
+        joined.merge(&wants);
         let wants_more = joined != self.wants;
         self.wants = wants;
 
@@ -200,8 +200,8 @@ impl FollowedRepo {
 
     /// Polls at once if the clock has been set back, which would delay the next poll by as much.
     fn adjust_to_clock(&mut self, now: Timestamp) {
-        let Some(view) = &self.view else { return };
-        if between(now, view.reading.at) <= MAX_CLOCK_SETBACK {
+        let Some(last_poll) = &self.last_poll else { return };
+        if between(now, last_poll.result.started_at) <= MAX_CLOCK_SETBACK {
             return;
         }
 
@@ -235,12 +235,12 @@ impl FollowedRepo {
     pub(super) fn record_poll(&mut self, result: &PollResult) -> PollOutcome {
         self.poll_count += 1;
         if let Ok(identity) = &result.identity
-            && result.problem().is_none()
+            && result.first_failure().is_none()
         {
-            self.last_read = Some((result.at, identity.private));
+            self.last_read = Some((result.started_at, identity.is_private));
         }
 
-        match result.problem() {
+        match result.first_failure() {
             // After a 401 the client backs off by itself, and a new token should be tried at once.
             None | Some(ReadFailure::Denied { status: 401 }) => {
                 self.failures = 0;

@@ -14,8 +14,8 @@ use super::{
     reader::{RepoCache, RepoReader},
 };
 
-/// A read can go by name, then by the id after a rename, then by name again if someone has taken
-/// it.
+/// How often a read may start. It can go by name, then by the id after a rename, then by name again
+/// if someone has taken it.
 const MAX_ATTEMPTS: u32 = 3;
 
 /// Reads repositories with one credential, and remembers renames.
@@ -41,7 +41,7 @@ impl Forge {
 
     /// Returns the client for an owner's repositories. Only a GitHub App without a configured
     /// installation has more than one.
-    pub(super) async fn client_for(&self, owner: &str) -> Result<Arc<ForgeClient>, ReadFailure> {
+    pub(super) async fn find_client(&self, owner: &str) -> Result<Arc<ForgeClient>, ReadFailure> {
         let ForgeCredential::App(key @ AppKey { installation: None, .. }) =
             &self.client.settings.credential
         else {
@@ -79,9 +79,9 @@ impl Forge {
     /// Reads the requested parts of a repository. Failures are reported in the result, part by
     /// part.
     pub async fn read(&self, repo: &RepoSlug, wants: &WantedReleases) -> PollResult {
-        let client = match self.client_for(repo.owner()).await {
+        let client = match self.find_client(repo.owner()).await {
             Ok(client) => client,
-            Err(why) => return PollResult::unknown(self.client.now(), wants, &why),
+            Err(failure) => return PollResult::unknown(self.client.now(), wants, &failure),
         };
 
         let cache = self.caches().get(repo).cloned().unwrap_or_default();
@@ -93,8 +93,8 @@ impl Forge {
             }
         }
 
-        let why = ReadFailure::unexpected("GitHub redirects the repository again and again");
-        let result = PollResult::unknown(self.client.now(), wants, &why);
+        let failure = ReadFailure::unexpected("GitHub redirects the repository again and again");
+        let result = PollResult::unknown(self.client.now(), wants, &failure);
         PollResult { requests: reader.requests, ..result }
     }
 

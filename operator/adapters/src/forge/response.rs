@@ -12,7 +12,7 @@ use super::{ForgeError, ReadFailure};
 pub struct Page<T> {
     pub value: Arc<T>,
     /// Whether another page follows.
-    pub more: bool,
+    pub has_next: bool,
 }
 
 /// GitHub's response. A failed connection or a malformed response is a [`ForgeError`] instead.
@@ -22,7 +22,7 @@ pub enum ForgeResponse<T> {
     Found {
         page: Page<T>,
         /// Whether it was a 200.
-        fresh: bool,
+        is_modified: bool,
     },
     /// 404: the resource does not exist, or this credential cannot see it.
     Missing,
@@ -31,37 +31,37 @@ pub enum ForgeResponse<T> {
     Moved(Option<u64>),
     /// A rate limit, a denial or a failure.
     Unknown {
-        why: ReadFailure,
+        failure: ReadFailure,
         /// Whether a request was sent. None is sent while a rate limit lasts.
-        asked: bool,
+        was_sent: bool,
     },
 }
 
 impl<T> ForgeResponse<T> {
     /// GitHub responded with a rate limit.
     pub(super) fn throttled(until: Timestamp) -> Self {
-        Self::Unknown { why: ReadFailure::Throttled { until }, asked: true }
+        Self::Unknown { failure: ReadFailure::Throttled { until }, was_sent: true }
     }
 
     /// No request was sent, because of an earlier response.
-    pub(super) fn not_sent(why: ReadFailure) -> Self {
-        Self::Unknown { why, asked: false }
+    pub(super) fn not_sent(failure: ReadFailure) -> Self {
+        Self::Unknown { failure, was_sent: false }
     }
 
-    /// The answer for an unexpected status. A 4xx means a bad credential, a missing permission or
+    /// Classifies an unexpected status. A 4xx means a bad credential, a missing permission or
     /// required single sign-on. Any other status is a failure of GitHub.
     pub(super) fn from_status(status: u16) -> Self {
-        let why = match status {
+        let failure = match status {
             400..=499 => ReadFailure::Denied { status },
             _ => server_failure(status),
         };
-        Self::Unknown { why, asked: true }
+        Self::Unknown { failure, was_sent: true }
     }
 
     /// Whether GitHub timed out, which it does after ten seconds.
     pub(super) fn took_too_long(&self) -> bool {
-        let Self::Unknown { why, .. } = self else { return false };
-        *why == server_failure(502) || *why == server_failure(504)
+        let Self::Unknown { failure, .. } = self else { return false };
+        *failure == server_failure(502) || *failure == server_failure(504)
     }
 
     /// Returns the repository's id if this is a redirect after a rename.
@@ -74,12 +74,15 @@ impl<T> ForgeResponse<T> {
 }
 
 fn server_failure(status: u16) -> ReadFailure {
-    ReadFailure::Failed { why: format!("GitHub answered {status}"), category: "upstream" }
+    ReadFailure::Failed { message: format!("GitHub answered {status}"), category: "upstream" }
 }
 
 impl<T> From<Result<Self, ForgeError>> for ForgeResponse<T> {
     fn from(result: Result<Self, ForgeError>) -> Self {
-        result.unwrap_or_else(|error| Self::Unknown { why: ReadFailure::from(&error), asked: true })
+        result.unwrap_or_else(|error| Self::Unknown {
+            failure: ReadFailure::from(&error),
+            was_sent: true,
+        })
     }
 }
 

@@ -15,7 +15,7 @@ use crate::clock::{after, between};
 const ANONYMOUS_SPACING: Duration = Duration::from_secs(75);
 /// The interval between authenticated requests, whatever the quota. GitHub's secondary limit is 900
 /// a minute.
-const SPACING: Duration = Duration::from_millis(100);
+const AUTHENTICATED_SPACING: Duration = Duration::from_millis(100);
 /// The maximum back-off after failures.
 const MAX_BACKOFF: Duration = Duration::from_mins(10);
 
@@ -38,11 +38,11 @@ pub enum PollOutcome {
 pub struct PollPace {
     /// The configured minimum interval.
     pub interval: Duration,
-    pub anonymous: bool,
+    pub is_anonymous: bool,
     /// How many repositories share this credential.
-    pub repositories: u32,
+    pub repository_count: u32,
     /// How many requests the last poll took.
-    pub requests: u32,
+    pub requests_per_poll: u32,
     /// The remaining rate limit.
     pub quota: Option<Quota>,
 }
@@ -78,8 +78,9 @@ pub fn next_poll(now: Timestamp, outcome: PollOutcome, pace: &PollPace, seed: u6
 
 /// Stretches the configured interval so that a round over all repositories fits the rate limit.
 fn interval_within_quota(now: Timestamp, pace: &PollPace) -> Duration {
-    let requests_per_round = pace.repositories.max(1).saturating_mul(pace.requests.max(1));
-    let spacing = if pace.anonymous { ANONYMOUS_SPACING } else { SPACING };
+    let requests_per_round =
+        pace.repository_count.max(1).saturating_mul(pace.requests_per_poll.max(1));
+    let spacing = if pace.is_anonymous { ANONYMOUS_SPACING } else { AUTHENTICATED_SPACING };
     let interval = pace.interval.max(spacing.saturating_mul(requests_per_round));
 
     let Some(quota) = pace.quota.filter(|quota| quota.is_low()) else { return interval };
@@ -118,9 +119,9 @@ mod tests {
 
     const PACE: PollPace = PollPace {
         interval: Duration::from_mins(1),
-        anonymous: false,
-        repositories: 1,
-        requests: 1,
+        is_anonymous: false,
+        repository_count: 1,
+        requests_per_poll: 1,
         quota: None,
     };
 
@@ -130,18 +131,18 @@ mod tests {
 
     #[rstest]
     #[case::plain(PACE, 60)]
-    #[case::hundred(PollPace { repositories: 100, ..PACE }, 60)]
-    #[case::thousand_of_two(PollPace { repositories: 1_000, requests: 2, ..PACE }, 200)]
-    #[case::anonymous(PollPace { anonymous: true, ..PACE }, 75)]
-    #[case::anonymous_ten(PollPace { anonymous: true, repositories: 10, ..PACE }, 750)]
+    #[case::hundred(PollPace { repository_count: 100, ..PACE }, 60)]
+    #[case::thousand_of_two(PollPace { repository_count: 1_000, requests_per_poll: 2, ..PACE }, 200)]
+    #[case::anonymous(PollPace { is_anonymous: true, ..PACE }, 75)]
+    #[case::anonymous_ten(PollPace { is_anonymous: true, repository_count: 10, ..PACE }, 750)]
     #[case::slower_by_choice(
-        PollPace { interval: Duration::from_mins(5), anonymous: true, repositories: 2, ..PACE },
+        PollPace { interval: Duration::from_mins(5), is_anonymous: true, repository_count: 2, ..PACE },
         300
     )]
     #[case::plenty(PollPace { quota: Some(quota(5_000, 500, 3_000)), ..PACE }, 60)]
-    #[case::little(PollPace { repositories: 10, quota: Some(quota(5_000, 100, 3_000)), ..PACE }, 300)]
+    #[case::little(PollPace { repository_count: 10, quota: Some(quota(5_000, 100, 3_000)), ..PACE }, 300)]
     #[case::almost_nothing(
-        PollPace { repositories: 10, quota: Some(quota(5_000, 1, 3_000)), ..PACE }, 3_000
+        PollPace { repository_count: 10, quota: Some(quota(5_000, 1, 3_000)), ..PACE }, 3_000
     )]
     #[case::none_but_soon(PollPace { quota: Some(quota(5_000, 0, 10)), ..PACE }, 60)]
     fn the_interval_is_stretched_to_fit_the_rate_limit(
@@ -183,10 +184,10 @@ mod tests {
         fn a_requested_delay_is_never_shortened(
             seed: u64,
             wait in 0_u64..100_000,
-            repositories in 0_u32..10_000,
-            anonymous: bool,
+            repository_count in 0_u32..10_000,
+            is_anonymous: bool,
         ) {
-            let pace = PollPace { anonymous, repositories, ..PACE };
+            let pace = PollPace { is_anonymous, repository_count, ..PACE };
             let until = at(wait);
             let next = next_poll(now(), PollOutcome::Throttled { until }, &pace, seed);
             prop_assert!(next >= until);
@@ -197,15 +198,15 @@ mod tests {
         fn extreme_inputs_do_not_overflow(
             seed: u64,
             interval: u64,
-            repositories: u32,
-            requests: u32,
+            repository_count: u32,
+            requests_per_poll: u32,
             limit: u64,
             remaining: u64,
             in_a_row: u32,
         ) {
             let quota = Some(Quota { limit, remaining, reset: Timestamp::MAX });
             let interval = Duration::from_secs(interval);
-            let pace = PollPace { interval, anonymous: false, repositories, requests, quota };
+            let pace = PollPace { interval, is_anonymous: false, repository_count, requests_per_poll, quota };
             let next = next_poll(now(), PollOutcome::Failed { in_a_row }, &pace, seed);
             prop_assert!(next >= now());
         }

@@ -32,7 +32,7 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Must be called inside a Tokio runtime.
+    /// Builds the client for a credential. It must be called inside a Tokio runtime.
     pub(crate) fn new(
         settings: &ForgeSettings,
         base: &http::Uri,
@@ -43,26 +43,27 @@ impl Session {
 
         let mut token_lock = None;
         let octocrab = match secret {
-            LoadedSecret::None => build(settings, base, AuthState::None, None),
+            LoadedSecret::None => build_octocrab(settings, base, AuthState::None, None),
             LoadedSecret::Token(token) => {
-                build(settings, base, AuthState::AccessToken { token }, None)
+                build_octocrab(settings, base, AuthState::AccessToken { token }, None)
             }
             LoadedSecret::Key { app, installation: None, key } => {
                 let signer = AppSigner { app, key, clock: settings.clock.clone() };
-                build(settings, base, AuthState::None, Some(signer))
+                build_octocrab(settings, base, AuthState::None, Some(signer))
             }
             LoadedSecret::Key { app, installation: Some(id), key } => {
                 token_lock = Some(Mutex::new(()));
                 let signer = AppSigner { app, key: key.clone(), clock: settings.clock.clone() };
                 let auth = AuthState::App(AppAuth { app_id: AppId(app), key });
-                build(settings, base, auth, Some(signer)).installation(InstallationId(id))?
+                build_octocrab(settings, base, auth, Some(signer))
+                    .installation(InstallationId(id))?
             }
         };
         Ok(Self { octocrab, fingerprint, serial, token_lock })
     }
 
     /// Returns the client, with a token that is valid for at least another 30 seconds.
-    pub(crate) async fn ready(&self) -> Result<&Octocrab, octocrab::Error> {
+    pub(crate) async fn authorized_client(&self) -> Result<&Octocrab, octocrab::Error> {
         if let Some(token_lock) = &self.token_lock {
             let _guard = token_lock.lock().await;
             self.octocrab.installation_token().await?;
@@ -71,7 +72,7 @@ impl Session {
     }
 }
 
-fn build(
+fn build_octocrab(
     settings: &ForgeSettings,
     base: &http::Uri,
     auth: AuthState,
@@ -80,7 +81,7 @@ fn build(
     let transport = LimitedTransport {
         inner: ReqwestConnector::new(settings.http.clone()),
         timeout: settings.timeout,
-        limit: settings.limit,
+        size_limit: settings.size_limit,
         signer: signer.map(Arc::new),
     };
     let Ok(octocrab) = OctocrabBuilder::new_empty()

@@ -13,7 +13,7 @@ pub struct ForgeSettings {
     /// The timeout of one request, including the response body.
     pub timeout: Duration,
     /// The size limit of a response, in bytes.
-    pub limit: usize,
+    pub size_limit: usize,
     /// The maximum number of concurrent requests. GitHub asks clients to keep it low.
     pub concurrency: usize,
     /// The capacity of the ETag cache.
@@ -30,7 +30,7 @@ impl ForgeSettings {
             base,
             credential,
             timeout: Duration::from_secs(30),
-            limit: 4 << 20,
+            size_limit: 4 << 20,
             concurrency: 4,
             cache_size: 16_384,
             http,
@@ -41,7 +41,7 @@ impl ForgeSettings {
 
 impl fmt::Debug for ForgeSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Settings")
+        f.debug_struct("ForgeSettings")
             .field("base", &self.base.as_str())
             .field("credential", &self.credential)
             .finish_non_exhaustive()

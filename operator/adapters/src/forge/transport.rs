@@ -36,7 +36,7 @@ pub(crate) struct AppSigner {
 impl AppSigner {
     /// Creates a JWT that is backdated by a minute, as GitHub advises, and expires within its
     /// ten-minute limit.
-    fn bearer(&self) -> Result<HeaderValue, BoxError> {
+    fn sign_bearer_token(&self) -> Result<HeaderValue, BoxError> {
         let now = self.clock.now().as_second();
         let claims = json!({ "iss": self.app, "iat": now - 60, "exp": now + 540 });
         let jwt = jsonwebtoken::encode(&Header::new(Algorithm::RS256), &claims, &self.key)?;
@@ -64,7 +64,7 @@ pub(crate) enum TransportError {
 pub(crate) struct LimitedTransport {
     pub(crate) inner: ReqwestConnector,
     pub(crate) timeout: Duration,
-    pub(crate) limit: usize,
+    pub(crate) size_limit: usize,
     pub(crate) signer: Option<Arc<AppSigner>>,
 }
 
@@ -101,13 +101,13 @@ impl LimitedTransport {
         let needs_signature =
             is_token_request || !request.headers().contains_key(header::AUTHORIZATION);
         if needs_signature && let Some(signer) = &self.signer {
-            let bearer = signer.bearer().map_err(TransportError::Connection)?;
+            let bearer = signer.sign_bearer_token().map_err(TransportError::Connection)?;
             request.headers_mut().insert(header::AUTHORIZATION, bearer);
         }
 
         let response = self.inner.call(request).await.map_err(connection_error)?;
         let (head, body) = response.into_parts();
-        let body = match body::read(body, self.limit).await {
+        let body = match body::read(body, self.size_limit).await {
             Ok(body) => body,
             Err(BodyError::TooLarge) => return Err(TransportError::TooLarge),
             Err(BodyError::Broken(error)) => return Err(connection_error(error)),
@@ -135,7 +135,7 @@ pub(crate) fn mentions_limit(body: &[u8]) -> bool {
         .is_ok_and(|JsonObject(error)| error.message.to_ascii_lowercase().contains("rate limit"))
 }
 
-/// Unwraps the cause, because octocrab's own errors print a backtrace.
+/// Converts an error of octocrab. It keeps only the cause, because octocrab prints a backtrace.
 fn connection_error(error: octocrab::Error) -> TransportError {
     TransportError::Connection(match error {
         octocrab::Error::Reqwest { source, .. } => Box::new(source.without_url()),

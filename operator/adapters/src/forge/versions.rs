@@ -26,7 +26,7 @@ impl PollResult {
     pub fn versions(&self, wants: &WantedReleases) -> Option<Result<Versions, &ReadFailure>> {
         match self.collect_versions(wants) {
             Ok(versions) => Some(Ok(versions)),
-            Err(Incomplete::Unknown(why)) => Some(Err(why)),
+            Err(Incomplete::Unknown(failure)) => Some(Err(failure)),
             Err(Incomplete::NotRead) => None,
         }
     }
@@ -34,32 +34,32 @@ impl PollResult {
     fn collect_versions(&self, wants: &WantedReleases) -> Result<Versions, Incomplete<'_>> {
         // A rate limit delays this follower's next poll even if it hit a part that it does not
         // need.
-        if let Some(throttled @ ReadFailure::Throttled { .. }) = self.problem() {
+        if let Some(throttled @ ReadFailure::Throttled { .. }) = self.first_failure() {
             return Err(Incomplete::Unknown(throttled));
         }
 
         let mut versions = Versions::default();
-        if wants.latest {
+        if wants.needs_latest {
             let latest = require(self.latest.as_ref())?;
             versions.latest = latest.as_ref().map(|release| release.tag.to_string());
             versions.items.extend(latest.clone());
         }
-        if wants.list {
+        if wants.needs_all_pages {
             let list = require(self.list.as_ref())?;
             versions.items.extend_from_slice(&list.items);
             versions.truncated = list.truncated;
         }
-        if wants.recent {
+        if wants.needs_first_page {
             versions.items.extend_from_slice(require(self.recent.as_ref())?);
         }
-        if wants.backport {
+        if wants.needs_backport_check {
             versions.items.extend_from_slice(require(self.backport.as_ref())?);
         }
         for tag in &wants.tags {
             versions.items.extend(require(self.tags.get(tag))?.clone());
         }
 
-        if wants.commits {
+        if wants.needs_commits {
             let commits = require(self.commits.as_ref())?;
             for release in &mut versions.items {
                 release.commit = commits.get(release.tag.as_str()).cloned();

@@ -50,20 +50,20 @@ pub struct NotifierSettings {
 #[derive(Debug, Clone, Copy)]
 pub struct Timing {
     /// The wait after a first event, so that a failure and its block arrive in one message.
-    pub gather: Duration,
+    pub gather_delay: Duration,
     /// The least time between two messages to one webhook.
-    pub interval: Duration,
+    pub min_interval: Duration,
     /// The wait before the first retry. Each further one waits four times as long.
-    pub retry: Duration,
+    pub first_retry_delay: Duration,
     pub timeout: Duration,
 }
 
 impl Default for Timing {
     fn default() -> Self {
         Self {
-            gather: Duration::from_secs(1),
-            interval: Duration::from_secs(30),
-            retry: Duration::from_secs(5),
+            gather_delay: Duration::from_secs(1),
+            min_interval: Duration::from_secs(30),
+            first_retry_delay: Duration::from_secs(5),
             timeout: Duration::from_secs(15),
         }
     }
@@ -215,16 +215,16 @@ impl Outbox {
             while self.backlog().is_empty() {
                 self.event_added.notified().await;
             }
-            wait(self.timing.gather).await;
+            wait(self.timing.gather_delay).await;
 
-            let events = self.backlog().take();
+            let events = self.backlog().take_batch();
             let Delivery { outcome, retry_after } = self.deliver(&events).await;
             (self.on_outcome)(webhook, outcome, events.len());
-            wait(self.timing.interval.max(retry_after)).await;
+            wait(self.timing.min_interval.max(retry_after)).await;
         }
     }
 
-    fn body(&self, format: Format, events: &[Event]) -> String {
+    fn format_body(&self, format: Format, events: &[Event]) -> String {
         let message = NotificationBody::new(format, self.cluster.as_deref(), events);
         // A message consists of strings, so it always has a JSON form.
         serde_json::to_string(&message).unwrap_or_default()
@@ -233,13 +233,13 @@ impl Outbox {
     /// Sends one message, with retries.
     async fn deliver(&self, events: &[Event]) -> Delivery {
         let webhook = &self.webhook.name;
-        let body = self.body(self.subscription.format, events);
+        let body = self.format_body(self.subscription.format, events);
         // Retries keep the id. Two messages differ at least in the times of their events.
-        let digest = Sha256::digest(self.body(Format::Full, events));
+        let digest = Sha256::digest(self.format_body(Format::Full, events));
         let id = format!("msg_{}", HEXLOWER.encode(&digest[..16]));
 
         let mut attempt = 1;
-        let mut backoff = self.timing.retry;
+        let mut backoff = self.timing.first_retry_delay;
         loop {
             let Err(failure) = self.webhook.post(&id, &body).await else {
                 return Delivery {

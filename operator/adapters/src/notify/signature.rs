@@ -18,7 +18,7 @@ impl SigningKeys {
         if keys.is_empty() { None } else { Some(Self(keys)) }
     }
 
-    /// The value of the header `webhook-signature`.
+    /// Signs a message with each key, and returns the value of the header `webhook-signature`.
     pub(super) fn sign(&self, id: &str, timestamp: i64, body: &str) -> String {
         let content = format!("{id}.{timestamp}.{body}");
         let mut signatures = Vec::new();

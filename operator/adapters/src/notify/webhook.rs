@@ -83,16 +83,18 @@ impl Webhook {
         Self { name, folder, hosts, http }
     }
 
-    /// Runs before each attempt, so a Secret can be corrected or replaced without a restart.
+    /// Reads the webhook's address and keys. This happens before each attempt, so a Secret can be
+    /// corrected or replaced without a restart.
     pub(super) async fn read_secret(&self) -> Result<(Url, SigningKeys), SecretError> {
-        let url: Url = self.read("url").await?.parse().map_err(SecretError::InvalidUrl)?;
+        let url: Url = self.read_file("url").await?.parse().map_err(SecretError::InvalidUrl)?;
         self.hosts.check(&url).map_err(|refusal| refused_url(&refusal))?;
 
-        let keys = SigningKeys::parse(&self.read("key").await?).ok_or(SecretError::InvalidKey)?;
+        let keys =
+            SigningKeys::parse(&self.read_file("key").await?).ok_or(SecretError::InvalidKey)?;
         Ok((url, keys))
     }
 
-    async fn read(&self, file: &str) -> Result<String, SecretError> {
+    async fn read_file(&self, file: &str) -> Result<String, SecretError> {
         let path = self.folder.join(file);
         let text = credential_file::read(&path).await;
         text.map_err(|error| SecretError::Unreadable { path, cause: error.to_string() })
@@ -123,10 +125,10 @@ impl Webhook {
 
 fn refused_url(refusal: &HostRefusal) -> SecretError {
     SecretError::RefusedUrl(match refusal {
-        HostRefusal::Plain { .. } => {
+        HostRefusal::NoTls { .. } => {
             "has no TLS: use https, or name it in --allow-host as http://HOST:PORT"
         }
-        HostRefusal::Form => "must begin with https:// and have no user or password",
+        HostRefusal::InvalidUrl => "must begin with https:// and have no user or password",
         _ => "has a private address or another port than is allowed: name it in --allow-host",
     })
 }

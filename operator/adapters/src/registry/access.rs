@@ -18,7 +18,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// For the first request, whose challenge says how to authenticate.
+    /// Returns the access for a first request, whose challenge then says how to authenticate.
     pub(super) fn anonymous(base: &Url, credential: Option<&PullCredential>) -> Self {
         let credential_id = credential.map(PullCredential::fingerprint);
         Self { auth: RegistryAuth::Anonymous, issued_for: base.clone().into(), credential_id }

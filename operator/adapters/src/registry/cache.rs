@@ -13,7 +13,7 @@ use super::{
     manifest::{ImageConfig, Manifest},
 };
 
-/// A cache is emptied when it has this many entries.
+/// The number of entries at which a cache is emptied.
 const CACHE_SIZE: usize = 4096;
 
 #[derive(Default)]

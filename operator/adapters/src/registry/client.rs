@@ -27,11 +27,11 @@ pub struct RegistrySettings {
     /// The timeout for all requests about one image together.
     pub timeout: Duration,
     /// The size limit of a response, in bytes. A page of tags may have twice as many.
-    pub limit: usize,
+    pub size_limit: usize,
     /// Resolves host names.
     pub lookup: DnsLookup,
     pub clock: Clock,
-    /// With a proxy, `hosts` must be [closed](HostPolicy::closed).
+    /// The proxy for all requests. With one, `hosts` must be [closed](HostPolicy::closed).
     pub proxy: Option<Proxy>,
     /// The operator's own `dockerconfigjson` file.
     pub credentials_file: Option<PathBuf>,
@@ -46,7 +46,7 @@ impl RegistrySettings {
             hosts,
             ca: Vec::new(),
             timeout: Duration::from_secs(30),
-            limit: 4 << 20,
+            size_limit: 4 << 20,
             lookup: DnsLookup::system(),
             clock: Clock::system(),
             proxy: None,
@@ -97,22 +97,19 @@ impl Registry {
             contents: ContentCache::default(),
             sessions: Sessions::default(),
             timeout: settings.timeout,
-            size_limit: settings.limit,
+            size_limit: settings.size_limit,
             clock: settings.clock,
         })
     }
 
-    /// Returns the base URL of the registry `HOST[:PORT]`, if the host policy allows it. `stage` is
+    /// Returns the base URL of the registry `HOST[:PORT]`, if the host policy allows it. `kind` is
     /// only for the error: the URL must be allowed as a registry's, whatever it is needed for.
-    pub(super) fn base_url(
-        &self,
-        registry: &str,
-        stage: RequestKind,
-    ) -> Result<Url, RegistryError> {
-        let not_allowed = |why| RegistryError::NotAllowed { host: registry.to_owned(), stage, why };
+    pub(super) fn base_url(&self, registry: &str, kind: RequestKind) -> Result<Url, RegistryError> {
+        let not_allowed =
+            |refusal| RegistryError::NotAllowed { host: registry.to_owned(), kind, refusal };
 
         let url = format!("{}://{registry}", self.hosts.scheme(registry));
-        let url: Url = url.parse().map_err(|_| not_allowed(HostRefusal::Form))?;
+        let url: Url = url.parse().map_err(|_| not_allowed(HostRefusal::InvalidUrl))?;
         self.hosts.check_registry_request(&url, RequestKind::Manifest).map_err(not_allowed)?;
         Ok(url)
     }

@@ -8,7 +8,7 @@ use http::{Method, StatusCode};
 use jiff::Timestamp;
 
 use super::{
-    Access, Image, Platform, Registry, RegistryError, RequestKind,
+    Access, Image, Platform, Registry, RegistryError, RequestKind, ResponseProblem,
     exchange::RegistryRequest,
     head::sha256,
     manifest::{ImageConfig, IndexMember, Manifest},
@@ -30,7 +30,7 @@ pub enum Content {
 impl Registry {
     /// Describes a manifest that [`Registry::head`] found. The date of an index costs two more
     /// requests, so it is read only if `with_date` is set.
-    pub async fn content(
+    pub async fn read_content(
         &self,
         image: &Image,
         digest: &str,
@@ -53,7 +53,7 @@ impl Registry {
     ///
     /// # Errors
     /// The manifest does not have that digest, or a request failed and may succeed later.
-    pub async fn details(
+    pub async fn read_details(
         &self,
         image: &Image,
         digest: &str,
@@ -96,7 +96,7 @@ impl Registry {
 
     /// Returns the images of an index. The list is empty for any other manifest, and for an index
     /// with too many platforms.
-    pub async fn members(
+    pub async fn read_members(
         &self,
         image: &Image,
         digest: &str,
@@ -196,7 +196,7 @@ impl Registry {
             let reply = self.request(RegistryRequest::get(RequestKind::Blob, url, access)).await?;
             let reply = require_digest(reply, digest)?;
             ImageConfig::parse(&reply.body)
-                .ok_or_else(|| reply.unreadable("the answer names no platform"))
+                .ok_or_else(|| reply.unreadable(ResponseProblem::NoPlatform))
         });
         config.await.cloned()
     }
@@ -208,7 +208,7 @@ fn require_digest(reply: Reply, digest: &str) -> Result<Reply, RegistryError> {
     if sha256(&reply.body) == digest {
         Ok(reply)
     } else {
-        Err(reply.unreadable("the answer does not have its digest"))
+        Err(reply.unreadable(ResponseProblem::CorruptContent))
     }
 }
 

@@ -9,24 +9,28 @@ use sha2::{Digest as _, Sha256};
 /// A user name and password for a registry, and the name of the Secret that holds them.
 #[derive(Clone)]
 pub struct PullCredential {
-    secret: String,
+    secret_name: String,
     username: SecretString,
     password: SecretString,
 }
 
 impl PullCredential {
-    /// `secret` is the name of the Secret that the credential comes from.
+    /// Creates a credential that comes from the Secret `secret_name`.
     pub fn new(
-        secret: impl Into<String>,
+        secret_name: impl Into<String>,
         username: impl Into<SecretString>,
         password: impl Into<SecretString>,
     ) -> Self {
-        Self { secret: secret.into(), username: username.into(), password: password.into() }
+        Self {
+            secret_name: secret_name.into(),
+            username: username.into(),
+            password: password.into(),
+        }
     }
 
     /// The name of the Secret.
-    pub fn secret(&self) -> &str {
-        &self.secret
+    pub fn secret_name(&self) -> &str {
+        &self.secret_name
     }
 
     pub(crate) fn username(&self) -> &str {
@@ -62,6 +66,6 @@ impl Eq for PullCredential {}
 
 impl fmt::Debug for PullCredential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PullCredential").field("secret", &self.secret).finish_non_exhaustive()
+        f.debug_struct("PullCredential").field("secret", &self.secret_name).finish_non_exhaustive()
     }
 }

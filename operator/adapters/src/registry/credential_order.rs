@@ -12,20 +12,20 @@ use crate::credential_file;
 /// The credentials that a workload may use. Workloads with equal ones get the same responses.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WorkloadCredentials {
-    /// From its pull secrets, in the kubelet's order.
+    /// The credentials from its pull secrets, in the kubelet's order.
     pub pod: Vec<PullCredential>,
     /// Whether the operator's own are tried after them.
-    pub as_operator: bool,
+    pub may_use_operator_credentials: bool,
 }
 
 /// The result of trying several credentials. A success wins over a 404, and a 404 over a denial.
 #[derive(Debug)]
 pub struct CredentialResult<T> {
-    /// `None` for 404.
-    pub found: Result<Option<T>, RegistryError>,
+    /// What the request returned. A 404 is `Ok(None)`.
+    pub outcome: Result<Option<T>, RegistryError>,
     /// The name of the Secret whose credential gave this result. It is `None` for an anonymous
     /// request.
-    pub secret: Option<String>,
+    pub secret_name: Option<String>,
 }
 
 /// Tries the next credential after a denial or a 404, because some registries hide what a
@@ -40,38 +40,39 @@ where
     let mut missing = None;
     let mut denied = None;
     while let Some(credential) = credentials.next().await {
-        let secret = Some(credential.secret().to_owned());
-        let tried = CredentialResult { found: attempt(Some(credential)).await, secret };
-        match tried.found {
-            Ok(None) => missing = Some(tried),
-            Err(RegistryError::Denied { .. }) => denied = Some(tried),
-            _ => return tried,
+        let secret_name = Some(credential.secret_name().to_owned());
+        let result = CredentialResult { outcome: attempt(Some(credential)).await, secret_name };
+        match result.outcome {
+            Ok(None) => missing = Some(result),
+            Err(RegistryError::Denied { .. }) => denied = Some(result),
+            _ => return result,
         }
     }
 
     match missing.or(denied) {
-        Some(tried) => tried,
-        None => CredentialResult { found: attempt(None).await, secret: None },
+        Some(result) => result,
+        None => CredentialResult { outcome: attempt(None).await, secret_name: None },
     }
 }
 
 impl Registry {
     /// Runs `attempt` with each credential that the workload may use. A cloud token is fetched only
     /// after all other credentials have failed. If one of the operator's credentials is
-    /// unavailable, the result is a message for users, unless the attempt succeeded without it.
+    /// unavailable, that is the error, unless the attempt succeeded without it.
     pub(super) async fn with_credentials<T, F>(
         &self,
         image: &Image,
         credentials: WorkloadCredentials,
         attempt: impl Fn(Option<PullCredential>) -> F,
-    ) -> Result<CredentialResult<T>, String>
+    ) -> Result<CredentialResult<T>, OperatorCredentialError>
     where
         F: Future<Output = Result<Option<T>, RegistryError>>,
     {
-        let WorkloadCredentials { pod: mut credentials, as_operator } = credentials;
+        let WorkloadCredentials { pod: mut credentials, may_use_operator_credentials } =
+            credentials;
         let mut file_problem = None;
-        if as_operator {
-            match self.credentials_from_file(image).await {
+        if may_use_operator_credentials {
+            match self.read_credentials_file(image).await {
                 Ok(from_file) => credentials.extend(from_file),
                 Err(problem) => file_problem = Some(problem),
             }
@@ -81,8 +82,8 @@ impl Registry {
         let mut identity_problem = None;
         let cloud_token = async {
             let mut token = None;
-            if as_operator && let Some(tokens) = &self.cloud_tokens {
-                match tokens.credential(self, image).await {
+            if may_use_operator_credentials && let Some(tokens) = &self.cloud_tokens {
+                match tokens.fetch_credential(self, image).await {
                     Ok(credential) => token = credential,
                     Err(problem) => identity_problem = Some(problem),
                 }
@@ -90,18 +91,18 @@ impl Registry {
             stream::iter(token)
         };
         let credentials = stream::iter(credentials).chain(cloud_token.flatten_stream()).boxed();
-        let tried = try_each(credentials, attempt).await;
+        let result = try_each(credentials, attempt).await;
 
-        let has_succeeded = matches!(tried.found, Ok(Some(_)));
+        let has_succeeded = matches!(result.outcome, Ok(Some(_)));
         if !has_succeeded && let Some(problem) = file_problem.or(identity_problem) {
-            return Err(problem.to_string());
+            return Err(problem);
         }
-        Ok(tried)
+        Ok(result)
     }
 
     /// Returns the matching credentials from the operator's own file. It is read on every call,
     /// because its Secret may be rotated.
-    async fn credentials_from_file(
+    async fn read_credentials_file(
         &self,
         image: &Image,
     ) -> Result<Vec<PullCredential>, OperatorCredentialError> {

@@ -4,10 +4,7 @@ use std::{fmt, time::Duration};
 
 use jiff::Timestamp;
 
-use super::HostRefusal;
-
-/// The `problem` of an oversized response. Unlike the other problems, it may go away.
-pub(super) const TOO_LARGE: &str = "the answer is too large";
+use super::{HostRefusal, pull_secret::SecretProblem};
 
 /// What a request asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,19 +32,19 @@ impl fmt::Display for RequestKind {
 #[derive(Debug, thiserror::Error)]
 pub enum RegistryError {
     /// The host asked for no more requests before `until`.
-    #[error("ask {host} for {stage}: rate limited until {until}")]
+    #[error("ask {host} for {kind}: rate limited until {until}")]
     Throttled {
         host: String,
-        stage: RequestKind,
+        kind: RequestKind,
         until: Timestamp,
         /// Whether a request was sent. None is sent while an earlier delay lasts.
-        asked: bool,
+        was_sent: bool,
         /// Whether the limit is that of the operator's address, which others may use up.
-        anonymous: bool,
+        is_anonymous: bool,
     },
     /// The registry rejected the credential, or anonymous access.
-    #[error("ask {host} for {stage}: it answered {status}")]
-    Denied { host: String, stage: RequestKind, status: u16 },
+    #[error("ask {host} for {kind}: it answered {status}")]
+    Denied { host: String, kind: RequestKind, status: u16 },
     /// The registry's token realm belongs to someone else. Nothing was sent to it.
     #[error(
         "fetch a token for {host} at {realm}: that host does not belong to the registry; to send \
@@ -59,21 +56,21 @@ pub enum RegistryError {
         realm: String,
     },
     /// The host policy forbids the request. Nothing was sent.
-    #[error("ask {host} for {stage}")]
+    #[error("ask {host} for {kind}")]
     NotAllowed {
         host: String,
-        stage: RequestKind,
+        kind: RequestKind,
         #[source]
-        why: HostRefusal,
+        refusal: HostRefusal,
     },
     /// Any other HTTP status.
-    #[error("ask {host} for {stage}: it answered {status}")]
-    Upstream { host: String, stage: RequestKind, status: u16 },
+    #[error("ask {host} for {kind}: it answered {status}")]
+    Upstream { host: String, kind: RequestKind, status: u16 },
     /// The connection failed, or ended in the middle of the response.
-    #[error("ask {host} for {stage}")]
+    #[error("ask {host} for {kind}")]
     Transport {
         host: String,
-        stage: RequestKind,
+        kind: RequestKind,
         #[source]
         source: reqwest::Error,
     },
@@ -85,13 +82,51 @@ pub enum RegistryError {
         seconds: u64,
     },
     /// The response is too large or malformed.
-    #[error("ask {host} for {stage}: {problem}")]
-    Unreadable {
-        host: String,
-        stage: RequestKind,
-        /// Never contains text from the response.
-        problem: &'static str,
-    },
+    #[error("ask {host} for {kind}: {problem}")]
+    Unreadable { host: String, kind: RequestKind, problem: ResponseProblem },
+}
+
+/// Why a registry's response cannot be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ResponseProblem {
+    /// The response exceeds the size limit. Unlike the other problems, this one may go away.
+    #[error("the answer is too large")]
+    TooLarge,
+    #[error("the answer cannot be decompressed")]
+    BrokenCompression,
+
+    #[error("its challenge has no valid token realm")]
+    InvalidRealm,
+    #[error("the answer holds no token")]
+    NoToken,
+
+    #[error("the answer has another digest than was asked for")]
+    OtherDigest,
+    #[error("the answer does not have its digest")]
+    CorruptContent,
+    #[error("the answer is no manifest")]
+    NotAManifest,
+    #[error("the manifest names no configuration")]
+    NoConfiguration,
+    #[error("the answer names no platform")]
+    NoPlatform,
+
+    #[error("the answer is no list of tags")]
+    NotATagList,
+    #[error("its Link header cannot be read, so the list may be incomplete")]
+    MalformedLink,
+    #[error("its Link header leads to another host, so the list is incomplete")]
+    LinkToOtherHost,
+    #[error("its pages lead in a circle, so the list is incomplete")]
+    PagesInCircle,
+    #[error("it has no way to ask for a second page")]
+    NoSecondPage,
+    #[error("the list is longer than 1,000 pages or 32 MiB")]
+    ListTooLong,
+    #[error(
+        "Google cuts a list at 10,000 images or tags, so it may be incomplete; delete old images"
+    )]
+    ListCutByGoogle,
 }
 
 impl RegistryError {
@@ -106,7 +141,7 @@ impl RegistryError {
         match self {
             Self::Denied { .. } | Self::RealmRefused { .. } | Self::NotAllowed { .. } => true,
             Self::Upstream { status, .. } => *status == 404,
-            Self::Unreadable { problem, .. } => *problem != TOO_LARGE,
+            Self::Unreadable { problem, .. } => *problem != ResponseProblem::TooLarge,
             Self::Throttled { .. } | Self::Transport { .. } | Self::Deadline { .. } => false,
         }
     }
@@ -131,11 +166,11 @@ pub(super) const OPERATORS_SECRET: &str = "of the operator (registry.credentials
 
 /// Why one of the operator's own credentials is unavailable.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum OperatorCredentialError {
+pub enum OperatorCredentialError {
     #[error("read the pull secret {OPERATORS_SECRET}: {0}")]
     UnreadableFile(std::io::Error),
     #[error("read the pull secret {OPERATORS_SECRET}: {0}")]
-    MalformedFile(&'static str),
+    MalformedFile(SecretProblem),
     #[error("the operator's cloud identity (registry.identity) gets no token: {0}")]
     NoCloudToken(String),
 }

@@ -10,8 +10,7 @@ use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
 
 use super::{
-    Access, HostRefusal, Registry, RegistryError, RequestKind,
-    error::TOO_LARGE,
+    Access, HostRefusal, Registry, RegistryError, RequestKind, ResponseProblem,
     hosts::host_name,
     pace::{FIRST_GAP, Priority},
     reply::Reply,
@@ -30,32 +29,32 @@ const DEFAULT_RETRY_AFTER: Duration = Duration::from_mins(1);
 /// How long one request may wait in total before its retries.
 const MAX_RETRY_WAIT: Duration = Duration::from_secs(5);
 
-/// Accepts all four media types. A registry returns a different digest if the client does not
-/// accept an index.
+/// The `Accept` header for a manifest. It has all four media types, because a registry returns a
+/// different digest if the client does not accept an index.
 const MANIFEST_TYPES: &str = "application/vnd.oci.image.index.v1+json, \
     application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, \
     application/vnd.docker.distribution.manifest.v2+json";
 
 pub(super) struct RegistryRequest<'a> {
-    pub(super) stage: RequestKind,
+    pub(super) kind: RequestKind,
     pub(super) method: Method,
     pub(super) url: Url,
     pub(super) access: &'a Access,
 }
 
 impl<'a> RegistryRequest<'a> {
-    pub(super) fn get(stage: RequestKind, url: Url, access: &'a Access) -> Self {
-        Self { stage, method: Method::GET, url, access }
+    pub(super) fn get(kind: RequestKind, url: Url, access: &'a Access) -> Self {
+        Self { kind, method: Method::GET, url, access }
     }
 
     fn is_list(&self) -> bool {
-        self.stage == RequestKind::Tags
+        self.kind == RequestKind::Tags
     }
 
     /// The kind of delay that this request must wait for, besides [`DelayScope::All`].
     fn delay_scope(&self) -> DelayScope {
-        match self.stage {
+        match self.kind {
             RequestKind::Tags => DelayScope::Lists,
             RequestKind::Manifest if self.method == Method::GET => DelayScope::Pulls,
             _ => DelayScope::All,
@@ -102,8 +101,7 @@ impl Registry {
         mut request: RegistryRequest<'_>,
     ) -> Result<Reply, RegistryError> {
         // A token must come from the realm that was checked.
-        let mut redirects_left =
-            if request.stage == RequestKind::Token { 0 } else { MAX_REDIRECTS };
+        let mut redirects_left = if request.kind == RequestKind::Token { 0 } else { MAX_REDIRECTS };
         loop {
             let reply = self.send_within_limit(&request).await?;
             match reply.redirect_target() {
@@ -121,13 +119,13 @@ impl Registry {
         request: &RegistryRequest<'_>,
     ) -> Result<Reply, RegistryError> {
         let host = host_name(&request.url);
-        let stage = request.stage;
-        if let Err(why) = self.hosts.check_registry_request(&request.url, stage) {
-            return Err(RegistryError::NotAllowed { host, stage, why });
+        let kind = request.kind;
+        if let Err(refusal) = self.hosts.check_registry_request(&request.url, kind) {
+            return Err(RegistryError::NotAllowed { host, kind, refusal });
         }
 
         let bucket = Bucket { host: host.clone(), credential_id: request.access.credential_id };
-        let anonymous = bucket.credential_id.is_none();
+        let is_anonymous = bucket.credential_id.is_none();
         let scope = request.delay_scope();
         let priority = if request.is_list() { Priority::List } else { Priority::ImageCheck };
         let mut waited = Duration::ZERO;
@@ -140,10 +138,10 @@ impl Registry {
             if let Some(until) = self.throttles().delayed_until(&bucket, scope, self.clock.now()) {
                 return Err(RegistryError::Throttled {
                     host,
-                    stage,
+                    kind,
                     until,
-                    asked: false,
-                    anonymous,
+                    was_sent: false,
+                    is_anonymous,
                 });
             }
 
@@ -172,8 +170,14 @@ impl Registry {
             }
 
             let until = after(now, throttling.requested_wait.unwrap_or(DEFAULT_RETRY_AFTER));
-            self.throttles().delay(bucket, throttling.delayed_scope(scope), until, now);
-            return Err(RegistryError::Throttled { host, stage, until, asked: true, anonymous });
+            self.throttles().record_delay(bucket, throttling.delayed_scope(scope), until, now);
+            return Err(RegistryError::Throttled {
+                host,
+                kind,
+                until,
+                was_sent: true,
+                is_anonymous,
+            });
         }
     }
 
@@ -183,9 +187,9 @@ impl Registry {
         request: &RegistryRequest<'_>,
         host: &str,
     ) -> Result<Reply, RegistryError> {
-        let stage = request.stage;
-        let response = self.build(request).send().await;
-        let response = response.map_err(|error| transport_error(host, stage, error))?;
+        let kind = request.kind;
+        let response = self.build_request(request).send().await;
+        let response = response.map_err(|error| transport_error(host, kind, error))?;
         let (head, body) = http::Response::<reqwest::Body>::from(response).into_parts();
 
         // Google describes each of up to 10,000 images in one page of tags.
@@ -196,31 +200,32 @@ impl Registry {
             && encoding.is_some_and(|encoding| encoding.as_bytes().eq_ignore_ascii_case(b"gzip"));
         let body = match body::read(body, limit).await {
             Ok(body) if is_compressed => body::gunzip(&body, limit).map_err(|error| match error {
-                BodyError::TooLarge => TOO_LARGE,
-                BodyError::Broken(_) => "the answer cannot be decompressed",
+                BodyError::TooLarge => ResponseProblem::TooLarge,
+                BodyError::Broken(_) => ResponseProblem::BrokenCompression,
             }),
             Ok(body) => Ok(body),
-            Err(BodyError::TooLarge) => Err(TOO_LARGE),
-            Err(BodyError::Broken(error)) => return Err(transport_error(host, stage, error)),
+            Err(BodyError::TooLarge) => Err(ResponseProblem::TooLarge),
+            Err(BodyError::Broken(error)) => return Err(transport_error(host, kind, error)),
         };
 
         let host = host.to_owned();
         let body = match body {
             Ok(body) => body,
             Err(problem) if head.status.is_success() => {
-                return Err(RegistryError::Unreadable { host, stage, problem });
+                return Err(RegistryError::Unreadable { host, kind, problem });
             }
             // The status of an error response is enough.
             Err(_) => Bytes::new(),
         };
         let url = request.url.clone();
-        Ok(Reply { url, host, stage, status: head.status, headers: head.headers, body })
+        Ok(Reply { url, host, kind, status: head.status, headers: head.headers, body })
     }
 
-    fn build(&self, request: &RegistryRequest<'_>) -> reqwest::RequestBuilder {
-        let RegistryRequest { stage, method, url, access } = request;
+    /// Adds the headers and the authorization to a request.
+    fn build_request(&self, request: &RegistryRequest<'_>) -> reqwest::RequestBuilder {
+        let RegistryRequest { kind, method, url, access } = request;
         let builder = self.http.request(method.clone(), url.clone());
-        let builder = match stage {
+        let builder = match kind {
             RequestKind::Manifest => builder.header(header::ACCEPT, MANIFEST_TYPES),
             RequestKind::Tags => builder
                 .header(header::ACCEPT, "application/json")
@@ -240,10 +245,10 @@ impl Registry {
     }
 }
 
-fn transport_error(host: &str, stage: RequestKind, error: reqwest::Error) -> RegistryError {
+fn transport_error(host: &str, kind: RequestKind, error: reqwest::Error) -> RegistryError {
     let host = host.to_owned();
     match HostRefusal::find_in(&error) {
-        Some(why) => RegistryError::NotAllowed { host, stage, why: why.clone() },
-        None => RegistryError::Transport { host, stage, source: error.without_url() },
+        Some(refusal) => RegistryError::NotAllowed { host, kind, refusal: refusal.clone() },
+        None => RegistryError::Transport { host, kind, source: error.without_url() },
     }
 }

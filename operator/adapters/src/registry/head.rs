@@ -9,7 +9,8 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
 use super::{
-    Access, Image, PullCredential, Registry, RegistryError, RequestKind,
+    Access, Image, OperatorCredentialError, PullCredential, Registry, RegistryError, RequestKind,
+    ResponseProblem,
     credential_order::{CredentialResult, WorkloadCredentials, try_each},
     exchange::RegistryRequest,
     paging::DEFAULT_PAGE_SIZE,
@@ -33,14 +34,15 @@ pub enum ImagePresence {
 /// The result of a check with all matching credentials.
 #[derive(Debug)]
 pub struct ImageCheck {
-    pub head: Result<ImagePresence, RegistryError>,
+    pub presence: Result<ImagePresence, RegistryError>,
     /// The Secret whose credential gave this result, or `None` for an anonymous check.
-    pub secret: Option<String>,
+    pub secret_name: Option<String>,
 }
 
 impl From<CredentialResult<ImagePresence>> for ImageCheck {
-    fn from(CredentialResult { found, secret }: CredentialResult<ImagePresence>) -> Self {
-        Self { head: found.map(|head| head.unwrap_or(ImagePresence::Missing)), secret }
+    fn from(result: CredentialResult<ImagePresence>) -> Self {
+        let presence = result.outcome.map(|presence| presence.unwrap_or(ImagePresence::Missing));
+        Self { presence, secret_name: result.secret_name }
     }
 }
 
@@ -50,7 +52,7 @@ impl Registry {
     /// because some registries hide images that a credential may not read.
     pub async fn check(&self, image: &Image, credentials: &[PullCredential]) -> ImageCheck {
         let credentials = stream::iter(credentials.to_vec());
-        try_each(credentials, |credential| self.find(image, credential)).await.into()
+        try_each(credentials, |credential| self.find_image(image, credential)).await.into()
     }
 
     /// Runs [`Registry::check`] with the pod's credentials, then with the operator's if they are
@@ -58,12 +60,12 @@ impl Registry {
     ///
     /// # Errors
     /// One of the operator's credentials is unavailable, and the image was not found without it.
-    pub async fn check_with(
+    pub async fn check_for_workload(
         &self,
         image: &Image,
         credentials: WorkloadCredentials,
-    ) -> Result<ImageCheck, String> {
-        self.with_credentials(image, credentials, |credential| self.find(image, credential))
+    ) -> Result<ImageCheck, OperatorCredentialError> {
+        self.with_credentials(image, credentials, |credential| self.find_image(image, credential))
             .await
             .map(ImageCheck::from)
     }
@@ -72,12 +74,12 @@ impl Registry {
     /// only one request.
     ///
     /// # Errors
-    /// As for [`Registry::check_with`].
+    /// As for [`Registry::check_for_workload`].
     pub async fn poll_digest(
         &self,
         image: &Image,
         credentials: WorkloadCredentials,
-    ) -> Result<CredentialResult<String>, String> {
+    ) -> Result<CredentialResult<String>, OperatorCredentialError> {
         self.with_credentials(image, credentials, |credential| self.find_digest(image, credential))
             .await
     }
@@ -107,14 +109,14 @@ impl Registry {
     }
 
     /// Like [`Registry::head`], but returns `None` for a missing image.
-    async fn find(
+    async fn find_image(
         &self,
         image: &Image,
         credential: Option<PullCredential>,
     ) -> Result<Option<ImagePresence>, RegistryError> {
         match self.head(image, credential.as_ref()).await? {
             ImagePresence::Missing => Ok(None),
-            head @ ImagePresence::Found { .. } => Ok(Some(head)),
+            presence @ ImagePresence::Found { .. } => Ok(Some(presence)),
         }
     }
 
@@ -126,7 +128,9 @@ impl Registry {
         image: &Image,
         credential: Option<&PullCredential>,
     ) -> Result<ImagePresence, RegistryError> {
-        self.with_timeout(image.host(), self.authenticated_head(image, credential, None)).await
+        let cached_access = None;
+        let head = self.authenticated_head(image, credential, cached_access);
+        self.with_timeout(image.host(), head).await
     }
 
     /// Sends the HEAD, and authenticates if `cached_access` is missing or no longer accepted.
@@ -158,7 +162,7 @@ impl Registry {
             None => self.compute_digest(&base, image, &access).await?,
         };
         if image.digest().is_some_and(|requested| requested != digest) {
-            return Err(reply.unreadable("the answer has another digest than was asked for"));
+            return Err(reply.unreadable(ResponseProblem::OtherDigest));
         }
         Ok(ImagePresence::Found { digest, access })
     }
@@ -190,7 +194,7 @@ impl Registry {
         let reply = reply.require_ok()?;
         // A server that returns 200 for every path, with a web page or no body, is not a registry.
         if serde_json::from_slice::<OciManifest>(&reply.body).is_err() {
-            return Err(reply.unreadable("the answer is no manifest"));
+            return Err(reply.unreadable(ResponseProblem::NotAManifest));
         }
         Ok(sha256(&reply.body))
     }
@@ -205,7 +209,7 @@ impl Registry {
         access: &Access,
     ) -> Result<Reply, RegistryError> {
         let url = image.url(base, "manifests", version);
-        self.request(RegistryRequest { stage: RequestKind::Manifest, method, url, access }).await
+        self.request(RegistryRequest { kind: RequestKind::Manifest, method, url, access }).await
     }
 }
 

@@ -45,11 +45,11 @@ impl AllowedHost {
     }
 
     /// Whether a closed policy that lists this host allows a request to `host` and `port`.
-    fn covers(&self, host: &str, port: u16, stage: RequestKind) -> bool {
+    fn covers(&self, host: &str, port: u16, kind: RequestKind) -> bool {
         let is_docker_hub =
             self.host == "docker.io" && ["index.docker.io", "registry-1.docker.io"].contains(&host);
         let is_same_endpoint = (self.host == host || is_docker_hub) && self.port == port;
-        is_same_endpoint || (stage == RequestKind::Token && hosts_have_same_owner(&self.host, host))
+        is_same_endpoint || (kind == RequestKind::Token && hosts_have_same_owner(&self.host, host))
     }
 }
 
@@ -77,22 +77,22 @@ impl FromStr for AllowedHost {
 pub enum HostRefusal {
     /// The address is not on the public internet.
     #[error("{host} is at an address that is loopback, link-local, private or reserved")]
-    Address { host: String },
+    PrivateAddress { host: String },
     /// The host is allowed only on other ports.
     #[error("{host} is allowed, but not on port {port}")]
-    Port { host: String, port: u16 },
+    OtherPort { host: String, port: u16 },
     /// The request would not use TLS.
     #[error("{host} would be asked without TLS")]
-    Plain { host: String },
+    NoTls { host: String },
     /// The policy is closed, and does not list the host.
     #[error("behind the proxy only named hosts are asked, and {host} is not named")]
-    Unnamed { host: String },
+    NotListed { host: String },
     /// The host is listed only because it receives notifications.
     #[error("{host} receives notifications, and is not named as a registry")]
     Notifications { host: String },
     /// The URL is not HTTP or HTTPS, or contains user information.
     #[error("the URL must use HTTP or HTTPS and contain no user name")]
-    Form,
+    InvalidUrl,
 }
 
 impl HostRefusal {
@@ -159,34 +159,34 @@ impl HostPolicy {
     pub(crate) fn check_registry_request(
         &self,
         url: &Url,
-        stage: RequestKind,
+        kind: RequestKind,
     ) -> Result<(), HostRefusal> {
         self.check(url)?;
-        let (host, port) = host_and_port(url).ok_or(HostRefusal::Form)?;
+        let (host, port) = host_and_port(url).ok_or(HostRefusal::InvalidUrl)?;
         if self.is_for_webhook(url) {
             return Err(HostRefusal::Notifications { host });
         }
 
         let Some(closed_to) = &self.closed_to else { return Ok(()) };
         let is_listed =
-            closed_to.iter().chain(&self.allowed).any(|listed| listed.covers(&host, port, stage));
-        if is_listed { Ok(()) } else { Err(HostRefusal::Unnamed { host }) }
+            closed_to.iter().chain(&self.allowed).any(|listed| listed.covers(&host, port, kind));
+        if is_listed { Ok(()) } else { Err(HostRefusal::NotListed { host }) }
     }
 
     /// Checks whether a request to this URL is allowed. [`HostPolicy::check_address`] checks a
     /// name's addresses later, when it is resolved.
     pub fn check(&self, url: &Url) -> Result<(), HostRefusal> {
         if !url.username().is_empty() || url.password().is_some() {
-            return Err(HostRefusal::Form);
+            return Err(HostRefusal::InvalidUrl);
         }
-        let (host, port) = host_and_port(url).ok_or(HostRefusal::Form)?;
+        let (host, port) = host_and_port(url).ok_or(HostRefusal::InvalidUrl)?;
 
         let listed = self.allowed.iter().find(|allowed| allowed.is_endpoint(&host, port));
         match url.scheme() {
             "https" => {}
             "http" if listed.is_some_and(|allowed| allowed.allows_http) => {}
-            "http" => return Err(HostRefusal::Plain { host }),
-            _ => return Err(HostRefusal::Form),
+            "http" => return Err(HostRefusal::NoTls { host }),
+            _ => return Err(HostRefusal::InvalidUrl),
         }
 
         if listed.is_some() {
@@ -195,10 +195,10 @@ impl HostPolicy {
         if self.lists_host(&host) {
             // The resolver does not see the port, so without this check every port of the host's
             // private addresses would be open.
-            return Err(HostRefusal::Port { host, port });
+            return Err(HostRefusal::OtherPort { host, port });
         }
         match parse_address(&host) {
-            Some(address) if !is_public(address) => Err(HostRefusal::Address { host }),
+            Some(address) if !is_public(address) => Err(HostRefusal::PrivateAddress { host }),
             _ => Ok(()),
         }
     }
@@ -209,7 +209,7 @@ impl HostPolicy {
         if is_public(address) || self.lists_host(&host) {
             return Ok(());
         }
-        Err(HostRefusal::Address { host })
+        Err(HostRefusal::PrivateAddress { host })
     }
 
     /// Whether this exact host and port are listed, which permits fetching tokens there.
@@ -289,13 +289,13 @@ mod tests {
     #[case("auth.example.com", RequestKind::Token, false)]
     fn a_closed_policy_allows_its_registries_and_their_token_servers(
         #[case] host: &str,
-        #[case] stage: RequestKind,
+        #[case] kind: RequestKind,
         #[case] expected: bool,
     ) {
         let policy = HostPolicy::default().closed(vec!["docker.io".parse().unwrap()]);
         assert_eq!(
             policy
-                .check_registry_request(&format!("https://{host}").parse().unwrap(), stage)
+                .check_registry_request(&format!("https://{host}").parse().unwrap(), kind)
                 .is_ok(),
             expected
         );
@@ -342,12 +342,12 @@ mod tests {
     ) {
         let word = match policy(allowed).check(&url.parse().unwrap()) {
             Ok(()) => "",
-            Err(HostRefusal::Address { .. }) => "address",
-            Err(HostRefusal::Port { .. }) => "port",
-            Err(HostRefusal::Plain { .. }) => "plain",
-            Err(HostRefusal::Unnamed { .. }) => "unnamed",
+            Err(HostRefusal::PrivateAddress { .. }) => "address",
+            Err(HostRefusal::OtherPort { .. }) => "port",
+            Err(HostRefusal::NoTls { .. }) => "plain",
+            Err(HostRefusal::NotListed { .. }) => "unnamed",
             Err(HostRefusal::Notifications { .. }) => "notifications",
-            Err(HostRefusal::Form) => "form",
+            Err(HostRefusal::InvalidUrl) => "form",
         };
         assert_eq!(word, expected);
     }

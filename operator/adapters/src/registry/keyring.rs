@@ -23,7 +23,8 @@ struct KeyringEntry {
 }
 
 impl Keyring {
-    /// `secrets` must be in the order of [`Keyring::secret_names`].
+    /// Collects the credentials of `secrets`, which must be in the order of
+    /// [`Keyring::secret_names`].
     pub fn new(secrets: impl IntoIterator<Item = PullSecret>) -> Self {
         let mut entries: Vec<KeyringEntry> = Vec::new();
         for (text, credential) in secrets.into_iter().flat_map(|secret| secret.entries) {
@@ -117,7 +118,8 @@ impl RegistryKey {
         self.port.as_deref() == port && self.matches_host(host) && self.covers_path(path)
     }
 
-    /// A `*` never spans a dot, so both hosts must have the same number of labels.
+    /// Whether `host` matches the key's pattern. A `*` never spans a dot, so both must have the
+    /// same number of labels.
     fn matches_host(&self, host: &str) -> bool {
         let globs = self.host.split('.');
         let labels = host.split('.');

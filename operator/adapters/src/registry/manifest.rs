@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use oci_client::manifest::{ImageIndexEntry, OciImageManifest, OciManifest};
 use serde::Deserialize;
 
-use super::Platform;
+use super::{Platform, ResponseProblem};
 use crate::json_object::JsonObject;
 
 /// An index with more platforms counts as unrestricted, to limit the cache's size.
@@ -16,13 +16,13 @@ const MAX_PLATFORMS: usize = 64;
 const MAX_LABEL: usize = 128;
 /// The media types of the configurations of runnable images. Old versions of Docker wrote the
 /// third.
-const RUNNABLE: [&str; 4] = [
+const RUNNABLE_CONFIG_TYPES: [&str; 4] = [
     "application/vnd.oci.image.config.v1+json",
     "application/vnd.docker.container.image.v1+json",
     "application/octet-stream",
     "application/vnd.wasm.config.v0+json",
 ];
-const CHART: &str = "application/vnd.cncf.helm.config.v1+json";
+const CHART_CONFIG_TYPE: &str = "application/vnd.cncf.helm.config.v1+json";
 
 /// An image of an index.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,25 +60,25 @@ pub(super) struct ImageConfig {
 }
 
 impl Manifest {
-    /// The error says what is wrong, and never quotes `body`.
-    pub(super) fn parse(body: &[u8]) -> Result<Self, &'static str> {
+    /// Parses an index or the manifest of a single artifact.
+    pub(super) fn parse(body: &[u8]) -> Result<Self, ResponseProblem> {
         match serde_json::from_slice(body) {
             Ok(OciManifest::ImageIndex(index)) => {
                 let details = details_from_labels(index.annotations.as_ref());
                 Ok(Self::from_index(&index.manifests, details))
             }
             Ok(OciManifest::Image(manifest)) => Self::from_image(manifest),
-            Err(_) => Err("the answer is no manifest"),
+            Err(_) => Err(ResponseProblem::NotAManifest),
         }
     }
 
-    fn from_image(manifest: OciImageManifest) -> Result<Self, &'static str> {
+    fn from_image(manifest: OciImageManifest) -> Result<Self, ResponseProblem> {
         let config = manifest.config;
-        if !RUNNABLE.contains(&config.media_type.as_str()) {
-            return Ok(Self::Other { is_chart: config.media_type == CHART });
+        if !RUNNABLE_CONFIG_TYPES.contains(&config.media_type.as_str()) {
+            return Ok(Self::Other { is_chart: config.media_type == CHART_CONFIG_TYPE });
         }
         if !is_sha256(&config.digest) {
-            return Err("the manifest names no configuration");
+            return Err(ResponseProblem::NoConfiguration);
         }
 
         let details = details_from_labels(manifest.annotations.as_ref());
@@ -97,7 +97,7 @@ impl Manifest {
 }
 
 impl ImageConfig {
-    /// Returns `None` if `body` names no platform.
+    /// Parses an image's configuration, or returns `None` if it names no platform.
     pub(super) fn parse(body: &[u8]) -> Option<Self> {
         #[derive(Deserialize)]
         struct Dated {

@@ -14,19 +14,18 @@ use http::{HeaderMap, header};
 use reqwest::Url;
 use serde::{Deserialize, Deserializer, de::IgnoredAny};
 
-use super::reply::Reply;
+use super::{ResponseProblem, reply::Reply};
 
 /// The largest page that ECR permits.
 pub(super) const DEFAULT_PAGE_SIZE: usize = 1_000;
-/// Google has no second page. It cuts the first at the size that was asked for, or at this one.
+/// The largest page that Google permits. It has no second page, and cuts the first at the size that
+/// was asked for.
 const GOOGLE_MAX_PAGE_SIZE: usize = 10_000;
 /// The limits of a whole list.
 const MAX_PAGES: usize = 1_000;
 const MAX_BYTES: usize = 32 << 20;
 /// The size limit of a `Link` header, and of a tag in a query.
 const MAX_LINK: usize = 4_096;
-
-const BAD_LINK: &str = "its Link header cannot be read, so the list may be incomplete";
 
 #[derive(Deserialize)]
 #[expect(clippy::zero_sized_map_values, reason = "the JSON has an object, not a list")]
@@ -104,7 +103,7 @@ impl Paging {
         &mut self,
         reply: &Reply,
         page: &TagPage<'_>,
-    ) -> Result<Option<Url>, &'static str> {
+    ) -> Result<Option<Url>, ResponseProblem> {
         let reason = std::mem::replace(&mut self.reason, PageReason::FirstOrLinked);
         let next = match next_link(&reply.headers)? {
             Some(link) => Some(self.follow_link(reply, link)?),
@@ -114,21 +113,21 @@ impl Paging {
 
         self.bytes += reply.body.len();
         if self.bytes > MAX_BYTES || self.requested.len() >= MAX_PAGES {
-            return Err("the list is longer than 1,000 pages or 32 MiB");
+            return Err(ResponseProblem::ListTooLong);
         }
         if !self.requested.insert(next.to_string()) {
-            return Err("its pages lead in a circle, so the list is incomplete");
+            return Err(ResponseProblem::PagesInCircle);
         }
         Ok(Some(next))
     }
 
     /// Returns the URL for a `Link`. Only the link's query is used, because Artifactory leaves out
     /// a part of the path, and Nexus adds one or loses the port.
-    fn follow_link(&self, reply: &Reply, link: &str) -> Result<Url, &'static str> {
-        let target = reply.url.join(link).map_err(|_| BAD_LINK)?;
+    fn follow_link(&self, reply: &Reply, link: &str) -> Result<Url, ResponseProblem> {
+        let target = reply.url.join(link).map_err(|_| ResponseProblem::MalformedLink)?;
         if target.query().is_none() {
             if target.origin() != reply.url.origin() {
-                return Err("its Link header leads to another host, so the list is incomplete");
+                return Err(ResponseProblem::LinkToOtherHost);
             }
             return Ok(target);
         }
@@ -150,7 +149,7 @@ impl Paging {
         &mut self,
         page: &TagPage<'_>,
         reason: PageReason,
-    ) -> Result<Option<Url>, &'static str> {
+    ) -> Result<Option<Url>, ResponseProblem> {
         let count = page.tags.len();
         if let Some(images) = &page.manifest {
             return self.next_at_google(count.max(images.len()));
@@ -158,7 +157,7 @@ impl Paging {
 
         if reason == PageReason::Unpaged {
             let is_whole = count >= self.size;
-            return if is_whole { Ok(None) } else { Err("it has no way to ask for a second page") };
+            return if is_whole { Ok(None) } else { Err(ResponseProblem::NoSecondPage) };
         }
 
         if count != self.size {
@@ -186,13 +185,12 @@ impl Paging {
 
     /// If Google may have cut its list of `count` tags or images, asks once more for its largest
     /// page.
-    fn next_at_google(&mut self, count: usize) -> Result<Option<Url>, &'static str> {
+    fn next_at_google(&mut self, count: usize) -> Result<Option<Url>, ResponseProblem> {
         if count < self.size {
             return Ok(None);
         }
         if self.size == GOOGLE_MAX_PAGE_SIZE {
-            return Err("Google cuts a list at 10,000 images or tags, so it may be incomplete; \
-                        delete old images");
+            return Err(ResponseProblem::ListCutByGoogle);
         }
 
         self.size = GOOGLE_MAX_PAGE_SIZE;
@@ -201,20 +199,21 @@ impl Paging {
 }
 
 /// The target of the link with `rel="next"` (RFC 8288).
-fn next_link(headers: &HeaderMap) -> Result<Option<&str>, &'static str> {
+fn next_link(headers: &HeaderMap) -> Result<Option<&str>, ResponseProblem> {
     for value in headers.get_all(header::LINK) {
-        let value = value.to_str().map_err(|_| BAD_LINK)?;
+        let value = value.to_str().map_err(|_| ResponseProblem::MalformedLink)?;
         if value.len() > MAX_LINK {
-            return Err(BAD_LINK);
+            return Err(ResponseProblem::MalformedLink);
         }
 
         // The header has the form `<TARGET>; rel="next", <TARGET>; …`.
         let mut links = value.split('<');
         if links.next().is_some_and(|before| !before.trim().is_empty()) {
-            return Err(BAD_LINK);
+            return Err(ResponseProblem::MalformedLink);
         }
         for link in links {
-            let (target, parameters) = link.split_once('>').ok_or(BAD_LINK)?;
+            let (target, parameters) =
+                link.split_once('>').ok_or(ResponseProblem::MalformedLink)?;
             if parameters.split([';', ',']).any(is_rel_next) {
                 return Ok(Some(target));
             }
@@ -242,9 +241,12 @@ mod tests {
     #[case(r#"</a>; type="x"; rel="next last""#, Ok(Some("/a")))]
     #[case(r#"</a>; rel="prev"; title="next""#, Ok(None))]
     #[case("", Ok(None))]
-    #[case(r#"/a; rel="next""#, Err(BAD_LINK))]
-    #[case(r#"</a; rel="next""#, Err(BAD_LINK))]
-    fn the_next_link_is_found(#[case] link: &str, #[case] expected: Result<Option<&str>, &str>) {
+    #[case(r#"/a; rel="next""#, Err(ResponseProblem::MalformedLink))]
+    #[case(r#"</a; rel="next""#, Err(ResponseProblem::MalformedLink))]
+    fn the_next_link_is_found(
+        #[case] link: &str,
+        #[case] expected: Result<Option<&str>, ResponseProblem>,
+    ) {
         let headers = HeaderMap::from_iter([(header::LINK, link.parse().unwrap())]);
         assert_eq!(next_link(&headers), expected);
     }

@@ -19,8 +19,6 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-const NO_JSON: &str = "expected JSON, keys with entries";
-
 /// The JSON object of a pull secret that has an entry for each registry.
 type Auths = Map<String, Value>;
 
@@ -39,12 +37,23 @@ pub struct PullSecret {
 #[error("read the pull secret {secret:?}: {problem}")]
 pub struct UnreadableSecret {
     secret: String,
-    pub(super) problem: &'static str,
+    pub(super) problem: SecretProblem,
+}
+
+/// What is wrong with a pull secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum SecretProblem {
+    #[error("expected JSON, keys with entries")]
+    InvalidJson,
+    #[error("expected text in each entry")]
+    EntryNotText,
+    #[error("expected base64 of user:password in auth")]
+    InvalidAuth,
 }
 
 impl UnreadableSecret {
     /// The name of the Secret.
-    pub fn secret(&self) -> &str {
+    pub fn secret_name(&self) -> &str {
         &self.secret
     }
 }
@@ -54,7 +63,7 @@ impl PullSecret {
     ///
     /// # Errors
     /// [`UnreadableSecret`], which never quotes the content.
-    pub fn read(secret: &Secret) -> Result<Self, UnreadableSecret> {
+    pub fn from_secret(secret: &Secret) -> Result<Self, UnreadableSecret> {
         let name = secret.metadata.name.as_deref().unwrap_or_default();
         let auths = match secret.type_.as_deref() {
             Some("kubernetes.io/dockerconfigjson") => {
@@ -77,7 +86,7 @@ impl PullSecret {
 
     fn from_auths(
         name: &str,
-        auths: Result<Auths, &'static str>,
+        auths: Result<Auths, SecretProblem>,
     ) -> Result<Self, UnreadableSecret> {
         let unreadable = |problem| UnreadableSecret { secret: name.to_owned(), problem };
 
@@ -105,22 +114,22 @@ fn data<'s>(secret: &'s Secret, key: &str) -> Option<&'s [u8]> {
     if bytes.is_empty() { None } else { Some(bytes) }
 }
 
-fn parse_dockerconfigjson(bytes: &[u8]) -> Result<Auths, &'static str> {
+fn parse_dockerconfigjson(bytes: &[u8]) -> Result<Auths, SecretProblem> {
     #[derive(Deserialize)]
     struct Config {
         auths: Option<Auths>,
     }
 
     let JsonObject(config): JsonObject<Config> =
-        serde_json::from_slice(bytes).map_err(|_| NO_JSON)?;
+        serde_json::from_slice(bytes).map_err(|_| SecretProblem::InvalidJson)?;
     Ok(config.auths.unwrap_or_default())
 }
 
-fn parse_dockercfg(bytes: &[u8]) -> Result<Auths, &'static str> {
-    serde_json::from_slice(bytes).map_err(|_| NO_JSON)
+fn parse_dockercfg(bytes: &[u8]) -> Result<Auths, SecretProblem> {
+    serde_json::from_slice(bytes).map_err(|_| SecretProblem::InvalidJson)
 }
 
-fn parse_entry(entry: Value) -> Result<Login, &'static str> {
+fn parse_entry(entry: Value) -> Result<Login, SecretProblem> {
     #[derive(Deserialize, Default)]
     struct AuthEntry {
         username: Option<String>,
@@ -129,7 +138,7 @@ fn parse_entry(entry: Value) -> Result<Login, &'static str> {
     }
 
     let entry: Option<JsonObject<AuthEntry>> =
-        serde_json::from_value(entry).map_err(|_| "expected text in each entry")?;
+        serde_json::from_value(entry).map_err(|_| SecretProblem::EntryNotText)?;
     let JsonObject(entry) = entry.unwrap_or_default();
     match entry.auth {
         Some(auth) if !auth.is_empty() => decode_auth(&auth),
@@ -140,13 +149,11 @@ fn parse_entry(entry: Value) -> Result<Login, &'static str> {
     }
 }
 
-fn decode_auth(auth: &str) -> Result<Login, &'static str> {
-    const PROBLEM: &str = "expected base64 of user:password in auth";
-
+fn decode_auth(auth: &str) -> Result<Login, SecretProblem> {
     let text: String = auth.split_ascii_whitespace().collect();
-    let bytes = BASE64.decode(text).map_err(|_| PROBLEM)?;
-    let text = String::from_utf8(bytes).map_err(|_| PROBLEM)?;
-    let (username, password) = text.split_once(':').ok_or(PROBLEM)?;
+    let bytes = BASE64.decode(text).map_err(|_| SecretProblem::InvalidAuth)?;
+    let text = String::from_utf8(bytes).map_err(|_| SecretProblem::InvalidAuth)?;
+    let (username, password) = text.split_once(':').ok_or(SecretProblem::InvalidAuth)?;
 
     // Docker pads with NUL, and shells append a newline.
     let password = password.trim_end_matches(['\0', '\n', '\r']);
@@ -176,7 +183,7 @@ mod tests {
     }
 
     fn entries_of(secret: &Secret) -> Result<Vec<(String, String, String)>, UnreadableSecret> {
-        let secret = PullSecret::read(secret)?;
+        let secret = PullSecret::from_secret(secret)?;
         let entries = secret.entries.iter().map(|(key, credential)| {
             (key.clone(), credential.username().to_owned(), credential.password().to_owned())
         });
@@ -224,7 +231,7 @@ mod tests {
     #[case(r#"{"auths":{"a":{"auth":"//8="}}}"#)]
     fn a_secret_that_cannot_be_read_is_named_and_not_quoted(#[case] text: &str) {
         let error = entries_of(&json(text)).unwrap_err();
-        assert_eq!(error.secret(), "pull");
+        assert_eq!(error.secret_name(), "pull");
         let printed = format!("{error} {error:?}");
         assert!(!printed.contains("hunter2"), "{printed}");
     }
@@ -237,13 +244,13 @@ mod tests {
         for secret in [other, wrong_key, json(""), json("{}"), json(r#"{"auths":null}"#)] {
             assert_eq!(entries_of(&secret).unwrap(), []);
         }
-        PullSecret::read(&json(" ")).unwrap_err();
+        PullSecret::from_secret(&json(" ")).unwrap_err();
     }
 
     #[test]
     fn debug_output_contains_no_credential() {
         let text = r#"{"auths":{"ghcr.io":{"username":"robot","password":"hunter2"}}}"#;
-        let secret = PullSecret::read(&json(text)).unwrap();
+        let secret = PullSecret::from_secret(&json(text)).unwrap();
         let text = format!("{secret:?} {:?}", secret.entries[0].1);
         assert!(!text.contains("hunter2") && !text.contains("robot"), "{text}");
         assert!(text.contains("pull"), "{text}");

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::{HeaderMap, StatusCode, header};
 use reqwest::Url;
 
-use super::{RegistryError, RequestKind};
+use super::{RegistryError, RequestKind, ResponseProblem};
 
 /// A response with its whole body.
 #[derive(Debug)]
@@ -12,7 +12,7 @@ pub(crate) struct Reply {
     /// The final URL, after redirects.
     pub(crate) url: Url,
     pub(crate) host: String,
-    pub(crate) stage: RequestKind,
+    pub(crate) kind: RequestKind,
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
@@ -35,15 +35,15 @@ impl Reply {
 
     /// Converts an unexpected status into an error.
     pub(crate) fn into_error(self) -> RegistryError {
-        let Self { host, stage, status, .. } = self;
+        let Self { host, kind, status, .. } = self;
         let status = status.as_u16();
         match status {
-            401 | 403 => RegistryError::Denied { host, stage, status },
-            _ => RegistryError::Upstream { host, stage, status },
+            401 | 403 => RegistryError::Denied { host, kind, status },
+            _ => RegistryError::Upstream { host, kind, status },
         }
     }
 
-    pub(crate) fn unreadable(self, problem: &'static str) -> RegistryError {
-        RegistryError::Unreadable { host: self.host, stage: self.stage, problem }
+    pub(crate) fn unreadable(self, problem: ResponseProblem) -> RegistryError {
+        RegistryError::Unreadable { host: self.host, kind: self.kind, problem }
     }
 }

@@ -42,7 +42,7 @@ impl DnsLookup {
 
 impl fmt::Debug for DnsLookup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Lookup")
+        f.write_str("DnsLookup")
     }
 }
 

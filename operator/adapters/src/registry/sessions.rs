@@ -10,9 +10,9 @@ use tokio::time::Instant;
 
 use super::{Access, Image, PullCredential};
 
-/// A token may stay valid after its password was revoked. Sessions expire, so that the registry
-/// checks the password again.
-const LIFETIME: Duration = Duration::from_mins(10);
+/// How long a session lasts. A token may stay valid after its password was revoked, so the registry
+/// must check the password again from time to time.
+const SESSION_LIFETIME: Duration = Duration::from_mins(10);
 
 /// Identifies a session. It includes the credential, so that no tenant gets another's token.
 #[derive(PartialEq, Eq, Hash)]
@@ -52,7 +52,7 @@ impl Sessions {
 
     fn unexpired(&self) -> MutexGuard<'_, HashMap<SessionKey, RepositorySession>> {
         let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        sessions.retain(|_, session| session.started.elapsed() < LIFETIME);
+        sessions.retain(|_, session| session.started.elapsed() < SESSION_LIFETIME);
         sessions
     }
 }

@@ -8,7 +8,8 @@ use reqwest::Url;
 use tokio::time::{Instant, sleep_until};
 
 use super::{
-    Access, Image, PullCredential, Registry, RegistryError, RequestKind,
+    Access, Image, OperatorCredentialError, PullCredential, Registry, RegistryError, RequestKind,
+    ResponseProblem,
     credential_order::{CredentialResult, WorkloadCredentials},
     exchange::RegistryRequest,
     hosts::host_name,
@@ -19,7 +20,7 @@ use super::{
 use crate::{clock::between, json_object::JsonObject};
 
 /// The timeout for all pages of a list together.
-const TIMEOUT: Duration = Duration::from_mins(5);
+const LIST_TIMEOUT: Duration = Duration::from_mins(5);
 /// How many tags are filtered before other tasks get a turn.
 const TAGS_PER_TURN: usize = 1_000;
 /// If a later page is throttled, the list waits up to this long instead of starting again.
@@ -32,23 +33,24 @@ impl Registry {
     /// # Errors
     /// One of the operator's credentials is unavailable, and the tags could not be listed without
     /// it.
-    pub async fn tags(
+    pub async fn list_tags(
         &self,
         image: &Image,
         credentials: WorkloadCredentials,
         filters: &[TagFilter],
-    ) -> Result<CredentialResult<Vec<Versions>>, String> {
-        let tried = self.with_credentials(image, credentials, |credential| async move {
-            let list = self.list(image, credential.as_ref(), filters);
-            match tokio::time::timeout(TIMEOUT, list).await {
+    ) -> Result<CredentialResult<Vec<Versions>>, OperatorCredentialError> {
+        let listing = self.with_credentials(image, credentials, |credential| async move {
+            let list = self.list_all_pages(image, credential.as_ref(), filters);
+            match tokio::time::timeout(LIST_TIMEOUT, list).await {
                 Ok(result) => result,
-                Err(_) => Err(RegistryError::deadline(image.host(), TIMEOUT)),
+                Err(_) => Err(RegistryError::deadline(image.host(), LIST_TIMEOUT)),
             }
         });
-        tried.await
+        listing.await
     }
 
-    async fn list(
+    /// Lists the repository with one credential. It continues the session of the last poll.
+    async fn list_all_pages(
         &self,
         image: &Image,
         credential: Option<&PullCredential>,
@@ -66,7 +68,7 @@ impl Registry {
         let mut shortlists: Vec<_> = filters.iter().map(Shortlist::new).collect();
         let incomplete = |problem| RegistryError::Unreadable {
             host: host_name(&base),
-            stage: RequestKind::Tags,
+            kind: RequestKind::Tags,
             problem,
         };
 
@@ -92,7 +94,7 @@ impl Registry {
             let Ok(JsonObject(page)) =
                 serde_json::from_slice::<JsonObject<TagPage<'_>>>(&reply.body)
             else {
-                return Err(incomplete("the answer is no list of tags"));
+                return Err(incomplete(ResponseProblem::NotATagList));
             };
             add_to_shortlists(&mut shortlists, &page.tags).await;
 

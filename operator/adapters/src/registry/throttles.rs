@@ -50,7 +50,7 @@ impl Throttles {
     }
 
     /// Records a delay. It never shortens an earlier one.
-    pub(super) fn delay(
+    pub(super) fn record_delay(
         &mut self,
         bucket: Bucket,
         scope: DelayScope,

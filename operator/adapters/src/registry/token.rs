@@ -5,7 +5,7 @@ use reqwest::Url;
 use serde::Deserialize;
 
 use super::{
-    Access, Image, PullCredential, Registry, RegistryError, RequestKind,
+    Access, Image, PullCredential, Registry, RegistryError, RequestKind, ResponseProblem,
     challenge::{self, BearerChallenge, Challenge},
     exchange::RegistryRequest,
     hosts::{have_same_owner, host_name},
@@ -51,16 +51,16 @@ impl Registry {
         image: &Image,
         credential: Option<&PullCredential>,
     ) -> Result<RegistryAuth, RegistryError> {
-        let stage = RequestKind::Token;
+        let kind = RequestKind::Token;
         let host = host_name(registry);
         let Ok(mut url) = challenge.realm.parse::<Url>() else {
-            let problem = "its challenge has no valid token realm";
-            return Err(RegistryError::Unreadable { host, stage, problem });
+            let problem = ResponseProblem::InvalidRealm;
+            return Err(RegistryError::Unreadable { host, kind, problem });
         };
         match realm::check(&self.hosts, registry, &url, credential.is_some()) {
             Ok(()) => {}
-            Err(RealmError::NotAllowed(why)) => {
-                return Err(RegistryError::NotAllowed { host: host_name(&url), stage, why });
+            Err(RealmError::NotAllowed(refusal)) => {
+                return Err(RegistryError::NotAllowed { host: host_name(&url), kind, refusal });
             }
             Err(RealmError::OtherOwner) => {
                 return Err(RegistryError::RealmRefused { host, realm: host_name(&url) });
@@ -79,10 +79,10 @@ impl Registry {
             issued_for: url.clone().into(),
             credential_id: credential.map(PullCredential::fingerprint),
         };
-        let reply = self.request(RegistryRequest::get(stage, url, &access)).await?.require_ok()?;
+        let reply = self.request(RegistryRequest::get(kind, url, &access)).await?.require_ok()?;
         match parse_token(&reply.body) {
             Some(token) => Ok(RegistryAuth::Bearer(token)),
-            None => Err(reply.unreadable("the answer holds no token")),
+            None => Err(reply.unreadable(ResponseProblem::NoToken)),
         }
     }
 }

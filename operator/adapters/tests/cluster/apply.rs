@@ -111,7 +111,7 @@ async fn an_image_of_the_same_value_needs_no_force() -> Result<()> {
     assert_eq!(surprise, None);
     let facts = crate::bed::facts(&after);
     let app = facts.containers.iter().find(|container| container.live.name.name == "app");
-    let holders: Vec<_> = app.into_iter().flat_map(|container| &container.held_by).collect();
+    let holders: Vec<_> = app.into_iter().flat_map(|container| &container.owners).collect();
     let holders: Vec<_> =
         holders.iter().map(|holder| (holder.manager.as_str(), holder.applies)).collect();
     assert_eq!(holders, [(OPERATOR, true), ("helm", false)]);
@@ -147,7 +147,7 @@ async fn an_apply_does_not_write_to_a_recreated_workload() -> Result<()> {
     let second = bed.facts().await?;
     let uid_of_the_first = {
         let mut intent = intent(&second, &NEXT, true);
-        intent.from.uid.clone_from(&first.uid);
+        intent.precondition.uid.clone_from(&first.uid);
         intent
     };
     for intent in [intent(&first, &NEXT, true), uid_of_the_first] {

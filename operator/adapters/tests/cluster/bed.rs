@@ -166,7 +166,7 @@ impl Bed {
 /// Builds the operator's client with these credentials.
 pub(crate) fn client(access: &Access) -> Result<Client> {
     let config = belay_testkit::cluster::config(access)?;
-    Ok(cluster::client(&config, &ServerClock::new())?)
+    Ok(cluster::build_client(&config, &ServerClock::new())?)
 }
 
 pub(crate) fn writer(client: &Client) -> Writer {
@@ -184,10 +184,12 @@ pub(crate) fn parsed(deployment: &Deployment) -> WorkloadObject {
 /// Returns the whole Deployment after an apply, with the response's metadata, and any unexpected
 /// result that the apply reported.
 pub(crate) async fn applied(bed: &Bed, done: WriteResult) -> Result<(Deployment, Option<String>)> {
-    let WriteResult::Applied { workload, surprise } = done else { bail!("not applied: {done:?}") };
+    let WriteResult::Applied { workload, unexpected_ownership } = done else {
+        bail!("not applied: {done:?}")
+    };
     let live = bed.api::<Deployment>().get(WEB).await?;
     assert_eq!(workload.containers(), parsed(&live).containers());
-    Ok((Deployment { metadata: workload.metadata, ..live }, surprise))
+    Ok((Deployment { metadata: workload.metadata, ..live }, unexpected_ownership))
 }
 
 pub(crate) fn facts(deployment: &Deployment) -> WorkloadFacts {
@@ -214,7 +216,7 @@ pub(crate) fn intent(workload: &WorkloadFacts, images: &[&str], force: bool) -> 
         IntendedImage { container: ContainerName { is_init, name }, image: image.to_owned() }
     };
     Intent {
-        from: Precondition {
+        precondition: Precondition {
             uid: workload.uid.clone(),
             resource_version: workload.resource_version.clone(),
         },

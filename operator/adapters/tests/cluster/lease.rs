@@ -43,13 +43,13 @@ async fn an_instance_is_seen_from_its_start_to_its_release() -> Result<()> {
     let bed = Bed::new().await?;
     let instance = format!("{}/op", bed.namespace);
     let leases = LeaseObserver::new(bed.client.clone());
-    assert_eq!(leases.state(&instance).await, LeaseState::NotHeld);
+    assert_eq!(leases.read_state(&instance).await, LeaseState::NotHeld);
     let election = start(&bed, "pod-1", MINUTE);
     held_by(&bed, Some("pod-1")).await?;
-    assert!(matches!(leases.state(&instance).await, LeaseState::Held { .. }));
+    assert!(matches!(leases.read_state(&instance).await, LeaseState::Held { .. }));
     election.release().await?;
     held_by(&bed, None).await?;
-    assert_eq!(leases.state(&instance).await, LeaseState::NotHeld);
+    assert_eq!(leases.read_state(&instance).await, LeaseState::NotHeld);
     Ok(())
 }
 
@@ -88,9 +88,9 @@ async fn a_crashed_instance_counts_as_alive_until_its_lease_has_long_been_unchan
     wait::until("a renewal", wait::SOON, probe).await?;
     drop(election);
     let leases = LeaseObserver::new(bed.client.clone());
-    assert!(leases.state(&instance).await.is_held());
+    assert!(leases.read_state(&instance).await.is_held());
     let probe = || async {
-        match leases.state(&instance).await {
+        match leases.read_state(&instance).await {
             LeaseState::NotHeld => Ok(()),
             other => Err(format!("{other:?}")),
         }
@@ -105,9 +105,9 @@ async fn a_lease_that_may_not_be_read_counts_as_held() -> Result<()> {
     let bed = Bed::new().await?;
     let access = bed.with_rights(&[]).await?;
     let instance = format!("{}/op", bed.namespace);
-    let state = LeaseObserver::new(client(&access)?).state(&instance).await;
-    let LeaseState::Unknown { why } = &state else { anyhow::bail!("{state:?}") };
-    assert!(why.contains("cannot get resource \"leases\""), "{why}");
+    let state = LeaseObserver::new(client(&access)?).read_state(&instance).await;
+    let LeaseState::Unknown { message } = &state else { anyhow::bail!("{state:?}") };
+    assert!(message.contains("cannot get resource \"leases\""), "{message}");
     assert!(state.is_held());
     Ok(())
 }

@@ -58,8 +58,10 @@ impl Paused {
         static CRDS: OnceCell<()> = OnceCell::const_new();
         let bed = Bed::new().await?;
         CRDS.get_or_try_init(|| Keda::apply_crds(bed.cluster)).await?;
-        let keys =
-            PauseKeys::of(&Settings { pause_marks: vec![MARK.to_owned()], ..Settings::default() });
+        let keys = PauseKeys::from_settings(&Settings {
+            pause_marks: vec![MARK.to_owned()],
+            ..Settings::default()
+        });
         let scalers = ScalerReader::new(bed.client.clone(), Clock::system(), keys.clone());
         let paused = Self { bed, scalers, keys };
         paused.apply("helm", &scaled_object()).await?;
@@ -104,8 +106,8 @@ impl Paused {
     }
 
     async fn drop_pause(&self) -> Result<ScaledObject> {
-        let from = from(&self.object().await?);
-        match self.act(&Step::DropPause { scaled_object: NAME.to_owned(), from }).await? {
+        let precondition = from(&self.object().await?);
+        match self.act(&Step::DropPause { scaled_object: NAME.to_owned(), precondition }).await? {
             WriteResult::Paused(object) => Ok(*object),
             other => anyhow::bail!("{other:?}"),
         }
@@ -116,11 +118,11 @@ fn from(object: &ScaledObject) -> Precondition {
     precondition(&object.metadata)
 }
 
-fn claim(mode: PauseMode, from: Precondition) -> Step {
+fn claim(mode: PauseMode, precondition: Precondition) -> Step {
     let time = |text: &str| text.parse().unwrap_or_default();
     Step::ClaimPause(PauseIntent {
         scaled_object: NAME.to_owned(),
-        from,
+        precondition,
         mode,
         claim: PauseClaim {
             instance: "belay/op".to_owned(),
@@ -245,10 +247,11 @@ async fn only_the_object_that_was_seen_is_written() -> Result<()> {
         paused.act(&claim(PauseMode::ScaleIn, uid_of_old.clone())).await,
         ErrorClass::Conflict,
     )?;
-    let drop = Step::DropPause { scaled_object: NAME.to_owned(), from: uid_of_old.clone() };
+    let drop = Step::DropPause { scaled_object: NAME.to_owned(), precondition: uid_of_old.clone() };
     refused(paused.act(&drop).await, ErrorClass::Conflict)?;
     let marks = vec![MARK.to_owned()];
-    let remove = Step::RemovePause { scaled_object: NAME.to_owned(), from: uid_of_old, marks };
+    let remove =
+        Step::RemovePause { scaled_object: NAME.to_owned(), precondition: uid_of_old, marks };
     refused(paused.act(&remove).await, ErrorClass::Conflict)?;
     assert_eq!(keys(&paused.object().await?), ["team"]);
     Ok(())
@@ -264,7 +267,7 @@ async fn the_pause_of_an_earlier_operator_goes_with_its_marks() -> Result<()> {
     let claim = paused.keys.claim(&object.metadata).context("the marks are not seen")?;
     assert_eq!((claim.marks.as_slice(), claim.mode), (&[MARK.to_owned()][..], None));
     let scaled_object = NAME.to_owned();
-    let step = Step::RemovePause { scaled_object, from: from(&object), marks: claim.marks };
+    let step = Step::RemovePause { scaled_object, precondition: from(&object), marks: claim.marks };
     paused.act(&step).await?;
     let left = paused.object().await?;
     assert_eq!(keys(&left), ["autoscaling.keda.sh/paused-scale-out", "team"]);
@@ -331,7 +334,7 @@ async fn all_claims_of_a_namespace_are_found_at_once() -> Result<()> {
     let [claimed] = found.as_slice() else { anyhow::bail!("{found:?}") };
     ensure!(
         claimed.is_owned
-            && claimed.left_over.is_empty()
+            && claimed.left_over_keys.is_empty()
             && claimed.namespace == paused.bed.namespace
     );
     // Another manager applies the object as it was read, and so becomes a co-owner.
@@ -342,9 +345,16 @@ async fn all_claims_of_a_namespace_are_found_at_once() -> Result<()> {
     paused.drop_pause().await?;
     let found = of().await?;
     let [claimed] = found.as_slice() else { anyhow::bail!("{found:?}") };
-    assert_eq!((claimed.is_owned, claimed.left_over.as_slice()), (false, &[OWNER.to_owned()][..]));
+    assert_eq!(
+        (claimed.is_owned, claimed.left_over_keys.as_slice()),
+        (false, &[OWNER.to_owned()][..])
+    );
     let from = from(&paused.object().await?);
-    paused.bed.writer.remove_annotations(paused.place(), NAME, &from, &claimed.left_over).await?;
+    paused
+        .bed
+        .writer
+        .remove_annotations(paused.place(), NAME, &from, &claimed.left_over_keys)
+        .await?;
     assert_eq!(of().await?, []);
     Ok(())
 }

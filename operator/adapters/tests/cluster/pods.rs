@@ -32,7 +32,7 @@ impl Watched {
     fn open(client: &Client, deployment: &Deployment) -> Result<Self> {
         let changed = Arc::new(Notify::new());
         let tell = Arc::clone(&changed);
-        let of = PodSelector::of(&crate::bed::parsed(deployment))?;
+        let of = PodSelector::from_workload(&crate::bed::parsed(deployment))?;
         let watch = PodWatch::open(client, Clock::system(), &of, move || tell.notify_one());
         Ok(Self { watch, changed })
     }

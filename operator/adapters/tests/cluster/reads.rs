@@ -31,7 +31,7 @@ async fn the_crds_of_this_version_are_found() -> Result<()> {
     let Some(SchemaProblem::Older { found: None, .. }) = problem else { bail!("{problem:?}") };
     let access = bed.with_rights(&[]).await?;
     let problem = check_crds(&client(&access)?, &AnnotationPrefix::default()).await.err();
-    let Some(SchemaProblem::Unread { .. }) = problem else { bail!("{problem:?}") };
+    let Some(SchemaProblem::Unreadable { .. }) = problem else { bail!("{problem:?}") };
     Ok(())
 }
 
@@ -60,7 +60,7 @@ async fn pull_secrets_are_read_by_the_kubelets_rules() -> Result<()> {
     for (named, expected) in [(&of_pod[..], &["two", "one"][..]), (&[][..], &["three"][..])] {
         let keyring = read_keyring(&bed.client, &bed.namespace, named, "").await?;
         let found = keyring.lookup(&image);
-        let found: Vec<_> = found.iter().map(PullCredential::secret).collect();
+        let found: Vec<_> = found.iter().map(PullCredential::secret_name).collect();
         assert_eq!(found, expected);
     }
     Ok(())
@@ -72,9 +72,8 @@ async fn a_secret_that_may_not_be_read_is_named() -> Result<()> {
     pull_secret(&bed, "one").await?;
     let robot = client(&bed.with_rights(&[("get", "/serviceaccounts")]).await?)?;
     let error = read_keyring(&robot, &bed.namespace, &["one".to_owned()], "").await.err();
-    let Some(SecretsError::Unread { attempt, why }) = &error else { bail!("{error:?}") };
-    assert_eq!(*attempt, format!("read Secret {}/one", bed.namespace));
-    assert!(why.starts_with("the operator lacks the permission") && why.contains("RoleBinding"));
+    let Some(SecretsError::Denied { operation }) = &error else { bail!("{error:?}") };
+    assert_eq!(*operation, format!("read Secret {}/one", bed.namespace));
     // No permissions are needed if the pod names no pull secret.
     read_keyring(&robot, &bed.namespace, &[], "").await?;
     Ok(())
@@ -121,7 +120,7 @@ async fn the_clock_follows_the_answers_of_the_server() -> Result<()> {
     // Start far in the future. The first response from the API server must correct that.
     clock.record_date("2031-01-01T00:00:00Z".parse()?, std::time::Instant::now());
     let config = belay_testkit::cluster::config(bed.cluster.admin_access())?;
-    let client = cluster::client(&config, &clock)?;
+    let client = cluster::build_client(&config, &clock)?;
     client.apiserver_version().await?;
     // The server is on this machine.
     let apart = clock.now().duration_since(jiff::Timestamp::now()).abs();

@@ -75,7 +75,7 @@ fn condition(kind: &str, reason: &str) -> Condition {
 fn status_step(release: &Release, status: ReleaseStatus) -> Step {
     Step::ReleaseStatus {
         name: release.name_any(),
-        from: precondition(&release.metadata),
+        precondition: precondition(&release.metadata),
         status: Box::new(status),
     }
 }
@@ -146,20 +146,20 @@ async fn a_write_is_refused_unless_the_object_is_the_one_that_was_seen() -> Resu
     let stale = precondition(&seen.metadata);
     let other = Precondition { uid: "not-this-one".into(), ..precondition(&now.metadata) };
     let missing = "web-0000000".to_owned();
-    for (name, from) in [(&name, &stale), (&name, &other), (&missing, &stale)] {
-        let (name, from) = (name.clone(), from.clone());
+    for (name, precondition) in [(&name, &stale), (&name, &other), (&missing, &stale)] {
+        let (name, precondition) = (name.clone(), precondition.clone());
         let status = Box::new(ReleaseStatus::default());
         let value = "{}".to_owned();
         for step in [
-            Step::ReleaseStatus { name: name.clone(), from: from.clone(), status },
-            Step::BlockRelease { name: name.clone(), from: from.clone(), value },
+            Step::ReleaseStatus { name: name.clone(), precondition: precondition.clone(), status },
+            Step::BlockRelease { name: name.clone(), precondition: precondition.clone(), value },
         ] {
             let error = refused(bed.act(&step).await, ErrorClass::Conflict)?;
             ensure!(error.to_string().ends_with(&format!("{}/{name}", bed.namespace)), "{error}");
         }
     }
-    for from in [stale, other] {
-        let step = Step::DeleteRelease { name: name.clone(), from };
+    for precondition in [stale, other] {
+        let step = Step::DeleteRelease { name: name.clone(), precondition };
         refused(bed.act(&step).await, ErrorClass::Conflict)?;
     }
     let after = bed.api::<Release>().get(&name).await?;
@@ -175,8 +175,8 @@ async fn a_block_is_noted_beside_other_annotations() -> Result<()> {
     let note = json!({ "metadata": { "annotations": { "note": "mine" } } });
     let noted: Release = bed.merge("someone", &name, &note).await?;
     let value = r#"{"from":"v1"}"#.to_owned();
-    let from = precondition(&noted.metadata);
-    let done = bed.act(&Step::BlockRelease { name, from, value: value.clone() }).await?;
+    let precondition = precondition(&noted.metadata);
+    let done = bed.act(&Step::BlockRelease { name, precondition, value: value.clone() }).await?;
     let WriteResult::Release(blocked) = done else { bail!("{done:?}") };
     let key = belay_api::AnnotationPrefix::default().key(AnnotationKey::Blocked);
     assert_eq!(blocked.annotations().get(&key), Some(&value));
@@ -188,8 +188,8 @@ async fn a_block_is_noted_beside_other_annotations() -> Result<()> {
 async fn a_release_is_deleted_and_may_be_gone_already() -> Result<()> {
     let bed = Bed::new().await?;
     let made = created(&bed, "v1").await?;
-    let from = precondition(&made.metadata);
-    let step = Step::DeleteRelease { name: made.name_any(), from };
+    let precondition = precondition(&made.metadata);
+    let step = Step::DeleteRelease { name: made.name_any(), precondition };
     for _ in 0..2 {
         assert_eq!(bed.act(&step).await?, WriteResult::Deleted);
     }
@@ -208,7 +208,7 @@ async fn a_rollback_lives_from_create_to_delete() -> Result<()> {
         RollbackStatus { attempt_count: Some(1), automatic: true, ..RollbackStatus::default() };
     let step = Step::RollbackStatus {
         name: "back".into(),
-        from: precondition(&made.metadata),
+        precondition: precondition(&made.metadata),
         status: Box::new(status.clone()),
     };
     let done = bed.act(&step).await?;
@@ -216,10 +216,10 @@ async fn a_rollback_lives_from_create_to_delete() -> Result<()> {
     assert_eq!(written.status, Some(status));
     refused(bed.act(&step).await, ErrorClass::Conflict)?;
     let stale = precondition(&made.metadata);
-    let step = Step::DeleteRollback { name: "back".into(), from: stale };
+    let step = Step::DeleteRollback { name: "back".into(), precondition: stale };
     refused(bed.act(&step).await, ErrorClass::Conflict)?;
-    let from = precondition(&written.metadata);
-    let step = Step::DeleteRollback { name: "back".into(), from };
+    let precondition = precondition(&written.metadata);
+    let step = Step::DeleteRollback { name: "back".into(), precondition };
     assert_eq!(bed.act(&step).await?, WriteResult::Deleted);
     Ok(())
 }
@@ -252,8 +252,8 @@ async fn without_the_right_a_write_is_denied() -> Result<()> {
     let name = made.name_any();
     for step in [
         status_step(&made, ReleaseStatus::default()),
-        Step::BlockRelease { name: name.clone(), from: from(), value: String::new() },
-        Step::DeleteRelease { name, from: from() },
+        Step::BlockRelease { name: name.clone(), precondition: from(), value: String::new() },
+        Step::DeleteRelease { name, precondition: from() },
         Step::CreateRollback(Box::new(rollback("back")?)),
     ] {
         refused(robot.act(bed.no_workload(), &step).await, ErrorClass::Denied)?;

@@ -92,7 +92,7 @@ async fn a_page_tells_whether_another_follows_also_when_it_is_unchanged() {
         for page in [1, 2] {
             let answer = client.get::<Vec<ReleaseBody>>(&path(page)).await.unwrap();
             let ForgeResponse::Found { page, .. } = answer else { panic!("{answer:?}") };
-            found.push((page.value[0].0.tag.clone(), page.more));
+            found.push((page.value[0].0.tag.clone(), page.has_next));
         }
         assert_eq!(found, [("v1.1.0".into(), true), ("v1.0.0".into(), false)]);
     }

@@ -35,8 +35,12 @@ impl Polled {
     async fn a_minute_later(&self, repo: &str, running: &str) -> PollResult {
         self.github.advance(Duration::from_mins(1));
         let tags = [running.to_owned()].into();
-        let wants =
-            WantedReleases { latest: true, backport: true, tags, ..WantedReleases::default() };
+        let wants = WantedReleases {
+            needs_latest: true,
+            needs_backport_check: true,
+            tags,
+            ..WantedReleases::default()
+        };
         self.forge.read(&slug(repo), &wants).await
     }
 
@@ -64,7 +68,7 @@ async fn a_repository_at_rest_costs_at_most_two_requests_an_hour(
     polled.a_minute_later(repo, running).await;
     let mark = polled.github.mark();
     for _ in 0..120 {
-        assert_eq!(polled.a_minute_later(repo, running).await.problem(), None);
+        assert_eq!(polled.a_minute_later(repo, running).await.first_failure(), None);
     }
     let counted = polled.github.log().since(mark).count(|request| request.counted);
     assert!(counted <= 4, "{counted}");
@@ -75,8 +79,12 @@ async fn a_repository_at_rest_costs_at_most_two_requests_an_hour(
 #[tokio::test]
 async fn recent_releases_and_commits_cost_little_at_rest_although_assets_are_downloaded() {
     let polled = Polled::new();
-    let wants =
-        WantedReleases { latest: true, recent: true, commits: true, ..WantedReleases::default() };
+    let wants = WantedReleases {
+        needs_latest: true,
+        needs_first_page: true,
+        needs_commits: true,
+        ..WantedReleases::default()
+    };
     let newest = async || {
         polled.github.advance(Duration::from_mins(1));
         let reading = polled.forge.read(&slug(REPO), &wants).await;
@@ -137,7 +145,7 @@ async fn a_withdrawn_release_is_noticed_although_the_one_before_is_older() {
 async fn a_misspelt_repository_costs_one_request_a_reading() {
     let polled = Polled::new();
     polled.a_minute_later("acme/wbe", "edge").await;
-    assert_eq!(polled.a_minute_later("acme/wbe", "edge").await.requests.all, 1);
+    assert_eq!(polled.a_minute_later("acme/wbe", "edge").await.requests.total, 1);
     polled.github.rename_repository(REPO, "acme/wbe").unwrap();
     assert_eq!(polled.latest("acme/wbe").await, "v1.1.0");
 }
@@ -147,7 +155,7 @@ async fn a_revoked_token_is_tried_rarely_and_a_new_one_at_once() {
     let polled = Polled::new();
     polled.github.revoke("ci").unwrap();
     for _ in 0..60 {
-        assert!(polled.a_minute_later(REPO, "edge").await.problem().is_some());
+        assert!(polled.a_minute_later(REPO, "edge").await.first_failure().is_some());
     }
     assert!(polled.github.log().len() <= 12, "{}", polled.github.log().summary());
     polled.token.write(&polled.github.create_token("new", &Rights::public()).unwrap());
@@ -159,7 +167,7 @@ async fn releases_that_the_token_may_not_read_are_unknown() {
     let polled = Polled::new();
     polled.answer(Matching::path("/repos/acme/web/releases*"), 404);
     let reading = polled.a_minute_later(REPO, "edge").await;
-    assert!(format!("{:?}", reading.problem()).contains("Contents: read"), "{reading:?}");
+    assert!(format!("{:?}", reading.first_failure()).contains("Contents: read"), "{reading:?}");
 }
 
 #[tokio::test]
@@ -169,7 +177,10 @@ async fn a_page_that_github_gives_up_on_gets_shorter_for_an_hour() {
     for _ in 0..2 {
         let reading = polled
             .forge
-            .read(&slug(REPO), &WantedReleases { list: true, ..WantedReleases::default() })
+            .read(
+                &slug(REPO),
+                &WantedReleases { needs_all_pages: true, ..WantedReleases::default() },
+            )
             .await;
         assert_eq!(reading.list.unwrap().unwrap().items.len(), 2);
     }
@@ -177,7 +188,7 @@ async fn a_page_that_github_gives_up_on_gets_shorter_for_an_hour() {
     polled.github.advance(Duration::from_hours(1));
     polled
         .forge
-        .read(&slug(REPO), &WantedReleases { list: true, ..WantedReleases::default() })
+        .read(&slug(REPO), &WantedReleases { needs_all_pages: true, ..WantedReleases::default() })
         .await;
     assert_eq!(polled.github.log().count(|request| request.status == Some(504)), 2);
 }

@@ -58,9 +58,9 @@ impl World {
     async fn problem(&self, forge: &Forge, repo: &str) -> Option<ReadFailure> {
         self.github.advance(Duration::from_mins(1));
         forge
-            .read(&slug(repo), &WantedReleases { latest: true, ..WantedReleases::default() })
+            .read(&slug(repo), &WantedReleases { needs_latest: true, ..WantedReleases::default() })
             .await
-            .problem()
+            .first_failure()
             .cloned()
     }
 }

@@ -39,7 +39,7 @@ impl Timed {
         let before = self.github.log().len();
         let answer = latest(&self.client).await;
         let until = match &answer {
-            Ok(ForgeResponse::Unknown { why: ReadFailure::Throttled { until }, .. }) => {
+            Ok(ForgeResponse::Unknown { failure: ReadFailure::Throttled { until }, .. }) => {
                 Some(until.duration_since(self.github.now()).as_secs())
             }
             _ => None,

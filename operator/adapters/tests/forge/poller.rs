@@ -53,8 +53,8 @@ impl Running {
         Self { poller, changes, _stop: stop }
     }
 
-    fn follow(&self, follower: &str, repo: &str, wants: WantedReleases) {
-        self.poller.follow(follower, ReleaseQuery { repo: slug(repo), wants });
+    fn follow(&self, follower: &str, repo: &str, wanted: WantedReleases) {
+        self.poller.follow(follower, ReleaseQuery { repo: slug(repo), wanted });
     }
 
     async fn until(
@@ -64,7 +64,7 @@ impl Running {
         good: impl Fn(&LastPoll) -> bool,
     ) -> Arc<LastPoll> {
         wait::until(what, wait::SOON, || {
-            std::future::ready(match self.poller.view(&slug(repo)) {
+            std::future::ready(match self.poller.last_poll(&slug(repo)) {
                 Some(view) if good(&view) => Ok(view),
                 other => Err(format!("{other:?}")),
             })
@@ -75,16 +75,16 @@ impl Running {
 }
 
 fn latest() -> WantedReleases {
-    WantedReleases { latest: true, ..WantedReleases::default() }
+    WantedReleases { needs_latest: true, ..WantedReleases::default() }
 }
 
 fn listed() -> WantedReleases {
-    WantedReleases { list: true, ..WantedReleases::default() }
+    WantedReleases { needs_all_pages: true, ..WantedReleases::default() }
 }
 
 fn shows(tag: &str) -> impl Fn(&LastPoll) -> bool {
     move |view| {
-        let latest = view.reading.latest.as_ref().and_then(|result| result.as_ref().ok());
+        let latest = view.result.latest.as_ref().and_then(|result| result.as_ref().ok());
         latest.is_some_and(|newest| newest.as_ref().is_some_and(|release| release.tag == tag))
     }
 }
@@ -110,15 +110,15 @@ async fn one_reading_serves_all_followers_and_is_repeated() {
     running.until("the new release", REPO, shows("v1.1.0")).await;
     wait::until("three more readings", wait::SOON, || {
         let totals = running.poller.totals();
-        std::future::ready(if totals.readings >= 5 { Ok(()) } else { Err(totals.readings) })
+        std::future::ready(if totals.polls >= 5 { Ok(()) } else { Err(totals.polls) })
     })
     .await
     .unwrap();
     let totals = running.poller.totals();
     let log = github.log();
     let asked = log.count(|request| request.path.ends_with("/latest"));
-    assert!(asked as u64 <= totals.readings + 1, "{} for {totals:?}", log.summary());
-    assert!(totals.not_modified + 4 >= totals.readings, "{totals:?}");
+    assert!(asked as u64 <= totals.polls + 1, "{} for {totals:?}", log.summary());
+    assert!(totals.not_modified + 4 >= totals.polls, "{totals:?}");
     let changes = running.changes.lock().unwrap().clone();
     assert_eq!(changes.len(), 2, "only what changed is told: {changes:?}");
     assert!(changes.iter().all(|(repo, followers)| repo == REPO && followers.len() == 20));
@@ -132,9 +132,9 @@ async fn a_tag_that_one_follower_wants_wakes_no_other() {
     running.follow("a", REPO, latest());
     running.until("the latest", REPO, shows("v1.0.0")).await;
     running.follow("b", REPO, WantedReleases { tags: ["v1.0.0".to_owned()].into(), ..latest() });
-    running.until("the tag", REPO, |view| !view.reading.tags.is_empty()).await;
+    running.until("the tag", REPO, |view| !view.result.tags.is_empty()).await;
     running.poller.unfollow("b");
-    running.until("less again", REPO, |view| view.reading.tags.is_empty()).await;
+    running.until("less again", REPO, |view| view.result.tags.is_empty()).await;
     let changes = running.changes.lock().unwrap().clone();
     assert_eq!(changes.iter().map(|(_, woken)| woken.join(" ")).collect::<Vec<_>>(), ["a", "b"]);
 }
@@ -146,7 +146,7 @@ async fn a_budget_that_becomes_low_is_told_although_the_reading_is_the_same() {
     let running = Running::with(forge);
     running.follow("ns/web", REPO, latest());
     let view = running.until("the first reading", REPO, shows("v1.0.0")).await;
-    assert!(!view.is_low);
+    assert!(!view.is_quota_low);
     let reset = jiff::Timestamp::now().as_second() + 7_200;
     let headers = [
         ("x-ratelimit-limit", "5000".to_owned()),
@@ -156,7 +156,7 @@ async fn a_budget_that_becomes_low_is_told_although_the_reading_is_the_same() {
     let headers = headers.map(|(name, value)| (name.to_owned(), value)).to_vec();
     let reply = Reply::Answer { status: 304, headers, body: String::new() };
     github.script(Matching::path(LATEST), Times::Always, reply).unwrap();
-    running.until("a low budget", REPO, |view| view.is_low && shows("v1.0.0")(view)).await;
+    running.until("a low budget", REPO, |view| view.is_quota_low && shows("v1.0.0")(view)).await;
     assert_eq!(running.changes.lock().unwrap().len(), 2);
 }
 
@@ -167,12 +167,12 @@ async fn what_one_follower_wants_beyond_the_others_is_read_at_once() {
     let running = Running::with(forge);
     running.follow("a", REPO, latest());
     let view = running.until("the latest", REPO, shows("v1.0.0")).await;
-    assert_eq!(view.reading.list, None);
+    assert_eq!(view.result.list, None);
     running.follow("b", REPO, listed());
-    let both = |view: &LastPoll| view.reading.list.is_some() && view.reading.latest.is_some();
+    let both = |view: &LastPoll| view.result.list.is_some() && view.result.latest.is_some();
     running.until("both", REPO, both).await;
     running.poller.unfollow("b");
-    running.until("less again", REPO, |view| view.reading.list.is_none()).await;
+    running.until("less again", REPO, |view| view.result.list.is_none()).await;
 }
 
 #[rstest]
@@ -195,8 +195,8 @@ async fn what_is_wanted_while_a_reading_is_under_way_does_not_wait_for_the_next(
     .await
     .unwrap();
     running.follow("b", REPO, listed());
-    let view = running.until("the list", REPO, |view| view.reading.list.is_some()).await;
-    let is_limited = matches!(view.reading.list, Some(Err(ReadFailure::Throttled { .. })));
+    let view = running.until("the list", REPO, |view| view.result.list.is_some()).await;
+    let is_limited = matches!(view.result.list, Some(Err(ReadFailure::Throttled { .. })));
     let asked = github.log().count(|request| request.path.ends_with("/releases"));
     assert_eq!((is_limited, asked == 0), (meets_a_limit, meets_a_limit));
 }
@@ -213,7 +213,7 @@ async fn a_new_follower_wakes_a_poller_that_has_nothing_to_do_for_an_hour() {
     let poller = &running.poller;
     // The timeout is well below the longest sleep, after which the poller would poll anyway.
     wait::until("the other", wait::SOON / 3, || {
-        std::future::ready(poller.view(&slug("acme/api")).map(|_| ()).ok_or("nothing"))
+        std::future::ready(poller.last_poll(&slug("acme/api")).map(|_| ()).ok_or("nothing"))
     })
     .await
     .unwrap();
@@ -227,11 +227,11 @@ async fn only_a_reading_without_trouble_is_a_success() {
     let (forge, _file) = with_token(&github);
     let running = Running::with(forge);
     running.follow("a", REPO, latest());
-    running.until("the failure", REPO, |view| view.reading.problem().is_some()).await;
+    running.until("the failure", REPO, |view| view.result.first_failure().is_some()).await;
     assert_eq!(running.poller.totals().last_success, None);
     github.clear_scripts();
     let view = running.until("the release", REPO, shows("v1.0.0")).await;
-    assert!(running.poller.totals().last_success >= Some(view.reading.at));
+    assert!(running.poller.totals().last_success >= Some(view.result.started_at));
 }
 
 #[tokio::test]
@@ -244,11 +244,11 @@ async fn a_repository_that_nobody_follows_is_not_read() {
     running.until("the latest", REPO, shows("v1.0.0")).await;
     running.follow("a", "acme/api", latest());
     running.until("the other", "acme/api", |_| true).await;
-    assert_eq!(running.poller.view(&slug(REPO)), None);
+    assert_eq!(running.poller.last_poll(&slug(REPO)), None);
     let mark = github.mark();
-    let readings = running.poller.totals().readings;
+    let readings = running.poller.totals().polls;
     wait::until("two more readings", wait::SOON, || {
-        let now = running.poller.totals().readings;
+        let now = running.poller.totals().polls;
         std::future::ready(if now >= readings + 2 { Ok(()) } else { Err(now) })
     })
     .await
@@ -273,10 +273,10 @@ async fn a_limit_stops_all_repositories_and_is_no_answer() {
     }
     for repo in &repos {
         let throttled = |view: &LastPoll| {
-            let Some(Err(ReadFailure::Throttled { until })) = view.reading.latest else {
+            let Some(Err(ReadFailure::Throttled { until })) = view.result.latest else {
                 return false;
             };
-            view.next >= until
+            view.next_due >= until
         };
         running.until("the limit", repo.as_str(), throttled).await;
     }
@@ -290,8 +290,8 @@ async fn the_poller_asks_rarely_without_a_credential() {
     let running = Running::with(forge(&github));
     running.follow("a", REPO, latest());
     let view = running.until("the latest", REPO, shows("v1.0.0")).await;
-    let wait = view.next.duration_since(view.reading.at).as_secs();
-    assert!(wait >= 60 * i64::from(view.reading.requests.all) && wait < 180, "{wait}");
+    let wait = view.next_due.duration_since(view.result.started_at).as_secs();
+    assert!(wait >= 60 * i64::from(view.result.requests.total) && wait < 180, "{wait}");
 }
 
 #[tokio::test]
@@ -302,7 +302,7 @@ async fn a_failure_is_read_again_later_and_told_once() {
     let bad = Reply::Answer { status: 502, headers: Vec::new(), body: String::new() };
     github.script(Matching::any(), Times::Next(4), bad).unwrap();
     running.follow("a", REPO, latest());
-    running.until("the failure", REPO, |view| view.reading.problem().is_some()).await;
+    running.until("the failure", REPO, |view| view.result.first_failure().is_some()).await;
     running.until("the latest", REPO, shows("v1.0.0")).await;
     let changes = running.changes.lock().unwrap().clone();
     assert_eq!(changes.len(), 2, "{changes:?}");
@@ -317,7 +317,7 @@ async fn fifty_misspelt_repositories_back_off_and_do_not_slow_a_good_one() {
     for name in &names {
         running.follow(name, name, latest());
     }
-    let wait = |view: &LastPoll| view.next.duration_since(view.reading.at).as_secs();
+    let wait = |view: &LastPoll| view.next_due.duration_since(view.result.started_at).as_secs();
     for name in &names {
         running.until("a longer wait", name, |view| wait(view) >= 1).await;
     }
@@ -340,5 +340,5 @@ async fn a_hint_polls_now_and_a_flood_of_them_only_once_more() {
         }
         running.until(tag, REPO, shows(tag)).await;
     }
-    assert_eq!(running.poller.totals().readings, 3);
+    assert_eq!(running.poller.totals().polls, 3);
 }

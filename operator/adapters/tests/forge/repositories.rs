@@ -8,11 +8,11 @@ use crate::support::{REPO, forge, github, slug};
 
 fn latest_and(tags: &[&str]) -> WantedReleases {
     let tags = tags.iter().map(|tag| (*tag).to_owned()).collect();
-    WantedReleases { latest: true, tags, ..WantedReleases::default() }
+    WantedReleases { needs_latest: true, tags, ..WantedReleases::default() }
 }
 
 fn listed() -> WantedReleases {
-    WantedReleases { list: true, ..WantedReleases::default() }
+    WantedReleases { needs_all_pages: true, ..WantedReleases::default() }
 }
 
 async fn read(forge: &Forge) -> PollResult {
@@ -27,10 +27,10 @@ fn latest(reading: &PollResult) -> Result<Option<String>, ReadFailure> {
 async fn a_reading_at_rest_is_one_request_for_each_thing() {
     let github = github();
     let forge = forge(&github);
-    let wants = WantedReleases { list: true, ..latest_and(&["v1.0.0", "v9"]) };
+    let wants = WantedReleases { needs_all_pages: true, ..latest_and(&["v1.0.0", "v9"]) };
     let first = forge.read(&slug(REPO), &wants).await;
     assert_eq!(
-        (first.requests.all, first.requests.not_modified),
+        (first.requests.total, first.requests.not_modified),
         (4, 0),
         "the latest, the list, v9 and the identity"
     );
@@ -39,12 +39,13 @@ async fn a_reading_at_rest_is_one_request_for_each_thing() {
     assert_eq!(first.tags["v9"], Ok(None));
     let identity = first.identity.clone().unwrap();
     assert_eq!(identity.id, github.repository_id(REPO).unwrap());
-    assert_eq!((identity.full_name.as_str(), identity.private), (REPO, false));
-    let second =
-        forge.read(&slug("ACME/Web"), &WantedReleases { list: true, ..latest_and(&[]) }).await;
+    assert_eq!((identity.full_name.as_str(), identity.is_private), (REPO, false));
+    let second = forge
+        .read(&slug("ACME/Web"), &WantedReleases { needs_all_pages: true, ..latest_and(&[]) })
+        .await;
     assert_eq!(second.identity, first.identity);
     let third = read(&forge).await;
-    assert_eq!((third.requests.all, third.requests.not_modified), (1, 1));
+    assert_eq!((third.requests.total, third.requests.not_modified), (1, 1));
     assert_eq!(latest(&third), Ok(Some("v1.0.0".to_owned())));
 }
 
@@ -60,7 +61,7 @@ async fn a_rename_is_followed_by_the_id() {
             .unwrap();
         let reading = read(&forge).await;
         let identity = reading.identity.clone().unwrap();
-        assert_eq!((identity.id, identity.moved), (before.id, true));
+        assert_eq!((identity.id, identity.is_renamed), (before.id, true));
         assert_eq!(identity.full_name, "newco/site");
         assert_ne!(latest(&reading), Ok(Some("v1.0.0".to_owned())));
     }
@@ -69,7 +70,7 @@ async fn a_rename_is_followed_by_the_id() {
     let mark = github.mark();
     let reading = read(&forge).await;
     let log = github.log().since(mark);
-    assert_eq!((reading.requests.all, reading.requests.not_modified), (1, 1));
+    assert_eq!((reading.requests.total, reading.requests.not_modified), (1, 1));
     assert_eq!(log.requests()[0].path, format!("/repositories/{}/releases/latest", before.id));
 }
 
@@ -90,7 +91,7 @@ async fn another_repository_under_the_name_has_another_id(#[case] renamed: bool)
     github.publish(REPO, NewRelease::new("v2.0.0")).unwrap();
     let reading = read(&forge).await;
     let identity = reading.identity.clone().unwrap();
-    assert_eq!((identity.id, identity.moved), (other, false), "{}", github.log().summary());
+    assert_eq!((identity.id, identity.is_renamed), (other, false), "{}", github.log().summary());
     assert_ne!(identity.id, before.id);
     assert_eq!(
         latest(&reading),
@@ -145,9 +146,9 @@ async fn no_release_is_not_the_same_as_no_repository() {
     let github = GitHub::builder().start().unwrap();
     github.create_repository(REPO).unwrap();
     let forge = forge(&github);
-    let wants = WantedReleases { list: true, ..latest_and(&["v1"]) };
+    let wants = WantedReleases { needs_all_pages: true, ..latest_and(&["v1"]) };
     let reading = forge.read(&slug(REPO), &wants).await;
-    assert_eq!((latest(&reading), reading.problem()), (Ok(None), None));
+    assert_eq!((latest(&reading), reading.first_failure()), (Ok(None), None));
     assert_eq!(reading.list.as_ref().unwrap().as_ref().unwrap().items, []);
     github.create_private_repository("acme/secret").unwrap();
     github.publish("acme/secret", NewRelease::new("v1")).unwrap();
@@ -179,7 +180,7 @@ async fn a_failed_read_is_never_reported_as_absent(
     let reading = read(&forge(&github)).await;
     let unknown = latest(&reading).unwrap_err();
     assert_ne!(unknown, ReadFailure::Hidden);
-    assert!(reading.problem().is_some());
+    assert!(reading.first_failure().is_some());
 }
 
 #[tokio::test]
@@ -249,7 +250,7 @@ async fn pages_are_as_large_as_the_bound_allows(
     // The next read starts with the page size that worked.
     let mark = github.mark();
     let again = forge.read(&slug(REPO), &listed()).await;
-    assert_eq!(again.requests.all, again.requests.not_modified, "{}", github.log().summary());
+    assert_eq!(again.requests.total, again.requests.not_modified, "{}", github.log().summary());
     let good = format!("per_page={}", sizes.last().unwrap());
     assert!(
         github.log().since(mark).requests().iter().all(|request| request.query.starts_with(&good))

@@ -78,22 +78,24 @@ pub(crate) async fn latest(client: &ForgeClient) -> Result<ForgeResponse<Release
 /// Summarizes a response as a word and a number, with the tag of its content.
 pub(crate) fn word<T: Tag>(answer: &Result<ForgeResponse<T>, ForgeError>) -> String {
     match answer {
-        Ok(ForgeResponse::Found { page, fresh: true }) => format!("fresh {}", page.value.tag()),
-        Ok(ForgeResponse::Found { page, fresh: false }) => {
+        Ok(ForgeResponse::Found { page, is_modified: true }) => {
+            format!("fresh {}", page.value.tag())
+        }
+        Ok(ForgeResponse::Found { page, is_modified: false }) => {
             format!("unchanged {}", page.value.tag())
         }
         Ok(ForgeResponse::Missing) => "missing".to_owned(),
         Ok(ForgeResponse::Moved(id)) => format!("moved {id:?}"),
-        Ok(ForgeResponse::Unknown { why: ReadFailure::Throttled { .. }, asked }) => {
-            format!("throttled {asked}")
+        Ok(ForgeResponse::Unknown { failure: ReadFailure::Throttled { .. }, was_sent }) => {
+            format!("throttled {was_sent}")
         }
-        Ok(ForgeResponse::Unknown { why: ReadFailure::Denied { status }, .. }) => {
+        Ok(ForgeResponse::Unknown { failure: ReadFailure::Denied { status }, .. }) => {
             format!("denied {status}")
         }
-        Ok(ForgeResponse::Unknown { why: ReadFailure::Failed { why, category }, .. }) => {
-            why.replace("GitHub answered", category)
-        }
-        Ok(ForgeResponse::Unknown { why: ReadFailure::Hidden, .. }) => "hidden".to_owned(),
+        Ok(ForgeResponse::Unknown {
+            failure: ReadFailure::Failed { message, category }, ..
+        }) => message.replace("GitHub answered", category),
+        Ok(ForgeResponse::Unknown { failure: ReadFailure::Hidden, .. }) => "hidden".to_owned(),
         Err(error) => error.category().to_owned(),
     }
 }

@@ -256,9 +256,9 @@ async fn a_pull_limit_delays_only_pulls(
     let image = fake.image();
     let (digest, access) = crate::fake::access(client.head(&image, None).await);
     for expected in ["throttled Manifest true", "throttled Manifest false"] {
-        let trouble = client.content(&image, &digest, &access, false).await.unwrap_err();
+        let trouble = client.read_content(&image, &digest, &access, false).await.unwrap_err();
         assert_eq!(trouble_word(&trouble), expected);
-        assert!(matches!(trouble, RegistryError::Throttled { anonymous: true, .. }));
+        assert!(matches!(trouble, RegistryError::Throttled { is_anonymous: true, .. }));
     }
     assert_eq!(client.head(&image, None).await.is_ok(), head_works);
 }

@@ -21,9 +21,10 @@ async fn after_the_login_a_poll_is_one_head() {
     .await;
     let (client, image) = (fake.client(), fake.image());
     for _ in 0..3 {
-        let credentials = WorkloadCredentials { pod: vec![bob()], as_operator: false };
+        let credentials =
+            WorkloadCredentials { pod: vec![bob()], may_use_operator_credentials: false };
         let tried = client.poll_digest(&image, credentials).await.unwrap();
-        assert_eq!(tried.found.unwrap().as_deref(), Some(DIGEST));
+        assert_eq!(tried.outcome.unwrap().as_deref(), Some(DIGEST));
     }
     let head = format!("HEAD /v2/acme/web/manifests/v1 {}", basic("bob", "hunter2"));
     assert_eq!(fake.lines()[1..], [&*head; 3]);
@@ -71,7 +72,7 @@ async fn only_verified_and_short_labels_are_read(
     })
     .await;
     let (digest, access) = access(fake.head(None).await);
-    match (fake.client().details(&fake.image(), &digest, &access).await, expected) {
+    match (fake.client().read_details(&fake.image(), &digest, &access).await, expected) {
         (Ok(details), Ok(expected)) => {
             assert_eq!(
                 (details.version.map(|version| version.len()), details.revision.as_deref()),

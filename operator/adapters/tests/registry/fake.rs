@@ -151,11 +151,11 @@ pub(crate) fn word(head: &Result<ImagePresence, RegistryError>) -> String {
 
 pub(crate) fn trouble_word(trouble: &RegistryError) -> String {
     match trouble {
-        RegistryError::Denied { stage, status, .. } => format!("denied {stage:?} {status}"),
-        RegistryError::Upstream { stage, status, .. } => format!("upstream {stage:?} {status}"),
-        RegistryError::Throttled { stage, asked, .. } => format!("throttled {stage:?} {asked}"),
-        RegistryError::NotAllowed { stage, .. } => format!("not-allowed {stage:?}"),
-        RegistryError::Unreadable { stage, .. } => format!("unreadable {stage:?}"),
+        RegistryError::Denied { kind, status, .. } => format!("denied {kind:?} {status}"),
+        RegistryError::Upstream { kind, status, .. } => format!("upstream {kind:?} {status}"),
+        RegistryError::Throttled { kind, was_sent, .. } => format!("throttled {kind:?} {was_sent}"),
+        RegistryError::NotAllowed { kind, .. } => format!("not-allowed {kind:?}"),
+        RegistryError::Unreadable { kind, .. } => format!("unreadable {kind:?}"),
         other => other.category().to_owned(),
     }
 }
@@ -186,8 +186,9 @@ pub(crate) fn chain(error: &dyn std::error::Error) -> String {
 
 /// The highest version of a repository, or why it is not known.
 pub(crate) async fn highest(client: &Registry, image: &Image, pod: &[PullCredential]) -> String {
-    let credentials = WorkloadCredentials { pod: pod.to_vec(), as_operator: false };
-    match client.tags(image, credentials, &[TagFilter::default()]).await.unwrap().found {
+    let credentials =
+        WorkloadCredentials { pod: pod.to_vec(), may_use_operator_credentials: false };
+    match client.list_tags(image, credentials, &[TagFilter::default()]).await.unwrap().outcome {
         Ok(Some(mut lists)) => {
             let tags = lists.remove(0).items.into_iter().map(|listed| listed.tag.to_string());
             tags.max_by_key(|tag| Version::find(tag)).unwrap_or_else(|| "empty".to_owned())

@@ -204,13 +204,16 @@ async fn the_next_credential_is_tried_where_one_is_refused() {
         .await;
     let (client, image) = (fake.client(), fake.image());
     let checked = client.check(&image, &[bob(), eve()]).await;
-    assert_eq!(word(&checked.head), format!("found {DIGEST}"));
-    assert_eq!(checked.secret.as_deref(), Some("pull-eve"));
+    assert_eq!(word(&checked.presence), format!("found {DIGEST}"));
+    assert_eq!(checked.secret_name.as_deref(), Some("pull-eve"));
     let checked = client.check(&image, &[bob()]).await;
-    assert_eq!(word(&checked.head), "denied Manifest 401");
-    assert_eq!(checked.secret.as_deref(), Some("pull-bob"), "the refusal names it");
+    assert_eq!(word(&checked.presence), "denied Manifest 401");
+    assert_eq!(checked.secret_name.as_deref(), Some("pull-bob"), "the refusal names it");
     let checked = client.check(&image, &[]).await;
-    assert_eq!((word(&checked.head).as_str(), checked.secret), ("denied Manifest 401", None));
+    assert_eq!(
+        (word(&checked.presence).as_str(), checked.secret_name),
+        ("denied Manifest 401", None)
+    );
 }
 
 #[rstest]
@@ -229,7 +232,7 @@ async fn a_failure_does_not_lead_to_the_next_credential(
         )
         .await;
     let checked = fake.client().check(&fake.image(), &[bob(), eve()]).await;
-    assert_eq!(word(&checked.head), expected);
+    assert_eq!(word(&checked.presence), expected);
     assert_eq!(fake.lines().len(), 2, "{:?}", fake.lines());
 }
 

@@ -81,20 +81,22 @@ impl Pod {
         let image = Image::parse(&format!("{}/acme/web:1", self.host)).unwrap();
         let text = match self
             .registry
-            .check_with(
+            .check_for_workload(
                 &image,
                 WorkloadCredentials {
                     pod: vec![PullCredential::new("weak", "a", "b")],
-                    as_operator: true,
+                    may_use_operator_credentials: true,
                 },
             )
             .await
         {
-            Ok(checked) => match checked.head {
+            Ok(checked) => match checked.presence {
                 Ok(ImagePresence::Found { .. }) => "found".to_owned(),
-                head => format!("{}: {}", checked.secret.unwrap(), error_chain(&head.unwrap_err())),
+                head => {
+                    format!("{}: {}", checked.secret_name.unwrap(), error_chain(&head.unwrap_err()))
+                }
             },
-            Err(why) => why,
+            Err(error) => error.to_string(),
         };
         assert!(!text.contains(SECRET), "{text}");
         text

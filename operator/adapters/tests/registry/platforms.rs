@@ -49,7 +49,7 @@ fn with(
 async fn platforms(fake: &Fake) -> Result<Vec<String>, RegistryError> {
     let client = fake.client();
     let (digest, access): (String, Access) = access(client.head(&fake.image(), Some(&bob())).await);
-    Ok(platforms_of(&client.content(&fake.image(), &digest, &access, false).await?))
+    Ok(platforms_of(&client.read_content(&fake.image(), &digest, &access, false).await?))
 }
 
 #[tokio::test]
@@ -120,7 +120,7 @@ async fn a_blob_elsewhere_is_fetched_without_the_token_and_only_where_that_may_b
     let settings = settings(&named.each_ref().map(String::as_str));
     let client = belay_adapters::registry::Registry::new(settings).unwrap();
     let (digest, access) = access(client.head(&fake.image(), Some(&bob())).await);
-    let found = client.content(&fake.image(), &digest, &access, false).await;
+    let found = client.read_content(&fake.image(), &digest, &access, false).await;
     if allowed {
         assert_eq!(platforms_of(&found.unwrap()), ["linux/arm64"]);
         assert_eq!(store.lines(), ["GET /signed"]);
@@ -141,9 +141,11 @@ async fn thirty_workloads_cost_one_pull() {
     let fake = Fake::start(with(INDEX.to_owned(), "")).await;
     let (client, image) = (fake.client(), fake.image());
     let (digest, access) = access(client.head(&image, None).await);
-    futures::future::try_join_all((0..30).map(|_| client.content(&image, &digest, &access, false)))
-        .await
-        .unwrap();
+    futures::future::try_join_all(
+        (0..30).map(|_| client.read_content(&image, &digest, &access, false)),
+    )
+    .await
+    .unwrap();
     assert_eq!(fake.lines().iter().filter(|line| line.starts_with("GET /v2")).count(), 1);
 }
 
@@ -182,7 +184,7 @@ async fn the_configuration_gives_the_content_type_and_build_time(
     .await;
     let (client, image) = (fake.client(), fake.image());
     let (digest, access) = access(client.head(&image, None).await);
-    let content = client.content(&image, &digest, &access, true).await;
+    let content = client.read_content(&image, &digest, &access, true).await;
     let found = match &content {
         Ok(Content::Image { built, .. }) => {
             built.map_or("no date".to_owned(), |time| time.to_string())
@@ -192,7 +194,7 @@ async fn the_configuration_gives_the_content_type_and_build_time(
     };
     assert!(found.contains(expected), "{found}");
     let asked = fake.seen().len();
-    assert_eq!(client.content(&image, &digest, &access, true).await.is_ok(), content.is_ok());
+    assert_eq!(client.read_content(&image, &digest, &access, true).await.is_ok(), content.is_ok());
     assert_eq!(fake.seen().len() == asked, content.is_ok(), "only a failure is asked for again");
 }
 
@@ -206,7 +208,7 @@ async fn an_index_whose_member_is_not_served_has_no_date() {
     .await;
     let (client, image) = (fake.client(), fake.image());
     let (digest, access) = access(client.head(&image, None).await);
-    let content = client.content(&image, &digest, &access, true).await.unwrap();
+    let content = client.read_content(&image, &digest, &access, true).await.unwrap();
     assert!(matches!(content, Content::Image { built: None, .. }), "{content:?}");
     assert_eq!(fake.seen().len(), 3);
 }

@@ -35,7 +35,7 @@ async fn an_image_is_found_despite_each_quirk_of_its_registry(
     let fake = Fake::start(move |seen| quirk(seen).unwrap_or_else(|| with_token(seen))).await;
     let checked = fake.client().check(&fake.image(), &[bob(), eve()]).await;
     assert_eq!(
-        (word(&checked.head), checked.secret.as_deref()),
+        (word(&checked.presence), checked.secret_name.as_deref()),
         (format!("found {DIGEST}"), Some(secret))
     );
 }

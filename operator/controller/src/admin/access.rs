@@ -23,9 +23,9 @@ pub enum Access {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum AccessDenied {
     /// The token is missing or wrong.
-    Token,
+    WrongToken,
     /// The token file is unreadable, empty or too long.
-    Unreadable,
+    UnreadableTokenFile,
 }
 
 impl Access {
@@ -35,17 +35,17 @@ impl Access {
             Self::Token(path) => path,
         };
 
-        let sent = bearer_token(headers).ok_or(AccessDenied::Token)?;
+        let sent = bearer_token(headers).ok_or(AccessDenied::WrongToken)?;
         let expected = credential_file::read(path).await.map_err(|error| {
             tracing::error!(?path, %error, "read the token of the debug pages");
-            AccessDenied::Unreadable
+            AccessDenied::UnreadableTokenFile
         })?;
         if expected.is_empty() || expected.len() > MAX_TOKEN_BYTES {
             tracing::error!(?path, "read the token of the debug pages: it is empty or too long");
-            return Err(AccessDenied::Unreadable);
+            return Err(AccessDenied::UnreadableTokenFile);
         }
 
-        verify_slices_are_equal(sent, expected.as_bytes()).map_err(|_| AccessDenied::Token)
+        verify_slices_are_equal(sent, expected.as_bytes()).map_err(|_| AccessDenied::WrongToken)
     }
 }
 
@@ -76,15 +76,15 @@ mod tests {
     #[rstest]
     #[case(&["Bearer s3cret"], Ok(()))]
     #[case(&["bearer  s3cret "], Ok(()))]
-    #[case(&[], Err(AccessDenied::Token))]
-    #[case(&["Bearer "], Err(AccessDenied::Token))]
-    #[case(&["Bearer"], Err(AccessDenied::Token))]
-    #[case(&["Bearer s3cre"], Err(AccessDenied::Token))]
-    #[case(&["Bearer s3cret2"], Err(AccessDenied::Token))]
-    #[case(&["Bearer S3CRET"], Err(AccessDenied::Token))]
-    #[case(&["Basic s3cret"], Err(AccessDenied::Token))]
-    #[case(&["s3cret"], Err(AccessDenied::Token))]
-    #[case::two(&["Bearer wrong", "Bearer s3cret"], Err(AccessDenied::Token))]
+    #[case(&[], Err(AccessDenied::WrongToken))]
+    #[case(&["Bearer "], Err(AccessDenied::WrongToken))]
+    #[case(&["Bearer"], Err(AccessDenied::WrongToken))]
+    #[case(&["Bearer s3cre"], Err(AccessDenied::WrongToken))]
+    #[case(&["Bearer s3cret2"], Err(AccessDenied::WrongToken))]
+    #[case(&["Bearer S3CRET"], Err(AccessDenied::WrongToken))]
+    #[case(&["Basic s3cret"], Err(AccessDenied::WrongToken))]
+    #[case(&["s3cret"], Err(AccessDenied::WrongToken))]
+    #[case::two(&["Bearer wrong", "Bearer s3cret"], Err(AccessDenied::WrongToken))]
     #[tokio::test]
     async fn only_the_token_in_the_file_is_accepted(
         #[case] sent: &[&str],
@@ -107,7 +107,10 @@ mod tests {
             std::fs::write(&path, content).unwrap();
         }
         let access = Access::Token(path);
-        assert_eq!(access.check(&headers(&["Bearer "])).await, Err(AccessDenied::Unreadable));
+        assert_eq!(
+            access.check(&headers(&["Bearer "])).await,
+            Err(AccessDenied::UnreadableTokenFile)
+        );
     }
 
     #[tokio::test]
@@ -119,6 +122,6 @@ mod tests {
             let sent = headers(&[&format!("Bearer {token}")]);
             assert_eq!(access.check(&sent).await, Ok(()));
         }
-        assert_eq!(access.check(&headers(&["Bearer one"])).await, Err(AccessDenied::Token));
+        assert_eq!(access.check(&headers(&["Bearer one"])).await, Err(AccessDenied::WrongToken));
     }
 }

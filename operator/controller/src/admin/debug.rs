@@ -22,7 +22,7 @@ impl DebugPages {
     /// Returns the page at `/debug/targets/NAMESPACE/NAME`, if that target is followed.
     fn target_page(&self, path: &str) -> Option<serde_json::Value> {
         let (namespace, name) = path.strip_prefix(TARGETS_PATH)?.split_once('/')?;
-        self.inspect.debug(namespace, name)
+        self.inspect.debug_page(namespace, name)
     }
 }
 
@@ -31,13 +31,13 @@ impl server::Pages for DebugPages {
         // Authenticate first, so that a stranger cannot learn which pages exist.
         match self.access.check(&request.headers).await {
             Ok(()) => {}
-            Err(AccessDenied::Token) => {
+            Err(AccessDenied::WrongToken) => {
                 let refused = response::text(StatusCode::UNAUTHORIZED, "a valid token is needed");
                 return response::with_header(refused, header::WWW_AUTHENTICATE, "Bearer");
             }
-            Err(AccessDenied::Unreadable) => {
-                let why = "the file of --admin-token-file cannot be used; the log says why";
-                return response::text(StatusCode::SERVICE_UNAVAILABLE, why);
+            Err(AccessDenied::UnreadableTokenFile) => {
+                let message = "the file of --admin-token-file cannot be used; the log says why";
+                return response::text(StatusCode::SERVICE_UNAVAILABLE, message);
             }
         }
 

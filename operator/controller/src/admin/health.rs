@@ -1,6 +1,6 @@
 //! The health and metrics endpoints.
 
-use std::sync::Arc;
+use std::{fmt::Display, sync::Arc};
 
 use http::{StatusCode, request::Parts};
 
@@ -19,19 +19,19 @@ pub(super) struct HealthPages {
 impl server::Pages for HealthPages {
     async fn get(&self, request: &Parts) -> HttpResponse {
         match request.uri.path() {
-            "/healthz" => probe_response(self.inspect.alive()),
-            "/readyz" => probe_response(self.inspect.ready()),
+            "/healthz" => probe_response(self.inspect.check_alive()),
+            "/readyz" => probe_response(self.inspect.check_ready()),
             "/metrics" => {
-                response::body(StatusCode::OK, Metrics::CONTENT_TYPE, self.metrics.text())
+                response::body(StatusCode::OK, Metrics::CONTENT_TYPE, self.metrics.encode())
             }
             _ => response::not_found(),
         }
     }
 }
 
-fn probe_response(check: Result<(), String>) -> HttpResponse {
+fn probe_response(check: Result<(), impl Display>) -> HttpResponse {
     match check {
         Ok(()) => response::text(StatusCode::OK, "ok"),
-        Err(why) => response::text(StatusCode::SERVICE_UNAVAILABLE, &why),
+        Err(problem) => response::text(StatusCode::SERVICE_UNAVAILABLE, &problem.to_string()),
     }
 }

@@ -1,16 +1,43 @@
 //! What the HTTP servers ask the operator.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
 /// The operator's state, as the servers need it.
 pub trait Inspect: Send + Sync {
-    /// The liveness check. The error is one sentence that says why a restart is needed.
-    fn alive(&self) -> Result<(), String>;
+    /// Answers the liveness probe. It fails if the operator needs a restart.
+    fn check_alive(&self) -> Result<(), Hung>;
 
-    /// The readiness check. The error is one sentence that says what the operator is waiting for.
-    fn ready(&self) -> Result<(), String>;
+    /// Answers the readiness probe.
+    fn check_ready(&self) -> Result<(), NotReady>;
 
     /// Returns a target's observed state and plan as a [`crate::replay::DebugFile`], without
     /// secrets. Returns `None` if the target is not followed, for whatever reason.
-    fn debug(&self, namespace: &str, name: &str) -> Option<Value>;
+    fn debug_page(&self, namespace: &str, name: &str) -> Option<Value>;
+}
+
+/// A part of the operator has stopped making progress.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{subject} has hung for {} s; restart the operator", .duration.as_secs())]
+pub struct Hung {
+    /// What hangs, such as `the work loop`.
+    pub subject: String,
+    pub duration: Duration,
+}
+
+/// Why the operator is not ready.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum NotReady {
+    #[error("starting")]
+    Starting,
+    /// The CRDs cannot be read, or do not match this version.
+    #[error("{message}")]
+    UnusableCrds { message: String },
+    #[error("reading the Lease {name}")]
+    ReadingLease { name: String },
+    #[error("reading the cluster")]
+    ReadingCluster,
+    #[error("shutting down")]
+    ShuttingDown,
 }

@@ -15,7 +15,12 @@ use std::{future::Future, path::PathBuf, sync::Arc};
 
 use tokio::net::TcpListener;
 
-pub use self::{access::Access, inspect::Inspect, server::ConnectionLimits, webhook::Hint};
+pub use self::{
+    access::Access,
+    inspect::{Hung, Inspect, NotReady},
+    server::ConnectionLimits,
+    webhook::Hint,
+};
 use crate::metrics::Metrics;
 
 /// Serves `/healthz`, `/readyz` and `/metrics` until `stop` completes, then closes all connections.
@@ -23,11 +28,11 @@ pub async fn serve_health(
     listener: TcpListener,
     inspect: Arc<dyn Inspect>,
     metrics: Arc<Metrics>,
-    bounds: ConnectionLimits,
+    limits: ConnectionLimits,
     stop: impl Future<Output = ()>,
 ) {
     let pages = health::HealthPages { inspect, metrics };
-    server::serve(listener, pages, bounds, stop).await;
+    server::serve(listener, pages, limits, stop).await;
 }
 
 /// Serves `/debug/targets/NAMESPACE/NAME` to the clients that `access` allows until `stop`
@@ -36,21 +41,21 @@ pub async fn serve_admin(
     listener: TcpListener,
     inspect: Arc<dyn Inspect>,
     access: Access,
-    bounds: ConnectionLimits,
+    limits: ConnectionLimits,
     stop: impl Future<Output = ()>,
 ) {
-    server::serve(listener, debug::DebugPages { inspect, access }, bounds, stop).await;
+    server::serve(listener, debug::DebugPages { inspect, access }, limits, stop).await;
 }
 
-/// Receives webhooks until `stop` completes. Calls `hint` for each signed release event of GitHub,
-/// and for each request to `/registry/SECRET` that may report a push.
+/// Receives webhooks until `stop` completes. Calls `on_hint` for each signed release event of
+/// GitHub, and for each request to `/registry/SECRET` that may report a push.
 pub async fn serve_webhook(
     listener: TcpListener,
     secret_file: PathBuf,
-    hint: impl Fn(Hint) + Send + Sync + 'static,
+    on_hint: impl Fn(Hint) + Send + Sync + 'static,
     stop: impl Future<Output = ()>,
 ) {
     // Each connection may hold a body of 1 MiB.
-    let bounds = ConnectionLimits { connections: 16, ..ConnectionLimits::default() };
-    server::serve(listener, webhook::WebhookReceiver { secret_file, hint }, bounds, stop).await;
+    let limits = ConnectionLimits { max_connections: 16, ..ConnectionLimits::default() };
+    server::serve(listener, webhook::WebhookReceiver { secret_file, on_hint }, limits, stop).await;
 }

@@ -6,13 +6,13 @@ use http_body_util::Full;
 
 pub(super) type HttpResponse = Response<Full<Bytes>>;
 
-const TEXT: &str = "text/plain; charset=utf-8";
+const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
 
 /// Builds a response with one line of text.
 pub(super) fn text(status: StatusCode, text: &str) -> HttpResponse {
     // An error message may contain newlines.
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    body(status, TEXT, text + "\n")
+    body(status, PLAIN_TEXT, text + "\n")
 }
 
 /// Builds a response that must not be cached or sniffed.

@@ -26,17 +26,21 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone, Copy)]
 pub struct ConnectionLimits {
     /// The timeout for reading a request's head.
-    pub head: Duration,
+    pub head_timeout: Duration,
     /// The timeout of a whole connection, including the response.
-    pub connection: Duration,
+    pub connection_timeout: Duration,
     /// The maximum number of connections. A new one evicts the oldest, so that idle clients cannot
     /// lock out the kubelet's probes.
-    pub connections: usize,
+    pub max_connections: usize,
 }
 
 impl Default for ConnectionLimits {
     fn default() -> Self {
-        Self { head: Duration::from_secs(5), connection: Duration::from_secs(30), connections: 64 }
+        Self {
+            head_timeout: Duration::from_secs(5),
+            connection_timeout: Duration::from_secs(30),
+            max_connections: 64,
+        }
     }
 }
 
@@ -54,7 +58,7 @@ pub(super) trait Pages: Send + Sync + 'static {
 pub(super) async fn serve<H: Handler>(
     listener: TcpListener,
     handler: H,
-    bounds: ConnectionLimits,
+    limits: ConnectionLimits,
     stop: impl Future<Output = ()>,
 ) {
     let handler = Arc::new(handler);
@@ -80,12 +84,12 @@ pub(super) async fn serve<H: Handler>(
         };
 
         open.retain(|connection| !connection.is_finished());
-        while open.len() >= bounds.connections.max(1) {
+        while open.len() >= limits.max_connections.max(1) {
             if let Some(oldest) = open.pop_front() {
                 oldest.abort();
             }
         }
-        let connection = serve_connection(stream, Arc::clone(&handler), bounds);
+        let connection = serve_connection(stream, Arc::clone(&handler), limits);
         open.push_back(connections.spawn(connection));
     }
 }
@@ -93,9 +97,10 @@ pub(super) async fn serve<H: Handler>(
 async fn serve_connection<H: Handler>(
     stream: TcpStream,
     handler: Arc<H>,
-    bounds: ConnectionLimits,
+    limits: ConnectionLimits,
 ) {
-    // Turn off Nagle's algorithm, which would delay small responses.
+    // Turn off Nagle's algorithm, which would delay small responses. If that fails, the connection
+    // still works.
     let _ = stream.set_nodelay(true);
 
     let service = service_fn(move |request: Request<Incoming>| {
@@ -105,13 +110,13 @@ async fn serve_connection<H: Handler>(
 
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(bounds.head)
+        .header_read_timeout(limits.head_timeout)
         .keep_alive(false)
         .max_buf_size(MAX_HEAD_BYTES)
         .max_headers(MAX_HEADERS)
         .serve_connection(TokioIo::new(stream), service);
 
-    match timeout(bounds.connection, served).await {
+    match timeout(limits.connection_timeout, served).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::debug!(%error, "serve a connection"),
         Err(_) => tracing::debug!("a connection took too long"),

@@ -20,10 +20,10 @@ use super::{
 };
 
 const MAX_BODY_BYTES: usize = 1 << 20;
-const SIGNATURE: &str = "x-hub-signature-256";
-/// The path continues with the secret, because many registries can neither sign a request nor set a
-/// header. It may then name a repository, because Harbor removes the query string from a webhook's
-/// URL.
+const SIGNATURE_HEADER: &str = "x-hub-signature-256";
+/// The prefix of the path to which registries send their webhooks. The secret follows it, because
+/// many registries can neither sign a request nor set a header. The path may then name a
+/// repository, because Harbor removes the query string from a webhook's URL.
 const REGISTRY_PATH: &str = "/registry/";
 
 /// What to poll now.
@@ -39,33 +39,33 @@ pub enum Hint {
 #[derive(Debug, Clone, Copy)]
 struct Rejection {
     status: StatusCode,
-    why: &'static str,
+    message: &'static str,
 }
 
 const UNSIGNED: Rejection = Rejection {
     status: StatusCode::UNAUTHORIZED,
-    why: "the signature does not match the operator's webhook secret",
+    message: "the signature does not match the operator's webhook secret",
 };
 const TOO_LARGE: Rejection = Rejection {
     status: StatusCode::PAYLOAD_TOO_LARGE,
-    why: "the body is incomplete or larger than 1 MiB",
+    message: "the body is incomplete or larger than 1 MiB",
 };
 const NO_SECRET: Rejection = Rejection {
     status: StatusCode::SERVICE_UNAVAILABLE,
-    why: "the operator's webhook secret is empty or cannot be read",
+    message: "the operator's webhook secret is empty or cannot be read",
 };
 const WRONG_PATH: Rejection = Rejection {
     status: StatusCode::UNAUTHORIZED,
-    why: "the path after /registry/ is not a webhook secret",
+    message: "the path after /registry/ is not a webhook secret",
 };
 const NO_REPOSITORY: Rejection = Rejection {
     status: StatusCode::BAD_REQUEST,
-    why: "name the repository as /HOST/PATH after the secret, or as repository=HOST/PATH",
+    message: "name the repository as /HOST/PATH after the secret, or as repository=HOST/PATH",
 };
 
 pub(super) struct WebhookReceiver<F> {
     pub(super) secret_file: PathBuf,
-    pub(super) hint: F,
+    pub(super) on_hint: F,
 }
 
 impl<F: Fn(Hint) + Send + Sync + 'static> Handler for WebhookReceiver<F> {
@@ -82,11 +82,11 @@ impl<F: Fn(Hint) + Send + Sync + 'static> Handler for WebhookReceiver<F> {
         match self.receive(request).await {
             // The response does not reveal whether the repository is followed.
             Ok(()) => response::text(StatusCode::ACCEPTED, "accepted"),
-            Err(Rejection { status, why }) => {
+            Err(Rejection { status, message }) => {
                 if is_delivery {
-                    tracing::warn!(why, "a webhook delivery was refused");
+                    tracing::warn!(why = message, "a webhook delivery was refused");
                 }
-                response::text(status, why)
+                response::text(status, message)
             }
         }
     }
@@ -96,12 +96,12 @@ impl<F: Fn(Hint) + Sync> WebhookReceiver<F> {
     async fn receive(&self, request: Request<Incoming>) -> Result<(), Rejection> {
         let (head, body) = request.into_parts();
         if let Some(rest) = head.uri.path().strip_prefix(REGISTRY_PATH) {
-            if let Some(path) = self.after_secret(rest).await? {
+            if let Some(path) = self.path_after_secret(rest).await? {
                 return self.receive_from_registry(path, head.uri.query(), body).await;
             }
             // A signed request is checked below as one from GitHub, which may be configured with
             // any path.
-            if !head.headers.contains_key(SIGNATURE) {
+            if !head.headers.contains_key(SIGNATURE_HEADER) {
                 return Err(WRONG_PATH);
             }
         }
@@ -116,19 +116,19 @@ impl<F: Fn(Hint) + Sync> WebhookReceiver<F> {
         query: Option<&str>,
         body: Incoming,
     ) -> Result<(), Rejection> {
-        let repository = image_repository(path, query)?;
+        let repository = parse_image_repository(path, query)?;
 
         // A body that cannot be read may have reported a push.
         let body = Limited::new(body, MAX_BODY_BYTES).collect().await;
         let is_irrelevant = body.is_ok_and(|body| moves_no_tag(&body.to_bytes()));
         if !is_irrelevant {
-            (self.hint)(Hint::Registry(repository));
+            (self.on_hint)(Hint::Registry(repository));
         }
         Ok(())
     }
 
     async fn receive_from_github(&self, head: &Parts, body: Incoming) -> Result<(), Rejection> {
-        let signature = github_signature(head).ok_or(UNSIGNED)?;
+        let signature = decode_github_signature(head).ok_or(UNSIGNED)?;
         if body.size_hint().lower() > MAX_BODY_BYTES as u64 {
             return Err(TOO_LARGE);
         }
@@ -140,27 +140,28 @@ impl<F: Fn(Hint) + Sync> WebhookReceiver<F> {
         }
 
         if head.headers.get("x-github-event").is_some_and(|event| event == "release")
-            && let Some(repo) = github_repository(&body)
+            && let Some(repo) = parse_github_repository(&body)
         {
-            (self.hint)(Hint::Github(repo));
+            (self.on_hint)(Hint::Github(repo));
         }
         Ok(())
     }
 
     /// If `path` starts with one of the secrets, returns the rest of the path. A secret may contain
     /// slashes.
-    async fn after_secret<'p>(&self, path: &'p str) -> Result<Option<&'p str>, Rejection> {
-        let secrets = self.secrets().await?;
+    async fn path_after_secret<'p>(&self, path: &'p str) -> Result<Option<&'p str>, Rejection> {
+        let secrets = self.read_secrets().await?;
         Ok(secrets.iter().find_map(|secret| strip_secret(path, secret)))
     }
 
     async fn is_signed(&self, message: &[u8], signature: &[u8]) -> Result<bool, Rejection> {
-        let secrets = self.secrets().await?;
+        let secrets = self.read_secrets().await?;
         Ok(secrets.iter().any(|secret| hmac::verify(&hmac_key(secret), message, signature).is_ok()))
     }
 
-    /// The file may hold several secrets, one per line, so that they can be rotated without a gap.
-    async fn secrets(&self) -> Result<Vec<String>, Rejection> {
+    /// Reads the secrets. The file may hold several, one per line, so that they can be rotated
+    /// without a gap.
+    async fn read_secrets(&self) -> Result<Vec<String>, Rejection> {
         let text = credential_file::read(&self.secret_file).await.map_err(|_| NO_SECRET)?;
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         let secrets: Vec<_> = lines.map(str::to_owned).collect();
@@ -169,8 +170,8 @@ impl<F: Fn(Hint) + Sync> WebhookReceiver<F> {
 }
 
 /// Decodes the header in which GitHub sends the HMAC of the body, as `sha256=HEX`.
-fn github_signature(head: &Parts) -> Option<Vec<u8>> {
-    let digits = head.headers.get(SIGNATURE)?.as_bytes().strip_prefix(b"sha256=")?;
+fn decode_github_signature(head: &Parts) -> Option<Vec<u8>> {
+    let digits = head.headers.get(SIGNATURE_HEADER)?.as_bytes().strip_prefix(b"sha256=")?;
     HEXLOWER.decode(digits).ok()
 }
 
@@ -192,7 +193,10 @@ fn hmac_key(secret: &str) -> hmac::Key {
 
 /// Reads the repository from the parameter `repository`, or else from the path after the secret. It
 /// may be spelled as an image or as the annotation `repo`.
-fn image_repository(path: &str, query: Option<&str>) -> Result<Option<Repository>, Rejection> {
+fn parse_image_repository(
+    path: &str,
+    query: Option<&str>,
+) -> Result<Option<Repository>, Rejection> {
     let text = match form_urlencoded::parse(query.unwrap_or_default().as_bytes()).next() {
         Some((name, value)) if name == "repository" => value,
         Some(_) => return Err(NO_REPOSITORY),
@@ -251,7 +255,7 @@ impl RegistryEvent {
 }
 
 /// Extracts the repository from a JSON body, or from the form encoding that GitHub uses by default.
-fn github_repository(body: &[u8]) -> Option<RepoSlug> {
+fn parse_github_repository(body: &[u8]) -> Option<RepoSlug> {
     #[derive(Deserialize)]
     struct Payload {
         repository: PayloadRepository,
@@ -262,7 +266,8 @@ fn github_repository(body: &[u8]) -> Option<RepoSlug> {
     }
 
     let payload: Payload = if body.starts_with(b"payload=") {
-        serde_json::from_str(&form_urlencoded::parse(body).next()?.1).ok()?
+        let (_, json) = form_urlencoded::parse(body).next()?;
+        serde_json::from_str(&json).ok()?
     } else {
         serde_json::from_slice(body).ok()?
     };

@@ -12,11 +12,11 @@ use super::{AnnotationFlags, GithubArguments, InvalidValue};
 pub struct Explain {
     /// The GitHub repository, or oci://HOST/PATH[:TAG] for an image repository, as in the
     /// annotation repo
-    #[arg(value_name = "OWNER/NAME", value_parser = repository)]
+    #[arg(value_name = "OWNER/NAME", value_parser = parse_repository)]
     pub repository: Source,
 
     /// The tag of the running image. Without this option, every version counts as newer
-    #[arg(long, value_name = "TAG", value_parser = tag)]
+    #[arg(long, value_name = "TAG", value_parser = parse_tag)]
     pub running: Option<String>,
 
     /// The output format
@@ -52,11 +52,11 @@ pub enum Output {
     Json,
 }
 
-fn repository(text: &str) -> Result<Source, InvalidValue> {
+fn parse_repository(text: &str) -> Result<Source, InvalidValue> {
     text.parse().map_err(|_| InvalidValue::new("expected OWNER/NAME, or oci://HOST/PATH[:TAG]"))
 }
 
-fn tag(text: &str) -> Result<String, InvalidValue> {
+fn parse_tag(text: &str) -> Result<String, InvalidValue> {
     if is_tag(text) {
         return Ok(text.to_owned());
     }

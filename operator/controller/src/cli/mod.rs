@@ -25,7 +25,7 @@ pub use self::{
     release_pauses::ReleasePauses,
     rules::{CredentialRule, RegistryRule, RepoRule},
     run::{IdentityKind, LogArguments, LogFormat, Run, ScopeKind},
-    values::InvalidValue,
+    values::{InvalidValue, OperatorDeployment, RegistryMirror},
 };
 
 /// Updates annotated workloads to the newest GitHub release or registry tag, watches each rollout,

@@ -3,7 +3,7 @@
 use belay_api::{AnnotationPrefix, Duration};
 use clap::Args;
 
-use super::{LogArguments, values};
+use super::{LogArguments, OperatorDeployment, values};
 
 #[derive(Debug, Args)]
 pub struct ReleasePauses {
@@ -28,8 +28,8 @@ pub struct ReleasePauses {
 
     /// First scale this Deployment of the operator to zero, and wait until it gives up its Lease,
     /// so that it cannot pause a ScaledObject again
-    #[arg(long, value_name = "NS/NAME", value_parser = values::namespaced_name)]
-    pub stop: Option<(String, String)>,
+    #[arg(long, value_name = "NS/NAME", value_parser = values::operator_deployment)]
+    pub stop: Option<OperatorDeployment>,
 
     /// How long to keep trying
     #[arg(long, value_name = "D", default_value = "60s", value_parser = values::duration)]

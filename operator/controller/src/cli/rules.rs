@@ -6,7 +6,7 @@ use std::{fmt, str::FromStr};
 use belay_adapters::registry::Image;
 use glob::{MatchOptions, Pattern};
 
-use super::values::{InvalidValue, registry_host};
+use super::values::{InvalidValue, normalize_registry_host};
 
 /// A rule of `--allow-repo`: `NS=OWNER/NAME`. In each part, `*` matches any text and `?` any
 /// character, but neither matches a slash.
@@ -21,7 +21,11 @@ impl RepoRule {
     fn parse(text: &str) -> Option<Self> {
         let (namespace, repo) = text.split_once('=')?;
         let (owner, name) = repo.split_once('/')?;
-        Some(Self { namespace: pattern(namespace)?, owner: pattern(owner)?, name: pattern(name)? })
+        Some(Self {
+            namespace: parse_pattern(namespace)?,
+            owner: parse_pattern(owner)?,
+            name: parse_pattern(name)?,
+        })
     }
 
     pub(crate) fn covers(&self, namespace: &str, repo: &str) -> bool {
@@ -55,7 +59,7 @@ impl fmt::Display for RepoRule {
 }
 
 /// Parses a pattern in which `*` matches any text and `?` any character.
-fn pattern(text: &str) -> Option<Pattern> {
+fn parse_pattern(text: &str) -> Option<Pattern> {
     let has_valid_characters =
         text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.*?".contains(c));
     // Reject `**`, which the glob library treats as a recursive match.
@@ -77,7 +81,7 @@ impl CredentialRule {
     fn parse(text: &str) -> Option<Self> {
         let (namespace, images) = text.split_once('=')?;
         let images = images.strip_suffix("/*").unwrap_or(images);
-        Some(Self { namespace: pattern(namespace)?, images: RegistryRule::parse(images)? })
+        Some(Self { namespace: parse_pattern(namespace)?, images: RegistryRule::parse(images)? })
     }
 
     pub(crate) fn covers(&self, namespace: &str, image: &Image) -> bool {
@@ -106,9 +110,9 @@ pub struct RegistryRule {
 impl RegistryRule {
     fn parse(text: &str) -> Option<Self> {
         let Some((host, path)) = text.split_once('/') else {
-            return Some(Self { registry: registry_host(text)?, path: None });
+            return Some(Self { registry: normalize_registry_host(text)?, path: None });
         };
-        let registry = registry_host(host)?;
+        let registry = normalize_registry_host(host)?;
 
         // Append a segment, because a single one on Docker Hub would gain the prefix `library/`.
         let image = Image::parse(&format!("{registry}/{path}/x")).ok()?;

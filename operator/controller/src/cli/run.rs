@@ -10,7 +10,7 @@ use belay_api::{AnnotationPrefix, Duration, names};
 use belay_engine::workload::WorkloadKind;
 use clap::{ArgAction, Args, ValueEnum};
 
-use super::{CredentialRule, GithubArguments, RegistryRule, RepoRule, values};
+use super::{CredentialRule, GithubArguments, RegistryMirror, RegistryRule, RepoRule, values};
 
 #[derive(Debug, Args)]
 pub struct Run {
@@ -239,7 +239,7 @@ pub struct Run {
         value_delimiter = ',',
         env = "BELAY_REGISTRY_MIRROR"
     )]
-    pub registry_mirror: Vec<(String, String)>,
+    pub registry_mirror: Vec<RegistryMirror>,
 
     /// Let the workloads of a namespace follow a private GitHub repository. Each part may contain *
     /// and ?, and you can repeat this option. By default, all repositories are allowed with --scope

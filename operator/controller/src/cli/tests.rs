@@ -102,7 +102,7 @@ fn lists_are_repeatable_or_separated_by_commas() {
     assert_eq!(registries, ["ghcr.io", "docker.io/acme"]);
     let hosts: Vec<_> = run.allow_host.iter().map(ToString::to_string).collect();
     assert_eq!(hosts, ["10.0.0.1:5000", "http://reg.corp:80"]);
-    let mirror = |from: &str, to: &str| (from.to_owned(), to.to_owned());
+    let mirror = |from: &str, to: &str| RegistryMirror { registry: from.into(), mirror: to.into() };
     let mirrors = [mirror("docker.io", "mirror.corp"), mirror("ghcr.io", "mirror.corp:5000")];
     assert_eq!(run.registry_mirror, mirrors);
 }
@@ -167,7 +167,8 @@ fn annotations_are_options_of_explain() {
 fn the_options_of_release_pauses_are_parsed() {
     let words = "--stop belay/op --namespace shop --timeout 5s --migrate-pause-mark old.example/by";
     let given = release_pauses(words).unwrap();
-    assert_eq!(given.stop, Some(("belay".to_owned(), "op".to_owned())));
+    let operator = OperatorDeployment { namespace: "belay".to_owned(), name: "op".to_owned() };
+    assert_eq!(given.stop, Some(operator));
     assert_eq!((given.namespace.as_deref(), given.timeout.as_secs()), (Some("shop"), 5));
     assert_eq!(given.migrate_pause_mark, ["old.example/by"]);
 

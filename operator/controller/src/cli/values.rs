@@ -22,6 +22,22 @@ impl InvalidValue {
     }
 }
 
+/// The Deployment that runs an operator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OperatorDeployment {
+    pub namespace: String,
+    pub name: String,
+}
+
+/// A value of `--registry-mirror`. Both hosts are normalized.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RegistryMirror {
+    /// The host that images name.
+    pub registry: String,
+    /// The host to ask in its place, which may be followed by a path.
+    pub mirror: String,
+}
+
 type Parsed<T> = Result<T, InvalidValue>;
 
 /// The range of the poll interval, in seconds.
@@ -45,10 +61,10 @@ pub(super) fn namespace(text: &str) -> Parsed<String> {
     Err(InvalidValue::new(rule))
 }
 
-pub(super) fn namespaced_name(text: &str) -> Parsed<(String, String)> {
+pub(super) fn operator_deployment(text: &str) -> Parsed<OperatorDeployment> {
     let (namespace_text, name) =
         text.split_once('/').ok_or_else(|| InvalidValue::new("expected NAMESPACE/NAME"))?;
-    Ok((namespace(namespace_text)?, object_name(name)?))
+    Ok(OperatorDeployment { namespace: namespace(namespace_text)?, name: object_name(name)? })
 }
 
 pub(super) fn object_name(text: &str) -> Parsed<String> {
@@ -150,7 +166,7 @@ pub(super) fn interval(text: &str) -> Parsed<Duration> {
 }
 
 /// Normalizes a registry host as image references do: `docker.io` for Docker Hub.
-pub(super) fn registry_host(text: &str) -> Option<String> {
+pub(super) fn normalize_registry_host(text: &str) -> Option<String> {
     let text = text.to_ascii_lowercase();
     let image = Image::parse(&format!("{text}/a/b")).ok()?;
 
@@ -162,12 +178,12 @@ pub(super) fn registry_host(text: &str) -> Option<String> {
 }
 
 /// Parses `HOST=HOST[/PATH]`.
-pub(super) fn mirror(text: &str) -> Parsed<(String, String)> {
+pub(super) fn mirror(text: &str) -> Parsed<RegistryMirror> {
     match split_mirror(text) {
         Some((registry, mirror)) if registry == mirror => {
             Err(InvalidValue::new("a registry cannot be its own mirror"))
         }
-        Some(pair) => Ok(pair),
+        Some((registry, mirror)) => Ok(RegistryMirror { registry, mirror }),
         None => Err(InvalidValue::new(
             "expected HOST[:PORT]=HOST[:PORT][/PATH], the registry as images name it and its \
              mirror",
@@ -179,11 +195,11 @@ pub(super) fn mirror(text: &str) -> Parsed<(String, String)> {
 fn split_mirror(text: &str) -> Option<(String, String)> {
     let (registry, mirror) = text.split_once('=')?;
     let (host, path) = mirror.split_at(mirror.find('/').unwrap_or(mirror.len()));
-    let mirror = registry_host(host)? + path;
+    let mirror = normalize_registry_host(host)? + path;
 
     // The path is valid if an image can be named below it.
     Image::parse(&format!("{mirror}/a")).ok()?;
-    Some((registry_host(registry)?, mirror))
+    Some((normalize_registry_host(registry)?, mirror))
 }
 
 pub(super) fn log_filter(text: &str) -> Parsed<String> {
@@ -214,7 +230,7 @@ mod tests {
     #[case("https://ghcr.io", None)]
     #[case("ghcr.io:port", None)]
     fn a_registry_has_one_spelling(#[case] text: &str, #[case] expected: Option<&str>) {
-        assert_eq!(registry_host(text).as_deref(), expected);
+        assert_eq!(normalize_registry_host(text).as_deref(), expected);
     }
 
     #[rstest]

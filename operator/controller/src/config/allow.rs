@@ -20,9 +20,9 @@ pub struct AllowRules {
 }
 
 impl AllowRules {
-    /// `shared_credential` says whether several tenants share one GitHub credential, which can see
-    /// more than each of them should. In that case, and whenever `repos` is not empty, a private
-    /// repository can be followed only if a rule allows it.
+    /// Builds the rules. `shared_credential` says whether several tenants share one GitHub
+    /// credential, which can see more than each of them should. In that case, and whenever `repos`
+    /// is not empty, a private repository can be followed only if a rule allows it.
     pub fn new(
         shared_credential: bool,
         repos: Vec<RepoRule>,
@@ -71,8 +71,8 @@ impl AllowRules {
 
     /// Whether a namespace's workloads may follow the repository `OWNER/NAME`. A public one is
     /// always allowed, because anyone can read it.
-    pub fn may_follow(&self, namespace: &str, repo: &str, private: bool) -> bool {
-        let needs_rule = private && self.private_repos_need_rule;
+    pub fn may_follow(&self, namespace: &str, repo: &str, is_private: bool) -> bool {
+        let needs_rule = is_private && self.private_repos_need_rule;
         !needs_rule || self.repos.iter().any(|rule| rule.covers(namespace, repo))
     }
 

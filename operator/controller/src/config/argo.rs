@@ -12,7 +12,7 @@ pub struct AnalysisConfig {
 }
 
 /// Builds the client of Argo CD, if one is configured.
-pub(super) fn argocd(
+pub(super) fn build_argocd_client(
     run: &Run,
     hosts: &HostPolicy,
     proxy: Option<&Proxy>,
@@ -24,8 +24,8 @@ pub(super) fn argocd(
         return Err(ConfigError::ArgoCdWithoutTls);
     }
 
-    let ca = tls::certificates("--argocd-ca-file", run.argocd_ca_file.as_deref())?;
-    let http = tls::http_client("Argo CD", &ca, proxy)?;
+    let ca = tls::read_certificates("--argocd-ca-file", run.argocd_ca_file.as_deref())?;
+    let http = tls::build_http_client("Argo CD", &ca, proxy)?;
 
     // Strip any password, because the URL appears in the status of Rollbacks.
     let url = url.origin().ascii_serialization() + url.path().trim_end_matches('/');

@@ -17,13 +17,13 @@ use crate::cli::GithubArguments;
 #[derive(Debug, Clone)]
 pub struct ForgeConfig {
     /// The API's base URL.
-    pub base: Url,
+    pub base_url: Url,
     pub credential: ForgeCredential,
     /// CA certificates to trust in addition to the system's.
     pub ca_file: Option<PathBuf>,
     /// The minimum interval between two polls of a repository.
-    pub interval: Duration,
-    /// If not set, the proxy environment variables apply.
+    pub poll_interval: Duration,
+    /// The proxy for GitHub. Without one, the proxy environment variables apply.
     pub proxy: Option<Proxy>,
 }
 
@@ -34,30 +34,36 @@ impl ForgeConfig {
     /// Fails if the token would be sent without TLS.
     pub fn from_arguments(
         github: &GithubArguments,
-        interval: Duration,
+        poll_interval: Duration,
         hosts: &HostPolicy,
     ) -> Result<Self, ConfigError> {
-        let base = github.github_url.clone();
-        if !tls::may_send_token(&base, hosts) {
-            return Err(ConfigError::GithubWithoutTls { url: base.to_string() });
+        let base_url = github.github_url.clone();
+        if !tls::may_send_token(&base_url, hosts) {
+            return Err(ConfigError::GithubWithoutTls { url: base_url.to_string() });
         }
 
-        let credential = credential(github);
-        Ok(Self { base, credential, ca_file: github.github_ca_file.clone(), interval, proxy: None })
+        let credential = choose_credential(github);
+        Ok(Self {
+            base_url,
+            credential,
+            ca_file: github.github_ca_file.clone(),
+            poll_interval,
+            proxy: None,
+        })
     }
 
     /// Builds the client. It fails if the certificates cannot be used.
-    pub fn client(&self, clock: Clock) -> Result<ForgeClient, ConfigError> {
-        let ca = tls::certificates("--github-ca-file", self.ca_file.as_deref())?;
-        let http = tls::http_client("GitHub", &ca, self.proxy.as_ref())?;
+    pub fn build_client(&self, clock: Clock) -> Result<ForgeClient, ConfigError> {
+        let ca = tls::read_certificates("--github-ca-file", self.ca_file.as_deref())?;
+        let http = tls::build_http_client("GitHub", &ca, self.proxy.as_ref())?;
 
-        let settings = ForgeSettings::new(self.base.clone(), self.credential.clone(), http);
+        let settings = ForgeSettings::new(self.base_url.clone(), self.credential.clone(), http);
         ForgeClient::new(ForgeSettings { clock, ..settings })
             .map_err(|error| ConfigError::tls("GitHub", error))
     }
 }
 
-fn credential(github: &GithubArguments) -> ForgeCredential {
+fn choose_credential(github: &GithubArguments) -> ForgeCredential {
     if let Some(app) = github.github_app_id
         && let Some(key_file) = &github.github_app_key_file
     {

@@ -35,7 +35,7 @@ pub struct Config {
     pub admin_bind: SocketAddr,
     /// The file with the token for the debug pages.
     pub admin_token_file: Option<PathBuf>,
-    /// `None` if the webhook is off.
+    /// The webhook's server, or `None` if the webhook is off.
     pub webhook: Option<WebhookConfig>,
 }
 
@@ -55,7 +55,7 @@ impl Config {
         check_admin_bind(run)?;
 
         let hosts = HostPolicy::new(run.allow_host.iter().cloned());
-        let proxy = proxy::proxy(run)?;
+        let proxy = proxy::build_proxy(run)?;
         let mut forge = ForgeConfig::from_arguments(&run.github, run.poll_interval, &hosts)?;
         forge.proxy.clone_from(&proxy);
 
@@ -98,14 +98,6 @@ fn check_admin_bind(run: &Run) -> Result<(), ConfigError> {
 }
 
 fn engine_settings(run: &Run) -> Settings {
-    let defaults = Timings::default();
-    let windows = Timings {
-        fast_failure: run.demo_fail_after.unwrap_or(defaults.fast_failure),
-        reassert: run.demo_repair_after.unwrap_or(defaults.reassert),
-        source: source_failure_limit(run.poll_interval),
-        ..defaults
-    };
-
     Settings {
         prefix: run.annotation_prefix.clone(),
         instance: format!("{}/{}", run.namespace, run.lease_name),
@@ -113,7 +105,7 @@ fn engine_settings(run: &Run) -> Settings {
         migrate_from: run.migrate_from_field_manager.clone(),
         scaled_objects: true,
         pause_marks: run.migrate_pause_mark.clone(),
-        windows,
+        timings: timings(run),
         image_check_skip: run.allow_image_check_skip,
         migrations: run.migrations,
         kinds: run.kinds.iter().copied().collect(),
@@ -121,6 +113,16 @@ fn engine_settings(run: &Run) -> Settings {
         revert_window: run.revert_window,
         max_concurrent_rollouts: run.max_concurrent_rollouts,
         ..Settings::default()
+    }
+}
+
+fn timings(run: &Run) -> Timings {
+    let defaults = Timings::default();
+    Timings {
+        early_failure_after: run.demo_fail_after.unwrap_or(defaults.early_failure_after),
+        reapply_delay: run.demo_repair_after.unwrap_or(defaults.reapply_delay),
+        source_timeout: source_failure_limit(run.poll_interval),
+        ..defaults
     }
 }
 

@@ -5,23 +5,24 @@ use std::{collections::BTreeMap, fmt::Display, str::FromStr};
 use belay_adapters::{egress::Proxy, notify::NotifierSettings, registry::HostPolicy};
 use belay_engine::notification::{GithubSite, Subscription};
 
-use super::{ConfigError, tls::certificates};
+use super::{ConfigError, tls::read_certificates};
 use crate::cli::Run;
 
 /// The subscription of each webhook, by the webhook's name.
 type Subscriptions = BTreeMap<String, Subscription>;
 
-/// Returns `None` if no webhook is configured. The other options are checked in any case.
-pub(super) fn settings(
+/// Builds the notifier's settings. Returns `None` if no webhook is configured, but checks the other
+/// options in any case.
+pub(super) fn build_settings(
     run: &Run,
     hosts: &HostPolicy,
     proxy: Option<&Proxy>,
 ) -> Result<Option<NotifierSettings>, ConfigError> {
     let settings = NotifierSettings {
-        subscriptions: subscriptions(run)?,
+        subscriptions: parse_subscriptions(run)?,
         cluster: run.notify_cluster_name.clone(),
-        github: GithubSite::of_api(run.github.github_url.as_str()),
-        ca: certificates("--notify-ca-file", run.notify_ca_file.as_deref())?,
+        github: GithubSite::from_api_url(run.github.github_url.as_str()),
+        ca: read_certificates("--notify-ca-file", run.notify_ca_file.as_deref())?,
         proxy: proxy.cloned(),
         ..NotifierSettings::new(run.notify_dir.clone(), hosts.clone())
     };
@@ -32,7 +33,7 @@ pub(super) fn settings(
     Ok(Some(settings))
 }
 
-fn subscriptions(run: &Run) -> Result<Subscriptions, ConfigError> {
+fn parse_subscriptions(run: &Run) -> Result<Subscriptions, ConfigError> {
     let mut subscriptions = Subscriptions::new();
     for name in run.notify_dir.iter().filter_map(|folder| folder.file_name()) {
         subscriptions.insert(name.to_string_lossy().into_owned(), Subscription::default());

@@ -21,23 +21,22 @@ const MAX_RECONCILES: usize = 16;
 #[derive(Debug, Clone)]
 pub struct OperatorOptions {
     /// The only namespace to follow, or `None` for all.
-    pub only: Option<String>,
+    pub namespace: Option<String>,
     pub registry: RegistryConfig,
     /// The repositories and registries that tenants may use.
     pub allow: AllowRules,
-    /// `None` if analysis is off.
+    /// The configuration of Argo Rollouts, or `None` if analysis is off.
     pub analysis: Option<AnalysisConfig>,
     /// The server of the driver `argocd`.
     pub argocd: Option<ArgoCd>,
-    /// `None` without webhooks.
+    /// Where notifications are sent, or `None` if no webhook is configured.
     pub notify: Option<notify::NotifierSettings>,
     /// The Lease's holder identity: the name of the pod.
-    pub holder: String,
-    /// The Lease duration.
-    pub lease: Duration,
+    pub lease_holder: String,
+    pub lease_duration: Duration,
     /// How long another installation's Lease must go unrenewed before this one takes its targets
     /// over.
-    pub absence: Duration,
+    pub takeover_delay: Duration,
     /// How many reconciles may run at a time.
     pub concurrency: usize,
 }
@@ -49,7 +48,7 @@ impl OperatorOptions {
         hosts: &HostPolicy,
         proxy: Option<Proxy>,
     ) -> Result<Self, ConfigError> {
-        let only = match run.scope {
+        let namespace = match run.scope {
             ScopeKind::Cluster => None,
             ScopeKind::Namespace => Some(run.namespace.clone()),
         };
@@ -60,16 +59,16 @@ impl OperatorOptions {
         };
 
         Ok(Self {
-            only,
-            allow: allow(run, github),
+            namespace,
+            allow: build_allow_rules(run, github),
             analysis,
-            notify: notifications::settings(run, hosts, proxy.as_ref())?,
-            argocd: argo::argocd(run, hosts, proxy.as_ref())?,
+            notify: notifications::build_settings(run, hosts, proxy.as_ref())?,
+            argocd: argo::build_argocd_client(run, hosts, proxy.as_ref())?,
             registry: RegistryConfig::from_arguments(run, proxy)?,
             // In a pod, the host name is the pod's name.
-            holder: std::env::var("HOSTNAME").unwrap_or_else(|_| "belay-operator".to_owned()),
-            lease: LEASE_DURATION,
-            absence: TAKEOVER_DELAY,
+            lease_holder: std::env::var("HOSTNAME").unwrap_or_else(|_| "belay-operator".to_owned()),
+            lease_duration: LEASE_DURATION,
+            takeover_delay: TAKEOVER_DELAY,
             concurrency: MAX_RECONCILES,
         })
     }
@@ -77,7 +76,7 @@ impl OperatorOptions {
 
 /// Builds the limits on tenants. An operator for the whole cluster serves several teams, so none of
 /// them may use its credentials without a rule.
-fn allow(run: &Run, github: &ForgeCredential) -> AllowRules {
+fn build_allow_rules(run: &Run, github: &ForgeCredential) -> AllowRules {
     let is_shared = run.scope == ScopeKind::Cluster;
     let shares_credential = is_shared && !github.is_anonymous();
     let allow =

@@ -7,7 +7,7 @@ use crate::cli::Run;
 
 /// Builds the proxy, if one is configured. The URL is parsed here and not by clap, whose error
 /// would print a password in it.
-pub(super) fn proxy(run: &Run) -> Result<Option<Proxy>, ConfigError> {
+pub(super) fn build_proxy(run: &Run) -> Result<Option<Proxy>, ConfigError> {
     let Some(url) = &run.proxy else { return Ok(None) };
     let url: reqwest::Url = url.parse().map_err(|_| ConfigError::ProxyUrl)?;
     if !matches!(url.scheme(), "http" | "https") || url.authority().contains('@') {

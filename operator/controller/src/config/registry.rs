@@ -8,8 +8,8 @@ use belay_adapters::{
     registry::{Cloud, CloudIdentity, HostPolicy, Image, Registry, RegistrySettings},
 };
 
-use super::{ConfigError, tls::certificates};
-use crate::cli::{IdentityKind, Run};
+use super::{ConfigError, tls::read_certificates};
+use crate::cli::{IdentityKind, RegistryMirror, Run};
 
 #[derive(Debug, Clone, Default)]
 pub struct RegistryConfig {
@@ -32,7 +32,7 @@ pub struct RegistryConfig {
 
 impl RegistryConfig {
     pub(super) fn from_arguments(run: &Run, proxy: Option<Proxy>) -> Result<Self, ConfigError> {
-        let mirrors = mirrors(run)?;
+        let mirrors = mirrors_by_registry(run)?;
 
         let cloud = match run.registry_identity {
             IdentityKind::None => None,
@@ -40,8 +40,8 @@ impl RegistryConfig {
             IdentityKind::Google => Some(Cloud::Google),
             IdentityKind::Azure => Some(Cloud::Azure),
         };
-        let identity =
-            cloud.map(|cloud| CloudIdentity { cloud, environment: belay_connect::environment() });
+        let identity = cloud
+            .map(|cloud| CloudIdentity { cloud, environment: belay_connect::read_environment() });
 
         Ok(Self {
             ca_file: run.registry_ca_file.clone(),
@@ -64,8 +64,8 @@ impl RegistryConfig {
     }
 
     /// Builds the client. It fails if the certificates cannot be used.
-    pub fn client(&self, clock: Clock) -> Result<Registry, ConfigError> {
-        let ca = certificates("--registry-ca-file", self.ca_file.as_deref())?;
+    pub fn build_client(&self, clock: Clock) -> Result<Registry, ConfigError> {
+        let ca = read_certificates("--registry-ca-file", self.ca_file.as_deref())?;
         let Self { hosts, proxy, credentials_file, identity, .. } = self.clone();
         let settings = RegistrySettings {
             ca,
@@ -80,9 +80,9 @@ impl RegistryConfig {
 }
 
 /// Returns the mirror of each registry. It fails if a registry has two different ones.
-fn mirrors(run: &Run) -> Result<BTreeMap<String, String>, ConfigError> {
+fn mirrors_by_registry(run: &Run) -> Result<BTreeMap<String, String>, ConfigError> {
     let mut mirrors = BTreeMap::new();
-    for (registry, mirror) in &run.registry_mirror {
+    for RegistryMirror { registry, mirror } in &run.registry_mirror {
         if let Some(first) = mirrors.insert(registry.clone(), mirror.clone())
             && first != *mirror
         {
@@ -103,7 +103,7 @@ fn host_policy(run: &Run) -> Result<HostPolicy, ConfigError> {
     let trusted_hosts = trusted.clone().filter_map(|host| host.parse().ok());
     let mut hosts = HostPolicy::new(run.allow_host.iter().cloned().chain(trusted_hosts));
 
-    let mirrors = run.registry_mirror.iter().filter_map(|(_, mirror)| mirror.split('/').next());
+    let mirrors = run.registry_mirror.iter().filter_map(|rule| rule.mirror.split('/').next());
     let allowed = run.allow_registry.iter().map(|rule| rule.registry.as_str());
     let registries: Vec<_> =
         allowed.chain(mirrors).chain(trusted).filter_map(|host| host.parse().ok()).collect();

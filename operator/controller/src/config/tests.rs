@@ -48,7 +48,7 @@ fn the_scope_is_the_cluster_or_the_own_namespace(
     #[case] words: &str,
     #[case] expected: Option<&str>,
 ) {
-    assert_eq!(config(words).unwrap().options.only.as_deref(), expected);
+    assert_eq!(config(words).unwrap().options.namespace.as_deref(), expected);
 }
 
 /// A credential can reveal too much to a namespace only if several namespaces share it.
@@ -132,7 +132,7 @@ fn certificates_that_cannot_be_used_are_an_error(
         std::fs::write(&path, content).unwrap();
     }
     let config = config(&format!("--github-ca-file {}", path.display())).unwrap();
-    let error = config.forge.client(belay_adapters::Clock::system()).unwrap_err().to_string();
+    let error = config.forge.build_client(belay_adapters::Clock::system()).unwrap_err().to_string();
     assert!(error.contains(problem) && error.contains("ca.crt"), "{error}");
 }
 

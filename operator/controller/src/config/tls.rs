@@ -18,7 +18,7 @@ pub(super) fn may_send_token(url: &Url, hosts: &HostPolicy) -> bool {
 }
 
 /// Builds a client that also trusts the certificates `ca`. Errors name the `server`.
-pub(super) fn http_client(
+pub(super) fn build_http_client(
     server: &'static str,
     ca: &[CertificateDer<'static>],
     proxy: Option<&Proxy>,
@@ -36,7 +36,7 @@ fn is_loopback(url: &Url) -> bool {
 }
 
 /// Reads the certificates in a PEM file, if one is given.
-pub(super) fn certificates(
+pub(super) fn read_certificates(
     option: &'static str,
     file: Option<&Path>,
 ) -> Result<Vec<CertificateDer<'static>>, ConfigError> {

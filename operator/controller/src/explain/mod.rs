@@ -19,7 +19,7 @@ use crate::cli;
 /// Reads the repository and runs the selection.
 pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanation> {
     let settings = subject::settings();
-    let workload = subject::workload(arguments, &settings);
+    let workload = subject::build_workload(arguments, &settings);
     let target_settings = match workload.parse_annotations(&settings) {
         ParsedAnnotations::Followed { settings, .. } => *settings,
         ParsedAnnotations::Problems(problems) => {
@@ -28,6 +28,7 @@ pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanati
         ParsedAnnotations::NotFollowed => bail!("read the annotations: the repository is missing"),
     };
 
+    // Without a cluster there are no Releases, and GitHub's latest release is not known at first.
     let query_with =
         |latest| SourceQuery::for_workload(&workload, [], &settings, |_| latest, clock.now());
     let query = query_with(None).context("read the annotations: they name no repository")?;

@@ -17,7 +17,8 @@ pub struct Explanation {
     /// A description of which releases are followed.
     pub follows: String,
     /// The number of releases that were read.
-    pub read: usize,
+    #[serde(rename = "read")]
+    pub read_count: usize,
     /// Whether the repository has more releases than were read.
     pub truncated: bool,
     /// The candidates, best first. There are at most as many as in a target's status.
@@ -25,7 +26,8 @@ pub struct Explanation {
     /// The tag of the chosen candidate.
     pub chosen: Option<String>,
     /// When a waiting candidate becomes eligible.
-    pub again: Option<Timestamp>,
+    #[serde(rename = "again")]
+    pub eligible_at: Option<Timestamp>,
     /// Why nothing is chosen although a version may be newer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unclear: Option<String>,
@@ -71,7 +73,7 @@ impl Explanation {
         running: Option<&str>,
         selected: SelectionResult,
     ) -> Self {
-        let SelectionResult { candidates, choice, eligible_at, read, truncated, unclear } =
+        let SelectionResult { candidates, choice, eligible_at, read_count, truncated, unclear } =
             selected;
         let candidates: Vec<_> = candidates
             .into_iter()
@@ -90,18 +92,18 @@ impl Explanation {
         Self {
             repository,
             running: running.map(str::to_owned),
-            follows: follows(settings),
-            read,
+            follows: describe_followed_versions(settings),
+            read_count,
             truncated,
             chosen: chosen.map(|candidate| candidate.tag.clone()),
             candidates,
-            again: eligible_at,
+            eligible_at,
             unclear,
         }
     }
 
     /// Formats the inputs, a table of candidates, and the outcome.
-    pub fn table(&self) -> String {
+    pub fn to_table(&self) -> String {
         let running =
             self.running.as_deref().unwrap_or("not given, so every release counts as newer");
 
@@ -115,7 +117,7 @@ impl Explanation {
             text.push('\n');
             self.write_rows(&mut text);
         }
-        let _ = writeln!(text, "\n{}", self.outcome());
+        let _ = writeln!(text, "\n{}", self.describe_outcome());
         without_control_characters(&text)
     }
 
@@ -138,7 +140,7 @@ impl Explanation {
         }
     }
 
-    fn outcome(&self) -> String {
+    fn describe_outcome(&self) -> String {
         let mut text = match &self.chosen {
             Some(tag) => format!("{tag} would be rolled out, once its image is there."),
             None if !self.candidates.is_empty() => "Nothing would be rolled out.".to_owned(),
@@ -148,15 +150,16 @@ impl Explanation {
             None => "There is no candidate: the repository has no such release.".to_owned(),
         };
 
-        if let Some(time) = self.again {
+        if let Some(time) = self.eligible_at {
             let _ = write!(text, " That changes by itself at {time}.");
         }
 
         let shown = self.candidates.len();
         if self.repository.registry {
             text.push_str(" Only the highest tags of the running form are shown.");
-        } else if shown < self.read {
-            let _ = write!(text, " Of {} releases that were read, {shown} are shown.", self.read);
+        } else if shown < self.read_count {
+            let read_count = self.read_count;
+            let _ = write!(text, " Of {read_count} releases that were read, {shown} are shown.");
         }
 
         if self.truncated {
@@ -202,7 +205,7 @@ impl ExplainedCandidate {
 }
 
 /// Describes which releases the settings follow.
-fn follows(settings: &TargetSettings) -> String {
+fn describe_followed_versions(settings: &TargetSettings) -> String {
     let noun = if settings.repo.is_registry() { "tag" } else { "release" };
     let mut text = match &settings.range {
         Some(range) => format!("the highest {noun} in {range}"),

@@ -29,38 +29,38 @@ pub(super) async fn releases(
     // The poll interval does not matter for a single read.
     let interval = belay_api::Duration::default();
     let client = ForgeConfig::from_arguments(&arguments.github, interval, &HostPolicy::default())
-        .and_then(|config| config.client(clock))
+        .and_then(|config| config.build_client(clock))
         .context("prepare to ask GitHub")?;
     let is_anonymous = client.is_anonymous();
 
     let github = Forge::new(client);
     let mut query = first;
-    let mut reading = github.read(&query.repo, &query.wants).await;
-    if let Some(SourceQuery::Releases(second)) = query_after(&reading)
+    let mut result = github.read(&query.repo, &query.wanted).await;
+    if let Some(SourceQuery::Releases(second)) = query_after(&result)
         && second != query
     {
         query = second;
-        reading = github.read(&query.repo, &query.wants).await;
+        result = github.read(&query.repo, &query.wanted).await;
     }
 
     let repo = &query.repo;
     let access = RepoAccess { may_be_private: true, is_anonymous };
-    let view = LastPoll { next: reading.at, reading, is_low: false };
-    let fact = source_fact(&view, &query, access);
+    let last_poll = LastPoll { next_due: result.started_at, result, is_quota_low: false };
+    let fact = source_fact(&last_poll, &query, access);
     let answer = match fact {
         Some(Fact::Known { value, .. }) => value,
-        Some(Fact::Unknown { why, .. }) => bail!("read {repo}: {why}"),
+        Some(Fact::Unknown { reason, .. }) => bail!("read {repo}: {reason}"),
         // GitHub has not given all that the query asks for.
         None => SourceAnswer::NotFound,
     };
 
-    match (answer, view.reading.identity) {
+    match (answer, last_poll.result.identity) {
         (SourceAnswer::Found { releases, .. }, Ok(identity)) => {
             let repository = ExplainedRepository {
                 name: identity.full_name,
                 id: identity.id,
-                private: identity.private,
-                renamed: identity.moved,
+                private: identity.is_private,
+                renamed: identity.is_renamed,
                 anonymous: is_anonymous,
                 registry: false,
             };
@@ -98,25 +98,26 @@ pub(super) async fn tags(
         credentials_file: arguments.registry_credentials_file.clone(),
         ..RegistryConfig::default()
     };
-    let registry = config.client(clock.clone()).context("prepare to ask the registry")?;
+    let registry = config.build_client(clock.clone()).context("prepare to ask the registry")?;
     let image = Image::parse(repository.spelled())?;
 
-    let credentials = WorkloadCredentials { pod: Vec::new(), as_operator: true };
-    let (found, secret) = if let Some(tag) = &fixed_tag {
+    let credentials = WorkloadCredentials { pod: Vec::new(), may_use_operator_credentials: true };
+    let (outcome, secret_name) = if let Some(tag) = &fixed_tag {
         let tried = registry.poll_digest(&image.with_tag(tag), credentials).await;
-        let CredentialResult { found, secret } = tried.map_err(anyhow::Error::msg)?;
-        let to_versions = |digest| Versions::of_fixed_tag(tag, Pin { digest, since: clock.now() });
-        (found.map(|digest| digest.map(to_versions)), secret)
+        let CredentialResult { outcome, secret_name } = tried?;
+        let to_versions =
+            |digest| Versions::from_fixed_tag(tag, Pin { digest, since: clock.now() });
+        (outcome.map(|digest| digest.map(to_versions)), secret_name)
     } else {
-        let tried = registry.tags(&image, credentials, &[filter]).await;
-        let CredentialResult { found, secret } = tried.map_err(anyhow::Error::msg)?;
-        (found.map(|lists| lists?.pop()), secret)
+        let tried = registry.list_tags(&image, credentials, &[filter]).await;
+        let CredentialResult { outcome, secret_name } = tried?;
+        (outcome.map(|lists| lists?.pop()), secret_name)
     };
 
-    let anonymous = secret.is_none();
+    let anonymous = secret_name.is_none();
     let hint = if anonymous { " without --registry-credentials-file" } else { "" };
     let missing = if fixed_tag.is_some() { "tag" } else { "repository" };
-    let versions = match found {
+    let versions = match outcome {
         Ok(Some(versions)) => Ok(versions),
         Ok(None) => Err(anyhow!("the registry has no such {missing}")),
         Err(error) => Err(error.into()),

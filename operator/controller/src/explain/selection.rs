@@ -20,7 +20,7 @@ pub(super) struct SelectionResult {
     /// When a waiting candidate becomes eligible.
     pub(super) eligible_at: Option<Timestamp>,
     /// The number of releases that were read.
-    pub(super) read: usize,
+    pub(super) read_count: usize,
     /// Whether GitHub has more releases.
     pub(super) truncated: bool,
     /// Why nothing is chosen although a version may be newer.
@@ -33,7 +33,7 @@ pub(super) fn select_version(
     running: Option<&str>,
     now: Timestamp,
 ) -> SelectionResult {
-    let read = releases.items.len();
+    let read_count = releases.items.len();
 
     // Registry tags have no publication dates, so without a running version none would count as
     // newer. With a range, every version in it counts as an update, so use the range `*`.
@@ -55,17 +55,17 @@ pub(super) fn select_version(
         namespace: None,
         blocks: &[],
         allowed: None,
-        missing: &BTreeMap::new(),
+        missing_images: &BTreeMap::new(),
         flaws: &BTreeMap::new(),
         approvals: &BTreeMap::new(),
-        seen: &BTreeMap::new(),
+        first_seen: &BTreeMap::new(),
         now,
     };
     let selection = select(&settings, &context);
 
     let chosen = selection.chosen().map(|candidate| candidate.tag.clone());
-    let Selection { mut candidates, free, unclear, .. } = selection;
-    let eligible_at = free.map(|(_, time)| time);
+    let Selection { mut candidates, next_opening, unclear_note: unclear, .. } = selection;
+    let eligible_at = next_opening.map(|(_, time)| time);
 
     candidates.retain(|candidate| candidate.tag != PLACEHOLDER_TAG);
     let choice = candidates.iter().position(|candidate| Some(&candidate.tag) == chosen.as_ref());
@@ -73,7 +73,7 @@ pub(super) fn select_version(
         candidates,
         choice,
         eligible_at,
-        read,
+        read_count,
         truncated: releases.truncated,
         unclear,
     }

@@ -21,7 +21,7 @@ pub(super) fn settings() -> Settings {
     Settings { image_check_skip: true, ..Settings::default() }
 }
 
-pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> WorkloadFacts {
+pub(super) fn build_workload(arguments: &cli::Explain, settings: &Settings) -> WorkloadFacts {
     let prefix = &settings.prefix;
     let mut annotations = arguments.annotations.with_prefix(prefix);
     let repo = arguments.repository.to_string();

@@ -76,7 +76,7 @@ pub(super) const WRITES: Definition = counter(
     &["kind", "outcome"],
     "Writes to the API server, including rejected ones",
 );
-pub(super) const RELEASES: Definition = counter(
+pub(super) const VERDICTS: Definition = counter(
     "belay_release_ended_total",
     &["verdict"],
     "Times that a version ran until it was judged or replaced",
@@ -90,7 +90,7 @@ pub(super) const ROLLBACK_DURATION: Definition = histogram(
 );
 pub(super) const ROLLBACK_RETRIES: Definition =
     histogram("belay_rollback_retry_count", ROLLBACK_LABELS, "Retries of each finished Rollback");
-pub(super) const REGISTRY_REQUESTS: Definition =
+pub(super) const IMAGE_CHECKS: Definition =
     counter("belay_registry_checks_total", &["category"], "Image checks, by result");
 pub(super) const TUGS_OF_WAR: Definition = counter(
     "belay_tug_of_war_total",
@@ -189,7 +189,7 @@ pub(super) const FORGE_SUCCESS: Definition = gauge(
 /// All metrics, in the order of the reference.
 pub const ALL: [&Definition; 29] = [
     &TARGET,
-    &RELEASES,
+    &VERDICTS,
     &ROLLBACKS,
     &ROLLBACK_FAILURE,
     &ROLLBACK_DURATION,
@@ -213,7 +213,7 @@ pub const ALL: [&Definition; 29] = [
     &FORGE_REMAINING,
     &FORGE_RESET,
     &FORGE_SUCCESS,
-    &REGISTRY_REQUESTS,
+    &IMAGE_CHECKS,
     &NOTIFICATIONS,
     &LEADER,
     &BUILD,

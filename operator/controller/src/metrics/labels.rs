@@ -10,7 +10,7 @@ use prometheus_client::encoding::EncodeLabelSet;
 /// The maximum number of `namespace` label values, because a cluster may create namespaces all day.
 const MAX_NAMESPACES: usize = 500;
 /// The label value for all further namespaces. It is not a valid namespace name.
-const OTHERS: &str = "_other";
+const OTHER_NAMESPACES: &str = "_other";
 
 /// Pairs of label name and value.
 pub(super) type Labels<const N: usize> = [(&'static str, &'static str); N];
@@ -32,7 +32,7 @@ impl NamespaceLabels {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if !known.contains(namespace) {
             if known.len() >= MAX_NAMESPACES {
-                return OTHERS.to_owned();
+                return OTHER_NAMESPACES.to_owned();
             }
             known.insert(namespace.to_owned());
         }
@@ -51,7 +51,7 @@ mod tests {
             let name = format!("n{number}");
             assert_eq!(namespaces.label(&name), name);
         }
-        assert_eq!(namespaces.label("one-too-many"), OTHERS);
+        assert_eq!(namespaces.label("one-too-many"), OTHER_NAMESPACES);
         assert_eq!(namespaces.label("n0"), "n0");
     }
 }

@@ -43,13 +43,13 @@ use self::{
 };
 
 /// The buckets range from a reconcile of cached data to one that waits for a slow API server.
-const RECONCILE_SECONDS: [f64; 9] = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 30.0];
+const RECONCILE_BUCKETS: [f64; 9] = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 30.0];
 /// The buckets range from five seconds to one hour.
-const COMPLETION_SECONDS: [f64; 9] = [5.0, 15.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0];
-/// The operator stops waiting for a pause to take effect after 30 s.
-const PROOF_SECONDS: [f64; 8] = [0.1, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0];
+const COMPLETION_BUCKETS: [f64; 9] = [5.0, 15.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0];
+/// The buckets end at 30 s, when the operator stops waiting for a pause to take effect.
+const PAUSE_PROOF_BUCKETS: [f64; 8] = [0.1, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0];
 /// A Rollback has at most three attempts, and thus two retries.
-const RETRIES: [f64; 4] = [0.0, 1.0, 2.0, 3.0];
+const RETRY_BUCKETS: [f64; 4] = [0.0, 1.0, 2.0, 3.0];
 
 /// All metrics of the operator.
 pub struct Metrics {
@@ -57,11 +57,11 @@ pub struct Metrics {
     reconciles: Family<Labels<1>, Counter>,
     reconcile_duration: Histogram,
     writes: Family<Labels<2>, Counter>,
-    releases: Family<Labels<1>, Counter>,
+    verdicts: Family<Labels<1>, Counter>,
     rollbacks: Family<RollbackLabels, Counter>,
     rollback_durations: Family<RollbackLabels, Histogram, Buckets>,
     rollback_retries: Family<RollbackLabels, Histogram, Buckets>,
-    registry_requests: Family<Labels<1>, Counter>,
+    image_checks: Family<Labels<1>, Counter>,
     /// Webhook names come from the configuration, so this label has few values.
     notifications: Family<[(&'static str, String); 2], Counter>,
     tugs_of_war: Counter,
@@ -90,17 +90,17 @@ impl Metrics {
         let mut metrics = Self {
             registry: Registry::default(),
             reconciles: Family::default(),
-            reconcile_duration: Buckets(&RECONCILE_SECONDS).new_metric(),
+            reconcile_duration: Buckets(&RECONCILE_BUCKETS).new_metric(),
             writes: Family::default(),
-            releases: Family::default(),
+            verdicts: Family::default(),
             rollbacks: Family::default(),
-            rollback_durations: Family::new_with_constructor(Buckets(&COMPLETION_SECONDS)),
-            rollback_retries: Family::new_with_constructor(Buckets(&RETRIES)),
-            registry_requests: Family::default(),
+            rollback_durations: Family::new_with_constructor(Buckets(&COMPLETION_BUCKETS)),
+            rollback_retries: Family::new_with_constructor(Buckets(&RETRY_BUCKETS)),
+            image_checks: Family::default(),
             notifications: Family::default(),
             tugs_of_war: Counter::default(),
             pause_proofs: Family::default(),
-            pause_proof_duration: Buckets(&PROOF_SECONDS).new_metric(),
+            pause_proof_duration: Buckets(&PAUSE_PROOF_BUCKETS).new_metric(),
             namespaces: NamespaceLabels::default(),
             sampler: Arc::default(),
         };
@@ -113,11 +113,11 @@ impl Metrics {
         register(registry, &definitions::RECONCILES, self.reconciles.clone());
         register(registry, &definitions::RECONCILE_DURATION, self.reconcile_duration.clone());
         register(registry, &definitions::WRITES, self.writes.clone());
-        register(registry, &definitions::RELEASES, self.releases.clone());
+        register(registry, &definitions::VERDICTS, self.verdicts.clone());
         register(registry, &definitions::ROLLBACKS, self.rollbacks.clone());
         register(registry, &definitions::ROLLBACK_DURATION, self.rollback_durations.clone());
         register(registry, &definitions::ROLLBACK_RETRIES, self.rollback_retries.clone());
-        register(registry, &definitions::REGISTRY_REQUESTS, self.registry_requests.clone());
+        register(registry, &definitions::IMAGE_CHECKS, self.image_checks.clone());
         register(registry, &definitions::NOTIFICATIONS, self.notifications.clone());
         register(registry, &definitions::TUGS_OF_WAR, self.tugs_of_war.clone());
         register(registry, &definitions::PAUSE_PROOFS, self.pause_proofs.clone());
@@ -128,7 +128,7 @@ impl Metrics {
     }
 
     /// Sets the function that samples the gauges at scrape time. Only the first call has an effect.
-    pub fn sample_with(&self, sample: impl Fn() -> Sample + Send + Sync + 'static) {
+    pub fn set_sampler(&self, sample: impl Fn() -> Sample + Send + Sync + 'static) {
         // Only a second call fails, and it is safe to ignore.
         let _ = self.sampler.set(Sampler(Box::new(sample)));
     }
@@ -146,7 +146,7 @@ impl Metrics {
 
     /// Records that a Release's activation ended or got its verdict.
     pub fn record_verdict(&self, verdict: Verdict) {
-        self.releases.get_or_create(&[("verdict", verdict.as_str())]).inc();
+        self.verdicts.get_or_create(&[("verdict", verdict.as_str())]).inc();
     }
 
     /// Records a finished Rollback.
@@ -166,7 +166,7 @@ impl Metrics {
 
     /// Records an image check and the category of its result.
     pub fn record_image_check(&self, category: &'static str) {
-        self.registry_requests.get_or_create(&[("category", category)]).inc();
+        self.image_checks.get_or_create(&[("category", category)]).inc();
     }
 
     /// Records that a target stalled with `TugOfWar`.
@@ -197,14 +197,14 @@ impl Metrics {
     }
 
     /// Encodes the metrics in the Prometheus text format, [`Metrics::CONTENT_TYPE`].
-    pub fn text(&self) -> String {
+    pub fn encode(&self) -> String {
         let mut text = String::new();
         // Writing to a String cannot fail. If a metric cannot be encoded, serve the rest.
         let _ = prometheus_text::encode(&mut text, &self.registry);
         text
     }
 
-    /// The content type of [`Metrics::text`].
+    /// The content type of [`Metrics::encode`].
     pub const CONTENT_TYPE: &'static str = prometheus_text::CONTENT_TYPE;
 }
 

@@ -25,7 +25,7 @@ use super::{
 pub struct Sample {
     /// Whether this replica may write.
     pub is_leader: bool,
-    pub targets: u64,
+    pub target_count: u64,
     pub statuses: Vec<Arc<ReleaseTarget>>,
     pub rollbacks: Vec<Arc<Rollback>>,
     /// Pauses that this operator claims.
@@ -65,7 +65,7 @@ pub(super) struct SampleCollector(pub(super) Arc<OnceLock<Sampler>>);
 impl Collector for SampleCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let Some(Sampler(sample)) = self.0.get() else { return Ok(()) };
-        let Sample { is_leader, targets, statuses, rollbacks, pauses, pauses_overdue, forge } =
+        let Sample { is_leader, target_count, statuses, rollbacks, pauses, pauses_overdue, forge } =
             sample();
 
         let mut series: Vec<_> =
@@ -74,16 +74,17 @@ impl Collector for SampleCollector {
         let reverted = series.iter().map(|target| u64::from(target.is_reverted)).sum();
 
         let mut writer = MetricWriter(&mut encoder);
-        writer.gauge(&definitions::LEADER, is_leader.into())?;
-        writer.gauge(&definitions::TARGETS, targets)?;
-        writer.family(&definitions::TARGET, series.iter().map(|target| (target.labels(), 1)))?;
-        writer.stalled(&series)?;
-        writer.rollback_failures(&rollbacks)?;
-        writer.gauge(&definitions::REVERTED, reverted)?;
-        writer.gauge(&definitions::PAUSES, pauses)?;
-        writer.gauge(&definitions::PAUSES_OVERDUE, pauses_overdue)?;
+        writer.write_gauge(&definitions::LEADER, is_leader.into())?;
+        writer.write_gauge(&definitions::TARGETS, target_count)?;
+        writer
+            .write_family(&definitions::TARGET, series.iter().map(|target| (target.labels(), 1)))?;
+        writer.write_stalled(&series)?;
+        writer.write_rollback_failures(&rollbacks)?;
+        writer.write_gauge(&definitions::REVERTED, reverted)?;
+        writer.write_gauge(&definitions::PAUSES, pauses)?;
+        writer.write_gauge(&definitions::PAUSES_OVERDUE, pauses_overdue)?;
 
-        writer.github(&forge)
+        writer.write_github(&forge)
     }
 }
 
@@ -94,21 +95,21 @@ fn unix_seconds(time: Timestamp) -> u64 {
 struct MetricWriter<'e, 'r>(&'e mut DescriptorEncoder<'r>);
 
 impl MetricWriter<'_, '_> {
-    fn gauge(&mut self, definition: &Definition, value: u64) -> fmt::Result {
+    fn write_gauge(&mut self, definition: &Definition, value: u64) -> fmt::Result {
         let gauge = ConstGauge::new(value);
         let help = format!("{}.", definition.help);
         let name = definition.stem();
         gauge.encode(self.0.encode_descriptor(name, &help, None, gauge.metric_type())?)
     }
 
-    fn counter(&mut self, definition: &Definition, value: u64) -> fmt::Result {
+    fn write_counter(&mut self, definition: &Definition, value: u64) -> fmt::Result {
         let counter = ConstCounter::new(value);
         let help = format!("{}.", definition.help);
         let name = definition.stem();
         counter.encode(self.0.encode_descriptor(name, &help, None, counter.metric_type())?)
     }
 
-    fn family<'l, const N: usize>(
+    fn write_family<'l, const N: usize>(
         &mut self,
         definition: &Definition,
         series: impl Iterator<Item = ([(&'static str, &'l str); N], u64)>,
@@ -124,7 +125,7 @@ impl MetricWriter<'_, '_> {
 
     /// Emits the counts of stalled targets. Every reason has a series, so that an alert sees it go
     /// from 0 to 1 instead of appearing.
-    fn stalled(&mut self, targets: &[TargetSeries<'_>]) -> fmt::Result {
+    fn write_stalled(&mut self, targets: &[TargetSeries<'_>]) -> fmt::Result {
         let mut counts = BTreeMap::<_, u64>::new();
         for target in targets.iter().filter(|target| !target.stalled.is_empty()) {
             *counts.entry((target.namespace, target.stalled)).or_default() += 1;
@@ -134,37 +135,37 @@ impl MetricWriter<'_, '_> {
             let matching = counts.iter().filter(|((_, stalled), _)| *stalled == reason.as_str());
             ([("reason", reason.as_str())], matching.map(|(_, count)| count).sum())
         });
-        self.family(&definitions::STALLED, by_reason)?;
+        self.write_family(&definitions::STALLED, by_reason)?;
 
         let by_namespace = counts.iter().map(|(&(namespace, reason), &count)| {
             ([("namespace", namespace), ("reason", reason)], count)
         });
-        self.family(&definitions::STALLED_BY_NAMESPACE, by_namespace)
+        self.write_family(&definitions::STALLED_BY_NAMESPACE, by_namespace)
     }
 
-    fn github(&mut self, sample: &ForgeSample) -> fmt::Result {
+    fn write_github(&mut self, sample: &ForgeSample) -> fmt::Result {
         let totals = &sample.totals;
-        self.counter(&definitions::FORGE_POLLS, totals.readings)?;
-        self.counter(&definitions::FORGE_REQUESTS, totals.requests)?;
-        self.counter(&definitions::FORGE_NOT_MODIFIED, totals.not_modified)?;
+        self.write_counter(&definitions::FORGE_POLLS, totals.polls)?;
+        self.write_counter(&definitions::FORGE_REQUESTS, totals.requests)?;
+        self.write_counter(&definitions::FORGE_NOT_MODIFIED, totals.not_modified)?;
 
         if let Some(quota) = &sample.quota {
-            self.gauge(&definitions::FORGE_LIMIT, quota.limit)?;
-            self.gauge(&definitions::FORGE_REMAINING, quota.remaining)?;
-            self.gauge(&definitions::FORGE_RESET, unix_seconds(quota.reset))?;
+            self.write_gauge(&definitions::FORGE_LIMIT, quota.limit)?;
+            self.write_gauge(&definitions::FORGE_REMAINING, quota.remaining)?;
+            self.write_gauge(&definitions::FORGE_RESET, unix_seconds(quota.reset))?;
         }
         if let Some(time) = totals.last_success {
-            self.gauge(&definitions::FORGE_SUCCESS, unix_seconds(time))?;
+            self.write_gauge(&definitions::FORGE_SUCCESS, unix_seconds(time))?;
         }
         Ok(())
     }
 
-    fn rollback_failures(&mut self, rollbacks: &[Arc<Rollback>]) -> fmt::Result {
+    fn write_rollback_failures(&mut self, rollbacks: &[Arc<Rollback>]) -> fmt::Result {
         let series = last_failures(rollbacks).into_iter().map(|((namespace, target), time)| {
             let labels =
                 [("namespace", namespace), ("workload_namespace", namespace), ("target", target)];
             (labels, unix_seconds(time))
         });
-        self.family(&definitions::ROLLBACK_FAILURE, series)
+        self.write_family(&definitions::ROLLBACK_FAILURE, series)
     }
 }

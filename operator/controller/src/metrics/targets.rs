@@ -8,7 +8,7 @@ use belay_api::{
     reasons::SucceededReason,
     target::{Attention, CandidateStatus, TargetStatus, UpdateStep},
 };
-use belay_engine::{history::is_system, reverted::reverted};
+use belay_engine::{history::is_system, reverted::find_revert};
 use jiff::Timestamp;
 
 /// The labels of one target's series. A label that does not apply is empty, which Prometheus treats
@@ -28,7 +28,7 @@ pub(super) struct TargetSeries<'a> {
 }
 
 impl<'a> TargetSeries<'a> {
-    /// Returns `None` until the target has a status.
+    /// Builds the labels of a target. Returns `None` until the target has a status.
     pub(super) fn from_status(target: &'a ReleaseTarget) -> Option<Self> {
         let status = target.status.as_ref()?;
         let name = target.metadata.name.as_deref()?;
@@ -42,7 +42,7 @@ impl<'a> TargetSeries<'a> {
             version: version.unwrap_or_default(),
             state: find(&status.conditions, "Ready").map_or("Unknown", |ready| &ready.reason),
             stalled: stalled.map_or("", |stall| &stall.reason),
-            is_reverted: reverted(name, status).is_some(),
+            is_reverted: find_revert(name, status).is_some(),
             next: next.map_or("", |next| &next.tag),
             gate: next.and_then(|next| next.gate.as_ref()).map_or("", belay_api::Open::as_str),
         })

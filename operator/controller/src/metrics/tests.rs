@@ -81,9 +81,9 @@ fn all_metrics() -> Metrics {
     metrics.record_notifications("chat", notify::DeliveryOutcome::Dropped, 2);
     metrics.record_pause_proof(PauseProof::Resumed);
     metrics.record_pause_proof_duration(Duration::from_millis(200));
-    metrics.sample_with(|| Sample {
+    metrics.set_sampler(|| Sample {
         is_leader: true,
-        targets: 7,
+        target_count: 7,
         statuses: statuses(),
         rollbacks: vec![
             rollback("system", "Rejected", 3),
@@ -94,7 +94,7 @@ fn all_metrics() -> Metrics {
         pauses_overdue: 1,
         forge: ForgeSample {
             totals: PollTotals {
-                readings: 10,
+                polls: 10,
                 requests: 20,
                 not_modified: 19,
                 last_success: "2026-03-01T12:00:00Z".parse().ok(),
@@ -135,12 +135,12 @@ fn the_exposed_names_and_labels_match_the_definitions() {
         })
         .collect();
     assert_eq!(defined.len(), ALL.len(), "a name is listed twice");
-    assert_eq!(series(&all_metrics().text()), defined);
+    assert_eq!(series(&all_metrics().encode()), defined);
 }
 
 #[test]
 fn the_exposed_types_and_help_texts_match_the_definitions() {
-    let text = all_metrics().text();
+    let text = all_metrics().encode();
     for Definition { name, kind, help, .. } in ALL {
         let lines = format!("# HELP {name} {help}.\n# TYPE {name} {}\n", kind.as_str());
         assert!(text.contains(&lines), "{lines} is not in\n{text}");
@@ -149,7 +149,7 @@ fn the_exposed_types_and_help_texts_match_the_definitions() {
 
 #[test]
 fn the_exposed_values_are_the_recorded_ones() {
-    let text = all_metrics().text();
+    let text = all_metrics().encode();
     for line in [
         "belay_rollback_terminal_total{status=\"DeploymentSucceeded\",namespace=\"shop\",\
          driver=\"native\",initiator_type=\"user\"} 1",
@@ -184,7 +184,7 @@ fn the_exposed_values_are_the_recorded_ones() {
 
 #[test]
 fn the_buckets_of_a_rollbacks_duration_range_from_5_seconds_to_an_hour() {
-    let text = all_metrics().text();
+    let text = all_metrics().encode();
     let bounds: Vec<_> = text
         .lines()
         .filter_map(|line| line.strip_prefix("belay_rollback_completion_duration_seconds_bucket"))
@@ -197,9 +197,9 @@ fn the_buckets_of_a_rollbacks_duration_range_from_5_seconds_to_an_hour() {
 #[test]
 fn unknown_values_are_absent_and_not_zero() {
     let metrics = Metrics::new();
-    assert!(!metrics.text().contains("belay_targets"));
-    metrics.sample_with(Sample::default);
-    let text = metrics.text();
+    assert!(!metrics.encode().contains("belay_targets"));
+    metrics.set_sampler(Sample::default);
+    let text = metrics.encode();
     assert!(text.contains("\nbelay_targets 0\n"), "{text}");
     assert!(!text.contains("belay_forge_budget"), "{text}");
     assert!(!text.contains("last_success"), "{text}");

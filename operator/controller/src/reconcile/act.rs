@@ -43,8 +43,8 @@ const MAX_OWNERSHIP_MESSAGE: usize = 1_000;
 pub(super) enum Retry {
     /// After a delay that doubles with each failure.
     Backoff,
-    /// A fixed delay, for idle steps and for writes without a workload. Their failures do not
-    /// increase the backoff.
+    /// After a fixed delay. This is for steps that are not urgent and for writes without a
+    /// workload, whose failures do not increase the backoff.
     Fixed,
 }
 
@@ -58,7 +58,7 @@ impl Operator {
         prefetched: &Prefetched,
         step: &Step,
     ) -> ReconcileOutcome {
-        let mut destination = write_destination(key, snapshot);
+        let mut scope = write_scope(key, snapshot);
         match step {
             Step::DeleteRelease { .. }
                 if self.namespaces.read(key.namespace()).await != prefetched.namespace =>
@@ -85,10 +85,10 @@ impl Operator {
                     .iter()
                     .find(|former| former.metadata.uid.as_ref() == Some(uid));
                 if let Some(name) = deleted.and_then(|deleted| deleted.metadata.name.as_deref()) {
-                    destination.target = name;
+                    scope.target = name;
                 }
             }
-            _ if destination.workload.is_none() && ends_rollback_or_pause(step) => {
+            _ if scope.workload.is_none() && ends_rollback_or_pause(step) => {
                 if let Err(outcome) = self.confirm_no_workload(key).await {
                     return outcome;
                 }
@@ -96,66 +96,67 @@ impl Operator {
             _ => {}
         }
 
-        self.write(key, destination, step).await
+        self.write(key, scope, step).await
     }
 
     /// Sends the write of a step, and handles its result.
-    async fn write(&self, key: &Key, destination: WriteScope<'_>, step: &Step) -> ReconcileOutcome {
+    async fn write(&self, key: &Key, scope: WriteScope<'_>, step: &Step) -> ReconcileOutcome {
         let kind = step_name(step);
         if let Step::Apply(intent) = step
-            && let Some(cause) = self.forbidden_image(intent)
+            && let Some(cause) = self.refusal_of_forbidden_image(intent)
         {
-            self.remember_refusal(key, destination, step, cause);
+            self.remember_refusal(key, scope, step, cause);
             return ReconcileOutcome::Refused;
         }
 
         self.remember_before_write(key, step);
-        let old_policy = self.policy_before(key, step);
-        let response = self.writer.act(destination, step).await;
+        let old_policy = self.policy_before_write(key, step);
+        let response = self.writer.act(scope, step).await;
 
         if pause_write(step).is_some() {
             // Reads that started before this write are out of date.
             self.memory.if_present(key, |state| state.scaler_reads.clear());
         }
         if matches!(step, Step::WriteJob(_)) {
-            self.memory.if_present(key, |state| state.migration.clear());
+            self.memory.if_present(key, |state| state.migration_reads.clear());
         }
 
         let response = match response {
             Ok(response) => response,
-            Err(error) => return self.write_failed(key, destination, step, &error).await,
+            Err(error) => return self.handle_write_error(key, scope, step, &error).await,
         };
 
         let result = if matches!(response, WriteResult::Refused(_)) { "refused" } else { "ok" };
         self.metrics.record_write(kind, result);
         tracing::info!(object = object_name(step), "carried out");
         self.memory.with(key, KeyState::reset_backoff);
-        self.handle_response(key, destination, step, response, old_policy.as_ref())
+        self.handle_response(key, scope, step, response, old_policy.as_ref())
     }
 
-    async fn write_failed(
+    async fn handle_write_error(
         &self,
         key: &Key,
-        destination: WriteScope<'_>,
+        scope: WriteScope<'_>,
         step: &Step,
         error: &RequestError,
     ) -> ReconcileOutcome {
         if error.class() == ErrorClass::Invalid
-            && let Some(mark_as_refused) = self.refused_restore(destination.namespace, step)
+            && let Some(mark_as_refused) = self.step_after_refused_restore(scope.namespace, step)
         {
             tracing::warn!(error = error_chain(error), "the saved status cannot be restored");
-            return Box::pin(self.write(key, destination, &mark_as_refused)).await;
+            // The future is boxed because this call is recursive.
+            return Box::pin(self.write(key, scope, &mark_as_refused)).await;
         }
 
         let kind = step_name(step);
-        if let Some(cause) = refusal(error)
-            && self.remember_refusal(key, destination, step, cause)
+        if let Some(cause) = refusal_cause(error)
+            && self.remember_refusal(key, scope, step, cause)
         {
             self.metrics.record_write(kind, error.category());
             tracing::warn!(error = error_chain(error), "write");
             return ReconcileOutcome::Refused;
         }
-        self.retry_write(key, kind, error, retry_policy(destination, step))
+        self.retry_write(key, kind, error, retry_policy(scope, step))
     }
 
     /// Puts the response to a write into the stores, and queues the key again. After a successful
@@ -163,7 +164,7 @@ impl Operator {
     fn handle_response(
         &self,
         key: &Key,
-        destination: WriteScope<'_>,
+        scope: WriteScope<'_>,
         step: &Step,
         response: WriteResult,
         old_policy: Option<&AutomatedRollbackPolicy>,
@@ -185,9 +186,9 @@ impl Operator {
             }
             WriteResult::Target(target) => self.stores.put(*target),
             WriteResult::AnalysisRun(run) => self.stores.put(*run),
-            WriteResult::Job => self.memory.with(key, |state| state.job_refused = None),
-            WriteResult::Applied { workload, surprise } => {
-                self.handle_applied(key, destination, surprise);
+            WriteResult::Job => self.memory.with(key, |state| state.refused_job = None),
+            WriteResult::Applied { workload, unexpected_ownership } => {
+                self.handle_applied(key, scope, unexpected_ownership);
                 self.store_workload(key, &workload);
             }
             WriteResult::Annotated(workload) => self.store_workload(key, &workload),
@@ -196,29 +197,29 @@ impl Operator {
                 self.stores.put(*object);
                 if let Some(message) = why {
                     let cause = RefusalCause::Denied { message: message.to_owned() };
-                    return self.handle_refusal(key, destination, step, cause);
+                    return self.handle_refusal(key, scope, step, cause);
                 }
-                self.memory.if_present(key, |state| state.pause_refused = None);
+                self.memory.if_present(key, |state| state.refused_pause = None);
             }
             WriteResult::Refused(cause) => {
-                return self.handle_refusal(key, destination, step, cause);
+                return self.handle_refusal(key, scope, step, cause);
             }
             WriteResult::Deleted if matches!(step, Step::DeletePod { .. }) => {
                 let message = format!("deleted the stuck pod {}", object_name(step));
                 let notice = PlannedEvent::new(EventReason::PodDeleted, message);
-                self.record_events(key, destination.workload, vec![notice]);
+                self.record_events(key, scope.workload, vec![notice]);
                 // The pod watch queues the key when it sees the deletion. Reconciling before that
                 // would delete the pod again.
                 self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
                 return ReconcileOutcome::Written;
             }
-            WriteResult::Deleted => self.remove_from_stores(key, destination, step),
+            WriteResult::Deleted => self.remove_from_stores(key, scope, step),
             WriteResult::Exists if matches!(step, Step::CreateAnalysisRun(_)) => {
                 let message = format!(
                     "the AnalysisRun {} exists, but the operator's watch does not show it",
                     object_name(step)
                 );
-                self.remember_refusal(key, destination, step, RefusalCause::Failed { message });
+                self.remember_refusal(key, scope, step, RefusalCause::Failed { message });
                 return ReconcileOutcome::Refused;
             }
             // The object exists, but the watch has not delivered it yet.
@@ -233,18 +234,18 @@ impl Operator {
     }
 
     /// Forgets earlier refusals after an apply, and reports fields that Belay owns unexpectedly.
-    fn handle_applied(&self, key: &Key, destination: WriteScope<'_>, surprise: Option<String>) {
+    fn handle_applied(&self, key: &Key, scope: WriteScope<'_>, unexpected: Option<String>) {
         self.memory.with(key, |state| {
-            state.refused = None;
-            state.denied = Vec::new();
-            state.dry_run = None;
+            state.refused_apply = None;
+            state.denied_updates = Vec::new();
+            state.accepted_dry_run = None;
         });
 
-        if let Some(surprise) = surprise {
-            let message = clip(&surprise, MAX_OWNERSHIP_MESSAGE);
+        if let Some(unexpected) = unexpected {
+            let message = clip(&unexpected, MAX_OWNERSHIP_MESSAGE);
             let notice = PlannedEvent::new(EventReason::UnexpectedOwnership, message);
-            tracing::error!(surprise, "fields that belay owns");
-            self.record_events(key, destination.workload, vec![notice]);
+            tracing::error!(surprise = unexpected, "fields that belay owns");
+            self.record_events(key, scope.workload, vec![notice]);
         }
     }
 
@@ -260,11 +261,11 @@ impl Operator {
     fn handle_refusal(
         &self,
         key: &Key,
-        destination: WriteScope<'_>,
+        scope: WriteScope<'_>,
         step: &Step,
         cause: RefusalCause,
     ) -> ReconcileOutcome {
-        if !self.remember_refusal(key, destination, step, cause) {
+        if !self.remember_refusal(key, scope, step, cause) {
             self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
         }
         ReconcileOutcome::Refused
@@ -272,7 +273,7 @@ impl Operator {
 
     /// Called when the API server has rejected a status as invalid. If that status was being
     /// restored from its backup annotation, returns the step that marks the backup as refused.
-    fn refused_restore(&self, namespace: &str, step: &Step) -> Option<Step> {
+    fn step_after_refused_restore(&self, namespace: &str, step: &Step) -> Option<Step> {
         let prefix = &self.settings.prefix;
         match step {
             Step::ReleaseStatus { name, .. } => {
@@ -294,13 +295,13 @@ impl Operator {
     }
 
     /// Removes a deleted object from the stores.
-    fn remove_from_stores(&self, key: &Key, destination: WriteScope<'_>, step: &Step) {
+    fn remove_from_stores(&self, key: &Key, scope: WriteScope<'_>, step: &Step) {
         let namespace = key.namespace();
         match step {
             Step::DeleteRelease { name, .. } => self.stores.remove::<Release>(namespace, name),
             Step::DeleteRollback { name, .. } => self.stores.remove::<Rollback>(namespace, name),
             Step::DeleteTarget { .. } => {
-                self.stores.remove::<ReleaseTarget>(namespace, destination.target);
+                self.stores.remove::<ReleaseTarget>(namespace, scope.target);
             }
             _ => {}
         }
@@ -330,7 +331,7 @@ impl Operator {
     fn remember_refusal(
         &self,
         key: &Key,
-        destination: WriteScope<'_>,
+        scope: WriteScope<'_>,
         step: &Step,
         cause: RefusalCause,
     ) -> bool {
@@ -343,8 +344,8 @@ impl Operator {
                 Step::CreateAnalysisRun(_),
                 RefusalCause::Denied { message } | RefusalCause::Failed { message },
             ) => {
-                let cause = TemplatesUnknown { why: message, is_not_installed: false };
-                self.analysis_failed(key, cause);
+                let cause = TemplatesUnknown { message, is_not_installed: false };
+                self.record_analysis_error(key, cause);
             }
             (
                 Step::WriteJob(write),
@@ -352,17 +353,18 @@ impl Operator {
             ) => {
                 let job = write.job().to_owned();
                 let refused = Box::new(RefusedJob { job, message, at: self.clock.now() });
-                self.memory.with(key, |state| state.job_refused = Some(refused));
+                self.memory.with(key, |state| state.refused_job = Some(refused));
             }
             (_, cause) => {
                 let Some(write) = pause_write(step) else { return false };
                 // Without a workload there is no plan that could use the cause.
-                if destination.workload.is_none() {
+                if scope.workload.is_none() {
                     return false;
                 }
                 let refused = PauseRefused {
                     scaled_object: write.scaled_object.to_owned(),
                     is_drop: write.is_drop,
+                    // `record_refused_pause` sets the count.
                     times: 0,
                     at: self.clock.now(),
                     cause,
@@ -376,7 +378,7 @@ impl Operator {
     }
 
     /// Returns a refusal if the administrator's rules do not allow one of the intent's images.
-    pub(super) fn forbidden_image(&self, intent: &Intent) -> Option<RefusalCause> {
+    pub(super) fn refusal_of_forbidden_image(&self, intent: &Intent) -> Option<RefusalCause> {
         let image = intent.images.iter().find(|intended| !self.allow.may_run(&intended.image))?;
         let message = format!("{} is not permitted, or does not exist", image.image);
         Some(RefusalCause::Denied { message })
@@ -417,7 +419,7 @@ impl Operator {
 }
 
 /// Returns the refusal that the next plan must know about, or `None` if a plain retry is enough.
-fn refusal(error: &RequestError) -> Option<RefusalCause> {
+fn refusal_cause(error: &RequestError) -> Option<RefusalCause> {
     let message = clip(&error_chain(error), ITEM_MESSAGE);
     match error.class() {
         ErrorClass::Denied | ErrorClass::Invalid | ErrorClass::Bug => {
@@ -429,7 +431,7 @@ fn refusal(error: &RequestError) -> Option<RefusalCause> {
 }
 
 /// Where the writes of a key go.
-pub(super) fn write_destination<'a>(key: &'a Key, snapshot: &'a Snapshot) -> WriteScope<'a> {
+pub(super) fn write_scope<'a>(key: &'a Key, snapshot: &'a Snapshot) -> WriteScope<'a> {
     WriteScope {
         namespace: key.namespace(),
         target: snapshot.release_target_name.as_deref().unwrap_or_default(),
@@ -437,13 +439,13 @@ pub(super) fn write_destination<'a>(key: &'a Key, snapshot: &'a Snapshot) -> Wri
     }
 }
 
-fn retry_policy(destination: WriteScope<'_>, step: &Step) -> Retry {
-    let is_idle = matches!(
+fn retry_policy(scope: WriteScope<'_>, step: &Step) -> Retry {
+    let can_wait = matches!(
         step,
         Step::SaveStatus { .. }
             | Step::AnnotateWorkload { .. }
             | Step::DeletePod { .. }
             | Step::DeleteTarget { .. }
     );
-    if is_idle || destination.workload.is_none() { Retry::Fixed } else { Retry::Backoff }
+    if can_wait || scope.workload.is_none() { Retry::Fixed } else { Retry::Backoff }
 }

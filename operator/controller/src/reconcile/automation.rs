@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use belay_adapters::cluster::{TemplatesUnknown, analysis_templates, read_migration};
+use belay_adapters::cluster::{TemplatesUnknown, list_analysis_templates, read_migration};
+use belay_connect::error_chain;
 use belay_engine::{
     analysis::{AnalysisFacts, TemplateQuery, Templates},
     migration::{MigrationFacts, MigrationQuery},
@@ -27,21 +28,21 @@ impl Operator {
         let (policies, runs) = self.stores.policies_and_runs(target);
 
         let analysis = self.analysis.as_ref().map(|config| {
-            let error = self.analysis_error(key);
+            let error = self.current_analysis_error(key);
             AnalysisFacts {
                 runs,
                 instance_id: config.instance_id.clone(),
                 is_not_installed: error.as_ref().is_some_and(|error| error.is_not_installed),
-                unavailable: error.map(|error| (error.why, error.retry_at)),
+                unavailable: error.map(|error| (error.message, error.retry_at)),
                 templates: prefetched.templates.clone(),
             }
         });
 
         let migration = self.memory.if_present(key, |state| MigrationFacts {
-            answer: state.migration.answers().last().cloned(),
-            refused: state.job_refused.as_deref().cloned(),
+            answer: state.migration_reads.answers().last().cloned(),
+            refused: state.refused_job.as_deref().cloned(),
         });
-        let denied = self.memory.if_present(key, |state| state.denied.clone());
+        let denied = self.memory.if_present(key, |state| state.denied_updates.clone());
 
         Automation {
             policies,
@@ -53,7 +54,7 @@ impl Operator {
     }
 
     /// Returns why analysis could not be started, until it is time to try again.
-    fn analysis_error(&self, key: &Key) -> Option<AnalysisError> {
+    fn current_analysis_error(&self, key: &Key) -> Option<AnalysisError> {
         let error = self.memory.if_present(key, |state| {
             state.analysis_error.take_if(|error| error.retry_at <= self.clock.now());
             state.analysis_error.clone()
@@ -62,7 +63,7 @@ impl Operator {
     }
 
     pub(super) fn look_up_migration(self: &Arc<Self>, key: &Key, query: &MigrationQuery) {
-        self.memory.with(key, |state| state.migration.cancel_others(query));
+        self.memory.with(key, |state| state.migration_reads.cancel_others(query));
 
         let namespace = key.namespace().to_owned();
         let owned_query = query.clone();
@@ -77,11 +78,11 @@ impl Operator {
             .await;
             let read = operator.clock.now();
             match result {
-                Ok(found) => Fact::known(found, read),
-                Err(why) => Fact::Unknown { why, read },
+                Ok(objects) => Fact::known(objects, read),
+                Err(error) => Fact::Unknown { reason: error_chain(&error), read },
             }
         };
-        self.look_up(key, |state| &mut state.migration, query.clone(), read);
+        self.look_up(key, |state| &mut state.migration_reads, query.clone(), read);
     }
 
     pub(super) fn look_up_templates(self: &Arc<Self>, key: &Key, queries: &[TemplateQuery]) {
@@ -89,7 +90,7 @@ impl Operator {
         let owned_queries = queries.to_vec();
         let read = move |operator: Arc<Self>, _| async move {
             let _permit = operator.list_permits.acquire().await;
-            analysis_templates(&operator.client, &namespace, owned_queries).await
+            list_analysis_templates(&operator.client, &namespace, owned_queries).await
         };
         self.look_up(key, |state| &mut state.templates, queries.to_vec(), read);
     }
@@ -97,20 +98,25 @@ impl Operator {
     /// Takes the listed templates out of the memory. They are not watched, so each list serves only
     /// one reconcile.
     pub(super) fn take_templates(&self, key: &Key) -> Option<Templates> {
-        let answer = self.memory.if_present(key, |state| state.templates.take()).flatten()?;
+        let answer =
+            self.memory.if_present(key, |state| state.templates.take_newest()).flatten()?;
         match answer {
             Ok(templates) => Some(templates),
             Err(cause) => {
-                self.analysis_failed(key, cause);
+                self.record_analysis_error(key, cause);
                 None
             }
         }
     }
 
-    pub(super) fn analysis_failed(&self, key: &Key, cause: TemplatesUnknown) {
-        let TemplatesUnknown { why, is_not_installed } = cause;
+    /// Remembers why analysis could not be started, and when to try again.
+    pub(super) fn record_analysis_error(&self, key: &Key, cause: TemplatesUnknown) {
         let retry_at = self.clock.now().checked_add(RETRY_DELAY).ok();
-        let error = retry_at.map(|retry_at| AnalysisError { why, retry_at, is_not_installed });
+        let error = retry_at.map(|retry_at| AnalysisError {
+            message: cause.message,
+            retry_at,
+            is_not_installed: cause.is_not_installed,
+        });
         self.memory.with(key, |state| state.analysis_error = error);
     }
 }

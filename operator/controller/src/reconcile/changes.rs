@@ -95,7 +95,7 @@ impl Operator {
         let Some(before) = before else { return };
 
         let target = &written.config().target_name;
-        self.notify(key, target, |subject| subject.release_written(&before, written));
+        self.notify(key, target, |subject| subject.events_for_release(&before, written));
 
         // A Release that had no status is being restored from a backup, so its verdict is not new.
         if before.status.is_some()
@@ -115,7 +115,7 @@ impl Operator {
         }
 
         let target = &written.spec.to_release_ref.target;
-        self.notify(key, target, |subject| subject.rollback_written(&before, written));
+        self.notify(key, target, |subject| subject.event_for_rollback(&before, written));
         self.count_rollback(key, &before, written);
     }
 
@@ -162,7 +162,7 @@ impl Operator {
 
         let since = own_claim.since;
         let is_new =
-            self.memory.with(key, |state| state.counted_pause.replace(since) != Some(since));
+            self.memory.with(key, |state| state.counted_pause_since.replace(since) != Some(since));
         let was_paused =
             notices.iter().all(|notice| notice.reason != Note::RolledUnpaused.as_str());
         if is_new && was_paused {
@@ -174,7 +174,11 @@ impl Operator {
 
     /// Returns the policy whose status the step is about to write. It is read before the write,
     /// because afterwards the watch may already have replaced it in the store.
-    pub(super) fn policy_before(&self, key: &Key, step: &Step) -> Option<AutomatedRollbackPolicy> {
+    pub(super) fn policy_before_write(
+        &self,
+        key: &Key,
+        step: &Step,
+    ) -> Option<AutomatedRollbackPolicy> {
         let Step::PolicyStatus { name, .. } = step else { return None };
         let (policies, _) = self.stores.policies_and_runs(key.target()?);
         policies.into_iter().find(|policy| policy.metadata.name.as_ref() == Some(name))
@@ -186,7 +190,9 @@ impl Operator {
         before: &AutomatedRollbackPolicy,
         after: &AutomatedRollbackPolicy,
     ) {
-        self.notify(key, &after.spec.target_name, |subject| subject.policy_written(before, after));
+        self.notify(key, &after.spec.target_name, |subject| {
+            subject.event_for_policy(before, after)
+        });
     }
 
     /// Reports a target's new status. Returns the Kubernetes events to publish if the target has
@@ -199,8 +205,8 @@ impl Operator {
         new: &TargetStatus,
         messages: &StatusMessages,
     ) -> Vec<PlannedEvent> {
-        self.count_pause(old, new);
-        self.notify(key, target, |subject| subject.target_written(old, new, messages));
+        self.count_pause_outcome(old, new);
+        self.notify(key, target, |subject| subject.events_for_target(old, new, messages));
 
         let events = stall_events(old, new);
         if events.iter().any(|event| event.reason == StalledReason::TugOfWar.as_str()) {
@@ -209,8 +215,8 @@ impl Operator {
         events
     }
 
-    /// Queues a notification for each event that `find_events` returns. It is called only if a
-    /// webhook is configured.
+    /// Queues a notification for each event that `find_events` returns. Without a webhook, it does
+    /// not call `find_events`.
     fn notify<E: IntoIterator<Item = Event>>(
         &self,
         key: &Key,
@@ -247,8 +253,9 @@ impl Operator {
     }
 
     /// Counts the outcome of a KEDA pause when the reason of the condition `Progressing` shows it.
-    fn count_pause(&self, old: Option<&TargetStatus>, new: &TargetStatus) {
+    fn count_pause_outcome(&self, old: Option<&TargetStatus>, new: &TargetStatus) {
         match (old.and_then(progressing_reason), progressing_reason(new)) {
+            // This pause was counted when the reason first appeared.
             (Some(ProgressingReason::CouldNotFreeze), _) => {}
             (_, Some(ProgressingReason::CouldNotFreeze)) => {
                 self.metrics.record_pause_proof(PauseProof::Unproven);
@@ -261,7 +268,7 @@ impl Operator {
     }
 
     /// Counts the pauses and resumes that the new events report as unproven.
-    pub(super) fn count_events(&self, new_events: &[PlannedEvent]) {
+    pub(super) fn count_unproven_pauses(&self, new_events: &[PlannedEvent]) {
         for notice in new_events {
             if notice.reason == Note::RolledUnpaused.as_str() {
                 self.metrics.record_pause_proof(PauseProof::Unproven);

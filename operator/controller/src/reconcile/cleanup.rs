@@ -40,7 +40,7 @@ impl Operator {
                 .former_targets
                 .iter()
                 .filter(|former| former.metadata.name.as_deref() != current)
-                .find_map(|former| self.unfollow(former, live));
+                .find_map(|former| self.unfollow_step(former, live));
         }
 
         let dropped = snapshot.former_targets.iter().find(|former| self.is_of_dropped_kind(former));
@@ -59,7 +59,7 @@ impl Operator {
             .find_map(|claim| end_unfollowed_claim(claim, &self.settings, self.clock.now()))
     }
 
-    fn unfollow(&self, release_target: &ReleaseTarget, live: &Workload) -> Option<Step> {
+    fn unfollow_step(&self, release_target: &ReleaseTarget, live: &Workload) -> Option<Step> {
         let name = release_target.metadata.name.as_deref()?;
         let releases = self.stores.releases_of(&live.id.sibling(name));
         let releases: Vec<_> = releases.iter().map(AsRef::as_ref).collect();
@@ -82,7 +82,7 @@ impl Operator {
     pub(super) async fn read_workload(&self, id: &WorkloadId) -> Option<Workload> {
         // The operator has no permission for other kinds.
         let kind = *self.settings.kinds.get(&id.kind)?;
-        match self.reader.workload(kind, &id.namespace, &id.name).await {
+        match self.reader.read_workload(kind, &id.namespace, &id.name).await {
             Ok(None) => None,
             Ok(Some(object)) => {
                 let workload = Workload::from_object(&object, &self.settings.prefix);
@@ -114,7 +114,7 @@ impl Operator {
         for &kind in &self.settings.kinds {
             let mut page = ListParams::default().limit(PAGE_SIZE);
             loop {
-                let list = self.reader.workloads(kind, key.namespace(), &page).await?;
+                let list = self.reader.list_workloads(kind, key.namespace(), &page).await?;
                 let is_found = list
                     .items
                     .into_iter()

@@ -20,20 +20,20 @@ impl Operator {
         let owned_key = key.clone();
         let owned_intent = intent.clone();
         let send = move |operator: Arc<Self>, ticket| async move {
-            let destination = WriteScope {
+            let scope = WriteScope {
                 namespace: &target.namespace,
                 target: &target.name,
                 workload: Some(&workload.facts),
             };
-            let answer = match operator.forbidden_image(&owned_intent) {
+            let answer = match operator.refusal_of_forbidden_image(&owned_intent) {
                 Some(cause) => Err(cause),
-                None => operator.writer.dry_run(destination, &owned_intent).await,
+                None => operator.writer.dry_run(scope, &owned_intent).await,
             };
 
             let now = operator.clock.now();
             operator.memory.if_present(&owned_key, |state| {
                 // Another dry run may have replaced this one in the meantime.
-                if !state.dry_runs.is_pending(ticket) {
+                if !state.pending_dry_runs.is_pending(ticket) {
                     return;
                 }
                 match answer {
@@ -45,8 +45,8 @@ impl Operator {
         };
 
         let request = Box::new(intent.clone());
-        self.memory.with(&key, |state| state.dry_runs.cancel_others(&request));
-        self.look_up(&key, |state| &mut state.dry_runs, request, send);
+        self.memory.with(&key, |state| state.pending_dry_runs.cancel_others(&request));
+        self.look_up(&key, |state| &mut state.pending_dry_runs, request, send);
     }
 
     /// The accepted dry runs of a target and of the other members of its group.
@@ -54,8 +54,9 @@ impl Operator {
         let mut dry_runs = BTreeMap::new();
         for member in self.stores.target_and_peers(target) {
             let name = member.name.clone();
-            let accepted =
-                self.memory.if_present(&Key::Target(member), |state| state.dry_run.clone());
+            let accepted = self
+                .memory
+                .if_present(&Key::Target(member), |state| state.accepted_dry_run.clone());
             if let Some(dry_run) = accepted.flatten() {
                 dry_runs.insert(name.to_string(), dry_run);
             }

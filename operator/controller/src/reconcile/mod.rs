@@ -90,7 +90,7 @@ impl Operator {
 
         // Nothing else was written, so there is room for a step that is not urgent.
         match idle_step {
-            Some(Step::SaveStatus { .. }) if !self.backup_turns.ask(key) => {
+            Some(Step::SaveStatus { .. }) if !self.backup_turns.request_turn(key) => {
                 ReconcileOutcome::Nothing
             }
             Some(step) => self.act(key, &snapshot, &prefetched, &step).await,

@@ -86,7 +86,7 @@ impl Operator {
         if snapshot.workload.is_some()
             && let Some(other) = instance
             && *other != self.settings.instance
-            && self.leases.state(other).await.is_held()
+            && self.lease_observer.read_state(other).await.is_held()
         {
             prefetched.held_lease = Some(other.clone());
         }
@@ -103,7 +103,7 @@ impl Operator {
         request: &SourceRequest,
     ) -> Observation {
         if let Some(workload) = &snapshot.workload.clone() {
-            let neighbours = self.neighbours(snapshot, prefetched);
+            let neighbours = self.observe_neighbours(snapshot, prefetched);
             let source = self.source_answer(request);
             let is_source_pending = source.is_none();
             let observed = Observed {
@@ -136,7 +136,7 @@ impl Operator {
     ) -> Observed {
         let now = self.clock.now();
         let source = source.unwrap_or_else(|| Fact::Unknown {
-            why: "the repository has not answered yet".to_owned(),
+            reason: "the repository has not answered yet".to_owned(),
             read: now,
         });
 
@@ -148,7 +148,7 @@ impl Operator {
         let rollbacks = snapshot.rollbacks.iter().map(|rollback| (**rollback).clone()).collect();
 
         self.memory.with(key, |state| {
-            let watch = state.pods.as_ref().map(|pods| &pods.watch);
+            let watch = state.watched_pods.as_ref().map(|pods| &pods.watch);
             Observed {
                 namespace: key.namespace().to_owned(),
                 workload: Fact::known(Some(workload.facts.clone()), now),
@@ -161,26 +161,29 @@ impl Operator {
                 heads: state.digest_checks.answers().iter().cloned().collect(),
                 pods: match watch {
                     Some(watch) => watch.facts(&workload.facts),
-                    None => Fact::Unknown { why: "the pods are not watched".to_owned(), read: now },
+                    None => {
+                        Fact::Unknown { reason: "the pods are not watched".to_owned(), read: now }
+                    }
                 },
                 scaler,
                 claims: snapshot.claims.iter().map(|claim| (**claim).clone()).collect(),
                 neighbours: Fact::known(neighbours, now),
-                refused: state.refused.clone(),
-                pause_refused: state.pause_refused.clone(),
+                refused: state.refused_apply.clone(),
+                pause_refused: state.refused_pause.clone(),
                 limitations: Limitations {
-                    pods_listed: watch.and_then(PodWatch::limitation),
-                    pods_pending: workload.pods.is_some() && watch.is_none_or(PodWatch::is_pending),
-                    no_platforms: !self.image_checker.config.check_platforms,
+                    pod_polling_reason: watch.and_then(PodWatch::limitation),
+                    pods_pending: workload.pod_selector.is_some()
+                        && watch.is_none_or(PodWatch::is_pending),
+                    cannot_read_nodes: !self.image_checker.config.check_platforms,
                 },
                 automation,
             }
         })
     }
 
-    fn neighbours(&self, snapshot: &mut Snapshot, prefetched: &Prefetched) -> Neighbours {
+    fn observe_neighbours(&self, snapshot: &mut Snapshot, prefetched: &Prefetched) -> Neighbours {
         let mut rolling = take(&mut snapshot.rolling_elsewhere);
-        for other in self.slots.starting() {
+        for other in self.slots.starting_targets() {
             if Some(&other) != snapshot.target.as_ref() && self.stores.is_followed(&other) {
                 rolling.insert(other);
             }
@@ -188,7 +191,7 @@ impl Operator {
 
         Neighbours {
             duplicate_of: snapshot.duplicate_of.clone(),
-            scaled_object_of: snapshot.scaled_object_of.clone(),
+            scaled_object_of: snapshot.scaled_object_owner.clone(),
             held_leases: prefetched.held_lease.iter().cloned().collect(),
             rollouts_elsewhere: u32::try_from(rolling.len()).unwrap_or(u32::MAX),
             failed_elsewhere: take(&mut snapshot.failed_elsewhere),

@@ -22,7 +22,7 @@ impl Operator {
 
         let revisions = snapshot.releases.iter().flat_map(|release| &release.config().revisions);
         let sources = revisions.filter_map(|revision| revision.source.as_deref());
-        let github = self.allow.deployable_repos(key.namespace(), sources);
+        let github_repos = self.allow.deployable_repos(key.namespace(), sources);
 
         let all_ended = snapshot
             .rollbacks
@@ -46,7 +46,7 @@ impl Operator {
             rollbacks: snapshot.rollbacks.iter().map(|rollback| (**rollback).clone()).collect(),
             automation,
             release_limit: prefetched.namespace.release_limit.clone(),
-            drivers: Drivers { github, argocd: self.argocd.is_some(), probe },
+            drivers: Drivers { github_repos, has_argocd: self.argocd.is_some(), probe },
             deployment,
         }
     }

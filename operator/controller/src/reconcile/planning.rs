@@ -60,7 +60,7 @@ impl Operator {
         }
 
         if plan.demand.is_after_verdict && !self.memory.may_watch_pods(key, MAX_UNHEALTHY_WATCHES) {
-            plan.pods = false;
+            plan.watches_pods = false;
             self.queue.enqueue_after(key, WATCH_RETRY_DELAY);
         }
 

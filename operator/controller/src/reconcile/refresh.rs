@@ -37,16 +37,17 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// What is read again before a step, besides the pods that the plan has seen.
 #[derive(Debug, PartialEq, Eq)]
 struct RequiredReads<'s> {
-    workload: bool,
+    includes_workload: bool,
     /// The Release that is about to run, which a person may have rejected or blocked.
     release: Option<&'s str>,
-    rollbacks: bool,
+    includes_rollbacks: bool,
 }
 
 impl<'s> RequiredReads<'s> {
-    const FOR_VERDICT: Self = Self { workload: true, release: None, rollbacks: false };
+    const FOR_VERDICT: Self =
+        Self { includes_workload: true, release: None, includes_rollbacks: false };
 
-    /// Returns `None` if the plan's step may rest on the stores.
+    /// Returns the reads that the plan's step needs, or `None` if it may rest on the stores.
     fn for_plan(plan: &'s Plan, snapshot: &Snapshot) -> Option<Self> {
         match plan.step.as_ref()? {
             Step::ReleaseStatus { name, status, .. } => {
@@ -55,15 +56,17 @@ impl<'s> RequiredReads<'s> {
             }
             Step::RollbackStatus { status, .. } if status.is_terminal() => Some(Self::FOR_VERDICT),
             // The apply's own precondition covers the workload.
-            Step::Apply(intent) => {
-                Some(Self { workload: false, release: Some(&intent.release), rollbacks: true })
-            }
+            Step::Apply(intent) => Some(Self {
+                includes_workload: false,
+                release: Some(&intent.release),
+                includes_rollbacks: true,
+            }),
             Step::WriteJob(write) => {
                 let release = match &**write {
                     JobWrite::Create { release, .. } => Some(release.as_str()),
                     JobWrite::Start { .. } => None,
                 };
-                Some(Self { workload: true, release, rollbacks: true })
+                Some(Self { includes_workload: true, release, includes_rollbacks: true })
             }
             _ => None,
         }
@@ -82,7 +85,7 @@ fn is_new_verdict(stored: &ReleaseStatus, planned: &ReleaseStatus) -> bool {
     planned_verdict != stored_verdict || is_available(planned) != is_available(stored)
 }
 
-/// Returns `None` if the status has no condition `Available`.
+/// Whether the condition `Available` is true. Returns `None` if the status has no such condition.
 fn is_available(status: &ReleaseStatus) -> Option<bool> {
     find(&status.conditions, AVAILABLE).map(|condition| condition.status == "True")
 }
@@ -154,13 +157,13 @@ impl Operator {
         let Some(workload) = &snapshot.workload else { return Ok(false) };
 
         let mut was_stale = self.refresh_pods(key, workload, observed).await?;
-        if reads.workload {
+        if reads.includes_workload {
             was_stale |= self.refresh_workload(key, workload).await?;
         }
         if let Some(release) = reads.release.and_then(|name| release_in(snapshot, name)) {
             was_stale |= self.refresh_release(key.namespace(), release).await?;
         }
-        if reads.rollbacks {
+        if reads.includes_rollbacks {
             was_stale |= self.refresh_rollbacks(snapshot).await?;
         }
         Ok(was_stale)
@@ -174,22 +177,22 @@ impl Operator {
     ) -> Result<bool, RequestError> {
         let Some(cached) = observed.pods.value() else { return Ok(false) };
         let refresh = self.memory.with(key, |state| {
-            let pods = state.pods.as_ref()?;
+            let pods = state.watched_pods.as_ref()?;
             Some(pods.watch.refresh(&self.reader, &pods.selector))
         });
         if let Some(refresh) = refresh {
             refresh.await?;
         }
 
-        let live = self
-            .memory
-            .with(key, |state| state.pods.as_ref().map(|pods| pods.watch.facts(&workload.facts)));
+        let live = self.memory.with(key, |state| {
+            state.watched_pods.as_ref().map(|pods| pods.watch.facts(&workload.facts))
+        });
         Ok(live.is_none_or(|live| live.value() != Some(cached)))
     }
 
     async fn refresh_workload(&self, key: &Key, cached: &Workload) -> Result<bool, RefreshError> {
         let id = &cached.id;
-        let live = self.reader.workload(id.kind, &id.namespace, &id.name).await?;
+        let live = self.reader.read_workload(id.kind, &id.namespace, &id.name).await?;
         let live = live.ok_or_else(|| RefreshError::Gone(id.clone()))?;
 
         if live.metadata.resource_version.as_ref() == Some(&cached.facts.resource_version) {
@@ -210,7 +213,7 @@ impl Operator {
         cached: &Release,
     ) -> Result<bool, RequestError> {
         let name = history::name(cached);
-        let live = self.reader.release(namespace, name).await?;
+        let live = self.reader.read_release(namespace, name).await?;
         let version = &cached.metadata.resource_version;
         if live.as_ref().is_some_and(|live| live.metadata.resource_version == *version) {
             return Ok(false);
@@ -228,7 +231,7 @@ impl Operator {
 
     async fn refresh_rollbacks(&self, snapshot: &Snapshot) -> Result<bool, RequestError> {
         let Some(target) = &snapshot.target else { return Ok(false) };
-        let live = self.reader.rollbacks(&target.namespace, &target.name).await?;
+        let live = self.reader.list_rollbacks(&target.namespace, &target.name).await?;
 
         let mut was_stale = false;
         for cached in &snapshot.rollbacks {

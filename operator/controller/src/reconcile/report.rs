@@ -17,7 +17,7 @@ use kube::Resource;
 use tokio::time::Instant;
 
 use super::{
-    act::{Retry, write_destination},
+    act::{Retry, write_scope},
     observe::Observation,
     outcome::ReconcileOutcome,
     stalls::stall_events,
@@ -45,37 +45,31 @@ impl Operator {
             return step_outcome;
         }
 
-        let destination = write_destination(key, snapshot);
-        self.record_limitation(key, destination.workload);
+        let scope = write_scope(key, snapshot);
+        self.record_limitation(key, scope.workload);
         let release_target = snapshot.release_target.as_deref();
         let stored = snapshot.stored_status();
         let may_delay_status = self.may_delay_status(key, observation);
 
         match (&plan.step, &plan.status) {
+            // The step was carried out, so its events are due. A later reconcile writes the status.
             (Some(step), _) if step_outcome == ReconcileOutcome::Written => {
                 if matches!(step, Step::Apply(_)) {
-                    self.count_proven_pause(key, snapshot, &plan.notices);
+                    self.count_proven_pause(key, snapshot, &plan.events);
                 }
-                self.record_events(key, destination.workload, plan.notices);
+                self.record_events(key, scope.workload, plan.events);
             }
             // The status can wait for the source's first answer.
             (None, Some(new))
                 if may_delay_status && stored.is_some_and(|old| !is_urgent(old, new)) => {}
             (None, Some(status)) => {
                 return self
-                    .write_status(
-                        key,
-                        destination,
-                        release_target,
-                        status,
-                        plan.notices,
-                        &plan.messages,
-                    )
+                    .write_status(key, scope, release_target, status, plan.events, &plan.messages)
                     .await;
             }
             // The ReleaseTarget belongs to another workload, so only an event can report this.
             (None, None) if plan.lookups.is_empty() => {
-                self.record_events(key, destination.workload, plan.notices);
+                self.record_events(key, scope.workload, plan.events);
             }
             _ => {}
         }
@@ -86,14 +80,14 @@ impl Operator {
     /// ReleaseTarget, so they go to the object that was written.
     fn record_pipeline_events(&self, facts: &PipelineFacts, plan: Plan) {
         let regarding = match &plan.step {
-            Some(Step::RollbackStatus { name, .. }) => reference(&facts.rollbacks, name),
-            Some(Step::ReleaseStatus { name, .. }) => reference(&facts.releases, name),
+            Some(Step::RollbackStatus { name, .. }) => find_reference(&facts.rollbacks, name),
+            Some(Step::ReleaseStatus { name, .. }) => find_reference(&facts.releases, name),
             _ => None,
         };
         let Some(regarding) = regarding else { return };
 
-        log_events(&plan.notices);
-        self.events.queue(regarding, plan.notices);
+        log_events(&plan.events);
+        self.events.queue(regarding, plan.events);
     }
 
     /// Whether the target has waited for its source's first answer for less than
@@ -117,11 +111,11 @@ impl Operator {
     /// Reports once that the pods are polled because they cannot be watched.
     fn record_limitation(&self, key: &Key, workload: Option<&WorkloadFacts>) {
         let limitation = self.memory.with(key, |state| {
-            let limitation = state.pods.as_ref()?.watch.limitation()?;
-            if state.limitation_recorded {
+            let limitation = state.watched_pods.as_ref()?.watch.limitation()?;
+            if state.is_limitation_recorded {
                 return None;
             }
-            state.limitation_recorded = true;
+            state.is_limitation_recorded = true;
             Some(limitation)
         });
 
@@ -135,7 +129,7 @@ impl Operator {
     async fn write_status(
         &self,
         key: &Key,
-        destination: WriteScope<'_>,
+        scope: WriteScope<'_>,
         release_target: Option<&ReleaseTarget>,
         status: &TargetStatus,
         mut notices: Vec<PlannedEvent>,
@@ -143,7 +137,7 @@ impl Operator {
     ) -> ReconcileOutcome {
         let old = release_target.and_then(|release_target| release_target.status.as_ref());
         let owner = old.and_then(|old| old.workload.as_ref());
-        let workload_uid = destination.workload.map(|workload| &workload.uid);
+        let workload_uid = scope.workload.map(|workload| &workload.uid);
         let has_other_owner = owner.is_some_and(|owner| Some(&owner.uid) != workload_uid);
 
         if old == Some(status) && !has_other_owner {
@@ -159,13 +153,13 @@ impl Operator {
             return ReconcileOutcome::Nothing;
         }
 
-        if destination.target.is_empty() {
+        if scope.target.is_empty() {
             // The target annotation is invalid, and the default name is taken.
-            self.record_events(key, destination.workload, stall_events(None, status));
+            self.record_events(key, scope.workload, stall_events(None, status));
             return ReconcileOutcome::Nothing;
         }
 
-        match self.writer.write_target(destination, release_target, status).await {
+        match self.writer.write_target(scope, release_target, status).await {
             Ok(written) => {
                 self.metrics.record_write("target", "ok");
                 let differs = written.status.as_ref() != Some(status);
@@ -176,10 +170,9 @@ impl Operator {
                 });
 
                 self.stores.put(*written);
-                let stalls =
-                    self.report_target_write(key, destination.target, old, status, messages);
+                let stalls = self.report_target_write(key, scope.target, old, status, messages);
                 notices.extend(stalls);
-                self.record_events(key, destination.workload, notices);
+                self.record_events(key, scope.workload, notices);
                 ReconcileOutcome::Reported
             }
             Err(error) => self.retry_write(key, "target", &error, Retry::Backoff),
@@ -194,7 +187,7 @@ impl Operator {
         notices: Vec<PlannedEvent>,
     ) {
         let new_events = self.memory.with(key, |state| state.replace_notices(notices));
-        self.count_events(&new_events);
+        self.count_unproven_pauses(&new_events);
         log_events(&new_events);
 
         let Some(workload) = workload else { return };
@@ -208,7 +201,10 @@ fn log_events(notices: &[PlannedEvent]) {
     }
 }
 
-fn reference<K: Resource<DynamicType = ()>>(objects: &[K], name: &str) -> Option<ObjectReference> {
+fn find_reference<K: Resource<DynamicType = ()>>(
+    objects: &[K],
+    name: &str,
+) -> Option<ObjectReference> {
     objects
         .iter()
         .find(|object| object.meta().name.as_deref() == Some(name))

@@ -22,12 +22,12 @@ use crate::{
 const INTERVAL_STEP: Duration = Duration::from_millis(100);
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to poll for a change before the same result is reported again.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for HPAs without a `generation`, where only time can prove that a pause took effect.
 const TIMEOUT_WITHOUT_GENERATION: Duration = Duration::from_secs(1);
 /// If the plan asks again although it has a result younger than this, it is waiting for a change,
 /// so the poll goes on until one occurs. An older result is simply read again.
-const RECENT: SignedDuration = SignedDuration::from_secs(5);
+const MAX_RECENT_AGE: SignedDuration = SignedDuration::from_secs(5);
 
 impl Operator {
     /// The last read of the workload's ScaledObject, unless it is out of date.
@@ -46,7 +46,7 @@ impl Operator {
         let now = self.clock.now();
         let known = self
             .last_scaler_read(key, workload)
-            .filter(|known| now.duration_since(known.read()) < RECENT);
+            .filter(|known| now.duration_since(known.read_time()) < MAX_RECENT_AGE);
         self.memory.with(key, |state| state.scaler_reads.cancel_others(&name));
 
         let owned_key = key.clone();
@@ -72,7 +72,7 @@ impl Operator {
             let (result, min_delay) = self.read_scaler(key.namespace(), name).await;
 
             let has_changed = known.as_ref().is_none_or(|known| known.get() != result.get());
-            let has_timed_out = first_started.elapsed() >= timeout(&result);
+            let has_timed_out = first_started.elapsed() >= poll_timeout(&result);
             if has_changed || has_timed_out || self.is_scaler_poll_cancelled(key, ticket) {
                 return ScalerRead { result, started };
             }
@@ -92,7 +92,7 @@ impl Operator {
 
     /// Reads the ScaledObject once. Also returns the minimum delay before the next read.
     async fn read_scaler(&self, namespace: &str, name: &str) -> (Fact<Scaler>, Duration) {
-        let read = self.scalers.read(namespace, name).await;
+        let read = self.scaler_reader.read(namespace, name).await;
         let now = self.clock.now();
         match read {
             Ok(scaler) => (Fact::known(scaler, now), Duration::ZERO),
@@ -101,21 +101,21 @@ impl Operator {
                     ErrorClass::Throttled { until } => time_between(now, until).max(MAX_INTERVAL),
                     _ => MAX_INTERVAL,
                 };
-                let why = clip(&error_chain(&error), ITEM_MESSAGE);
-                (Fact::Unknown { why, read: now }, delay)
+                let reason = clip(&error_chain(&error), ITEM_MESSAGE);
+                (Fact::Unknown { reason, read: now }, delay)
             }
         }
     }
 }
 
-fn timeout(result: &Fact<Scaler>) -> Duration {
+fn poll_timeout(result: &Fact<Scaler>) -> Duration {
     if let Some(Scaler::Found(facts)) = result.value()
         && let Some(hpa) = &facts.hpa
         && hpa.generation.is_none()
     {
         return TIMEOUT_WITHOUT_GENERATION;
     }
-    TIMEOUT
+    POLL_TIMEOUT
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use jiff::SignedDuration;
 
 use super::{
     observe::Prefetched,
-    source::{SourceRequest, image_check},
+    source::{SourceRequest, build_image_check},
 };
 use crate::{
     images,
@@ -31,6 +31,7 @@ const LEASE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 const IMAGE_ANSWER_TTL: SignedDuration = SignedDuration::from_hours(2);
 
 impl Operator {
+    /// Starts the pod watch and the lookups that a plan asks for, and queues its next reconcile.
     pub(super) fn schedule(
         self: &Arc<Self>,
         key: &Key,
@@ -41,7 +42,7 @@ impl Operator {
         if prefetched.held_lease.is_some() {
             self.queue.enqueue_after(key, LEASE_CHECK_INTERVAL);
         }
-        self.watch_pods(key, snapshot, plan.pods);
+        self.watch_pods(key, snapshot, plan.watches_pods);
 
         for lookup in &plan.lookups {
             match lookup {
@@ -105,18 +106,19 @@ impl Operator {
     }
 
     /// Opens or closes the watch of the workload's pods.
-    fn watch_pods(&self, key: &Key, snapshot: &Snapshot, wanted: bool) {
-        let selector = snapshot.workload.as_ref().and_then(|workload| workload.pods.as_ref());
+    fn watch_pods(&self, key: &Key, snapshot: &Snapshot, is_wanted: bool) {
+        let selector =
+            snapshot.workload.as_ref().and_then(|workload| workload.pod_selector.as_ref());
         let selector = match selector {
-            Some(selector) if wanted => selector,
+            Some(selector) if is_wanted => selector,
             _ => {
-                self.memory.if_present(key, |state| state.pods = None);
+                self.memory.if_present(key, |state| state.watched_pods = None);
                 return;
             }
         };
 
         self.memory.with(key, |state| {
-            if state.pods.as_ref().is_some_and(|watched| watched.selector == *selector) {
+            if state.watched_pods.as_ref().is_some_and(|watched| watched.selector == *selector) {
                 return;
             }
 
@@ -124,7 +126,7 @@ impl Operator {
             let owned_key = key.clone();
             let on_change = move || queue.enqueue(&owned_key);
             let watch = PodWatch::open(&self.client, self.clock.clock(), selector, on_change);
-            state.pods = Some(WatchedPods {
+            state.watched_pods = Some(WatchedPods {
                 selector: selector.clone(),
                 watch,
                 _jump_guard: self.clock.ignore_jumps(),
@@ -133,7 +135,7 @@ impl Operator {
     }
 
     fn look_up_image(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
-        let Some(mut check) = image_check(snapshot, image) else { return };
+        let Some(mut check) = build_image_check(snapshot, image) else { return };
         check.platforms = self.stores.platforms(&check.workload.placement);
         check.needs_details =
             key.target().is_some_and(|target| self.tag_poller.is_followed_by(target));
@@ -148,7 +150,7 @@ impl Operator {
     }
 
     fn look_up_digest(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
-        let Some(check) = image_check(snapshot, image) else { return };
+        let Some(check) = build_image_check(snapshot, image) else { return };
         self.memory.with(key, |state| self.drop_old_answers(&mut state.digest_checks, image));
 
         let read = move |operator: Arc<Self>, _| async move {
@@ -164,7 +166,7 @@ impl Operator {
     fn drop_old_answers(&self, lookups: &mut Lookups<String, Fact<ImageAnswer>>, renewed: &str) {
         let now = self.clock.now();
         lookups.retain_answers(|image, answer| {
-            image == renewed || now.duration_since(answer.read()) < IMAGE_ANSWER_TTL
+            image == renewed || now.duration_since(answer.read_time()) < IMAGE_ANSWER_TTL
         });
     }
 }

@@ -35,7 +35,7 @@ impl Operator {
         let Some(workload) = &snapshot.workload else { return SourceRequest::None };
 
         let releases = snapshot.releases.iter().map(|release| &**release);
-        let latest = |repo: &_| self.github_poller.view(repo)?.reading.latest_version();
+        let latest = |repo: &_| self.github_poller.last_poll(repo)?.result.latest_version();
 
         match SourceQuery::for_workload(
             &workload.facts,
@@ -61,7 +61,7 @@ impl Operator {
                 };
                 query.filter = query.filter.after_checks(checked_images);
 
-                let check = image_check(snapshot, query.repository.spelled());
+                let check = build_image_check(snapshot, query.repository.spelled());
                 if !check.is_some_and(|check| self.image_checker.permits(&check)) {
                     return SourceRequest::NotAllowed;
                 }
@@ -75,11 +75,19 @@ impl Operator {
     /// Returns what a namespace may learn about a repository. GitHub redirects a repository's old
     /// name, even after a transfer to another team, so a rule must cover both the annotated name
     /// and the present one.
-    fn repo_access(&self, namespace: &str, query: &ReleaseQuery, view: &LastPoll) -> RepoAccess {
-        let present = view.reading.identity.iter().map(|identity| &*identity.full_name);
+    fn repo_access(
+        &self,
+        namespace: &str,
+        query: &ReleaseQuery,
+        last_poll: &LastPoll,
+    ) -> RepoAccess {
+        let present = last_poll.result.identity.iter().map(|identity| &*identity.full_name);
         let mut names = present.chain([query.repo.as_str()]);
+
+        // The rules limit only private repositories, so ask about a private one.
+        let is_private = true;
         RepoAccess {
-            may_be_private: names.all(|name| self.allow.may_follow(namespace, name, true)),
+            may_be_private: names.all(|name| self.allow.may_follow(namespace, name, is_private)),
             is_anonymous: self.github_poller.forge().client().is_anonymous(),
         }
     }
@@ -92,8 +100,8 @@ impl Operator {
             // reveal that a private repository exists.
             SourceRequest::Releases { query, namespace } => {
                 let (read, is_private) = self.github_poller.last_read(&query.repo)?;
-                let view = self.github_poller.view(&query.repo)?;
-                let access = self.repo_access(namespace, query, &view);
+                let last_poll = self.github_poller.last_poll(&query.repo)?;
+                let access = self.repo_access(namespace, query, &last_poll);
                 if is_private && !access.may_be_private { None } else { Some(read) }
             }
             SourceRequest::Tags(request) => self.tag_poller.last_read(request),
@@ -106,12 +114,13 @@ impl Operator {
         let read = self.clock.now();
         match request {
             SourceRequest::None => {
-                Some(Fact::Unknown { why: "no repository is followed".to_owned(), read })
+                Some(Fact::Unknown { reason: "no repository is followed".to_owned(), read })
             }
             SourceRequest::NotAllowed => Some(Fact::known(SourceAnswer::NotAllowed, read)),
             SourceRequest::Releases { query, namespace } => {
-                let view = self.github_poller.view(&query.repo)?;
-                forge::source_fact(&view, query, self.repo_access(namespace, query, &view))
+                let last_poll = self.github_poller.last_poll(&query.repo)?;
+                let access = self.repo_access(namespace, query, &last_poll);
+                forge::source_fact(&last_poll, query, access)
             }
             SourceRequest::Tags(request) => self.tag_poller.answer(request),
         }
@@ -119,7 +128,7 @@ impl Operator {
 }
 
 /// Builds a check without platforms, which needs only a HEAD request.
-pub(super) fn image_check(snapshot: &Snapshot, image: &str) -> Option<ImageCheck> {
+pub(super) fn build_image_check(snapshot: &Snapshot, image: &str) -> Option<ImageCheck> {
     let workload = snapshot.workload.clone()?;
     let applied_images = rewritten_images(snapshot, &workload);
     Some(ImageCheck {

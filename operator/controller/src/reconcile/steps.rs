@@ -22,11 +22,12 @@ pub(super) struct PauseWrite<'a> {
 
 pub(super) fn pause_write(step: &Step) -> Option<PauseWrite<'_>> {
     match step {
-        Step::ClaimPause(PauseIntent { scaled_object, from, .. }) => {
-            Some(PauseWrite { scaled_object, precondition: from, is_drop: false })
+        Step::ClaimPause(PauseIntent { scaled_object, precondition, .. }) => {
+            Some(PauseWrite { scaled_object, precondition, is_drop: false })
         }
-        Step::DropPause { scaled_object, from } | Step::RemovePause { scaled_object, from, .. } => {
-            Some(PauseWrite { scaled_object, precondition: from, is_drop: true })
+        Step::DropPause { scaled_object, precondition }
+        | Step::RemovePause { scaled_object, precondition, .. } => {
+            Some(PauseWrite { scaled_object, precondition, is_drop: true })
         }
         _ => None,
     }

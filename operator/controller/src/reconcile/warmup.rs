@@ -25,7 +25,7 @@ use crate::{
     stores::WatchedRelease,
 };
 
-const TIMEOUT: Duration = Duration::from_secs(20);
+const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Why the Releases of a target could not be listed. The message includes the cause.
@@ -42,7 +42,7 @@ impl Operator {
     /// can be reconciled now.
     pub(super) async fn warm_up(self: &Arc<Self>, key: &Key) -> bool {
         let Some(target) = key.target() else { return false };
-        if self.stores.priority(key) == Priority::Routine && !self.starts_early(key) {
+        if self.stores.priority(key) == Priority::Routine && !self.try_early_start(key) {
             return false;
         }
 
@@ -71,7 +71,7 @@ impl Operator {
 
     /// Whether the target has an update and may start it before all Releases are listed. Only as
     /// many targets as may roll out at once do so, because more would only slow the list down.
-    fn starts_early(self: &Arc<Self>, key: &Key) -> bool {
+    fn try_early_start(self: &Arc<Self>, key: &Key) -> bool {
         let mut early = self.early_starts.lock().unwrap_or_else(PoisonError::into_inner);
         let has_room = u32::try_from(early.len())
             .is_ok_and(|count| count < self.settings.max_concurrent_rollouts);
@@ -92,8 +92,8 @@ impl Operator {
         if let SourceRequest::Releases { query, .. } = &mut request {
             // Without the target's Releases, these parts of the query are guesses, and each costs a
             // request to GitHub.
-            query.wants.tags.clear();
-            query.wants.recent = false;
+            query.wanted.tags.clear();
+            query.wanted.needs_first_page = false;
         }
 
         self.follow_source(key, &snapshot, &request);
@@ -111,7 +111,7 @@ impl Operator {
         let by_target = ListParams::default().fields(&format!("config.targetName={}", target.name));
 
         let known = self.stores.releases_of(target);
-        let list = tokio::time::timeout(TIMEOUT, api.list(&by_target)).await??;
+        let list = tokio::time::timeout(LIST_TIMEOUT, api.list(&by_target)).await??;
         self.stores.replace_releases(&known, list.items);
         Ok(())
     }
@@ -120,5 +120,5 @@ impl Operator {
 /// A limit that keeps every Release. If one were deleted now, the list that is still running could
 /// put it back into the store.
 pub(super) fn release_limit() -> ReleaseLimit {
-    ReleaseLimit::Unknown { why: "the Releases are still being listed".to_owned() }
+    ReleaseLimit::Unknown { reason: "the Releases are still being listed".to_owned() }
 }

@@ -40,7 +40,7 @@ fn file() -> DebugFile {
         repository_id: Some(1),
         releases: Versions::default(),
         is_anonymous: true,
-        is_low: false,
+        is_quota_low: false,
     };
 
     let observed = Observed {

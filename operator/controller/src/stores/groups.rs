@@ -58,7 +58,7 @@ impl Contents {
 
         let peers = self.members(workload).map(|member| {
             let entry = cache.members.entry(member.id.clone());
-            entry.or_insert_with(|| self.peer(member).into()).clone()
+            entry.or_insert_with(|| self.build_peer(member).into()).clone()
         });
         let group = Arc::new(Group::new(peers.collect()));
         cache.by_name.insert(id, group.clone());
@@ -66,7 +66,7 @@ impl Contents {
         group
     }
 
-    fn peer(&self, workload: &Workload) -> Peer {
+    fn build_peer(&self, workload: &Workload) -> Peer {
         let key = self.key_of(&workload.id);
         let Some(target) = key.target() else {
             // A workload that shares its target name with an older one has no objects of its own.

@@ -52,6 +52,9 @@ use crate::{
 /// Queues a key that a change affects, after a delay.
 pub(crate) type EnqueueFn = Box<dyn Fn(&Key, Duration) + Send + Sync>;
 
+/// The operating system and the architecture of a node.
+pub(crate) type NodePlatform = (String, String);
+
 /// A kind that is watched, and how its events reach the stores.
 pub(crate) trait CachedKind: kube::Resource<DynamicType = ()> + Sized {
     /// For an optional kind, this says in the log what happens if it cannot be listed.
@@ -69,7 +72,7 @@ pub(crate) trait CachedKind: kube::Resource<DynamicType = ()> + Sized {
     /// All stored objects of this kind.
     fn names(stores: &Stores) -> Vec<NamespacedName>;
     /// Called when a list has ended.
-    fn listed(_stores: &Stores) {}
+    fn on_list_end(_stores: &Stores) {}
 }
 
 pub(crate) struct Stores {
@@ -112,6 +115,7 @@ impl Stores {
 
     /// Sets, once, the callback that wakes targets which wait for others.
     pub(crate) fn set_wake_waiting(&self, wake_waiting: impl Fn() + Send + Sync + 'static) {
+        // Only a second call fails, and it is safe to ignore.
         let _ = self.wake_waiting.set(Box::new(wake_waiting));
     }
 
@@ -126,7 +130,7 @@ impl Stores {
     }
 
     /// Queues the keys that a change to one of a target's objects affects. Does nothing for `None`.
-    pub(crate) fn target_changed(&self, target: Option<TargetId>) {
+    pub(crate) fn on_target_change(&self, target: Option<TargetId>) {
         let Some(target) = target else { return };
         let mut contents = self.contents();
         contents.forget_target(&target);
@@ -171,7 +175,7 @@ impl Stores {
         self.waiting_for_releases.lock().unwrap_or_else(PoisonError::into_inner).is_some()
     }
 
-    fn releases_listed(&self) {
+    fn finish_release_list(&self) {
         let keys = self.waiting_for_releases.lock().unwrap_or_else(PoisonError::into_inner).take();
         self.enqueue_all(&keys.unwrap_or_default());
     }
@@ -305,7 +309,7 @@ impl Stores {
     }
 
     /// The platforms of the nodes that pods can run on.
-    pub(crate) fn platforms(&self, placement: &Placement) -> BTreeSet<(String, String)> {
+    pub(crate) fn platforms(&self, placement: &Placement) -> BTreeSet<NodePlatform> {
         self.contents()
             .nodes
             .values()
@@ -328,12 +332,12 @@ macro_rules! impl_cached_kind {
                 self.metadata.managed_fields = None;
                 self.shrink(&stores.prefix);
                 let target = stores.contents().$records.put(self);
-                stores.target_changed(target);
+                stores.on_target_change(target);
             }
 
             fn remove(stores: &Stores, id: &NamespacedName) {
                 let target = stores.contents().$records.remove(id);
-                stores.target_changed(target);
+                stores.on_target_change(target);
             }
 
             fn names(stores: &Stores) -> Vec<NamespacedName> {

@@ -14,7 +14,7 @@ pub(super) enum Packed {
         dictionary: Arc<[u8]>,
     },
     /// A Release that would not survive a round trip through JSON.
-    Whole(Arc<Release>),
+    Uncompressed(Arc<Release>),
 }
 
 /// Compresses Releases. They are much alike, so the longest one so far serves as the dictionary.
@@ -41,7 +41,7 @@ impl Packer {
         if packed.unpack().as_ref() == Some(release) {
             packed
         } else {
-            Packed::Whole(release.clone())
+            Packed::Uncompressed(release.clone())
         }
     }
 }
@@ -55,7 +55,7 @@ impl Packed {
                 let json = str::from_utf8(&json).ok()?;
                 serde_json::from_str(json).ok().map(Arc::new)
             }
-            Self::Whole(release) => Some(release.clone()),
+            Self::Uncompressed(release) => Some(release.clone()),
         }
     }
 }

@@ -182,7 +182,7 @@ fn the_older_of_two_workloads_owns_a_shared_scaled_object() {
     test.enqueued();
     test.follow("old", 1, 1, &[("scaledobject", "shared")]);
     assert_eq!(test.enqueued(), ["target shop/new", "target shop/old"]);
-    let owner_for = |name: &str| test.snapshot_of(name).scaled_object_of;
+    let owner_for = |name: &str| test.snapshot_of(name).scaled_object_owner;
     assert_eq!((owner_for("new"), owner_for("old")), (Some("Deployment/old".to_owned()), None));
 
     Deployment::remove(&test.stores, &id("old"));

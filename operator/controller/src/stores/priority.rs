@@ -32,8 +32,8 @@ impl Contents {
             .is_some_and(|progressing| progressing.status == "True");
         let has_failed = find(&status.conditions, "Ready")
             .is_some_and(|ready| ready.reason.parse().ok() == Some(TargetReadyReason::Failed));
-        // Belay applies the image before it writes the status.
 
+        // Belay applies the image before it writes the status.
         let applied = workload.facts.annotations.get(&prefix.key(AnnotationKey::Release));
         let has_just_begun = applied.is_some() && applied != status.active.as_ref();
         let rollout = &workload.facts.rollout;

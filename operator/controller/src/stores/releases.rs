@@ -13,7 +13,7 @@ use belay_api::{AnnotationPrefix, Release};
 use belay_engine::{
     annotations::Source,
     group::{Group, Peer},
-    neighbours::{Trial, is_healthy, is_rolling, rolled_back, still_fails},
+    neighbours::{Trial, is_healthy, is_rolling, rolled_back_version, still_fails},
     plan::drop_saved_status,
 };
 
@@ -173,16 +173,16 @@ impl Releases {
         if is_rolling(release) {
             self.rolling.insert((id.clone(), name.clone()));
         }
-        if Peer::needs(release, prefix) {
+        if Peer::is_release_needed(release, prefix) {
             self.for_peers.insert(id.clone(), name.clone());
         }
 
-        if let Some((repo, tag)) = rolled_back(release, prefix) {
+        if let Some((repo, tag)) = rolled_back_version(release, prefix) {
             let tags = self.rolled_back.entry((id.namespace.clone(), repo)).or_default();
             tags.entry(tag.to_owned()).or_default().insert(name.clone());
         }
 
-        if let Some((repo, tag, trial)) = Trial::of(release, prefix) {
+        if let Some((repo, tag, trial)) = Trial::from_release(release, prefix) {
             let tags = self.trials.entry((id.namespace.clone(), repo)).or_default();
             let trials = tags.entry(tag.to_owned()).or_insert_with(|| Vec::with_capacity(1));
             let index = if matches!(trial, Trial::Failed(_)) { 0 } else { trials.len() };
@@ -206,10 +206,10 @@ impl Releases {
         self.rolling.remove(&(id.clone(), name.into()));
         self.for_peers.remove(id, &name.into());
 
-        if let Some((repo, tag)) = rolled_back(release, prefix) {
+        if let Some((repo, tag)) = rolled_back_version(release, prefix) {
             self.remove_rolled_back(&(id.namespace.clone(), repo), tag, name);
         }
-        if let Some((repo, tag, _)) = Trial::of(release, prefix) {
+        if let Some((repo, tag, _)) = Trial::from_release(release, prefix) {
             self.remove_trial(&(id.namespace.clone(), repo), tag, name);
         }
     }
@@ -246,8 +246,8 @@ impl Contents {
         new: &Release,
         prefix: &AnnotationPrefix,
     ) -> BTreeSet<Key> {
-        let before = rolled_back(old, prefix);
-        let after = rolled_back(new, prefix);
+        let before = rolled_back_version(old, prefix);
+        let after = rolled_back_version(new, prefix);
         if before.is_some() == after.is_some() {
             return BTreeSet::new();
         }
@@ -305,7 +305,7 @@ impl Stores {
 
 impl CachedKind for Release {
     fn put(self, stores: &Stores) {
-        stores.target_changed(stores.put_release(self));
+        stores.on_target_change(stores.put_release(self));
     }
 
     fn remove(stores: &Stores, id: &NamespacedName) {
@@ -315,7 +315,7 @@ impl CachedKind for Release {
         contents.releases.remove(&target, &id.name, &old, &stores.prefix);
         drop(contents);
 
-        stores.target_changed(Some(target));
+        stores.on_target_change(Some(target));
         if is_rolling(&old) {
             stores.wake_waiting();
         }

@@ -57,12 +57,12 @@ impl CachedKind for AnalysisRun {
         runs.insert(runs.partition_point(|other| other.name < run.name), run);
         drop(contents);
 
-        stores.target_changed(Some(target));
+        stores.on_target_change(Some(target));
     }
 
     fn remove(stores: &Stores, id: &NamespacedName) {
         let target = stores.contents().runs.remove(id);
-        stores.target_changed(target);
+        stores.on_target_change(target);
     }
 
     fn names(stores: &Stores) -> Vec<NamespacedName> {

@@ -39,7 +39,7 @@ pub(crate) struct Snapshot {
     /// The older workload with the same target name, as `Kind/name`.
     pub(crate) duplicate_of: Option<String>,
     /// The older workload with the same ScaledObject, as `Kind/name`.
-    pub(crate) scaled_object_of: Option<String>,
+    pub(crate) scaled_object_owner: Option<String>,
     /// The pauses that this key must renew or end.
     pub(crate) claims: Vec<Arc<ClaimFacts>>,
     /// Other targets whose rollouts are under way.
@@ -121,7 +121,7 @@ impl Contents {
         let Some(object) = workload.scaled_object_id() else { return };
         match self.workloads.scaled_object_owner(&object) {
             Some(owner) if owner.id != workload.id => {
-                snapshot.scaled_object_of = Some(owner.kind_and_name());
+                snapshot.scaled_object_owner = Some(owner.kind_and_name());
             }
             _ => {
                 if let Some(claim) = self.claims.without_target(&object) {

@@ -24,7 +24,7 @@ pub(super) fn test_stores() -> TestStores {
 
 fn stores(enqueue: EnqueueFn) -> Stores {
     let stores = listing_stores(enqueue);
-    stores.releases_listed();
+    stores.finish_release_list();
     stores
 }
 
@@ -33,7 +33,7 @@ fn listing_stores(enqueue: EnqueueFn) -> Stores {
         pause_marks: vec!["old.example/paused".to_owned()],
         ..belay_engine::settings::Settings::default()
     };
-    Stores::new(settings.prefix.clone(), PauseKeys::of(&settings), enqueue)
+    Stores::new(settings.prefix.clone(), PauseKeys::from_settings(&settings), enqueue)
 }
 
 impl TestStores {
@@ -414,7 +414,7 @@ fn until_releases_are_listed_other_targets_count_at_their_worst(
     assert_eq!((snapshot.accuracy, snapshot.rolling_elsewhere.len()), (Accuracy::AtWorst, rolling));
     assert_eq!(snapshot.failed_elsewhere, failed);
 
-    test.stores.releases_listed();
+    test.stores.finish_release_list();
     let snapshot = test.snapshot_of("api");
     assert_eq!((snapshot.accuracy, snapshot.failed_elsewhere.len()), (Accuracy::Exact, 0));
 }

@@ -32,7 +32,7 @@ impl CachedKind for WatchedRelease {
         let Some(target) = stores.put_release(self.into()) else { return };
         // During the first list, the target is queued once at its end, and not for each Release.
         if !stores.requeue_when_listed(&Key::Target(target.clone())) {
-            stores.target_changed(Some(target));
+            stores.on_target_change(Some(target));
         }
     }
 
@@ -44,8 +44,8 @@ impl CachedKind for WatchedRelease {
         Release::names(stores)
     }
 
-    fn listed(stores: &Stores) {
-        stores.releases_listed();
+    fn on_list_end(stores: &Stores) {
+        stores.finish_release_list();
     }
 }
 

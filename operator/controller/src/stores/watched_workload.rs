@@ -14,13 +14,14 @@ use crate::key::{NamespacedName, WorkloadId};
 #[derive(Debug, Clone)]
 pub(crate) struct WatchedWorkload<K>(WorkloadObject, PhantomData<K>);
 
-fn kind<K: k8s_openapi::Resource>() -> Option<WorkloadKind> {
-    WorkloadKind::of(K::API_VERSION, K::KIND)
+fn workload_kind<K: k8s_openapi::Resource>() -> Option<WorkloadKind> {
+    WorkloadKind::from_type_meta(K::API_VERSION, K::KIND)
 }
 
 impl<'de, K: k8s_openapi::Resource> Deserialize<'de> for WatchedWorkload<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let kind = kind::<K>().ok_or_else(|| D::Error::custom("not a kind of workload"))?;
+        let kind =
+            workload_kind::<K>().ok_or_else(|| D::Error::custom("not a kind of workload"))?;
         Ok(Self(WorkloadObject { kind, ..WorkloadObject::deserialize(deserializer)? }, PhantomData))
     }
 }
@@ -60,13 +61,13 @@ impl<K: k8s_openapi::Resource> CachedKind for WatchedWorkload<K> {
     }
 
     fn remove(stores: &Stores, id: &NamespacedName) {
-        if let Some(kind) = kind::<K>() {
+        if let Some(kind) = workload_kind::<K>() {
             stores.put_workload(&WorkloadId::new(kind, id.clone()), None);
         }
     }
 
     fn names(stores: &Stores) -> Vec<NamespacedName> {
-        let Some(kind) = kind::<K>() else { return Vec::new() };
+        let Some(kind) = workload_kind::<K>() else { return Vec::new() };
         stores.contents().workloads.names(kind)
     }
 }

@@ -8,7 +8,7 @@ use belay_engine::{
     annotations::{Source, target_name},
     observed::WorkloadFacts,
     placement::Placement,
-    workload::{PodSpec, WorkloadKind, WorkloadObject},
+    workload::{TemplatePodSpec, WorkloadKind, WorkloadObject},
 };
 
 use super::{multimap::MultiMap, version::replaces};
@@ -34,14 +34,14 @@ pub(crate) struct Workload {
     /// Its source, or `None` if the annotation `repo` is missing or invalid.
     pub(crate) repo: Option<Source>,
     /// Selects its pods. It is `None` if the selector cannot be written as a query.
-    pub(crate) pods: Option<PodSelector>,
+    pub(crate) pod_selector: Option<PodSelector>,
     pub(crate) placement: Placement,
     pub(crate) pull_secrets: Vec<String>,
     pub(crate) service_account: String,
 }
 
 impl Workload {
-    /// Returns `None` for a workload that is not followed.
+    /// Reads a workload. Returns `None` if Belay does not follow it.
     pub(crate) fn if_followed(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Option<Self> {
         let annotations = object.metadata.annotations.as_ref()?;
         // Most workloads of a cluster are not followed, so skip them before their facts are built.
@@ -82,8 +82,8 @@ impl Workload {
             scaled_object: scaled_object.cloned(),
             group: group.cloned(),
             target: target_name(prefix, &facts.kind, &facts.name, &facts.annotations),
-            pods: PodSelector::of(object).ok(),
-            placement: pod.map(PodSpec::placement).unwrap_or_default(),
+            pod_selector: PodSelector::from_workload(object).ok(),
+            placement: pod.map(TemplatePodSpec::placement).unwrap_or_default(),
             pull_secrets: secrets.iter().map(|secret| secret.name.clone()).collect(),
             service_account: service_account.to_owned(),
             facts,

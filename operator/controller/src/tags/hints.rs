@@ -19,7 +19,7 @@ pub(super) struct Hints {
     /// When the poll that a hint has asked for is due.
     pub(super) due: Option<Instant>,
     /// When the last such poll began.
-    last: Option<Instant>,
+    last_poll: Option<Instant>,
     /// How many such polls in a row have found nothing new.
     fruitless_polls: u32,
 }
@@ -31,7 +31,7 @@ impl Hints {
             return;
         }
 
-        match self.last {
+        match self.last_poll {
             Some(last) if now < last + MIN_GAP => {
                 let doublings = self.fruitless_polls.saturating_sub(1).min(MAX_DOUBLINGS);
                 self.due = Some(last + MIN_GAP * (1 << doublings));
@@ -48,16 +48,16 @@ impl Hints {
     pub(super) fn take(&mut self, now: Instant, is_regular: bool) -> bool {
         let is_hinted = self.due.take_if(|due| is_regular || *due <= now).is_some();
         if is_hinted {
-            self.last = Some(now);
+            self.last_poll = Some(now);
             self.fruitless_polls = self.fruitless_polls.saturating_add(1);
         }
         is_hinted
     }
 
     /// Resets the gap, because a poll has found something new.
-    pub(super) fn found_change(&mut self) {
+    pub(super) fn record_change(&mut self) {
         self.fruitless_polls = 0;
-        if let (Some(due), Some(last)) = (self.due, self.last) {
+        if let (Some(due), Some(last)) = (self.due, self.last_poll) {
             self.due = Some(due.min(last + MIN_GAP));
         }
     }
@@ -103,7 +103,7 @@ mod tests {
                 polls.push(second);
             }
             if changes_at.contains(&second) {
-                hints.found_change();
+                hints.record_change();
             }
         }
         assert_eq!(polls, expected);

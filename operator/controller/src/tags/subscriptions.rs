@@ -77,10 +77,11 @@ impl Subscriptions {
         self.followed.contains_key(target)
     }
 
-    pub(super) fn hint(&mut self, only: Option<&Repository>) {
+    /// Asks for a poll of the `hinted` repository, or of all for `None`.
+    pub(super) fn hint(&mut self, hinted: Option<&Repository>) {
         let now = Instant::now();
         for (repository, polled) in &mut self.repositories {
-            if only.is_none_or(|only| only == repository) {
+            if hinted.is_none_or(|hinted| hinted == repository) {
                 polled.hints.receive(now);
                 polled.wake.notify_one();
             }
@@ -190,7 +191,7 @@ impl Subscriptions {
             subscription.failures = 0;
         }
         if matches!(answer.value(), Some(SourceAnswer::Found { .. })) {
-            subscription.last_read = Some(answer.read());
+            subscription.last_read = Some(answer.read_time());
         }
 
         let is_same =
@@ -204,7 +205,7 @@ impl Subscriptions {
         if let Some(polled) = self.repositories.get_mut(&request.query.repository)
             && !is_failure
         {
-            polled.hints.found_change();
+            polled.hints.record_change();
         }
         targets
     }

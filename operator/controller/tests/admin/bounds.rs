@@ -9,9 +9,9 @@ use rstest::rstest;
 use crate::support::{Server, TIMEOUT};
 
 const SHORT_BOUNDS: ConnectionLimits = ConnectionLimits {
-    head: Duration::from_millis(100),
-    connection: Duration::from_mins(10),
-    connections: 64,
+    head_timeout: Duration::from_millis(100),
+    connection_timeout: Duration::from_mins(10),
+    max_connections: 64,
 };
 
 #[rstest]
@@ -30,8 +30,10 @@ async fn a_slow_request_is_given_up(#[case] sent: &str) {
 
 #[tokio::test]
 async fn a_connection_times_out_whatever_it_waits_for() {
-    let bounds =
-        ConnectionLimits { connection: Duration::from_millis(100), ..ConnectionLimits::default() };
+    let bounds = ConnectionLimits {
+        connection_timeout: Duration::from_millis(100),
+        ..ConnectionLimits::default()
+    };
     let server = Server::health(bounds).await;
     let mut client = server.connect().await;
     assert_eq!(client.rest().await, "");
@@ -90,7 +92,11 @@ async fn a_second_request_needs_a_second_connection() {
 
 #[tokio::test]
 async fn the_oldest_idle_connections_are_closed_to_make_room() {
-    let bounds = ConnectionLimits { head: TIMEOUT * 10, connection: TIMEOUT * 10, connections: 8 };
+    let bounds = ConnectionLimits {
+        head_timeout: TIMEOUT * 10,
+        connection_timeout: TIMEOUT * 10,
+        max_connections: 8,
+    };
     let server = Server::health(bounds).await;
     let mut idle = Vec::new();
     for _ in 0..50 {
@@ -108,7 +114,8 @@ async fn the_oldest_idle_connections_are_closed_to_make_room() {
 #[tokio::test]
 async fn many_concurrent_requests_are_all_answered() {
     let server =
-        Server::health(ConnectionLimits { connections: 256, ..ConnectionLimits::default() }).await;
+        Server::health(ConnectionLimits { max_connections: 256, ..ConnectionLimits::default() })
+            .await;
     let answers = futures::future::join_all((0..200).map(|_| server.get("/metrics"))).await;
     assert!(answers.iter().all(|answer| answer.status == 200));
 }

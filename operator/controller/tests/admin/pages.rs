@@ -1,6 +1,8 @@
 //! Which pages are served, who may read them, and their content.
 
-use belay_operator::admin::{Access, ConnectionLimits};
+use std::time::Duration;
+
+use belay_operator::admin::{Access, ConnectionLimits, Hung, NotReady};
 use rstest::rstest;
 
 use crate::support::{LARGE, Server};
@@ -12,13 +14,16 @@ async fn health_is_a_status_and_one_sentence() {
         let answer = server.get(path).await;
         assert_eq!((answer.status, answer.body.as_str()), (200, "ok\n"), "{path}");
     }
-    *server.operator.unready.lock().unwrap() = Some("the CRDs\nare older".to_owned());
+    let not_ready = NotReady::UnusableCrds { message: "the CRDs\nare older".to_owned() };
+    *server.operator.unready.lock().unwrap() = Some(not_ready);
     let answer = server.get("/readyz").await;
     assert_eq!((answer.status, answer.body.as_str()), (503, "the CRDs are older\n"));
     assert_eq!(server.get("/healthz").await.status, 200, "not ready is not dead");
-    *server.operator.dead.lock().unwrap() = Some("it hangs".to_owned());
+    let hung = Hung { subject: "the loop".to_owned(), duration: Duration::from_secs(7) };
+    *server.operator.dead.lock().unwrap() = Some(hung);
     let answer = server.get("/healthz").await;
-    assert_eq!((answer.status, answer.body.as_str()), (503, "it hangs\n"));
+    let expected = "the loop has hung for 7 s; restart the operator\n";
+    assert_eq!((answer.status, answer.body.as_str()), (503, expected));
 }
 
 #[tokio::test]

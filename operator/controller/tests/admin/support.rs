@@ -7,7 +7,7 @@ use std::{
 };
 
 use belay_operator::{
-    admin::{Access, ConnectionLimits, Inspect, serve_admin, serve_health},
+    admin::{Access, ConnectionLimits, Hung, Inspect, NotReady, serve_admin, serve_health},
     metrics::Metrics,
 };
 use serde_json::{Value, json};
@@ -27,20 +27,20 @@ pub(crate) const LARGE: usize = 8 << 20;
 /// A fake operator that follows `shop/web` and `shop/large`. The latter has a very large page.
 #[derive(Default)]
 pub(crate) struct MadeUp {
-    pub(crate) dead: Mutex<Option<String>>,
-    pub(crate) unready: Mutex<Option<String>>,
+    pub(crate) dead: Mutex<Option<Hung>>,
+    pub(crate) unready: Mutex<Option<NotReady>>,
 }
 
 impl Inspect for MadeUp {
-    fn alive(&self) -> Result<(), String> {
+    fn check_alive(&self) -> Result<(), Hung> {
         self.dead.lock().unwrap().clone().map_or(Ok(()), Err)
     }
 
-    fn ready(&self) -> Result<(), String> {
+    fn check_ready(&self) -> Result<(), NotReady> {
         self.unready.lock().unwrap().clone().map_or(Ok(()), Err)
     }
 
-    fn debug(&self, namespace: &str, name: &str) -> Option<Value> {
+    fn debug_page(&self, namespace: &str, name: &str) -> Option<Value> {
         match (namespace, name) {
             ("shop", "web") => Some(json!({ "now": "2026-03-01T12:00:00Z" })),
             ("shop", "large") => Some(json!("x".repeat(LARGE))),

@@ -11,13 +11,13 @@ pub struct Explanation {
     next_steps: &'static [&'static str],
 }
 
-/// Returns `None` for a reason that only a newer operator knows.
+/// Explains a reason from a status. Returns `None` for a reason that only a newer operator knows.
 pub fn explain<T: NamedValue>(reason: &str) -> Option<Explanation> {
-    parse::<T>(reason).ok().map(Explanation::of)
+    parse::<T>(reason).ok().map(Explanation::from_reason)
 }
 
 impl Explanation {
-    pub fn of(reason: impl NamedValue) -> Self {
+    pub fn from_reason(reason: impl NamedValue) -> Self {
         Self { sentence: reason.describe(), next_steps: reason.next_steps() }
     }
 
@@ -45,11 +45,11 @@ impl Explanation {
     }
 
     /// Returns the next steps, without the commands that could not be pasted.
-    pub fn commands_for(self, names: &Placeholders<'_>) -> Vec<String> {
+    pub fn commands_for(self, placeholders: &Placeholders<'_>) -> Vec<String> {
         self.next_steps
             .iter()
-            .flat_map(|step| names.steps_in_place_of(step))
-            .filter_map(|step| names.fill(step))
+            .flat_map(|step| placeholders.steps_in_place_of(step))
+            .filter_map(|step| placeholders.fill(step))
             .collect()
     }
 }

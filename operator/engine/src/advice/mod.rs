@@ -7,13 +7,13 @@
 
 mod explanation;
 mod failure;
-mod names;
+mod placeholders;
 mod steps;
 
 pub use self::{
     explanation::{Explanation, explain},
     failure::{failure, failure_sentence, remedy},
-    names::{Holder, JobName, Placeholders, PodName, in_namespace},
+    placeholders::{Holder, JobName, Placeholders, PodName, in_namespace},
     steps::{Adviser, Retry, Steps, is_block, stuck_candidate},
 };
 

@@ -22,13 +22,14 @@ const ALLOW: &str = "kubectl release resume {t} --allow TAG";
 pub struct Adviser<'a> {
     pub status: &'a TargetStatus,
     pub releases: &'a [&'a Release],
-    pub names: Placeholders<'a>,
+    pub placeholders: Placeholders<'a>,
     /// Whether it is known that no pod is available, and that Belay will not change that by itself.
     pub serves_nothing: bool,
     /// Whether the target's updates wait for a window.
     pub has_window: bool,
 }
 
+/// The advice for one target, after [`Adviser::make_safe`] has checked it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Steps {
     /// What to do, best first. A step is either a sentence or a command that can be pasted.
@@ -48,7 +49,7 @@ impl Steps {
     /// The position of the step that approves a version. An approval starts the version without the
     /// hooks of its Helm chart, one of which may migrate data, so a safer step may have to precede
     /// it.
-    pub fn approval(&self) -> Option<usize> {
+    pub fn approval_position(&self) -> Option<usize> {
         self.next.iter().position(|step| plugin_verb(step) == Some("approve"))
     }
 }
@@ -61,18 +62,20 @@ impl Adviser<'_> {
     }
 
     /// The steps after a version was rolled back or blocked. `abandoned` is its Release, if known.
-    pub fn after_block(&self, abandoned: Option<&Release>) -> Vec<String> {
+    pub fn steps_after_block(&self, abandoned: Option<&Release>) -> Vec<String> {
         let mut steps = vec![abandoned.and_then(remedy).unwrap_or(PUBLISH).to_owned()];
-        steps.extend(self.names.fill(HISTORY));
+        steps.extend(self.placeholders.fill(HISTORY));
         steps
     }
 
+    /// Removes the steps that would lift a block, and offers a version that exists already in place
+    /// of the advice to publish one.
     pub fn make_safe(&self, mut next: Vec<String>) -> Steps {
         let was_retry_proposed = next.iter().any(|step| self.lifts_a_block(step));
         next.retain(|step| !self.lifts_a_block(step));
         let mut retry = self.retry(was_retry_proposed);
 
-        if let Some(rescue) = self.without_publishing(&next, &mut retry) {
+        if let Some(rescue) = self.steps_without_publishing(&next, &mut retry) {
             next.retain(|step| !asks_to_publish(step));
             next.splice(..0, rescue);
         }
@@ -95,8 +98,8 @@ impl Adviser<'_> {
             return None;
         }
 
-        let names = Placeholders { candidate: Some(&blocked.tag), ..self.names };
-        Some(Retry { tag: blocked.tag.clone(), command: names.fill(ALLOW)? })
+        let placeholders = Placeholders { candidate: Some(&blocked.tag), ..self.placeholders };
+        Some(Retry { tag: blocked.tag.clone(), command: placeholders.fill(ALLOW)? })
     }
 
     fn has_stall_that_no_update_ends(&self) -> bool {
@@ -107,16 +110,16 @@ impl Adviser<'_> {
 
     /// The steps to a version that exists already, if the target needs another version and cannot
     /// go back. They use up `retry` if that is the only way to get pods serving.
-    fn without_publishing(
+    fn steps_without_publishing(
         &self,
         next: &[String],
         retry: &mut Option<Retry>,
     ) -> Option<Vec<String>> {
-        let is_stranded = self.serves_nothing && self.names.no_rollback.is_some();
+        let is_stranded = self.serves_nothing && self.placeholders.instead_of_rollback.is_some();
         if !is_stranded && !next.iter().any(|step| asks_to_publish(step)) {
             return None;
         }
-        if let Some(steps) = self.start_waiting_release() {
+        if let Some(steps) = self.steps_to_start_waiting_release() {
             return Some(steps);
         }
         if !is_stranded {
@@ -136,7 +139,7 @@ impl Adviser<'_> {
     }
 
     /// The steps that start the best release which waits only for a person.
-    fn start_waiting_release(&self) -> Option<Vec<String>> {
+    fn steps_to_start_waiting_release(&self) -> Option<Vec<String>> {
         self.status.candidates.iter().find_map(|candidate| {
             let gate = match candidate.known_gate()? {
                 // The step for a window approves the release, and does not wait for the window.
@@ -145,8 +148,9 @@ impl Adviser<'_> {
                 _ => return None,
             };
 
-            let names = Placeholders { candidate: Some(&candidate.tag), ..self.names };
-            let mut steps = Explanation::of(gate).commands_for(&names);
+            let placeholders =
+                Placeholders { candidate: Some(&candidate.tag), ..self.placeholders };
+            let mut steps = Explanation::from_reason(gate).commands_for(&placeholders);
             steps.retain(|step| plugin_verb(step) != Some("reject"));
             Some(steps)
         })

@@ -18,8 +18,10 @@ pub(crate) struct Checks {
 /// A template that applies to the activation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TemplateCheck {
-    pub(crate) health: bool,
-    pub(crate) rollback: bool,
+    #[serde(rename = "health")]
+    pub(crate) affects_health: bool,
+    #[serde(rename = "rollback")]
+    pub(crate) affects_rollback: bool,
     #[serde(flatten)]
     pub(crate) state: CheckState,
 }
@@ -34,7 +36,7 @@ pub(crate) enum CheckState {
 }
 
 impl TemplateCheck {
-    pub(crate) fn run(&self) -> Option<&str> {
+    pub(crate) fn run_name(&self) -> Option<&str> {
         match &self.state {
             CheckState::Run(name) => Some(name),
             CheckState::Skipped(_) => None,

@@ -55,9 +55,11 @@ pub struct AnalysisRunFacts {
     /// The ordinal of the activation that it analyses.
     pub ordinal: i64,
     /// Whether it affects the `Healthy` condition.
-    pub health: bool,
+    #[serde(rename = "health")]
+    pub affects_health: bool,
     /// Whether it affects the `RollbackRequired` condition.
-    pub rollback: bool,
+    #[serde(rename = "rollback")]
+    pub affects_rollback: bool,
     pub result: RunResult,
     /// The message in the run's status.
     pub message: String,
@@ -77,7 +79,7 @@ pub enum RunResult {
 impl RunResult {
     /// Maps a run's phase. Argo Rollouts reports a terminated run as `Successful`, which proves
     /// nothing.
-    pub fn of(phase: &str, terminated: bool) -> Self {
+    pub fn from_phase(phase: &str, terminated: bool) -> Self {
         match (phase, terminated) {
             ("Failed", _) => Self::Failed,
             ("Error" | "Inconclusive", _) | (_, true) => Self::Error,

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{
     AnalysisRunFacts, CheckState, Checks, RunResult, TemplateCheck, Templates, activation_label,
-    template::{UnusableTemplate, run_spec},
+    template::{UnusableTemplate, build_run_spec},
 };
 use crate::json::text;
 
@@ -41,7 +41,7 @@ pub(crate) struct AnalysisSubject<'a> {
 impl AnalysisSubject<'_> {
     /// Returns the checks for these templates, and the runs that must be created before the checks
     /// are stored.
-    pub(crate) fn checks(
+    pub(crate) fn build_checks(
         &self,
         templates: &Templates,
         old: Option<&Checks>,
@@ -49,12 +49,12 @@ impl AnalysisSubject<'_> {
     ) -> (Checks, Vec<Value>) {
         // A run still counts after its template is deleted.
         let mut checks = old.map(|old| old.templates.clone()).unwrap_or_default();
-        checks.retain(|_, check| check.run().is_some());
+        checks.retain(|_, check| check.run_name().is_some());
 
         let mut missing_runs = Vec::new();
         for (id, template) in &templates.found {
             let name = self.run_name(id, template, &template["spec"].to_string());
-            let stored = checks.get(id).and_then(TemplateCheck::run);
+            let stored = checks.get(id).and_then(TemplateCheck::run_name);
             // Earlier versions of Belay stored no checks, and did not hash the spec into the name.
             let earlier = if old.is_none() { Some(self.run_name(id, template, "")) } else { None };
 
@@ -63,15 +63,15 @@ impl AnalysisSubject<'_> {
                 None => self.add_run(id, name, template, &mut missing_runs),
             };
             let labels = &template["metadata"]["labels"];
-            let health = labels[HEALTH_LABEL] == "true";
-            let rollback = labels[ROLLBACK_LABEL] == "true";
-            checks.insert(id.clone(), TemplateCheck { health, rollback, state });
+            let affects_health = labels[HEALTH_LABEL] == "true";
+            let affects_rollback = labels[ROLLBACK_LABEL] == "true";
+            checks.insert(id.clone(), TemplateCheck { affects_health, affects_rollback, state });
         }
 
-        if let Some(why) = &templates.bad_selector {
+        if let Some(error) = &templates.bad_selector {
             // An invalid selector might have been meant to select either kind of check.
-            let state = CheckState::Skipped(clip(why, MAX_MESSAGE));
-            let check = TemplateCheck { health: true, rollback: true, state };
+            let state = CheckState::Skipped(clip(error, MAX_MESSAGE));
+            let check = TemplateCheck { affects_health: true, affects_rollback: true, state };
             checks.insert("selector".to_owned(), check);
         }
         (Checks { ordinal: self.activation.ordinal, templates: checks }, missing_runs)
@@ -86,7 +86,9 @@ impl AnalysisSubject<'_> {
         missing_runs: &mut Vec<Value>,
     ) -> CheckState {
         match self.build_run(&name, template) {
-            Err(why) => CheckState::Skipped(clip(&format!("{id} is skipped: {why}"), MAX_MESSAGE)),
+            Err(problem) => {
+                CheckState::Skipped(clip(&format!("{id} is skipped: {problem}"), MAX_MESSAGE))
+            }
             Ok(_) if self.activation.end_time.is_some() => {
                 CheckState::Skipped(format!("the Release was replaced before {id} ran"))
             }
@@ -109,7 +111,7 @@ impl AnalysisSubject<'_> {
 
     /// Builds the AnalysisRun for a template, or returns why that is impossible.
     fn build_run(&self, name: &str, template: &Value) -> Result<Value, UnusableTemplate> {
-        let spec = run_spec(&template["spec"], |argument| self.argument(argument))?;
+        let spec = build_run_spec(&template["spec"], |argument| self.argument(argument))?;
         let labels = self.run_labels(template);
 
         let release = &self.release.metadata;
@@ -129,7 +131,8 @@ impl AnalysisSubject<'_> {
         }))
     }
 
-    /// A run has the labels of its Release, but only the template says which conditions it affects.
+    /// The labels of a run. They are those of its Release, but only the template says which
+    /// conditions the run affects.
     fn run_labels(&self, template: &Value) -> BTreeMap<String, String> {
         let mut labels = self.labels.clone();
         for key in [HEALTH_LABEL, ROLLBACK_LABEL] {

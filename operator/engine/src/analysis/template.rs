@@ -23,7 +23,7 @@ pub(super) enum UnusableTemplate {
 struct UnknownPlaceholder(String);
 
 /// Builds the spec. `supplied` returns the value of an argument that Belay fills in.
-pub(super) fn run_spec(
+pub(super) fn build_run_spec(
     template: &Value,
     supplied: impl Fn(&str) -> Option<String>,
 ) -> Result<Value, UnusableTemplate> {
@@ -31,7 +31,7 @@ pub(super) fn run_spec(
         return Err(UnusableTemplate::Nested);
     }
 
-    let args = arguments(list(&template["args"]), supplied)?;
+    let args = fill_arguments(list(&template["args"]), supplied)?;
     let metrics = list(&template["metrics"]);
     validate_metrics(metrics, &args)?;
 
@@ -44,7 +44,7 @@ pub(super) fn run_spec(
 }
 
 /// Gives each declared argument its value. One that Belay supplies replaces the template's default.
-fn arguments(
+fn fill_arguments(
     declared: &[Value],
     supplied: impl Fn(&str) -> Option<String>,
 ) -> Result<Vec<Value>, UnusableTemplate> {
@@ -112,6 +112,8 @@ fn resolve_text(text: &str, args: &BTreeMap<&str, &str>) -> Result<String, Unkno
     Ok(resolved + rest)
 }
 
+/// Whether a metric may be measured forever.
+///
 /// Without a `count`, a repeated metric ends only at `consecutiveSuccessLimit` for a good release,
 /// or at `failureLimit` for a bad one. A `failureLimit` of -1 disables that limit.
 fn is_endless(metric: &Value) -> bool {

@@ -22,12 +22,12 @@ pub struct Approved {
     /// The ordinal of the activation that it permits.
     pub ordinal: i64,
     /// Whether it may start outside a window.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub now: bool,
+    #[serde(rename = "now", default, skip_serializing_if = "std::ops::Not::not")]
+    pub starts_now: bool,
     /// The number of the migration attempt that had already failed when the approval was given, if
     /// any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub migration: Option<u32>,
+    #[serde(rename = "migration", default, skip_serializing_if = "Option::is_none")]
+    pub failed_migration: Option<u32>,
     /// The members of the group when the approval was given. It also covers a member that joins
     /// later with the same images.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -36,19 +36,19 @@ pub struct Approved {
 
 impl Approved {
     /// An approval of the Release as it is now.
-    pub fn new(release: &Release, prefix: &AnnotationPrefix, by: &str, now: bool) -> Self {
+    pub fn new(release: &Release, prefix: &AnnotationPrefix, by: &str, starts_now: bool) -> Self {
         Self {
             by: by.to_owned(),
             images: pinned_images(release, prefix),
             ordinal: next_ordinal(activations(release)),
-            now,
-            migration: failed_migration(release, prefix),
+            starts_now,
+            failed_migration: failed_migration(release, prefix),
             members: Vec::new(),
         }
     }
 
     /// Reads the Release's approval. An annotation that cannot be parsed counts as no approval.
-    pub fn read(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
+    pub fn from_release(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Approved)?;
         let approved: Self = serde_json::from_str(text).ok()?;
         let by = text::one_line(&approved.by, limits::PRINCIPAL)?;
@@ -57,8 +57,8 @@ impl Approved {
 
     /// Reads the Release's approval, if it is unused and the Release still has the images that the
     /// approver was shown.
-    pub fn read_valid(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
-        let approved = Self::read(release, prefix)?;
+    pub fn from_release_if_valid(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
+        let approved = Self::from_release(release, prefix)?;
         if approved.is_used(release, prefix) || approved.images.is_empty() {
             return None;
         }
@@ -72,7 +72,7 @@ impl Approved {
     /// failed since.
     pub fn is_used(&self, release: &Release, prefix: &AnnotationPrefix) -> bool {
         self.ordinal != next_ordinal(activations(release))
-            || failed_migration(release, prefix) > self.migration
+            || failed_migration(release, prefix) > self.failed_migration
     }
 
     /// Whether the approval also covers `member`, because it joined the group afterwards. `release`
@@ -104,7 +104,7 @@ impl Approved {
 
 /// The number of the last attempt at the Release's migration, if that attempt has failed.
 fn failed_migration(release: &Release, prefix: &AnnotationPrefix) -> Option<u32> {
-    let record = MigrationRecord::read(release, prefix)?.ok()?;
+    let record = MigrationRecord::from_release(release, prefix)?.ok()?;
     match record.outcome {
         MigrationOutcome::Failed(_) => Some(record.attempt),
         MigrationOutcome::Postponed | MigrationOutcome::Running | MigrationOutcome::Succeeded => {
@@ -123,7 +123,7 @@ pub fn pinned_images(release: &Release, prefix: &AnnotationPrefix) -> Vec<String
         })
         .collect();
     if !pinned.is_empty() {
-        pinned.extend(Digests::read(release, prefix).migration);
+        pinned.extend(Digests::from_release(release, prefix).migration);
     }
 
     pinned.sort();
@@ -143,7 +143,7 @@ impl<'a> Rejected<'a> {
     /// The rejections that are stored on this Release. They may name any version of its target,
     /// because a version that waits for `min-age` has no Release of its own yet, and users may not
     /// create Releases.
-    pub fn all(
+    pub fn all_from_release(
         release: &'a Release,
         prefix: &AnnotationPrefix,
     ) -> impl Iterator<Item = Self> + use<'a> {

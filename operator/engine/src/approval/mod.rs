@@ -19,7 +19,7 @@ pub struct ApprovalState {
     /// Whether that approval also holds outside a window.
     pub starts_now: bool,
     /// Why a stored approval does not count.
-    pub void: Option<String>,
+    pub void_reason: Option<String>,
     pub rejected_by: Option<String>,
     /// Whether the update has already begun: its migration has started, or another member of the
     /// group has moved to this version. The remaining members must then follow.

@@ -26,7 +26,7 @@ impl GithubDeployment {
         resolved: &ResolvedRollback<'_>,
         attempt: i32,
     ) -> Result<Self, InvalidOptions> {
-        let revision = resolved.revision("deployment_revision_name", Some("github"))?;
+        let revision = resolved.find_revision("deployment_revision_name", Some("github"))?;
         let repo = revision.source.clone().unwrap_or_default();
         repo.parse::<RepoSlug>().map_err(InvalidOptions::Repo)?;
 
@@ -72,7 +72,7 @@ impl GithubDeployment {
 
     /// For a deployment that does not exist yet, returns the answer to give if it must not be
     /// created now.
-    pub fn instead_of_creating(&self, request: &DriverRequest) -> Option<DriverAnswer> {
+    pub fn answer_instead_of_creating(&self, request: &DriverRequest) -> Option<DriverAnswer> {
         let repo = &self.repo;
         let reference = text(&self.body["ref"]);
         if request.withdraw {
@@ -98,7 +98,7 @@ impl GithubDeployment {
 
     /// Interprets a deployment's statuses, given newest first. A later deployment marks it
     /// `inactive`, which must not hide an earlier success.
-    pub fn answer(&self, id: u64, statuses: &[Value]) -> DriverAnswer {
+    pub fn interpret_statuses(&self, id: u64, statuses: &[Value]) -> DriverAnswer {
         let final_status = statuses
             .iter()
             .find(|status| matches!(text(&status["state"]), "success" | "failure" | "error"));

@@ -20,9 +20,9 @@ use crate::{annotations::RepoSlug, json::text};
 #[derive(Debug, Clone, Default)]
 pub struct Drivers {
     /// The repositories that may be deployed. `None` if the driver is disabled.
-    pub github: Option<Vec<String>>,
+    pub github_repos: Option<Vec<String>>,
     /// Whether an Argo CD server is configured.
-    pub argocd: bool,
+    pub has_argocd: bool,
     /// The last probe for the target's policy, with its answer and the time of that answer.
     pub probe: Option<(DriverRequest, DriverAnswer, Timestamp)>,
 }
@@ -54,8 +54,8 @@ impl DriverRequest {
 
     /// Classifies a failed read. Once the driver may have changed something, the failure says
     /// nothing about the outcome, so the read is retried.
-    pub fn read_failed(&self, answer: DriverAnswer) -> DriverAnswer {
-        if self.journal.is_some() { answer.retried() } else { answer }
+    pub fn answer_for_failed_read(&self, answer: DriverAnswer) -> DriverAnswer {
+        if self.journal.is_some() { answer.into_retry() } else { answer }
     }
 }
 
@@ -130,7 +130,7 @@ impl DriverAnswer {
     }
 
     /// Classifies an HTTP error response. `operation` describes the request for the message.
-    pub fn of_status(operation: &str, status: u16, body: &Value) -> Self {
+    pub fn from_status(operation: &str, status: u16, body: &Value) -> Self {
         let detail = text(&body["message"]);
         let (state, advice) = match status {
             408 | 429 | 500.. => (DeployState::Pending, "; Belay tries again"),
@@ -142,7 +142,7 @@ impl DriverAnswer {
     }
 
     /// Turns an error into one that is retried.
-    fn retried(self) -> Self {
+    fn into_retry(self) -> Self {
         match self.state {
             DeployState::Pending => self,
             _ => Self::new(DeployState::Pending, format!("{}; Belay tries again", self.message)),
@@ -180,7 +180,7 @@ pub(crate) struct ResolvedRollback<'a> {
 impl ResolvedRollback<'_> {
     /// Builds the first request of the current attempt. Fails if the deployment options are
     /// invalid.
-    pub(crate) fn request(&self) -> Result<DriverRequest, InvalidOptions> {
+    pub(crate) fn build_request(&self) -> Result<DriverRequest, InvalidOptions> {
         let status = self.rollback.status.as_ref();
         let rollback = self.rollback.metadata.uid.clone().unwrap_or_default();
         let attempt = status.and_then(|status| status.attempt_count).unwrap_or(1);
@@ -211,7 +211,7 @@ impl ResolvedRollback<'_> {
     }
 
     /// Among the revisions of type `kind`, finds the one that `option` names, or else the only one.
-    fn revision(
+    fn find_revision(
         &self,
         option: &'static str,
         kind: Option<&str>,
@@ -223,9 +223,11 @@ impl ResolvedRollback<'_> {
         });
 
         let of_type = kind.map(|kind| format!(" of type {kind}")).unwrap_or_default();
-        match (fitting.next(), fitting.next(), named) {
-            (Some(revision), None, _) => Ok(revision),
-            (None, _, None) => Err(InvalidOptions::NoRevision { of_type }),
+        let first = fitting.next();
+        let has_several = first.is_some() && fitting.next().is_some();
+        match first {
+            Some(revision) if !has_several => Ok(revision),
+            None if named.is_none() => Err(InvalidOptions::NoRevision { of_type }),
             _ => Err(InvalidOptions::UnclearRevision { option, of_type }),
         }
     }

@@ -19,8 +19,8 @@ use super::{MemberSummary, Peer};
 use crate::{
     approval::pinned_images,
     history::{
-        condition, from_release, has_ended, is_healthy, is_same, last_activation, must_roll_back,
-        reason, tag,
+        condition, from_release_name, has_ended, is_healthy, is_same, last_activation,
+        must_roll_back, reason, tag,
     },
 };
 
@@ -40,7 +40,7 @@ struct Hashers {
 }
 
 impl Fingerprint {
-    pub(super) fn of_group<'a>(members: impl Iterator<Item = &'a MemberSummary>) -> Self {
+    pub(super) fn from_members<'a>(members: impl Iterator<Item = &'a MemberSummary>) -> Self {
         let mut wordings_by_state = BTreeMap::<_, Vec<_>>::new();
         for MemberSummary { fingerprint, .. } in members {
             // A member looks for the first other member in a state, and may be the first one
@@ -59,7 +59,7 @@ impl Fingerprint {
         hashers.finish()
     }
 
-    pub(super) fn of_member(
+    pub(super) fn from_member(
         peer: &Peer,
         summary: &MemberSummary,
         prefix: &AnnotationPrefix,
@@ -80,7 +80,7 @@ impl Fingerprint {
         }
 
         if let Some(rollback) = &peer.rollback {
-            (has_ended(rollback), from_release(rollback).is_some()).hash(&mut hashers.facts);
+            (has_ended(rollback), from_release_name(rollback).is_some()).hash(&mut hashers.facts);
         }
         hashers.finish()
     }

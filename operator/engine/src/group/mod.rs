@@ -26,7 +26,7 @@ pub struct Group {
 }
 
 impl Group {
-    /// Each member's plan looks at all others, so the size of a group is limited.
+    /// The size limit of a group, which is needed because each member's plan looks at all others.
     pub const MAX_MEMBERS: usize = 50;
 
     pub fn new(members: Vec<Arc<Peer>>) -> Self {
@@ -45,7 +45,8 @@ impl Group {
         self.view.0.get_or_init(|| GroupView::combine(&self.members, settings))
     }
 
-    /// While this stays the same, no member needs a reconcile because of another.
+    /// The group's fingerprint. While it stays the same, no member needs a reconcile because of
+    /// another.
     pub fn fingerprint(&self, settings: &Settings) -> Fingerprint {
         self.view(settings).fingerprint
     }

@@ -12,7 +12,7 @@ use super::{Derived, Fingerprint};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings, annotation},
     block::Block,
-    history::{announced, created, has_ended, last_activation, open_activation, reason},
+    history::{announced_reason, created, has_ended, last_activation, open_activation, reason},
     migration::MigrationRecord,
     settings::Settings,
     workload::facts::WorkloadFacts,
@@ -47,8 +47,8 @@ pub(crate) struct MemberSummary {
 }
 
 impl Peer {
-    /// `releases` must include those for which [`Self::needs`] holds, and the one that `status`
-    /// names as wanted.
+    /// Collects a member's objects. `releases` must include those for which
+    /// [`Self::is_release_needed`] holds, and the one that `status` names as wanted.
     pub fn new(
         workload: WorkloadFacts,
         status: Option<TargetStatus>,
@@ -65,14 +65,14 @@ impl Peer {
     /// - holds a block or a rejection;
     /// - holds an approval or a migration, and no later Release has superseded it;
     /// - is a digest that has not run yet, so that all members recognise its rebuilds.
-    pub fn needs(release: &Release, prefix: &AnnotationPrefix) -> bool {
+    pub fn is_release_needed(release: &Release, prefix: &AnnotationPrefix) -> bool {
         let active_reason = reason(release, "Active");
         let is_current = active_reason != Some(ActiveReason::Superseded);
         let has_annotation = |key| annotation(&release.metadata, prefix, key).is_some();
 
         open_activation(release).is_some()
             || active_reason == Some(ActiveReason::ImageChanged)
-            || announced(release).is_some()
+            || announced_reason(release).is_some()
             || has_annotation(AnnotationKey::Blocked)
             || has_annotation(AnnotationKey::Rejected)
             || (last_activation(release).is_none() && has_annotation(AnnotationKey::Digests))
@@ -99,10 +99,10 @@ impl Peer {
         let mut blocks = Vec::new();
         let mut migrations = Vec::new();
         for release in &self.releases {
-            if let Some(block) = Block::of(release, prefix) {
+            if let Some(block) = Block::from_release(release, prefix) {
                 blocks.push((Arc::clone(release), block));
             }
-            if let Some(Ok(record)) = MigrationRecord::read(release, prefix) {
+            if let Some(Ok(record)) = MigrationRecord::from_release(release, prefix) {
                 migrations.push((Arc::clone(release), record));
             }
         }
@@ -115,7 +115,7 @@ impl Peer {
             migrations,
             fingerprint: Fingerprint::default(),
         };
-        summary.fingerprint = Fingerprint::of_member(self, &summary, prefix);
+        summary.fingerprint = Fingerprint::from_member(self, &summary, prefix);
         summary
     }
 

@@ -14,15 +14,16 @@ use crate::{
     settings::Settings,
 };
 
+/// What every member's plan needs to know about the whole group.
 #[derive(Debug, Default)]
 pub(crate) struct GroupView {
     /// Why the members cannot move together.
     pub(crate) mismatch: Option<String>,
     /// The template of the migration, if any member has `before`.
-    pub(crate) before: Option<String>,
+    pub(crate) migration_template: Option<String>,
     /// For each version, when a member last began the group's update to it, by starting the
     /// migration or by applying the image.
-    pub(crate) begun: BTreeMap<String, Timestamp>,
+    pub(crate) update_starts: BTreeMap<String, Timestamp>,
     /// By version: the approvals that no attempt has used.
     pub(crate) approvals: BTreeMap<String, Vec<Approved>>,
     /// By version: who has rejected it.
@@ -52,20 +53,20 @@ impl GroupView {
         }
 
         let summaries = members.iter().map(|peer| peer.summary(settings));
-        view.fingerprint = Fingerprint::of_group(summaries);
-        view.before =
+        view.fingerprint = Fingerprint::from_members(summaries);
+        view.migration_template =
             migrating_members(&valid).first().and_then(|member| member.config.before.clone());
-        view.mismatch = mismatch(&valid, members.len(), &settings.prefix);
+        view.mismatch = describe_mismatch(&valid, members.len(), &settings.prefix);
         view
     }
 
     /// Adds the approvals and rejections that a member's Releases hold.
     fn add_decisions(&mut self, peer: &Peer, prefix: &AnnotationPrefix) {
         for release in &peer.releases {
-            for rejected in Rejected::all(release, prefix) {
+            for rejected in Rejected::all_from_release(release, prefix) {
                 self.rejections.insert(rejected.tag.to_owned(), rejected.by.to_owned());
             }
-            if let Some(approved) = Approved::read_valid(release, prefix) {
+            if let Some(approved) = Approved::from_release_if_valid(release, prefix) {
                 self.approvals.entry(tag(release).to_owned()).or_default().push(approved);
             }
         }
@@ -90,7 +91,7 @@ impl GroupView {
     }
 
     fn record_start(&mut self, version: &str, time: Timestamp) {
-        let latest = self.begun.entry(version.to_owned()).or_insert(time);
+        let latest = self.update_starts.entry(version.to_owned()).or_insert(time);
         *latest = time.max(*latest);
     }
 }
@@ -104,7 +105,7 @@ fn migrating_members<'a>(members: &[ValidMember<'a>]) -> Vec<ValidMember<'a>> {
 }
 
 /// Why the members cannot move together. `count` includes those with invalid annotations.
-fn mismatch(
+fn describe_mismatch(
     members: &[ValidMember<'_>],
     count: usize,
     prefix: &AnnotationPrefix,
@@ -115,7 +116,7 @@ fn mismatch(
         return Some(format!("the group {group} has more than {} members", Group::MAX_MEMBERS));
     }
 
-    if let Some(Disagreement { left, right, key }) = disagreement(members) {
+    if let Some(Disagreement { left, right, key }) = find_disagreement(members) {
         return Some(format!(
             "{} and {} are in the group {group}, but differ in {}",
             left.target,
@@ -143,7 +144,7 @@ struct Disagreement<'a> {
     key: AnnotationKey,
 }
 
-fn disagreement<'a>(members: &[ValidMember<'a>]) -> Option<Disagreement<'a>> {
+fn find_disagreement<'a>(members: &[ValidMember<'a>]) -> Option<Disagreement<'a>> {
     let first = members.first()?.config;
     for ValidMember { config: other, .. } in members {
         // These annotations decide which version a member chooses.

@@ -47,7 +47,7 @@ pub struct Cause {
 }
 
 /// The stored causes, by the run's ordinal. Belay stores a cause before the run begins.
-pub(crate) fn causes(release: &Release) -> BTreeMap<i64, Cause> {
+pub(crate) fn causes_by_ordinal(release: &Release) -> BTreeMap<i64, Cause> {
     parse_causes(release).unwrap_or_default()
 }
 
@@ -73,8 +73,10 @@ impl Cause {
         Self { group: group.map(str::to_owned), ..Self::new(Began::Update) }
     }
 
-    pub fn of(release: &Release, run: &Activation) -> Self {
-        causes(release).remove(&run.ordinal).unwrap_or_else(|| Self::from_texts(release, run))
+    pub fn from_run(release: &Release, run: &Activation) -> Self {
+        causes_by_ordinal(release)
+            .remove(&run.ordinal)
+            .unwrap_or_else(|| Self::from_texts(release, run))
     }
 
     fn from_texts(release: &Release, run: &Activation) -> Self {
@@ -108,10 +110,10 @@ impl History<'_> {
         let mut caches = self.releases.iter().zip(&self.causes);
         let Some((_, cache)) = caches.find(|(own, _)| ptr::eq(**own, release)) else {
             // The Release belongs to another member of the group.
-            return Cow::Owned(Cause::of(release, run));
+            return Cow::Owned(Cause::from_run(release, run));
         };
 
-        match cache.get_or_init(|| causes(release)).get(&run.ordinal) {
+        match cache.get_or_init(|| causes_by_ordinal(release)).get(&run.ordinal) {
             Some(stored) => Cow::Borrowed(stored),
             None => Cow::Owned(Cause::from_texts(release, run)),
         }
@@ -138,11 +140,11 @@ impl History<'_> {
 
 /// Why the run began.
 pub fn began(release: &Release, run: &Activation) -> Began {
-    Cause::of(release, run).began
+    Cause::from_run(release, run).began
 }
 
 /// The field manager whose change of the image ended the run, if any.
 pub fn changed_by(release: &Release, run: &Activation) -> Option<String> {
     run.end_time.as_ref()?;
-    Cause::of(release, run).changed_by
+    Cause::from_run(release, run).changed_by
 }

@@ -31,8 +31,9 @@ pub enum Evidence {
 }
 
 impl Evidence {
-    /// With `fail_fast`, a missing image or Secret is the release's fault.
-    pub fn of(release: &Release, fail_fast: bool) -> Self {
+    /// Sums up a Release's runs. With `fail_fast`, a missing image or Secret is the release's
+    /// fault.
+    pub fn from_release(release: &Release, fail_fast: bool) -> Self {
         let mut evidence = Self::Unjudged;
         for run in activations(release) {
             evidence = match verdict(run) {
@@ -65,7 +66,9 @@ impl Evidence {
 
 /// Whether the Release is known to work.
 pub fn is_proven(release: &Release) -> bool {
-    Evidence::of(release, false) == Evidence::Proven
+    // `fail_fast` only decides who is to blame for a failure, so either value would do.
+    let fail_fast = false;
+    Evidence::from_release(release, fail_fast) == Evidence::Proven
 }
 
 /// Whether the last run has failed and no earlier run proves that the Release works. Only an update

@@ -43,7 +43,7 @@ pub fn created(metadata: &ObjectMeta) -> Option<Timestamp> {
 }
 
 impl<'a> History<'a> {
-    /// The caller sets `active` afterwards.
+    /// Creates a history without an active Release. The caller sets `active` afterwards.
     pub(crate) fn new(
         namespace: &'a str,
         target: TargetName,
@@ -69,7 +69,7 @@ impl<'a> History<'a> {
         self.active.is_some_and(|active| is_same(active, release))
     }
 
-    /// An empty annotation counts as absent.
+    /// Returns one of Belay's annotations on a Release. An empty annotation counts as absent.
     pub(crate) fn annotation<'r>(
         &self,
         release: &'r Release,
@@ -80,12 +80,12 @@ impl<'a> History<'a> {
     }
 
     /// The Rollbacks that have not ended.
-    pub(crate) fn pending(&self) -> impl Iterator<Item = &'a Rollback> {
+    pub(crate) fn pending_rollbacks(&self) -> impl Iterator<Item = &'a Rollback> {
         self.rollbacks.iter().copied().filter(|rollback| !has_ended(rollback))
     }
 
-    pub(crate) fn has_pending(&self) -> bool {
-        self.pending().next().is_some()
+    pub(crate) fn has_pending_rollback(&self) -> bool {
+        self.pending_rollbacks().next().is_some()
     }
 
     /// The automatic Rollback from the last activation of a Release.
@@ -94,7 +94,8 @@ impl<'a> History<'a> {
         self.rollbacks.iter().copied().find(|rollback| rollback.metadata.name == name)
     }
 
-    /// The name follows from the activation, so that each activation gets at most one.
+    /// The name of an automatic Rollback. It follows from the activation, so that each activation
+    /// gets at most one.
     pub(crate) fn system_rollback_name(&self, from: &Release, ordinal: i64) -> String {
         let hash = ShortHash::of_release(&self.target, name(from))
             .unwrap_or_else(|_| from.config().signature().short());
@@ -120,7 +121,7 @@ impl<'a> History<'a> {
     fn rollback_at(&self, release: &Release, activated: Timestamp) -> Option<&'a Rollback> {
         self.rollbacks.iter().copied().rfind(|rollback| {
             let Some(status) = &rollback.status else { return false };
-            to_release(rollback) == Some(name(release))
+            to_release_name(rollback) == Some(name(release))
                 && status.attempt_count.is_some()
                 && status.start_time.as_ref().is_some_and(|began| began.0 <= activated)
                 && status.completion_time.as_ref().is_none_or(|ended| ended.0 >= activated)

@@ -13,8 +13,14 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{Began, Cause, began};
-pub use crate::version::APPLICATION;
+pub use crate::version::APPLICATION_REVISION;
 use crate::{text, version::VersionId};
+
+/// The number of hexadecimal digits in a commit's SHA-1. A SHA-256 has more.
+const FULL_COMMIT_LENGTH: usize = 40;
+/// The number of digits to which Git abbreviates a commit.
+const SHORT_COMMIT_LENGTH: usize = 7;
+const MAX_LABEL_LENGTH: usize = 140;
 
 pub fn name(release: &Release) -> &str {
     release.metadata.name.as_deref().unwrap_or_default()
@@ -27,7 +33,7 @@ pub fn is_same(left: &Release, right: &Release) -> bool {
 /// The revision `application`, or else the first revision.
 pub fn revision(release: &Release) -> Option<&Revision> {
     let revisions = &release.config().revisions;
-    revisions.iter().find(|revision| revision.name == APPLICATION).or(revisions.first())
+    revisions.iter().find(|revision| revision.name == APPLICATION_REVISION).or(revisions.first())
 }
 
 pub fn tag(release: &Release) -> &str {
@@ -51,25 +57,26 @@ fn labels(release: &Release) -> impl Iterator<Item = &str> {
 }
 
 fn is_full_commit(label: &str) -> bool {
-    label.len() >= 40 && label.bytes().all(|byte| byte.is_ascii_hexdigit())
+    label.len() >= FULL_COMMIT_LENGTH && label.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// The labels in a short form that helps people tell digests apart: `1.4.2, 0b3e8d1`.
 pub fn label(release: &Release) -> Option<String> {
     let short: Vec<_> = labels(release).map(abbreviate).collect();
-    text::one_line(&short.join(", "), 140)
+    text::one_line(&short.join(", "), MAX_LABEL_LENGTH)
 }
 
 /// Shortens a commit as Git does, and leaves any other label whole.
 fn abbreviate(label: &str) -> &str {
-    if is_full_commit(label) { label.get(..7).unwrap_or(label) } else { label }
+    if is_full_commit(label) { label.get(..SHORT_COMMIT_LENGTH).unwrap_or(label) } else { label }
 }
 
 /// Whether `text`, which a user typed, names this Release of a digest, by the digest or by one of
 /// the image's labels.
 pub fn is_digest_called(release: &Release, text: &str) -> bool {
-    let is_abbreviation_of =
-        |label: &str| is_full_commit(label) && text.len() >= 7 && label.starts_with(text);
+    let is_abbreviation_of = |label: &str| {
+        is_full_commit(label) && text.len() >= SHORT_COMMIT_LENGTH && label.starts_with(text)
+    };
     version(release).matches_typed_digest(text)
         || labels(release).any(|label| label == text || is_abbreviation_of(label))
 }
@@ -186,12 +193,13 @@ pub fn is_first_pin(release: &Release) -> bool {
 
 /// The open activation, if it is an update that has passed the gates of this group.
 pub fn group_update<'r>(release: &'r Release, group: &str) -> Option<&'r Activation> {
-    open_activation(release).filter(|run| Cause::of(release, run).group.as_deref() == Some(group))
+    open_activation(release)
+        .filter(|run| Cause::from_run(release, run).group.as_deref() == Some(group))
 }
 
 /// The reason with which the Release is about to become active. Belay stores it before a restore, a
 /// repair or a first pin, but not before an update or a Rollback.
-pub fn announced(release: &Release) -> Option<ActiveReason> {
+pub fn announced_reason(release: &Release) -> Option<ActiveReason> {
     let active = condition(release, "Active").filter(|active| active.status == "Unknown")?;
     active.reason.parse().ok().filter(|reason| *reason != ActiveReason::NotActivated)
 }

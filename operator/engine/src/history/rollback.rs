@@ -40,11 +40,11 @@ pub(crate) fn named_destination(rollback: &Rollback) -> Option<&str> {
 }
 
 /// The name of the Release that it leaves, known once it has started.
-pub fn from_release(rollback: &Rollback) -> Option<&str> {
+pub fn from_release_name(rollback: &Rollback) -> Option<&str> {
     Some(&rollback.status.as_ref()?.from_release_ref.as_ref()?.name)
 }
 
 /// The name of the Release that it goes to, known once it has started.
-pub fn to_release(rollback: &Rollback) -> Option<&str> {
+pub fn to_release_name(rollback: &Rollback) -> Option<&str> {
     Some(&rollback.status.as_ref()?.to_release_ref.as_ref()?.name)
 }

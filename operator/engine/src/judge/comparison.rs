@@ -32,9 +32,9 @@ pub struct Comparison {
 }
 
 impl Comparison {
-    /// `None` if the annotation is missing or damaged. The Release's conditions and its block keep
-    /// what was concluded from it.
-    pub fn read(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
+    /// Reads a Release's comparison. Returns `None` if the annotation is missing or damaged. The
+    /// Release's conditions and its block keep what was concluded from it.
+    pub fn from_release(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Comparison)?;
         serde_json::from_str(text).ok()
     }

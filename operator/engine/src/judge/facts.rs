@@ -105,6 +105,7 @@ pub enum KindFacts {
     CronJob,
 }
 
+/// The facts about a rollout that only a StatefulSet has.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StatefulSetFacts {
@@ -147,6 +148,7 @@ pub struct ReplicaFailure {
     pub message: String,
 }
 
+/// The state of one of the workload's pods.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PodFacts {
@@ -169,8 +171,8 @@ pub struct PodFacts {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_changed: Option<Timestamp>,
     /// A hash of the images in its spec. Pods of two templates share it if only a setting differs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub images: Option<u64>,
+    #[serde(rename = "images", default, skip_serializing_if = "Option::is_none")]
+    pub images_hash: Option<u64>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deleting: bool,
     /// While it is being deleted: when its grace period ends.
@@ -192,7 +194,7 @@ pub struct PodFacts {
 }
 
 impl PodFacts {
-    /// The value of `images`. It is compared only among the pods of one observation.
+    /// Computes the value of `images_hash`. It is compared only among the pods of one observation.
     pub fn hash_images<'i>(images: impl Iterator<Item = &'i str>) -> u64 {
         let mut hasher = DefaultHasher::new();
         for image in images {
@@ -202,6 +204,7 @@ impl PodFacts {
     }
 }
 
+/// The state of one of a pod's containers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ContainerFacts {

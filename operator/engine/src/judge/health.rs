@@ -29,7 +29,7 @@ pub(crate) struct CrashLoops {
 /// Without a readiness probe, such a pod is Ready after each restart. So once a crash loop is
 /// known, pass `settle`: it then lasts until the container has run for that long, and twice as long
 /// as before its last crash.
-pub(crate) fn crash_loops(
+pub(crate) fn find_crash_loops(
     observed: &[PodFacts],
     settle: Option<Duration>,
     now: Timestamp,
@@ -124,10 +124,10 @@ pub(crate) fn starting_until(
 }
 
 /// Describes a pod of the current template that keeps crashing or cannot pull its image.
-pub(crate) fn cannot_run(observed: &[PodFacts]) -> Option<String> {
+pub(crate) fn describe_pod_that_cannot_run(observed: &[PodFacts]) -> Option<String> {
     pods::new_containers(observed).find_map(|(pod, container)| match container.problem()? {
         Problem::Config | Problem::Runtime => None,
         Problem::Crash if container.restarts < REPEATED_RESTARTS => None,
-        _ => pods::describe(pod, container),
+        _ => pods::describe_problem(pod, container),
     })
 }

@@ -45,7 +45,7 @@ pub struct RolloutLimits {
     /// How long the pods must stay available after the rollout has succeeded.
     pub bake: Duration,
     /// How long a pod must keep failing before the rollout fails early.
-    pub fast: Duration,
+    pub early_failure_after: Duration,
     /// Whether the rollout fails early even while the workload is as available as its strategy
     /// promises.
     pub fail_fast: bool,
@@ -55,7 +55,7 @@ pub struct RolloutLimits {
     /// Whether the bake must wait because autoscaling has not resumed yet.
     pub awaits_resume: bool,
     /// The longest time that the bake waits for autoscaling.
-    pub resume: Duration,
+    pub resume_timeout: Duration,
 }
 
 /// The result of judging a rollout at one moment.

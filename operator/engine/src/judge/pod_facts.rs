@@ -20,7 +20,7 @@ const DISRUPTIONS: [&str; 6] =
     ["Evicted", "Preempted", "Preempting", "NodeLost", "NodeShutdown", "Terminated"];
 
 impl PodFacts {
-    /// `is_new` says whether the pod was created from the workload's current template.
+    /// Reads a pod. `is_new` says whether it was created from the workload's current template.
     pub fn from_pod(pod: &Pod, is_new: bool) -> Self {
         let metadata = &pod.metadata;
         let status = pod.status.as_ref();
@@ -36,15 +36,15 @@ impl PodFacts {
             started: status.and_then(|status| status.start_time.as_ref()).map(|time| time.0),
             ready: has_status(conditions, "Ready", "True"),
             ready_changed: ready_changed(conditions),
-            images: pod.spec.as_ref().and_then(images_hash),
+            images_hash: pod.spec.as_ref().and_then(images_hash),
             deleting: metadata.deletion_timestamp.is_some(),
             grace_ends: metadata.deletion_timestamp.as_ref().map(|time| time.0),
             disrupted: has_status(conditions, "DisruptionTarget", "True")
                 || reason.is_some_and(|reason| DISRUPTIONS.contains(&reason))
                 || is_node_unreachable(conditions),
-            unschedulable: unschedulable(conditions),
+            unschedulable: why_unschedulable(conditions),
             containers: containers(pod),
-            volumes: pod.spec.as_ref().map(volumes).unwrap_or_default(),
+            volumes: pod.spec.as_ref().map(describe_volumes).unwrap_or_default(),
         }
     }
 
@@ -69,7 +69,7 @@ impl PodFacts {
     }
 }
 
-/// Init containers come first.
+/// The facts of a pod's containers, init containers first.
 fn containers(pod: &Pod) -> Vec<ContainerFacts> {
     let Some(status) = &pod.status else { return Vec::new() };
     let spec = pod.spec.as_ref();
@@ -105,7 +105,7 @@ fn is_node_unreachable(conditions: &[PodCondition]) -> bool {
 }
 
 /// Why the scheduler cannot place the pod.
-fn unschedulable(conditions: &[PodCondition]) -> Option<String> {
+fn why_unschedulable(conditions: &[PodCondition]) -> Option<String> {
     let scheduled = find_condition(conditions, "PodScheduled")?;
     let reason = scheduled.reason.as_deref()?;
     if scheduled.status != "False" || !matches!(reason, "Unschedulable" | "SchedulingGated") {
@@ -116,7 +116,7 @@ fn unschedulable(conditions: &[PodCondition]) -> Option<String> {
     Some(message.unwrap_or_else(|| reason.to_owned()))
 }
 
-/// Returns `None` if the spec names no image.
+/// Hashes the images of all containers. Returns `None` if the spec names no image.
 fn images_hash(spec: &PodSpec) -> Option<u64> {
     let containers = spec.init_containers.iter().flatten().chain(&spec.containers);
     let mut images = containers.filter_map(|container| container.image.as_deref()).peekable();
@@ -124,7 +124,7 @@ fn images_hash(spec: &PodSpec) -> Option<u64> {
     Some(PodFacts::hash_images(images))
 }
 
-fn volumes(spec: &PodSpec) -> Vec<String> {
+fn describe_volumes(spec: &PodSpec) -> Vec<String> {
     let descriptions = spec.volumes.iter().flatten().filter_map(describe_volume);
     descriptions.filter_map(|text| one_line(&text, MAX_MESSAGE)).take(MAX_VOLUMES).collect()
 }
@@ -183,14 +183,15 @@ fn container_facts(
     }
 }
 
-/// An image ID without a repository is the digest of the image's configuration, which cannot be
-/// pulled as an image.
+/// The digest under which the node pulled an image. An image ID without a repository has none: it
+/// is the digest of the image's configuration, which cannot be pulled as an image.
 fn pulled_digest(image_id: &str) -> Option<String> {
     let (_, digest) = image_id.rsplit_once('@')?;
     if is_digest(digest) { Some(digest.to_owned()) } else { None }
 }
 
-/// A startup probe counts too, because it also stops a container that fails it.
+/// Whether a probe can stop the container. A startup probe counts too, because it also stops a
+/// container that fails it.
 fn has_liveness_probe(spec: &PodSpec, name: &str) -> bool {
     let mut containers = spec.init_containers.iter().flatten().chain(&spec.containers);
     let Some(container) = containers.find(|container| container.name == name) else { return false };

@@ -42,7 +42,7 @@ pub(crate) struct EarlyFailure {
 
 /// Finds the problem that fails the rollout soonest. While the workload is degraded, every pull
 /// error qualifies.
-pub(super) fn early_failure(
+pub(super) fn find_early_failure(
     pods: &[PodFacts],
     limits: &RolloutLimits,
     is_degraded: bool,
@@ -85,25 +85,26 @@ fn container_failure(
         Problem::Runtime => Some(ContainersStartedReason::EnvironmentNotReady),
         _ => None,
     };
-    Some(RolloutFailure { reason, message: describe(pod, container)?, not_started })
+    Some(RolloutFailure { reason, message: describe_problem(pod, container)?, not_started })
 }
 
 /// When a container's problem will have lasted long enough. The time that its pod spent waiting for
 /// a node does not count.
 fn due_time(pod: &PodFacts, container: &ContainerFacts, limits: &RolloutLimits) -> Timestamp {
     let since = pod.started.unwrap_or(pod.created).max(limits.applied);
-    time::plus(since, container.grace_period(time::signed(limits.fast)))
+    time::plus(since, container.grace_period(time::signed(limits.early_failure_after)))
 }
 
 /// Finds a container that has restarted three times without becoming ready, whether or not it runs
 /// at this moment.
-pub(crate) fn crash_loop(pods: &[PodFacts], limits: &RolloutLimits) -> Option<EarlyFailure> {
+pub(crate) fn find_crash_loop(pods: &[PodFacts], limits: &RolloutLimits) -> Option<EarlyFailure> {
     let (pod, container) = new_containers(pods).find(|(pod, container)| {
         container.problem() == Some(Problem::Crash)
             && container.restarts >= CRASH_LOOP_RESTARTS
             && pod.created >= limits.applied
     })?;
-    let failure = RolloutFailure::new(HealthyReason::CrashLoopBackOff, describe(pod, container)?);
+    let failure =
+        RolloutFailure::new(HealthyReason::CrashLoopBackOff, describe_problem(pod, container)?);
     Some(EarlyFailure { due: due_time(pod, container, limits), failure })
 }
 
@@ -140,7 +141,7 @@ fn was_pulled(pods: &[PodFacts], container: &ContainerFacts) -> bool {
 }
 
 /// Finds the most informative of the problems that may be temporary.
-pub(super) fn trouble(facts: &RolloutFacts) -> Option<Trouble> {
+pub(super) fn find_trouble(facts: &RolloutFacts) -> Option<Trouble> {
     if let Some(trouble) = facts.replica_failure.as_ref().and_then(creation_trouble) {
         return Some(trouble);
     }
@@ -162,7 +163,7 @@ fn pod_trouble(pod: &PodFacts) -> Option<Trouble> {
             Problem::ImagePull => TroubleKind::ImagePull,
             Problem::InvalidImageName => return None,
         };
-        Some(Trouble { kind, message: describe(pod, container)? })
+        Some(Trouble { kind, message: describe_problem(pod, container)? })
     })
 }
 
@@ -193,7 +194,7 @@ pub(super) struct Unready {
 }
 
 /// Explains why new pods are not ready, preferring a pod in which the release has started.
-pub(super) fn unready(pods: &[PodFacts], limits: &RolloutLimits) -> Option<Unready> {
+pub(super) fn explain_unready(pods: &[PodFacts], limits: &RolloutLimits) -> Option<Unready> {
     let mut unready = new_pods(pods).filter(|pod| !pod.ready);
     if let Some(pod) = unready.clone().find(|pod| has_release_started(pod, limits)) {
         return Some(Unready { cause: why_not_ready(pod), never_started: false });
@@ -250,7 +251,7 @@ pub(super) fn evidence_against(
             && (existed_before(pod, succeeded) || has_followed_crash_loop(pod, limits))
     })?;
 
-    let problem = pod.containers.iter().find_map(|container| describe(pod, container));
+    let problem = pod.containers.iter().find_map(|container| describe_problem(pod, container));
     Some(problem.unwrap_or_else(|| why_not_ready(pod)))
 }
 
@@ -265,7 +266,8 @@ fn has_followed_crash_loop(pod: &PodFacts, limits: &RolloutLimits) -> bool {
 pub(super) fn only_few_fail(pods: &[PodFacts], succeeded: Timestamp, max_unavailable: i32) -> bool {
     let started =
         new_pods(pods).filter(|pod| pod.ready || existed_before(pod, succeeded) || is_broken(pod));
-    PodSample::of(started, |pod| pod.is_failing(succeeded)).is_small_minority(max_unavailable)
+    PodSample::from_pods(started, |pod| pod.is_failing(succeeded))
+        .is_small_minority(max_unavailable)
 }
 
 /// Whether the pod existed before the rollout succeeded. Both times are whole seconds, so a pod
@@ -276,8 +278,8 @@ fn existed_before(pod: &PodFacts, succeeded: Timestamp) -> bool {
 
 /// The pods that run the release from an earlier template, because somebody has changed a setting.
 fn with_earlier_settings(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> {
-    let images = new_pods(pods).find_map(|pod| pod.images);
-    pods.iter().filter(move |pod| !pod.is_new && images.is_some() && pod.images == images)
+    let images = new_pods(pods).find_map(|pod| pod.images_hash);
+    pods.iter().filter(move |pod| !pod.is_new && images.is_some() && pod.images_hash == images)
 }
 
 /// Whether somebody has changed the pod template, but not its images.
@@ -316,7 +318,7 @@ pub(super) fn last_replacement(pods: &[PodFacts], succeeded: Timestamp) -> Optio
 
 /// Finds a Ready pod that has restarted too often, most recently after `succeeded`. Without a
 /// readiness probe, restarts never show in the workload's status.
-pub(super) fn keeps_restarting(
+pub(super) fn describe_restarting_pod(
     pods: &[PodFacts],
     succeeded: Timestamp,
     limits: &RolloutLimits,
@@ -363,14 +365,14 @@ pub(crate) fn new_pods(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> + C
 
 /// The pods of earlier versions that were there when a run began at `started`, and still are.
 pub(crate) fn old_pods(pods: &[PodFacts], started: Timestamp) -> impl Iterator<Item = &PodFacts> {
-    let images = new_pods(pods).find_map(|pod| pod.images);
+    let images = new_pods(pods).find_map(|pod| pod.images_hash);
     pods.iter().filter(move |pod| {
-        let has_other_images = images.is_none() || pod.images != images;
+        let has_other_images = images.is_none() || pod.images_hash != images;
         !pod.is_new && !pod.deleting && !pod.disrupted && pod.created <= started && has_other_images
     })
 }
 
-/// The containers of the pods that [`new`] returns, each with its pod.
+/// The containers of the pods that [`new_pods`] returns, each with its pod.
 pub(super) fn new_containers(
     pods: &[PodFacts],
 ) -> impl Iterator<Item = (&PodFacts, &ContainerFacts)> {
@@ -378,7 +380,7 @@ pub(super) fn new_containers(
 }
 
 /// Describes a container's problem, if it has one.
-pub(super) fn describe(pod: &PodFacts, container: &ContainerFacts) -> Option<String> {
+pub(super) fn describe_problem(pod: &PodFacts, container: &ContainerFacts) -> Option<String> {
     let (status, details) = container.summary()?;
     Some(with_details(&format!("pod {} {} {status}", pod.name, container.name), &details))
 }

@@ -22,8 +22,9 @@ pub struct PodSample {
 }
 
 impl PodSample {
-    /// Pods that were deleted or evicted say nothing about their version, and are left out.
-    pub(crate) fn of<'p>(
+    /// Counts the pods, and those for which `fails` holds. Pods that were deleted or evicted say
+    /// nothing about their version, and are left out.
+    pub(crate) fn from_pods<'p>(
         pods: impl IntoIterator<Item = &'p PodFacts>,
         mut fails: impl FnMut(&PodFacts) -> bool,
     ) -> Self {
@@ -77,7 +78,8 @@ impl fmt::Display for PodSample {
     }
 }
 
-/// A container that is down often makes the others unready, so those count only if none is down.
+/// The containers that make a pod fail. A container that is down often makes the others unready, so
+/// those count only if none is down.
 fn failing_containers(pod: &PodFacts) -> Vec<&ContainerFacts> {
     let down: Vec<_> = pod.containers.iter().filter(|container| is_down(container)).collect();
     if !down.is_empty() {

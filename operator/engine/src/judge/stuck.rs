@@ -55,7 +55,7 @@ pub(super) fn parallel_stuck_time(
 
     let created = observed.iter().filter(|pod| pod.is_new).map(|pod| pod.created);
     let last_change = created.fold(limits.applied, Ord::max);
-    Some(time::plus(time::after(last_change, limits.fast), facts.min_ready()))
+    Some(time::plus(time::after(last_change, limits.early_failure_after), facts.min_ready()))
 }
 
 /// The unready pods of an earlier template that the StatefulSet's controller is waiting for.

@@ -15,7 +15,7 @@ use crate::{
     fact::Fact,
     slim::{self, Pod},
     text,
-    workload::PodSpec,
+    workload::TemplatePodSpec,
 };
 
 /// The label in which the Job controller names a pod's Job. It stays on the pod after the Job is
@@ -34,6 +34,7 @@ pub struct MigrationQuery {
     pub template: Option<String>,
 }
 
+/// What the operator has read of a target's migration, and what it could not write.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MigrationFacts {
@@ -49,8 +50,10 @@ pub struct MigrationFacts {
 pub struct MigrationObjects {
     pub job: Option<JobFacts>,
     pub template: Option<MigrationTemplate>,
-    /// Belay looks for such a pod only until this migration's Job has started.
-    pub earlier: Option<EarlierPod>,
+    /// A pod of an earlier migration. Belay looks for one only until this migration's Job has
+    /// started.
+    #[serde(rename = "earlier")]
+    pub earlier_pod: Option<EarlierPod>,
 }
 
 /// A pod of an earlier migration that has not ended.
@@ -78,9 +81,11 @@ pub struct MigrationTemplate {
     pub is_suspended: bool,
     pub containers: Vec<LiveContainer>,
     /// Its annotation `container`.
-    pub named: Option<String>,
+    #[serde(rename = "named")]
+    pub container_annotation: Option<String>,
 }
 
+/// The Job of a migration.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct JobFacts {
@@ -108,6 +113,7 @@ pub enum JobState {
     Failed(String),
 }
 
+/// Whether the Job of a migration has a pod.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum PodState {
@@ -123,7 +129,10 @@ pub enum PodState {
 impl EarlierPod {
     /// Among the unfinished pods of all Jobs, finds one from a migration of the same group or
     /// target as `job`.
-    pub fn among<'p>(job: &str, mut pods: impl Iterator<Item = &'p ObjectMeta>) -> Option<Self> {
+    pub fn find_among<'p>(
+        job: &str,
+        mut pods: impl Iterator<Item = &'p ObjectMeta>,
+    ) -> Option<Self> {
         let owner = group_or_target(job)?;
         let pod = pods.find(|pod| {
             let job_of_pod = pod.labels.as_ref().and_then(|labels| labels.get(JOB_LABEL));
@@ -144,14 +153,14 @@ fn group_or_target(job: &str) -> Option<&str> {
 }
 
 impl MigrationTemplate {
-    pub fn of(cron_job: &slim::CronJob, prefix: &AnnotationPrefix) -> Self {
+    pub fn from_cron_job(cron_job: &slim::CronJob, prefix: &AnnotationPrefix) -> Self {
         let job = &cron_job.spec.job_template;
         Self {
             name: cron_job.metadata.name.clone().unwrap_or_default(),
             resource_version: cron_job.metadata.resource_version.clone().unwrap_or_default(),
             is_suspended: cron_job.spec.suspend,
-            containers: job.spec.pod().map(PodSpec::containers).unwrap_or_default(),
-            named: named_containers(&cron_job.metadata, prefix)
+            containers: job.spec.pod().map(TemplatePodSpec::containers).unwrap_or_default(),
+            container_annotation: named_containers(&cron_job.metadata, prefix)
                 .or_else(|| named_containers(&job.metadata, prefix))
                 .map(str::to_owned),
         }
@@ -164,7 +173,7 @@ fn named_containers<'m>(metadata: &'m ObjectMeta, prefix: &AnnotationPrefix) -> 
 
 impl JobFacts {
     /// Reads the Job alone. `with_pods` and `with_events` add what its pods and events show.
-    pub fn of(job: &slim::Job) -> Self {
+    pub fn from_job(job: &slim::Job) -> Self {
         let mut owners = job.metadata.owner_references.iter().flatten();
         Self {
             uid: job.metadata.uid.clone().unwrap_or_default(),
@@ -177,20 +186,21 @@ impl JobFacts {
         }
     }
 
-    /// The Job's annotation `container` tells the migration's own containers from sidecars.
+    /// Reads the Job and its pods. The Job's annotation `container` tells the migration's own
+    /// containers from sidecars.
     pub fn with_pods(job: &slim::Job, pods: &[Pod], prefix: &AnnotationPrefix) -> Self {
         let exists = pods.iter().any(|pod| pod.metadata.deletion_timestamp.is_none());
         Self {
             pod: if exists { PodState::Exists } else { PodState::Missing },
             trouble: trouble::describe_pods(pods, named_containers(&job.metadata, prefix)),
-            ..Self::of(job)
+            ..Self::from_job(job)
         }
     }
 
-    /// Only the Job's events say why its pod was not created.
+    /// Adds why the Job's pod was not created, which only its events say.
     #[must_use]
     pub fn with_events(self, events: &[Event]) -> Self {
-        match trouble::refusal(events) {
+        match trouble::describe_refusal(events) {
             Some(refusal) => Self { pod: PodState::Refused, trouble: Some(refusal), ..self },
             None => self,
         }

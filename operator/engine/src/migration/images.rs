@@ -114,7 +114,7 @@ fn listed_names(
     template: &MigrationTemplate,
     key: &str,
 ) -> Result<Option<Vec<ContainerName>>, TemplateError> {
-    let Some(list) = &template.named else { return Ok(None) };
+    let Some(list) = &template.container_annotation else { return Ok(None) };
     match listed_containers(list, &template.containers) {
         Ok(names) => Ok(Some(names)),
         Err(error) => {

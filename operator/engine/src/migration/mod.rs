@@ -15,7 +15,7 @@ use belay_api::{Release, Signature, annotations::AnnotationKey};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::record::newer_schema;
+pub(crate) use self::record::newer_schema_warning;
 pub use self::{
     facts::{
         EarlierPod, JOB_LABEL, JobFacts, JobState, MigrationFacts, MigrationObjects,
@@ -115,7 +115,8 @@ pub(crate) fn job_name(target: &TargetSettings, tag: &str, attempt: u32) -> Stri
 }
 
 impl Migration<'_> {
-    /// The same for every member of a group. It is short enough for the label `job-name`.
+    /// The name of an attempt's Job, which is the same for every member of a group. It is short
+    /// enough for the label `job-name`.
     pub fn job_name(&self, attempt: u32) -> String {
         job_name(self.target, self.tag, attempt)
     }
@@ -129,16 +130,16 @@ impl Migration<'_> {
     ) -> MigrationDecision {
         let query =
             MigrationQuery { job: self.job_name(attempt), template: Some(template.to_owned()) };
-        self.decide(query, |name, found| match &found.job {
-            Some(job) => self.next_for_unrecorded_job(name, job, attempt, found),
-            None => self.next_without_job(name, template, tags, found),
+        self.decide(query, |name, objects| match &objects.job {
+            Some(job) => self.next_for_unrecorded_job(name, job, attempt, objects),
+            None => self.next_without_job(name, template, tags, objects),
         })
     }
 
     /// Decides the next step while the Release's record says that the Job is running.
     pub fn follow(&self, record: &MigrationRecord) -> MigrationDecision {
         let query = MigrationQuery { job: record.job.clone(), template: None };
-        self.decide(query, |name, found| self.next_for_recorded_job(record, name, found))
+        self.decide(query, |name, objects| self.next_for_recorded_job(record, name, objects))
     }
 
     fn next_without_job(
@@ -146,15 +147,15 @@ impl Migration<'_> {
         name: &str,
         cron_job: &str,
         tags: MigrationTags<'_>,
-        found: &MigrationObjects,
+        objects: &MigrationObjects,
     ) -> MigrationStep {
-        let Some(template) = &found.template else {
+        let Some(template) = &objects.template else {
             return self.unsuitable_template(cron_job, "does not exist");
         };
-        if let Some(wait) = self.wait_for_earlier_pod(found) {
+        if let Some(wait) = self.wait_for_earlier_pod(objects) {
             return wait;
         }
-        self.create(name, template, tags)
+        self.create_job(name, template, tags)
     }
 
     fn next_for_unrecorded_job(
@@ -162,15 +163,15 @@ impl Migration<'_> {
         name: &str,
         job: &JobFacts,
         attempt: u32,
-        found: &MigrationObjects,
+        objects: &MigrationObjects,
     ) -> MigrationStep {
         if !job.is_owned_by_release {
-            return MigrationStep::CannotStart(Message::advising(
+            return MigrationStep::CannotStart(Message::with_advice(
                 format!("a Job {name} exists that Belay did not create"),
                 format!("to delete it: kubectl delete job {name} -n {}", self.namespace),
             ));
         }
-        if let Some(wait) = self.wait_for_earlier_pod(found) {
+        if let Some(wait) = self.wait_for_earlier_pod(objects) {
             return wait;
         }
 
@@ -188,12 +189,12 @@ impl Migration<'_> {
         &self,
         record: &MigrationRecord,
         name: &str,
-        found: &MigrationObjects,
+        objects: &MigrationObjects,
     ) -> MigrationStep {
-        let Some(job) = found.job.as_ref().filter(|job| job.uid == record.uid) else {
+        let Some(job) = objects.job.as_ref().filter(|job| job.uid == record.uid) else {
             let state = "was deleted before Belay saw its result";
             let message = describe_job(name, state, record.trouble.as_deref());
-            return self.end(record, MigrationOutcome::Failed(message));
+            return self.store_outcome(record, MigrationOutcome::Failed(message));
         };
 
         // Once the pod is gone, only the record says what was wrong with it.
@@ -205,14 +206,16 @@ impl Migration<'_> {
         let describe = |state: &str| describe_job(name, state, trouble);
 
         let message = match (&job.state, job.pod) {
-            (JobState::Succeeded, _) => return self.end(record, MigrationOutcome::Succeeded),
+            (JobState::Succeeded, _) => {
+                return self.store_outcome(record, MigrationOutcome::Succeeded);
+            }
             (JobState::Failed(reason), PodState::Missing) if trouble.is_none() => {
                 let message = describe(&format!("failed ({reason}), and its pod is gone"));
-                return self.end(record, MigrationOutcome::Failed(message));
+                return self.store_outcome(record, MigrationOutcome::Failed(message));
             }
             (JobState::Failed(reason), _) => {
                 let message = describe(&format!("failed ({reason})"));
-                return self.end(record, MigrationOutcome::Failed(message));
+                return self.store_outcome(record, MigrationOutcome::Failed(message));
             }
             // Tenants can edit the record, so check that it names the Job that Belay would have
             // created.
@@ -220,7 +223,9 @@ impl Migration<'_> {
                 if job.is_owned_by_release && name == self.job_name(record.attempt) =>
             {
                 let start = JobWrite::Start { job: name.to_owned(), uid: job.uid.clone() };
-                return self.wait_for_earlier_pod(found).unwrap_or_else(|| self.write(start));
+                return self
+                    .wait_for_earlier_pod(objects)
+                    .unwrap_or_else(|| self.write_unless_refused(start));
             }
             // Store the pod's problem now, because the pod may be gone by the time the Job fails.
             _ if trouble != record.trouble.as_deref() => {
@@ -241,7 +246,7 @@ impl Migration<'_> {
     }
 
     /// Stores how the attempt has ended.
-    fn end(&self, record: &MigrationRecord, outcome: MigrationOutcome) -> MigrationStep {
+    fn store_outcome(&self, record: &MigrationRecord, outcome: MigrationOutcome) -> MigrationStep {
         MigrationStep::Store(MigrationRecord {
             outcome,
             since: self.now,
@@ -252,8 +257,8 @@ impl Migration<'_> {
 
     /// Waits for any pod of an earlier migration. The pod of a deleted Job keeps running through
     /// its grace period, and an orphaned pod runs until it finishes.
-    fn wait_for_earlier_pod(&self, found: &MigrationObjects) -> Option<MigrationStep> {
-        let EarlierPod { name, since } = found.earlier.as_ref()?;
+    fn wait_for_earlier_pod(&self, objects: &MigrationObjects) -> Option<MigrationStep> {
+        let EarlierPod { name, since } = objects.earlier_pod.as_ref()?;
         let message =
             format!("the migration waits until {name}, a pod of an earlier migration, is gone");
         Some(self.wait(*since, message))
@@ -293,17 +298,17 @@ impl Migration<'_> {
         };
 
         let next = match answer.get() {
-            Ok(found) => choose(&query.job, found),
-            Err(why) => {
-                MigrationStep::Wait(format!("the state of the migration is unknown: {why}"))
+            Ok(objects) => choose(&query.job, objects),
+            Err(reason) => {
+                MigrationStep::Wait(format!("the state of the migration is unknown: {reason}"))
             }
         };
 
         let due = match next {
             MigrationStep::CannotStart(_) | MigrationStep::Overdue(_) => {
-                time::after(answer.read(), self.settings.windows.attempt)
+                time::after(answer.read_time(), self.settings.timings.attempt_delay)
             }
-            _ => time::plus(answer.read(), POLL_INTERVAL),
+            _ => time::plus(answer.read_time(), POLL_INTERVAL),
         };
         let read_at = if self.now < due { Some(due) } else { None };
         MigrationDecision { next, query, read_at }
@@ -316,7 +321,7 @@ impl Migration<'_> {
         MigrationStep::CannotStart(message.into())
     }
 
-    fn create(
+    fn create_job(
         &self,
         job: &str,
         template: &MigrationTemplate,
@@ -333,7 +338,7 @@ impl Migration<'_> {
             Err(problem) => return self.unsuitable_template(&template.name, &problem.to_string()),
         };
 
-        self.write(JobWrite::Create {
+        self.write_unless_refused(JobWrite::Create {
             job: job.to_owned(),
             template: template.clone(),
             images,
@@ -343,10 +348,10 @@ impl Migration<'_> {
     }
 
     /// Asks for a write, unless the API server has refused it a moment ago.
-    fn write(&self, write: JobWrite) -> MigrationStep {
+    fn write_unless_refused(&self, write: JobWrite) -> MigrationStep {
         if let Some(RefusedJob { job, message, at }) = &self.facts.refused
             && job == write.job()
-            && self.now < time::after(*at, self.settings.windows.attempt)
+            && self.now < time::after(*at, self.settings.timings.attempt_delay)
         {
             let message = format!("the migration's Job {job} is refused: {message}");
             return MigrationStep::CannotStart(message.into());

@@ -46,9 +46,12 @@ impl MigrationOutcome {
 }
 
 impl MigrationRecord {
-    /// `None` if the migration never began. A damaged annotation is an error, because the migration
-    /// may have run.
-    pub fn read(release: &Release, prefix: &AnnotationPrefix) -> Option<Result<Self, String>> {
+    /// Reads a Release's record. Returns `None` if the migration never began. A damaged annotation
+    /// is an error, because the migration may have run.
+    pub fn from_release(
+        release: &Release,
+        prefix: &AnnotationPrefix,
+    ) -> Option<Result<Self, String>> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Migration)?;
         if text.len() <= MAX_LENGTH
             && let Ok(record) = serde_json::from_str::<Self>(text)
@@ -74,13 +77,13 @@ impl MigrationRecord {
 /// Whether the migration of this Release has succeeded.
 pub fn has_succeeded(release: &Release, prefix: &AnnotationPrefix) -> bool {
     matches!(
-        MigrationRecord::read(release, prefix),
+        MigrationRecord::from_release(release, prefix),
         Some(Ok(MigrationRecord { outcome: MigrationOutcome::Succeeded, .. }))
     )
 }
 
 /// The warning that an older version is running on the database schema of a newer version's
 /// migration.
-pub(crate) fn newer_schema(running: &str, migrated: &str) -> String {
+pub(crate) fn newer_schema_warning(running: &str, migrated: &str) -> String {
     format!("{running} runs on the newer schema of {migrated}: Belay does not undo a migration")
 }

@@ -3,7 +3,7 @@ use serde_json::{Value, from_value, json};
 
 use super::*;
 use crate::{
-    annotations::{AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, read},
+    annotations::{AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, parse_annotations},
     fact::Fact,
 };
 
@@ -35,7 +35,7 @@ fn with_migration<T>(
         progress_deadline: None,
     };
     let ParsedAnnotations::Followed { settings: target, .. } =
-        read(&settings.prefix, subject, EnabledFeatures::default())
+        parse_annotations(&settings.prefix, subject, EnabledFeatures::default())
     else {
         panic!("not followed")
     };
@@ -81,7 +81,7 @@ fn job_images(
     let template = MigrationTemplate {
         is_suspended: true,
         containers: containers(template),
-        named: named.map(str::to_owned),
+        container_annotation: named.map(str::to_owned),
         ..MigrationTemplate::default()
     };
     let found = MigrationObjects { template: Some(template), ..MigrationObjects::default() };
@@ -251,7 +251,7 @@ fn the_last_attempt_says_why_there_is_no_pod(
         }))
     };
     let events: Vec<_> = reasons.iter().enumerate().map(event).map(Result::unwrap).collect();
-    assert_eq!(trouble::refusal(&events).as_deref(), expected);
+    assert_eq!(trouble::describe_refusal(&events).as_deref(), expected);
 }
 
 #[test]
@@ -261,7 +261,7 @@ fn a_job_that_kueue_has_claimed_is_not_new() {
         "spec": { "suspend": true, "template": {} },
     });
     assert_eq!(
-        JobFacts::of(&from_value(job).unwrap()).state,
+        JobFacts::from_job(&from_value(job).unwrap()).state,
         JobState::Queued("default".to_owned())
     );
 }

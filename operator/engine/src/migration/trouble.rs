@@ -14,12 +14,14 @@ use crate::{
 
 const MAX_MESSAGE: usize = 500;
 /// The exit codes after SIGKILL and SIGTERM.
-const KILLED: [i32; 2] = [137, 143];
+const KILLED_EXIT_CODES: [i32; 2] = [137, 143];
 
 /// Describes the problem of the newest pod that has one. `listed` is the Job's annotation
 /// `container`, which lists the containers that run the release.
 pub(super) fn describe_pods(pods: &[Pod], listed: Option<&str>) -> Option<String> {
-    let mut pods: Vec<_> = pods.iter().map(|pod| (PodFacts::from_pod(pod, true), pod)).collect();
+    // A Job's template cannot change, so all its pods are of the current one.
+    let is_new = true;
+    let mut pods: Vec<_> = pods.iter().map(|pod| (PodFacts::from_pod(pod, is_new), pod)).collect();
     pods.sort_by_key(|(facts, _)| Reverse(facts.created));
     pods.iter().find_map(|(facts, pod)| {
         let problem = describe_pod(facts, pod, listed)?;
@@ -59,7 +61,8 @@ fn describe_pod(pod: &PodFacts, object: &Pod, listed: Option<&str>) -> Option<St
         .or_else(|| describe_pending(pod))
 }
 
-/// Kubernetes stops such a sidecar when the Job's containers end, so its exit code means nothing.
+/// Whether the container is an init container that keeps running. Kubernetes stops such a sidecar
+/// when the Job's containers end, so its exit code means nothing.
 fn is_native_sidecar(pod: &Pod, container: &ContainerFacts) -> bool {
     let mut init = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
     init.any(|init| {
@@ -71,7 +74,7 @@ fn is_native_sidecar(pod: &Pod, container: &ContainerFacts) -> bool {
 /// being deleted.
 fn describe_error(pod: &PodFacts, container: &ContainerFacts) -> Option<String> {
     let exit = container.exit.as_ref()?;
-    if exit.code == 0 || (pod.deleting && KILLED.contains(&exit.code)) {
+    if exit.code == 0 || (pod.deleting && KILLED_EXIT_CODES.contains(&exit.code)) {
         return None;
     }
 
@@ -117,7 +120,7 @@ fn describe_pending(pod: &PodFacts) -> Option<String> {
 }
 
 /// The API server's answer, if the Job controller's last attempt to create a pod has failed.
-pub(super) fn refusal(events: &[Event]) -> Option<String> {
+pub(super) fn describe_refusal(events: &[Event]) -> Option<String> {
     let is_created = |event: &Event| event.reason.as_deref() == Some("SuccessfulCreate");
     let attempts = events
         .iter()

@@ -6,7 +6,7 @@
 use super::{Event, urgent_flags};
 
 const CAPACITY: usize = 1_000;
-/// Keeps an ordinary message near 25 kB. Mattermost refuses requests above 300 kB.
+/// This many events keep an ordinary message near 25 kB. Mattermost refuses requests above 300 kB.
 const EVENTS_PER_MESSAGE: usize = 100;
 
 /// A bounded queue, oldest first.
@@ -32,7 +32,7 @@ impl Backlog {
 
     /// Removes and returns the events for the next message, oldest first. Problems are taken first,
     /// and good news fills any room that is left.
-    pub fn take(&mut self) -> Vec<Event> {
+    pub fn take_batch(&mut self) -> Vec<Event> {
         let flags = urgent_flags(&self.0);
         let urgent_count = flags.iter().filter(|is_urgent| **is_urgent).count();
         let mut room_for_urgent = urgent_count.min(EVENTS_PER_MESSAGE);
@@ -65,7 +65,7 @@ mod tests {
     fn a_failure_overtakes_waiting_successes() {
         let mut backlog = filled(Succeeded, 300);
         assert_eq!(backlog.push(Event::example(Failed, "web")), None);
-        let messages = [(); 4].map(|()| backlog.take());
+        let messages = [(); 4].map(|()| backlog.take_batch());
         assert_eq!(messages.each_ref().map(Vec::len), [100, 100, 100, 1]);
         assert_eq!((&*messages[0][0].target, &*messages[0][99].target), ("t0", "web"));
         assert!(backlog.is_empty());
@@ -75,7 +75,7 @@ mod tests {
     fn a_failure_does_not_overtake_a_success_of_the_same_target() {
         let mut backlog = filled(Succeeded, 300);
         backlog.push(Event::example(Failed, "t250"));
-        let of_target = backlog.take().into_iter().filter(|event| event.target == "t250");
+        let of_target = backlog.take_batch().into_iter().filter(|event| event.target == "t250");
         assert_eq!(of_target.map(|event| event.kind).collect::<Vec<_>>(), [Succeeded, Failed]);
     }
 

@@ -17,9 +17,9 @@ impl Default for GithubSite {
 }
 
 impl GithubSite {
-    /// GitHub Enterprise Server has its API under `/api/v3`. GitHub's own servers have it on the
-    /// subdomain `api`.
-    pub fn of_api(api_url: &str) -> Self {
+    /// Derives the address from that of the API. GitHub Enterprise Server has its API under
+    /// `/api/v3`. GitHub's own servers have it on the subdomain `api`.
+    pub fn from_api_url(api_url: &str) -> Self {
         let api_url = api_url.trim_end_matches('/');
         match api_url.strip_suffix("/api/v3") {
             Some(site) => Self(site.to_owned()),
@@ -27,8 +27,9 @@ impl GithubSite {
         }
     }
 
-    /// Returns `None` if `repository` is not on GitHub, or if the tag has unusual characters.
-    pub(super) fn release_notes(&self, repository: &str, tag: &str) -> Option<String> {
+    /// The address of a tag's release notes. Returns `None` if `repository` is not on GitHub, or if
+    /// the tag has unusual characters.
+    pub(super) fn release_notes_url(&self, repository: &str, tag: &str) -> Option<String> {
         let repository: RepoSlug = repository.parse().ok()?;
         if !tag.chars().all(is_usual_in_tag) {
             return None;
@@ -54,7 +55,7 @@ mod tests {
     #[case("https://api.acme.ghe.com", "https://acme.ghe.com")]
     #[case("https://api.corp.example:8443/api/v3/", "https://api.corp.example:8443")]
     fn the_site_follows_from_the_address_of_the_api(#[case] api_url: &str, #[case] site: &str) {
-        assert_eq!(GithubSite::of_api(api_url).0, site);
+        assert_eq!(GithubSite::from_api_url(api_url).0, site);
     }
 
     #[rstest]
@@ -70,6 +71,6 @@ mod tests {
         #[case] page: Option<&str>,
     ) {
         let expected = page.map(|page| format!("https://github.com/acme/till/releases/tag/{page}"));
-        assert_eq!(GithubSite::default().release_notes(repository, tag), expected);
+        assert_eq!(GithubSite::default().release_notes_url(repository, tag), expected);
     }
 }

@@ -2,8 +2,8 @@
 //! the messages.
 
 mod backlog;
+mod body;
 mod link;
-mod message;
 pub mod news;
 mod teams;
 mod wording;
@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize, de::IntoDeserializer as _};
 
 pub use self::{
     backlog::Backlog,
+    body::{Format, NotificationBody, UnknownFormat},
     link::GithubSite,
-    message::{Format, NotificationBody, UnknownFormat},
 };
 
 /// Something that happened to a target. Receivers parse these fields, so fields may be added but

@@ -10,7 +10,7 @@ use super::wording::Line;
 /// The first version that has `RichTextBlock`. Older clients of Teams may lack later ones.
 const CARD_VERSION: &str = "1.2";
 
-pub(super) fn message(lines: &[Line]) -> Value {
+pub(super) fn format_message(lines: &[Line]) -> Value {
     json!({
         "type": "message",
         "attachments": [{
@@ -20,13 +20,13 @@ pub(super) fn message(lines: &[Line]) -> Value {
                 "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
                 "type": "AdaptiveCard",
                 "version": CARD_VERSION,
-                "body": lines.iter().map(paragraph).collect::<Vec<_>>(),
+                "body": lines.iter().map(format_paragraph).collect::<Vec<_>>(),
             },
         }],
     })
 }
 
-fn paragraph(line: &Line) -> Value {
+fn format_paragraph(line: &Line) -> Value {
     let mut runs = Vec::new();
     // No value contains a backtick, so every second part is a code span.
     for (index, text) in line.text.split('`').enumerate() {

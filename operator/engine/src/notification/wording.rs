@@ -10,7 +10,7 @@ use belay_api::{NamedValue as _, target::Gate};
 use super::{Event, EventKind};
 use crate::text;
 
-/// Longer than any command that an event suggests.
+/// The longest value that is shown. It is longer than any command that an event suggests.
 const MAX_FIELD: usize = 1_000;
 
 /// One line of a message.
@@ -22,16 +22,16 @@ pub(super) struct Line {
 }
 
 impl Line {
-    pub(super) fn of_cluster(name: &str) -> Self {
-        Self { text: format!("Cluster {}:", code(name)), release_notes: None }
+    pub(super) fn for_cluster(name: &str) -> Self {
+        Self { text: format!("Cluster {}:", format_code(name)), release_notes: None }
     }
 
-    pub(super) fn of_event(event: &Event) -> Self {
-        let target = code(&format!("{}/{}", event.namespace, event.target));
+    pub(super) fn for_event(event: &Event) -> Self {
+        let target = format_code(&format!("{}/{}", event.namespace, event.target));
         let cause = phrase(". Cause:", event.cause.as_deref());
         let next = match &event.advice {
-            Some(advice) => format!("{advice}. Details: {}", command(&event.next)),
-            None => command(&event.next),
+            Some(advice) => format!("{advice}. Details: {}", format_command(&event.next)),
+            None => format_command(&event.next),
         };
         Self {
             text: format!("{target} {}{cause}. Next: {next}", describe_event(event)),
@@ -40,9 +40,11 @@ impl Line {
     }
 
     /// Counts the events for which the message has no room.
-    pub(super) fn of_omitted(counts: &BTreeMap<EventKind, usize>) -> Self {
-        let counts: Vec<_> =
-            counts.iter().map(|(kind, count)| format!("{count} {}", summary(*kind))).collect();
+    pub(super) fn for_omitted(counts: &BTreeMap<EventKind, usize>) -> Self {
+        let counts: Vec<_> = counts
+            .iter()
+            .map(|(kind, count)| format!("{count} {}", describe_kind(*kind)))
+            .collect();
         let text = format!("And more: {}. Next: `kubectl release status -A`", counts.join(", "));
         Self { text, release_notes: None }
     }
@@ -58,7 +60,7 @@ impl fmt::Display for Line {
     }
 }
 
-fn summary(kind: EventKind) -> &'static str {
+fn describe_kind(kind: EventKind) -> &'static str {
     match kind {
         EventKind::Failed => "failed",
         EventKind::Crashing => "crashing",
@@ -121,18 +123,18 @@ fn labelled(version: Option<&str>, label: Option<&str>) -> Option<String> {
 /// The words and the value, or nothing if there is no value.
 fn phrase(words: &str, value: Option<&str>) -> String {
     match value {
-        Some(value) => format!("{words} {}", code(value)),
+        Some(value) => format!("{words} {}", format_code(value)),
         None => String::new(),
     }
 }
 
-fn code(value: &str) -> String {
+fn format_code(value: &str) -> String {
     code_span(value, "[.]", "＠")
 }
 
-/// Formats a command like `code` does, but with quotes around `.` and `@`. A shell reads `a'.'b` as
-/// `a.b`, inside single quotes or not, so the command can still be pasted.
-fn command(value: &str) -> String {
+/// Formats a command like `format_code` does, but with quotes around `.` and `@`. A shell reads
+/// `a'.'b` as `a.b`, inside single quotes or not, so the command can still be pasted.
+fn format_command(value: &str) -> String {
     code_span(value, "'.'", "'@'")
 }
 
@@ -178,12 +180,15 @@ mod tests {
     #[case("one\n\n# two\u{202e}", "`one # two`")]
     #[case("\n", "`?`")]
     fn text_from_others_forms_no_mention_or_link(#[case] value: &str, #[case] shown: &str) {
-        assert_eq!(code(value), shown);
+        assert_eq!(format_code(value), shown);
     }
 
     #[test]
     fn a_command_keeps_its_meaning() {
-        assert_eq!(command("resume a.b --allow app@2.1.0"), "`resume a'.'b --allow app'@'2.1.0`");
+        assert_eq!(
+            format_command("resume a.b --allow app@2.1.0"),
+            "`resume a'.'b --allow app'@'2.1.0`"
+        );
     }
 
     proptest! {
@@ -202,7 +207,7 @@ mod tests {
                 ..Event::example(EventKind::Failed, value)
             };
             let text = |value: &str| {
-                format!("{} {}", Line::of_cluster(value), Line::of_event(&event(value)))
+                format!("{} {}", Line::for_cluster(value), Line::for_event(&event(value)))
             };
             let outside = |text: &str| text.split('`').step_by(2).collect::<String>();
             let shown = text(&value);

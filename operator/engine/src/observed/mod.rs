@@ -111,7 +111,7 @@ pub struct DryRun {
 impl DryRun {
     /// Whether it was decided from the spec that the workload has now.
     pub(crate) fn is_for(&self, workload: &WorkloadFacts) -> bool {
-        self.intent.from.uid == workload.uid
+        self.intent.precondition.uid == workload.uid
             && self.intent.generation == workload.rollout.generation
     }
 }
@@ -147,9 +147,11 @@ pub struct TargetRecord {
 #[serde(rename_all = "camelCase", default)]
 pub struct Limitations {
     /// If pods are polled instead of watched, the reason.
-    pub pods_listed: Option<String>,
+    #[serde(rename = "podsListed")]
+    pub pod_polling_reason: Option<String>,
     /// Whether the initial list of pods is still in progress.
     pub pods_pending: bool,
     /// Whether nodes cannot be read, so that images' platforms are not checked.
-    pub no_platforms: bool,
+    #[serde(rename = "noPlatforms")]
+    pub cannot_read_nodes: bool,
 }

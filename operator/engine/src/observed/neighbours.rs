@@ -63,7 +63,10 @@ pub enum ReleaseLimit {
     /// The annotation's unparsed value.
     Set(String),
     /// The namespace could not be read, so no Release is deleted.
-    Unknown { why: String },
+    Unknown {
+        #[serde(rename = "why")]
+        reason: String,
+    },
 }
 
 /// The registries that the operator's configuration allows.

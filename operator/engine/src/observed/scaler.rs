@@ -85,7 +85,7 @@ impl PauseKind {
     }
 
     /// The annotation that implements a mode. `None` for [`PauseMode::None`].
-    pub fn of(mode: PauseMode) -> Option<Self> {
+    pub fn from_mode(mode: PauseMode) -> Option<Self> {
         match mode {
             PauseMode::ScaleIn => Some(Self::ScaleIn),
             PauseMode::Full => Some(Self::Paused),

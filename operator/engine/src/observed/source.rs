@@ -21,8 +21,8 @@ pub enum SourceAnswer {
         #[serde(default)]
         is_anonymous: bool,
         /// Whether the credential's rate limit is nearly used up.
-        #[serde(default)]
-        is_low: bool,
+        #[serde(rename = "is_low", default)]
+        is_quota_low: bool,
     },
     /// The repository does not exist, or the operator's credential cannot see it.
     NotFound,
@@ -41,8 +41,8 @@ pub enum SourceAnswer {
 
 impl SourceAnswer {
     /// The answer of a registry that has listed its tags.
-    pub fn tags(releases: Versions) -> Self {
-        Self::Found { repository_id: None, releases, is_anonymous: false, is_low: false }
+    pub fn from_tags(releases: Versions) -> Self {
+        Self::Found { repository_id: None, releases, is_anonymous: false, is_quota_low: false }
     }
 }
 
@@ -62,7 +62,8 @@ pub enum ImageAnswer {
         /// registry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         built: Option<Timestamp>,
-        /// Like `built`, read only for a target that follows a registry.
+        /// The image's labels and manifests. Like `built`, they are read only for a target that
+        /// follows a registry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         details: Option<Box<ImageDetails>>,
     },
@@ -124,7 +125,7 @@ pub struct ImageDetails {
 impl ImageDetails {
     /// The version and revision labels, separated by a space. Leaves out a label that only repeats
     /// the tag, or that is too long or has special characters.
-    pub(crate) fn labels(&self, tag: &str) -> Option<String> {
+    pub(crate) fn format_labels(&self, tag: &str) -> Option<String> {
         let mut words: Vec<_> = [self.version.as_deref(), self.revision.as_deref()]
             .into_iter()
             .flatten()

@@ -59,7 +59,13 @@ pub(super) fn admit<'a>(
 
     claim(&target)?;
     if let Some(message) = opt_in_message(&target) {
-        return Break(report::invalid(message, workload, settings, target.stored, now));
+        return Break(report::invalid_config(
+            message,
+            workload,
+            settings,
+            target.stored_status,
+            now,
+        ));
     }
     Continue(target)
 }
@@ -106,18 +112,19 @@ impl Admission<'_> {
             && correction.message.is_some()
         {
             let why = "the workload's annotations were replaced; Belay puts its settings back";
-            let plan = report::unknown(why, self.workload, self.settings, Some(stored), self.now);
+            let plan =
+                report::failed_read(why, self.workload, self.settings, Some(stored), self.now);
             if plan.status.as_deref() != Some(stored) {
                 let wake = time::plus(self.now, SignedDuration::from_secs(1));
                 return Some(Plan { wake: Some(wake), ..plan });
             }
         }
 
-        let notice =
+        let event =
             correction.message.map(|message| PlannedEvent::new(EventReason::Restored, message));
         Some(Plan {
             step: Some(correction.step),
-            notices: notice.into_iter().collect(),
+            events: event.into_iter().collect(),
             ..Plan::default()
         })
     }
@@ -140,7 +147,7 @@ impl Admission<'_> {
     }
 
     fn report_unknown(&self, why: &str) -> Plan {
-        let plan = report::unknown(why, self.workload, self.settings, self.stored(), self.now);
+        let plan = report::failed_read(why, self.workload, self.settings, self.stored(), self.now);
         if self.is_our_record() { plan } else { Plan { status: None, ..plan } }
     }
 
@@ -157,12 +164,12 @@ impl Admission<'_> {
             None => !self.is_our_record(),
         };
         if is_foreign {
-            return event_only(StalledReason::InvalidConfig, problems);
+            return report_as_event(StalledReason::InvalidConfig, problems);
         }
 
         match pause::drop_any(observed, stored, settings, now) {
             Some(step) => Plan { step: Some(step), ..Plan::default() },
-            None => report::invalid(problems.into(), workload, settings, stored, now),
+            None => report::invalid_config(problems.into(), workload, settings, stored, now),
         }
     }
 }
@@ -179,9 +186,9 @@ fn opt_in_message(target: &Target<'_>) -> Option<Message> {
         return None;
     }
 
-    let hold = target.command("hold");
-    let resume = target.command("resume");
-    Some(Message::advising(
+    let hold = target.plugin_command("hold");
+    let resume = target.plugin_command("resume");
+    Some(Message::with_advice(
         format!("before Belay's upgrade this was refused ({ONE_REPOSITORY})"),
         format!("to update all of them now: {hold}, then {resume}"),
     ))
@@ -192,7 +199,7 @@ fn opt_in_message(target: &Target<'_>) -> Option<Message> {
 fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
     let Target { config, settings, neighbours, .. } = target;
     let name = &config.target;
-    let instance = target.stored.and_then(|stored| stored.instance.as_deref());
+    let instance = target.stored_status.and_then(|stored| stored.instance.as_deref());
 
     if let Some(other) = other_operator(instance, neighbours, settings)
         && !matches!(&config.adopt, Some(Adopt::Instance { lease }) if lease == other)
@@ -202,7 +209,7 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
             "the operator {other} follows the target {name}; to take it over: {key}: \
              instance={other}"
         );
-        return Break(event_only(StalledReason::AnotherOperator, message));
+        return Break(report_as_event(StalledReason::AnotherOperator, message));
     }
 
     if let Some(older) = &neighbours.duplicate_of {
@@ -210,7 +217,7 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
         let message = format!(
             "{older} has the target {name} and is older; to follow this one too: use another {key}"
         );
-        return Break(event_only(StalledReason::DuplicateTarget, message));
+        return Break(report_as_event(StalledReason::DuplicateTarget, message));
     }
 
     if instance == Some(&settings.instance) {
@@ -219,7 +226,7 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
 
     let mut findings = Findings::default();
     if let Some(other) = instance {
-        findings.event(EventReason::TakenOver, format!("taken over from the operator {other}"));
+        findings.add_event(EventReason::TakenOver, format!("taken over from the operator {other}"));
     }
     findings.wake_soon(target.now);
     Break(report::claim(target, findings))
@@ -227,8 +234,8 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
 
 /// Reports a stall as an event alone, because another operator or workload owns the ReleaseTarget.
 /// Two writers of one status would overwrite each other forever.
-fn event_only(reason: StalledReason, message: String) -> Plan {
-    Plan { notices: vec![PlannedEvent::stalled(reason, message)], ..Plan::default() }
+fn report_as_event(reason: StalledReason, message: String) -> Plan {
+    Plan { events: vec![PlannedEvent::stalled(reason, message)], ..Plan::default() }
 }
 
 /// The instance in the stored status, if it is another operator and still holds its Lease.
@@ -244,7 +251,7 @@ fn other_operator<'a>(
 
 /// The message of a stall if an older target has the same ScaledObject. If both paused it, each
 /// would resume it during the other's rollout.
-pub(super) fn shared_scaled_object(target: &Target<'_>) -> Option<String> {
+pub(super) fn describe_shared_scaled_object(target: &Target<'_>) -> Option<String> {
     let older = target.neighbours.scaled_object_of.as_ref()?;
     let name = target.config.scaled_object.as_ref()?;
     let key = target.settings.prefix.key(AnnotationKey::ScaledObject);

@@ -48,14 +48,14 @@ pub(super) fn states(target: &Target<'_>) -> BTreeMap<String, ApprovalState> {
 fn version_state(target: &Target<'_>, version: &str, release: Option<&Release>) -> ApprovalState {
     let prefix = &target.settings.prefix;
     let approved = release
-        .and_then(|release| Approved::read_valid(release, prefix))
+        .and_then(|release| Approved::from_release_if_valid(release, prefix))
         .or_else(|| group_approval(target, version, release));
 
     ApprovalState {
         is_requested: release.is_some_and(is_requested),
         has_begun: release.is_some_and(|release| has_begun(target, release)),
-        starts_now: approved.as_ref().is_some_and(|approved| approved.now),
-        void: if approved.is_some() { None } else { why_void(target, version, release) },
+        starts_now: approved.as_ref().is_some_and(|approved| approved.starts_now),
+        void_reason: if approved.is_some() { None } else { why_void(target, version, release) },
         approved_by: approved.map(|approved| approved.by),
         rejected_by: None,
     }
@@ -77,7 +77,7 @@ fn group_approval(
 fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Option<String> {
     let prefix = &target.settings.prefix;
     if target.version(version).is_some()
-        && let Some((earlier, Approved { by, .. })) = overtaken(target)
+        && let Some((earlier, Approved { by, .. })) = overtaken_approval(target)
     {
         return Some(format!(
             "the approval by {by} was for {}, but the tag has moved on",
@@ -86,7 +86,7 @@ fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Op
     }
 
     let release = release?;
-    let Some(approved) = Approved::read(release, prefix) else {
+    let Some(approved) = Approved::from_release(release, prefix) else {
         let key = AnnotationKey::Approved;
         annotation(&release.metadata, prefix, key)?;
         return Some(format!("its Release's {} cannot be read", prefix.key(key)));
@@ -99,7 +99,7 @@ fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Op
 
 /// The newest approved Release of a fixed tag that never started, because a later push moved the
 /// tag to another digest first.
-fn overtaken<'a>(target: &Target<'a>) -> Option<(&'a Release, Approved)> {
+fn overtaken_approval<'a>(target: &Target<'a>) -> Option<(&'a Release, Approved)> {
     let (current, _) = target.pinned_version()?;
     let active_since = open_activation(target.active?)?.start_time.0;
 
@@ -111,7 +111,7 @@ fn overtaken<'a>(target: &Target<'a>) -> Option<(&'a Release, Approved)> {
                 && created(&release.metadata) >= Some(active_since)
         })
         .filter_map(|release| {
-            Some((release, Approved::read_valid(release, &target.settings.prefix)?))
+            Some((release, Approved::from_release_if_valid(release, &target.settings.prefix)?))
         })
         .filter(|(release, _)| !has_begun(target, release))
         .max_by_key(|(release, _)| created(&release.metadata))
@@ -136,14 +136,14 @@ pub(super) fn has_begun(target: &Target<'_>, release: &Release) -> bool {
 /// When the group began the update to this Release's version, or, without a group, when its
 /// migration began.
 fn update_began(target: &Target<'_>, release: &Release) -> Option<Timestamp> {
-    if let Some(began) = target.group.begun.get(tag(release)) {
+    if let Some(began) = target.group.update_starts.get(tag(release)) {
         return Some(*began);
     }
     if target.config.group.is_some() {
         return None;
     }
 
-    let record = target.migration(release)?;
+    let record = target.migration_record(release)?;
     record.outcome.is_under_way().then_some(record.since)
 }
 
@@ -161,11 +161,13 @@ pub(super) fn is_needed(target: &Target<'_>, release: &Release) -> bool {
         return true;
     }
 
-    let has_useful_approval = Approved::read_valid(release, prefix).is_some()
+    let has_useful_approval = Approved::from_release_if_valid(release, prefix).is_some()
         && (may_be_deployed(target, tag(release))
-            || overtaken(target).is_some_and(|(overtaken, _)| is_same(overtaken, release)));
+            || overtaken_approval(target)
+                .is_some_and(|(overtaken, _)| is_same(overtaken, release)));
     has_useful_approval
-        || Rejected::all(release, prefix).any(|rejected| may_be_deployed(target, rejected.tag))
+        || Rejected::all_from_release(release, prefix)
+            .any(|rejected| may_be_deployed(target, rejected.tag))
 }
 
 /// Whether an update could still go to this version.

@@ -3,12 +3,12 @@
 //! The plugin shows these predictions before it writes anything. They use the operator's own rules,
 //! so the two cannot disagree.
 
-use belay_api::{Release, reasons::Rejection, target::Gate};
+use belay_api::{Release, reasons::Rejection};
 use jiff::Timestamp;
 
 use super::{
     decide,
-    findings::Findings,
+    findings::{ClosedGate, Findings},
     record,
     target::{NoTarget, Target},
 };
@@ -28,7 +28,7 @@ pub struct RollbackForecast {
     /// The name of the Release that it would go to, or why it would be rejected.
     pub to: Result<String, Rejection>,
     /// The names of all Releases that it may go to without force, nearest first.
-    pub ways: Vec<String>,
+    pub destinations: Vec<String>,
 }
 
 impl RollbackForecast {
@@ -40,7 +40,7 @@ impl RollbackForecast {
         Self {
             from: from.map(|release| name(release).to_owned()),
             to: to.map(|release| name(release).to_owned()),
-            ways: destinations.iter().map(|release| name(release).to_owned()).collect(),
+            destinations: destinations.iter().map(|release| name(release).to_owned()).collect(),
         }
     }
 
@@ -53,18 +53,14 @@ impl RollbackForecast {
 ///
 /// # Errors
 /// A fact is unknown, or Belay does not follow the workload.
-pub fn foresee_rollback(
-    observed: &Observed,
-    settings: &Settings,
+pub fn foresee_rollback<'a>(
+    observed: &'a Observed,
+    settings: &'a Settings,
     now: Timestamp,
     named: Option<&str>,
     force: bool,
-) -> Result<RollbackForecast, String> {
-    let target = Target::new(observed, settings, now).map_err(|error| match error {
-        NoTarget::NotFollowed => "Belay does not follow the workload".to_owned(),
-        NoTarget::Unknown(why) => why.to_owned(),
-        NoTarget::Invalid(problems) => problems,
-    })?;
+) -> Result<RollbackForecast, NoTarget<'a>> {
+    let target = Target::new(observed, settings, now)?;
 
     let Some(from) = target.active_or_last() else {
         return Ok(RollbackForecast::rejected(None, Rejection::NoReleaseToGoTo));
@@ -84,7 +80,7 @@ pub fn foresee_update(
     settings: &Settings,
     now: Timestamp,
     version: &str,
-) -> Option<(Gate, String)> {
+) -> Option<ClosedGate> {
     let target = Target::new(observed, settings, now).ok()?;
     let release = target.release_of(version)?;
     let image = first_image(release)?.parse::<ImageRef>().ok()?;
@@ -96,6 +92,7 @@ pub fn foresee_update(
         message: String::new(),
     };
 
-    let (rollout, _) = record::record(&target, &mut Findings::default());
+    let unreported = &mut Findings::default();
+    let (rollout, _) = record::record(&target, unreported);
     decide::gate_after_selection(&target, &rollout, &candidate)
 }

@@ -4,10 +4,11 @@ use belay_api::{
     Release,
     annotations::{AnnotationKey, Mode},
 };
+use jiff::Timestamp;
 
 use crate::{
     hold::HoldRecord,
-    hold_log::{LIMIT, LoggedHold},
+    hold_log::{LoggedHold, MAX_LOGGED_HOLDS},
     observed::ReleaseLimit,
     plan::{Step, common::objects::annotate_release, target::Target},
 };
@@ -21,10 +22,10 @@ pub(super) fn next_write(target: &Target<'_>) -> Option<Step> {
         return None;
     }
 
-    let mut unlogged = in_force(target);
+    let mut unlogged = holds_in_force(target);
 
     for release in target.releases() {
-        let mut entries = LoggedHold::all(release, &target.settings.prefix);
+        let mut entries = LoggedHold::all_from_release(release, &target.settings.prefix);
         let mut has_ended = false;
         for entry in entries.iter_mut().filter(|entry| entry.end.is_none()) {
             if let Some(position) = unlogged.iter().position(|hold| is_same(hold, entry)) {
@@ -35,47 +36,52 @@ pub(super) fn next_write(target: &Target<'_>) -> Option<Step> {
             }
         }
         if has_ended {
-            return Some(write(release, &entries));
+            return Some(write_log(release, &entries));
         }
     }
 
     let hold = unlogged.pop()?;
     let release = target.active_or_last()?;
-    let mut entries = LoggedHold::all(release, &target.settings.prefix);
+    let mut entries = LoggedHold::all_from_release(release, &target.settings.prefix);
     entries.push(hold);
-    while entries.len() > LIMIT {
+    while entries.len() > MAX_LOGGED_HOLDS {
         let oldest = entries.iter().position(|entry| entry.end.is_some()).unwrap_or(0);
         entries.remove(oldest);
     }
-    Some(write(release, &entries))
+    Some(write_log(release, &entries))
 }
 
-fn in_force(target: &Target<'_>) -> Vec<LoggedHold> {
-    let entry = |freeze, record: Option<HoldRecord>| LoggedHold {
-        freeze,
-        start: record.as_ref().map_or(target.now, |record| record.time),
+/// The workload's hold and its namespace's freeze, as entries that have not ended.
+fn holds_in_force(target: &Target<'_>) -> Vec<LoggedHold> {
+    let mut holds = Vec::new();
+    if target.config.hold.is_some() {
+        holds.push(open_entry(target.hold_record(), target.now));
+    }
+    if target.config.is_frozen {
+        let entry = open_entry(target.neighbours.frozen_by.clone(), target.now);
+        holds.push(LoggedHold { is_freeze: true, ..entry });
+    }
+    holds
+}
+
+/// The entry of a hold that has not ended. Without a record, it starts `now`.
+fn open_entry(record: Option<HoldRecord>, now: Timestamp) -> LoggedHold {
+    LoggedHold {
+        is_freeze: false,
+        start: record.as_ref().map_or(now, |record| record.time),
         end: None,
         by: record.as_ref().map(|record| record.by.clone()),
         reason: record.and_then(|record| record.reason),
-    };
-
-    let mut holds = Vec::new();
-    if target.config.hold.is_some() {
-        holds.push(entry(false, target.hold_record()));
     }
-    if target.config.is_frozen {
-        holds.push(entry(true, target.neighbours.frozen_by.clone()));
-    }
-    holds
 }
 
 /// Whether a log entry is about this hold. Without the annotation `held-by`, a hold's start is
 /// unknown and cannot be compared.
 fn is_same(hold: &LoggedHold, entry: &LoggedHold) -> bool {
-    (hold.freeze, &hold.by, &hold.reason) == (entry.freeze, &entry.by, &entry.reason)
+    (hold.is_freeze, &hold.by, &hold.reason) == (entry.is_freeze, &entry.by, &entry.reason)
         && (hold.by.is_none() || hold.start == entry.start)
 }
 
-fn write(release: &Release, entries: &[LoggedHold]) -> Step {
+fn write_log(release: &Release, entries: &[LoggedHold]) -> Step {
     annotate_release(release, AnnotationKey::HoldLog, serde_json::json!(entries).to_string())
 }

@@ -7,7 +7,8 @@ use super::{
 };
 use crate::judge::RolloutState;
 
-/// `wanted` names the Releases that the target is waiting to move to, or offers.
+/// Returns the most urgent write. `wanted` names the Releases that the target is waiting to
+/// move to, or offers.
 pub(super) fn maintain(
     target: &Target<'_>,
     rollout: &Rollout,
@@ -29,8 +30,8 @@ pub(super) fn maintain(
         .map_or(StageOutcome::Idle, StageOutcome::Write)
 }
 
-/// AnalysisRuns start after the verdict, so they never delay a rollout, a newer release or a
-/// Rollback.
+/// Starts the active Release's AnalysisRuns. They start after the verdict, so they never delay a
+/// rollout, a newer release or a Rollback.
 fn start_analysis(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) -> Option<Step> {
     if rollout.state != Some(RolloutState::Healthy) {
         return None;

@@ -44,11 +44,13 @@ pub use self::{
         analysis::pipeline_label,
         backup::{drop_saved_status, refuse_saved_status},
     },
+    findings::ClosedGate,
     foresee::{RollbackForecast, foresee_rollback, foresee_update},
     output::{Lookup, Plan, PlannedEvent, SharedLimitDemand, Slot, StatusMessages},
     pause::end_unfollowed_claim,
     pipeline::{foresee_pipeline_rollback, is_from_pipeline, plan_pipeline},
     step::{PauseIntent, RecordKind, Step},
+    target::NoTarget,
 };
 use self::{
     findings::{Findings, Stall},
@@ -106,7 +108,7 @@ fn update_annotations(target: &Target<'_>, plan: &Plan) -> Option<Step> {
 
 /// Runs `record`, `decide`, `prepare` and `maintain`, until one of them asks for a write.
 fn run_stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, StageOutcome) {
-    if let Some(message) = admit::shared_scaled_object(target) {
+    if let Some(message) = admit::describe_shared_scaled_object(target) {
         findings.stall(Stall::ScaledObjectShared, message);
         return (Rollout::default(), StageOutcome::Idle);
     }

@@ -14,7 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::{Step, common::objects::FROM_IMAGE, findings::Findings, target::Target};
 use crate::{
     digests::Digests,
-    history::{APPLICATION, Began, Cause, causes_annotation},
+    history::{APPLICATION_REVISION, Began, Cause, causes_annotation},
     image::ImageRef,
 };
 
@@ -27,6 +27,7 @@ pub(crate) enum Origin<'o> {
     Image(&'o str),
 }
 
+/// Creates the Release of `tag`, without a status. `remark` becomes the message of its revision.
 pub(crate) fn create_release(
     target: &Target<'_>,
     tag: &str,
@@ -38,16 +39,16 @@ pub(crate) fn create_release(
 
     let metadata = ObjectMeta {
         name: Some(target.release_name(tag)),
-        annotations: Some(annotations(target, tag)),
+        annotations: Some(initial_annotations(target, tag)),
         labels: Some([target.history.target_label()].into()),
         namespace: Some(target.observed.namespace.clone()),
         ..ObjectMeta::default()
     };
-    let spec = ReleaseFields { config: config(target, tag, origin, remark) };
+    let spec = ReleaseFields { config: build_config(target, tag, origin, remark) };
     Step::CreateRelease(Box::new(Release { metadata, spec, status: None }))
 }
 
-fn config(
+fn build_config(
     target: &Target<'_>,
     tag: &str,
     origin: Origin<'_>,
@@ -70,7 +71,7 @@ fn config(
     ReleaseConfig {
         target_name: target.config.target.as_str().to_owned(),
         revisions: vec![Revision {
-            name: APPLICATION.to_owned(),
+            name: APPLICATION_REVISION.to_owned(),
             id: limits::clip(tag, limits::REVISION_ID),
             source: Some(limits::clip(&source, limits::URL)),
             type_: Some(kind.to_owned()),
@@ -85,13 +86,13 @@ fn config(
 }
 
 /// The annotations that a new Release starts with, each of which saves a later write.
-fn annotations(target: &Target<'_>, tag: &str) -> BTreeMap<String, String> {
+fn initial_annotations(target: &Target<'_>, tag: &str) -> BTreeMap<String, String> {
     let prefix = &target.settings.prefix;
     let mut annotations = BTreeMap::new();
 
     let digests = Digests {
         manifests: target.manifests(tag),
-        lacks: target.missing_platforms(tag),
+        missing_platforms: target.missing_platforms(tag),
         ..Digests::default()
     };
     if digests != Digests::default() {
@@ -112,7 +113,8 @@ fn annotations(target: &Target<'_>, tag: &str) -> BTreeMap<String, String> {
     annotations
 }
 
-/// Belay accepts a live image from another host as a mirror, and says so with each new Release.
+/// Sends an event if the live image is from another host. Belay accepts that host as a mirror, and
+/// says so with each new Release.
 fn report_mirror(target: &Target<'_>, findings: &mut Findings) {
     let live = target.live_image();
     if let Ok(parsed) = live.parse::<ImageRef>()
@@ -121,6 +123,6 @@ fn report_mirror(target: &Target<'_>, findings: &mut Findings) {
     {
         let message =
             format!("{live} is on a different host from {wanted}; treating it as a mirror");
-        findings.event(EventReason::MirrorHost, message);
+        findings.add_event(EventReason::MirrorHost, message);
     }
 }

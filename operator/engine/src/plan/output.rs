@@ -48,14 +48,16 @@ pub struct Plan {
     #[serde(rename = "look")]
     pub lookups: Vec<Lookup>,
     /// Events to send once the API server has accepted the write.
-    pub notices: Vec<PlannedEvent>,
+    #[serde(rename = "notices")]
+    pub events: Vec<PlannedEvent>,
     /// Whether to watch the workload's pods until a later plan says otherwise.
-    #[serde(default)]
-    pub pods: bool,
-    /// This is derived from the other fields, so debug files leave it out.
+    #[serde(default, rename = "pods")]
+    pub watches_pods: bool,
+    /// What the target needs from the shared limits. It is derived from the other fields, so debug
+    /// files leave it out.
     #[serde(skip)]
     pub demand: SharedLimitDemand,
-    /// These messages are also in `status`, so debug files leave them out.
+    /// The messages for notifications. They are also in `status`, so debug files leave them out.
     #[serde(skip)]
     pub messages: StatusMessages,
 }
@@ -91,7 +93,7 @@ pub enum Slot {
     #[default]
     Free,
     /// An image change is starting.
-    Hold,
+    Take,
     /// No change since the last plan.
     Keep,
 }

@@ -46,7 +46,7 @@ pub(super) fn delete_next(
             || destinations.iter().flatten().any(|destination| is_same(destination, release))
             || is_in_use(target, release)
     };
-    target.history.cull(limit, is_needed, |left, right| {
+    target.history.delete_excess(limit, is_needed, |left, right| {
         importance(target, &lineage, left)
             .cmp(&importance(target, &lineage, right))
             .then_with(|| target.by_age(left, right))
@@ -63,7 +63,7 @@ fn report_invalid_limit(limit: &ReleaseLimit, findings: &mut Findings) {
     }
 }
 
-/// Releases with the lowest value are deleted first.
+/// How much a Release is worth keeping. Those with the lowest value are deleted first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Importance {
     was_tried: bool,
@@ -81,7 +81,7 @@ fn importance(target: &Target<'_>, lineage: &[&Release], release: &Release) -> I
 
 /// Whether a Release was ever deployed or migrated.
 fn was_tried(target: &Target<'_>, release: &Release) -> bool {
-    last_activation(release).is_some() || target.migration(release).is_some()
+    last_activation(release).is_some() || target.migration_record(release).is_some()
 }
 
 /// The Releases that a rollback may need, now or later.
@@ -108,16 +108,17 @@ fn is_in_use(target: &Target<'_>, release: &Release) -> bool {
         || target.peers.iter().any(|peer| peer.may_be_followed_to(tag(release)))
         || approval::is_needed(target, release)
         || target
-            .migration(release)
+            .migration_record(release)
             .is_some_and(|record| record.outcome == MigrationOutcome::Running)
         || target.replaced().is_some_and(|replaced| is_same(replaced.release, release))
 }
 
-/// A Release with a block or a migration record must stay until a higher version is active. Digests
-/// have no order, so the Release of a digest stays while the tag may still point to it.
+/// Whether a Release must stay because of its block or its migration record. That holds until a
+/// higher version is active. Digests have no order, so the Release of a digest stays while the tag
+/// may still point to it.
 fn guards_its_version(target: &Target<'_>, release: &Release) -> bool {
-    let has_record = target.block(release).is_some_and(|block| block.counts_at(target.now))
-        || target.migration(release).is_some();
+    let has_record = target.block(release).is_some_and(|block| block.is_in_effect_at(target.now))
+        || target.migration_record(release).is_some();
     let has_tag_moved_on = version(release).is_digest()
         && target.versions().is_some_and(|versions| versions.get(tag(release)).is_none());
 

@@ -9,7 +9,7 @@ pub(super) struct Rollout {
     pub(super) state: Option<RolloutState>,
     /// Whether the bake waits until KEDA has resumed.
     pub(super) awaits_resume: bool,
-    pub(super) service: PodHealth,
+    pub(super) pod_health: PodHealth,
 }
 
 /// How the pods are doing after the bake.

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Step, common::objects::annotate_release};
 use crate::{
-    annotations::{Hold, annotation, nearest},
+    annotations::{Hold, annotation, nearest_annotation},
     history::{activations, is_same},
     hold::HoldRecord,
     observed::{Undo, WorkloadFacts},
@@ -86,7 +86,8 @@ impl SettingsCopy {
         Some(saved)
     }
 
-    /// Earlier versions of Belay saved only a hold, so their copies lack `repo`.
+    /// Whether this is a full copy. Earlier versions of Belay saved only a hold, so their copies
+    /// lack `repo`.
     fn has_all_settings(&self) -> bool {
         self.settings.contains_key(REPO)
     }
@@ -97,7 +98,7 @@ impl SettingsCopy {
 fn is_saved(name: &str) -> bool {
     match name.parse::<AnnotationKey>() {
         Ok(key) => key == AnnotationKey::HeldBy || is_setting(name),
-        Err(_) => nearest(name).is_some(),
+        Err(_) => nearest_annotation(name).is_some(),
     }
 }
 
@@ -116,6 +117,11 @@ fn copy_on<'r>(release: &'r Release, prefix: &AnnotationPrefix) -> Option<&'r st
 
 fn write_copy_on(release: &Release, text: &str) -> Step {
     annotate_release(release, AnnotationKey::Held, text.to_owned())
+}
+
+/// Removes a Release's copy by writing an empty annotation.
+fn remove_copy_from(release: &Release) -> Step {
+    write_copy_on(release, "")
 }
 
 /// Where a copy is stored.
@@ -216,10 +222,9 @@ impl<'a> SavedSettings<'a> {
             return self.restore();
         }
 
-        // An empty annotation removes the copy.
         let holder =
             self.releases.iter().find(|release| copy_on(release, self.prefix).is_some())?;
-        Some(Correction { step: write_copy_on(holder, ""), message: None })
+        Some(Correction { step: remove_copy_from(holder), message: None })
     }
 
     /// Whether any Release has run on this workload.
@@ -262,12 +267,12 @@ impl<'a> SavedSettings<'a> {
         }
 
         let mut settings = self.live.clone();
-        apply(&mut settings, &changes);
+        apply_changes(&mut settings, &changes);
         if let Some(hold) = self.hold_for_unknown_values(&settings) {
             message.clone_from(&hold.reason);
             changes.insert(HOLD.to_owned(), Some(hold.hold.clone()));
             changes.insert(HELD_BY.to_owned(), Some(hold.to_annotation()));
-            apply(&mut settings, &changes);
+            apply_changes(&mut settings, &changes);
         }
 
         // Without a new copy, a setting that a person removes next would be put back too.
@@ -358,7 +363,7 @@ impl<'a> SavedSettings<'a> {
             self.list_keys(unknown.into_iter())
         );
         Some(HoldRecord {
-            hold: Hold::Here.as_str().to_owned(),
+            hold: Hold::Running.as_str().to_owned(),
             by: "Belay".to_owned(),
             time: self.now,
             reason: Some(reason),
@@ -418,7 +423,7 @@ impl<'a> SavedSettings<'a> {
             .releases
             .iter()
             .find(|release| !is_same(release, holder) && copy_on(release, self.prefix).is_some())?;
-        Some(write_copy_on(outdated, ""))
+        Some(remove_copy_from(outdated))
     }
 
     /// Serializes a copy that is newer than every existing one, even within the same second.
@@ -453,7 +458,7 @@ impl<'a> SavedSettings<'a> {
     }
 }
 
-fn apply(settings: &mut SettingValues, changes: &SettingChanges) {
+fn apply_changes(settings: &mut SettingValues, changes: &SettingChanges) {
     for (name, value) in changes {
         match value {
             Some(value) => settings.insert(name.clone(), value.clone()),

@@ -17,7 +17,7 @@ use crate::{
     time,
 };
 
-/// Keeps the suggested command short. Once those pods are gone, the stall names the next ones.
+/// How many pods the suggested command names. Once those are gone, the stall names the next ones.
 const MAX_NAMED_PODS: usize = 20;
 
 /// Reports a stall, and returns the deletion of a stuck pod if Belay may make it.
@@ -44,9 +44,9 @@ pub(super) fn check(
 
     let active = target.active?;
     let run = open_activation(active)?;
-    let terms = target.rollout_limits(run.start_time.0);
+    let limits = target.rollout_limits(run.start_time.0);
     let facts = target.rollout_facts();
-    let stuck = stuck_pods(&facts, &terms, target.now);
+    let stuck = stuck_pods(&facts, &limits, target.now);
     let first = stuck.first()?;
 
     let is_applied_by_belay = !is_written_by_other(active)
@@ -54,15 +54,15 @@ pub(super) fn check(
     // Delete only a pod from before the apply. A newer one was recreated from the old template, so
     // deleting it could repeat forever.
     let may_delete =
-        target.settings.delete_stuck_pods && is_applied_by_belay && first.created <= terms.applied;
+        target.settings.delete_stuck_pods && is_applied_by_belay && first.created <= limits.applied;
 
     // A deletion that keeps failing must not go unnoticed.
-    let overdue = time::after(terms.applied, terms.fast);
+    let overdue = time::after(limits.applied, limits.early_failure_after);
     if may_delete && target.now < overdue {
         findings.wake(overdue);
     } else {
         let names: Vec<_> = stuck.iter().take(MAX_NAMED_PODS).map(|pod| &*pod.name).collect();
-        let message = Message::advising(
+        let message = Message::with_advice(
             "the StatefulSet does not replace an unready pod of its previous template",
             format!("run: kubectl delete pod {} -n {}", names.join(" "), target.observed.namespace),
         );

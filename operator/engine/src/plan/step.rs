@@ -28,39 +28,45 @@ pub enum Step {
     CreateRelease(Box<Release>),
     ReleaseStatus {
         name: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
         status: Box<ReleaseStatus>,
     },
     /// Write a Release's annotation `blocked`.
     BlockRelease {
         name: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
         value: String,
     },
     /// Write the annotation `saved-status`.
     SaveStatus {
         kind: RecordKind,
         name: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
         value: String,
     },
     /// Write an annotation about work in progress.
     Annotate {
         kind: RecordKind,
         name: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
         key: AnnotationKey,
         value: String,
     },
     /// Set or remove the annotation `active` of a Release from a pipeline.
     MarkActive {
         name: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
         active: bool,
     },
     PolicyStatus {
         name: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
         status: Box<PolicyStatus>,
     },
     CreateAnalysisRun(serde_json::Value),
@@ -70,7 +76,8 @@ pub enum Step {
     AnnotateWorkload {
         kind: String,
         name: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
         annotations: BTreeMap<String, Option<String>>,
     },
     /// Claim the pause of a ScaledObject, or renew the claim.
@@ -78,12 +85,14 @@ pub enum Step {
     /// Remove the fields that Belay's field manager for pauses owns on a ScaledObject.
     DropPause {
         scaled_object: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
     },
     /// Remove a pause that an earlier operator left.
     RemovePause {
         scaled_object: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
         /// The keys of the annotations with which that operator marked it.
         marks: Vec<String>,
     },
@@ -93,21 +102,25 @@ pub enum Step {
     /// Write a Release's annotation `migration`.
     RecordMigration {
         name: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
         value: String,
     },
     RollbackStatus {
         name: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
         status: Box<RollbackStatus>,
     },
     DeleteRelease {
         name: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
     },
     DeleteRollback {
         name: String,
-        from: Precondition,
+        #[serde(rename = "from")]
+        precondition: Precondition,
     },
     /// Delete a pod that blocks the rollout of a StatefulSet.
     DeletePod {
@@ -142,7 +155,7 @@ impl Step {
         Self::AnnotateWorkload {
             kind: workload.kind.clone(),
             name: workload.name.clone(),
-            from: workload.precondition(),
+            precondition: workload.precondition(),
             annotations,
         }
     }
@@ -161,7 +174,8 @@ pub enum RecordKind {
 #[serde(rename_all = "camelCase")]
 pub struct PauseIntent {
     pub scaled_object: String,
-    pub from: Precondition,
+    #[serde(rename = "from")]
+    pub precondition: Precondition,
     /// Never [`PauseMode::None`].
     pub mode: PauseMode,
     pub claim: PauseClaim,

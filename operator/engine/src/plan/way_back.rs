@@ -22,6 +22,7 @@ use crate::{
     },
 };
 
+/// Returns the next write that records the active Release's digests or its crashes.
 pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let active = target.active?;
     let run = open_activation(active).filter(|run| target.is_of_this_workload(run))?;
@@ -46,7 +47,7 @@ fn record_digests(target: &Target<'_>, active: &Release, may_be_new: bool) -> Op
         image.is_some_and(|image| image.digest.is_none() && !image.asked.contains('@'))
     };
 
-    let stored = Digests::read(active, &target.settings.prefix);
+    let stored = Digests::from_release(active, &target.settings.prefix);
     let mut digests = stored.clone();
     for container in target.config.containers.iter().filter(lacks_digest) {
         let serving = pods.iter().filter(|pod| pod.is_new && pod.ready && !pod.deleting);
@@ -58,15 +59,15 @@ fn record_digests(target: &Target<'_>, active: &Release, may_be_new: bool) -> Op
             .collect();
 
         let name = container.to_string();
-        let is_settled = stored.ran.get(&name).is_some_and(|recorded| {
+        let is_settled = stored.from_pods.get(&name).is_some_and(|recorded| {
             !may_be_new || running.iter().any(|(_, digest)| *digest == recorded)
         });
         // If the pods differ, the oldest has worked for longest.
         if !is_settled && let Some((_, digest)) = running.into_iter().min() {
-            digests.ran.insert(name, digest.clone());
+            digests.from_pods.insert(name, digest.clone());
         }
     }
-    (digests != stored).then(|| rebuild::write(active, &digests))
+    (digests != stored).then(|| rebuild::write_digests(active, &digests))
 }
 
 /// Sets or removes the Release's condition `CrashLoop`. Pods that are merely unready do not count,

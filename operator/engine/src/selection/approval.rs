@@ -17,7 +17,7 @@ use crate::{
 
 /// How many approval requests stay open after a higher version of the same kind (patch, minor or
 /// major) has appeared.
-const EARLIER_REQUESTS: usize = 3;
+const MAX_EARLIER_REQUESTS: usize = 3;
 
 impl Gates<'_> {
     fn approval(&self, candidate: &Ranked<'_>) -> Option<&ApprovalState> {
@@ -28,29 +28,29 @@ impl Gates<'_> {
         update_size(&candidate.rank, &self.running.rank)
     }
 
-    pub(super) fn rejected(&self, candidate: &Ranked<'_>) -> Option<String> {
+    pub(super) fn check_rejection(&self, candidate: &Ranked<'_>) -> Option<String> {
         let person = self.approval(candidate)?.rejected_by.as_ref()?;
         Some(format!("rejected by {person}"))
     }
 
-    pub(super) fn held(&self, candidate: &Ranked<'_>) -> Option<String> {
+    pub(super) fn check_hold(&self, candidate: &Ranked<'_>) -> Option<String> {
         let approval = self.approval(candidate);
         // An update that has begun goes on during a freeze, or a group would stay on two versions.
         let has_begun = approval.is_some_and(|approval| approval.has_begun);
         let held = match &self.settings.hold {
-            Some(Hold::Here) => "the target".to_owned(),
+            Some(Hold::Running) => "the target".to_owned(),
             Some(Hold::Tag(tag)) => format!("the target at {tag}"),
             None if self.settings.is_frozen && !has_begun => "the namespace".to_owned(),
             None => return None,
         };
 
-        match approval.and_then(|approval| approval.void.as_ref()) {
+        match approval.and_then(|approval| approval.void_reason.as_ref()) {
             Some(void) => Some(format!("a person holds {held}, and {void}")),
             None => Some(format!("a person holds {held}")),
         }
     }
 
-    pub(super) fn unapproved(&self, candidate: &Ranked<'_>) -> Option<String> {
+    pub(super) fn check_approval(&self, candidate: &Ranked<'_>) -> Option<String> {
         let smallest_to_approve = self.settings.approval?;
         if self.update_size(candidate) < smallest_to_approve {
             return None;
@@ -61,13 +61,17 @@ impl Gates<'_> {
             return None;
         }
 
-        let why = approval
-            .and_then(|approval| approval.void.as_deref())
+        let reason = approval
+            .and_then(|approval| approval.void_reason.as_deref())
             .unwrap_or("it needs an approval");
-        Some(format!("{why}; run: {} {}", self.command("approve"), quote(&candidate.release.tag)))
+        Some(format!(
+            "{reason}; run: {} {}",
+            self.command("approve"),
+            quote(&candidate.release.tag)
+        ))
     }
 
-    pub(super) fn outside_window(
+    pub(super) fn check_window(
         &self,
         candidate: &Ranked<'_>,
         selection: &mut Selection,
@@ -78,14 +82,15 @@ impl Gates<'_> {
             return None;
         }
 
-        let opens = self.opening.get_or_init(|| window.closed_until(self.context.now)).as_ref()?;
+        let opens =
+            self.window_opening.get_or_init(|| window.closed_until(self.context.now)).as_ref()?;
         time::keep_earliest(&mut selection.window_opens, opens.timestamp());
 
         let intro = match approval {
             Some(ApprovalState { approved_by: Some(by), .. }) => {
                 format!("{by} has approved it, and ")
             }
-            Some(ApprovalState { void: Some(void), .. }) => format!("{void}, and "),
+            Some(ApprovalState { void_reason: Some(void), .. }) => format!("{void}, and "),
             _ => String::new(),
         };
         Some(format!("{intro}the next window opens on {}", opens.strftime("%a %F at %R %Q")))
@@ -132,7 +137,7 @@ impl Gates<'_> {
                 true
             } else if self.approval(candidate).is_some_and(|approval| approval.is_requested) {
                 earlier_requests += 1;
-                earlier_requests <= EARLIER_REQUESTS
+                earlier_requests <= MAX_EARLIER_REQUESTS
             } else {
                 false
             };

@@ -9,14 +9,11 @@ use belay_api::{annotations::AnnotationKey, limits};
 
 use super::{
     Obstacle,
-    gates::{Gates, Ranked},
+    gates::{Gates, MAX_IMAGE_TAG, Ranked},
     running::Mismatch,
     shape::{Difference, Shape},
 };
 use crate::version::{TagParts, Version};
-
-/// The longest tag that a registry accepts.
-const MAX_IMAGE_TAG: usize = 128;
 
 /// A version above the running one, whose tag has another suffix.
 struct NewerVariant<'a> {
@@ -28,7 +25,7 @@ struct NewerVariant<'a> {
 impl Gates<'_> {
     /// Why a target without any update will never get one, if that is so. `tags` are sorted, best
     /// first.
-    pub(super) fn dead_end(&self, tags: &[Ranked<'_>]) -> Option<Obstacle> {
+    pub(super) fn find_dead_end(&self, tags: &[Ranked<'_>]) -> Option<Obstacle> {
         let shape = self.running.shape.as_ref()?;
         let tag = limits::clip(self.context.running.image_tag.unwrap_or("latest"), MAX_IMAGE_TAG);
         let Some(version) = &self.running.rank.version else {
@@ -43,7 +40,7 @@ impl Gates<'_> {
             )));
         }
 
-        if let Some(obstacle) = self.retired_suffix(&tag, version, tags) {
+        if let Some(obstacle) = self.find_retired_suffix(&tag, version, tags) {
             return Some(obstacle);
         }
         if tags.iter().any(|listed| listed.mismatch.is_none()) {
@@ -80,7 +77,7 @@ impl Gates<'_> {
         let settings = self.settings;
         let rules = [
             (AnnotationKey::Range, settings.range.is_some()),
-            (AnnotationKey::TagPattern, settings.lists_releases),
+            (AnnotationKey::TagPattern, settings.has_tag_pattern),
             (AnnotationKey::TagTemplate, settings.tag_template.is_some()),
         ];
         let keys: Vec<_> =
@@ -113,7 +110,7 @@ impl Gates<'_> {
     }
 
     /// Finds newer versions that exist only with another suffix than the running tag's.
-    fn retired_suffix(
+    fn find_retired_suffix(
         &self,
         tag: &str,
         running: &Version,
@@ -123,8 +120,8 @@ impl Gates<'_> {
             tags.iter().filter_map(|listed| self.newer_variant(listed, running)).collect();
         let closest = newer.iter().min_by_key(|variant| variant.difference)?;
 
-        let parts = TagParts::of(closest.tag)?;
-        let key = if self.settings.lists_releases {
+        let parts = TagParts::parse(closest.tag)?;
+        let key = if self.settings.has_tag_pattern {
             AnnotationKey::TagPattern
         } else {
             AnnotationKey::TagTemplate
@@ -141,7 +138,7 @@ impl Gates<'_> {
         // Publishers push the variants of one version one after the other. But they retire a base
         // image by raising its number, as from `alpine3.20` to `alpine3.21`.
         let versions: BTreeSet<_> =
-            newer.iter().map(|variant| variant.version.semantic()).collect();
+            newer.iter().map(|variant| variant.version.to_semver()).collect();
         let is_certain = versions.len() > 1 || closest.difference == Difference::VariantNumber;
         if is_certain { Some(Obstacle::Form(message)) } else { Some(Obstacle::Suspected(message)) }
     }

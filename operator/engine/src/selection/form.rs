@@ -48,7 +48,7 @@ impl TagForm {
         if let Some(template) = &settings.tag_template {
             let written = template.version_in(image_tag, &settings.tag_pattern);
             let written = written.as_deref().unwrap_or(image_tag);
-            let strips_prefix = version.and_then(TagParts::of).is_some_and(|parts| {
+            let strips_prefix = version.and_then(TagParts::parse).is_some_and(|parts| {
                 !parts.product().is_empty() && !written.contains(parts.prefix)
             });
             return Self { template: Ok(template.clone()), strips_prefix };
@@ -124,7 +124,7 @@ fn is_plain(image_tag: &str) -> bool {
 }
 
 fn without_prefix(text: &str) -> &str {
-    match TagParts::of(text) {
+    match TagParts::parse(text) {
         Some(parts) => &text[parts.prefix.len()..],
         None => text,
     }

@@ -24,7 +24,9 @@ use crate::{
 };
 
 /// With a range, the next lower candidate is taken once an image has been missing for this long.
-const YIELD_AFTER: SignedDuration = SignedDuration::from_hours(1);
+const MAX_WAIT_FOR_IMAGE: SignedDuration = SignedDuration::from_hours(1);
+/// The longest tag that a registry accepts.
+pub(super) const MAX_IMAGE_TAG: usize = 128;
 
 /// A listed version, with what the gates need to know about it.
 pub(super) struct Ranked<'a> {
@@ -35,15 +37,15 @@ pub(super) struct Ranked<'a> {
 }
 
 impl<'a> Ranked<'a> {
-    pub(super) fn of(
+    pub(super) fn new(
         release: &'a ListedVersion,
         running: &RunningVersion,
         settings: &TargetSettings,
         allowed: Option<&str>,
     ) -> Self {
-        if let image_tag @ Some(_) = release.pinned_tag() {
-            let rank = Rank::of(&release.tag, &settings.tag_pattern, None);
-            return Self { release, mismatch: None, rank, image_tag };
+        if let Some(pinned_tag) = release.pinned_tag() {
+            let rank = Rank::from_tag(&release.tag, &settings.tag_pattern, None);
+            return Self { release, mismatch: None, rank, image_tag: Some(pinned_tag) };
         }
 
         let pattern = &settings.tag_pattern;
@@ -57,7 +59,7 @@ impl<'a> Ranked<'a> {
             Some(_) => None,
             None => running.form.image_tag(&release.tag, release.commit.as_deref(), pattern),
         };
-        let rank = Rank::of(&release.tag, pattern, release.published);
+        let rank = Rank::from_tag(&release.tag, pattern, release.published);
         Self { release, mismatch, rank, image_tag }
     }
 
@@ -89,6 +91,7 @@ pub(super) enum Concern {
     Order,
     /// Its image tag cannot be derived from the running one.
     Form,
+    /// It may be newer than the running version, although its tag does not prove that.
     MayBeNewer,
     /// The tag looks like an update, but does not name an image that can run.
     NoImage,
@@ -101,18 +104,20 @@ impl GateRefusal {
         Self { gate, message: message.into(), concern: None }
     }
 
-    pub(super) fn with(self, concern: Option<Concern>) -> Self {
-        Self { concern, ..self }
+    pub(super) fn with_concern(self, concern: Concern) -> Self {
+        Self { concern: Some(concern), ..self }
     }
 }
 
+/// What the gates need to judge the candidates of one selection. Each `check_` method returns why
+/// its gate stops a candidate, or `None` if the candidate passes.
 pub(super) struct Gates<'a> {
     pub(super) settings: &'a TargetSettings,
     pub(super) context: &'a SelectionContext<'a>,
     pub(super) running: &'a RunningVersion,
     pub(super) scope: Scope,
     /// When the next window opens. It is computed when the first candidate needs it.
-    pub(super) opening: OnceCell<Option<Zoned>>,
+    pub(super) window_opening: OnceCell<Option<Zoned>>,
 }
 
 impl Gates<'_> {
@@ -122,30 +127,42 @@ impl Gates<'_> {
         candidate: &Ranked<'_>,
         selection: &mut Selection,
     ) -> Option<GateRefusal> {
-        let gated = |gate, message: Option<String>| Some(GateRefusal::new(gate, message?));
-        let draft = candidate.release.draft.then(|| "the release is a draft".to_owned());
-        let no_update = gated(Gate::Draft, draft)
-            .or_else(|| self.mismatch(candidate))
-            .or_else(|| gated(Gate::Prerelease, self.prerelease(candidate)))
-            .or_else(|| gated(Gate::Range, self.out_of_range(candidate)))
-            .or_else(|| self.lower(candidate))
-            .or_else(|| self.older_numbering(candidate))
-            .or_else(|| self.without_image_tag(candidate))
-            .or_else(|| self.flawed(candidate));
-        if no_update.is_some() {
-            return no_update;
+        if let Some(refusal) = self.check_is_update(candidate) {
+            return Some(refusal);
         }
 
         selection.updates.push(candidate.release.tag.to_string());
-        gated(
-            Gate::Blocked,
-            self.rejected(candidate).or_else(|| self.blocked(candidate, selection)),
-        )
-        .or_else(|| gated(Gate::Age, self.too_young(candidate, selection)))
-        .or_else(|| gated(Gate::Hold, self.held(candidate)))
-        .or_else(|| gated(Gate::WaitingForImage, self.image_overdue(candidate)))
-        .or_else(|| gated(Gate::Approval, self.unapproved(candidate)))
-        .or_else(|| gated(Gate::Window, self.outside_window(candidate, selection)))
+        self.check_may_start(candidate, selection)
+    }
+
+    /// Checks the gates which say that a version is no update at all.
+    fn check_is_update(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
+        if candidate.release.draft {
+            return Some(GateRefusal::new(Gate::Draft, "the release is a draft"));
+        }
+
+        self.check_mismatch(candidate)
+            .or_else(|| refusal_at(Gate::Prerelease, self.check_prerelease(candidate)))
+            .or_else(|| refusal_at(Gate::Range, self.check_range(candidate)))
+            .or_else(|| self.check_order(candidate))
+            .or_else(|| self.check_numbering(candidate))
+            .or_else(|| self.check_image_tag(candidate))
+            .or_else(|| self.check_image_flaws(candidate))
+    }
+
+    /// Checks the gates at which an update must wait.
+    fn check_may_start(
+        &self,
+        candidate: &Ranked<'_>,
+        selection: &mut Selection,
+    ) -> Option<GateRefusal> {
+        refusal_at(Gate::Blocked, self.check_rejection(candidate))
+            .or_else(|| refusal_at(Gate::Blocked, self.check_blocks(candidate, selection)))
+            .or_else(|| refusal_at(Gate::Age, self.check_age(candidate, selection)))
+            .or_else(|| refusal_at(Gate::Hold, self.check_hold(candidate)))
+            .or_else(|| refusal_at(Gate::WaitingForImage, self.check_missing_image(candidate)))
+            .or_else(|| refusal_at(Gate::Approval, self.check_approval(candidate)))
+            .or_else(|| refusal_at(Gate::Window, self.check_window(candidate, selection)))
     }
 
     pub(super) fn key(&self, annotation: AnnotationKey) -> String {
@@ -167,10 +184,10 @@ impl Gates<'_> {
     /// The running release's tag, or else the image's.
     pub(super) fn running_tag(&self) -> String {
         let tag = self.running.tag.as_deref().or(self.context.running.image_tag);
-        limits::clip(tag.unwrap_or_default(), 128)
+        limits::clip(tag.unwrap_or_default(), MAX_IMAGE_TAG)
     }
 
-    pub(super) fn prerelease(&self, candidate: &Ranked<'_>) -> Option<String> {
+    pub(super) fn check_prerelease(&self, candidate: &Ranked<'_>) -> Option<String> {
         if !candidate.is_prerelease()
             || (self.settings.prereleases && self.settings.range.is_some())
         {
@@ -182,7 +199,7 @@ impl Gates<'_> {
         }
     }
 
-    pub(super) fn out_of_range(&self, candidate: &Ranked<'_>) -> Option<String> {
+    pub(super) fn check_range(&self, candidate: &Ranked<'_>) -> Option<String> {
         let range = self.settings.range.as_ref()?;
         match &candidate.rank.version {
             None => Some("its tag has no version, and range is set".to_owned()),
@@ -192,7 +209,7 @@ impl Gates<'_> {
     }
 
     /// Refuses a candidate that is not above the running version.
-    fn lower(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
+    fn check_order(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         let lower = |message: &str| GateRefusal::new(Gate::Lower, message);
         let running = &self.running.rank;
         let is_running = self.running.tag.as_deref() == Some(&candidate.release.tag)
@@ -210,7 +227,7 @@ impl Gates<'_> {
             return None;
         }
         if candidate.rank.contradicts(running) {
-            return self.contradiction(candidate);
+            return self.check_contradiction(candidate);
         }
 
         let tag = self.running_tag();
@@ -223,7 +240,7 @@ impl Gates<'_> {
                 "only its commit differs from {tag}, which runs{later}; to run it, set the image \
                  yourself"
             );
-            return Some(lower(&message).with(Some(Concern::MayBeNewer)));
+            return Some(lower(&message).with_concern(Concern::MayBeNewer));
         }
 
         match candidate.rank.compare(running) {
@@ -231,10 +248,12 @@ impl Gates<'_> {
             Some(_) => Some(lower(&format!("it is not above {tag}, which runs"))),
             None if self.runs_commit() && self.settings.tag_template.is_none() => {
                 let refusal =
-                    GateRefusal::new(Gate::InvalidTag, self.ambiguity(&Ambiguity::Commit));
-                Some(refusal.with(Some(Concern::Form)))
+                    GateRefusal::new(Gate::InvalidTag, self.describe_ambiguity(&Ambiguity::Commit));
+                Some(refusal.with_concern(Concern::Form))
             }
-            None => Some(lower("it cannot be compared with what runs").with(Some(Concern::Order))),
+            None => {
+                Some(lower("it cannot be compared with what runs").with_concern(Concern::Order))
+            }
         }
     }
 
@@ -245,11 +264,11 @@ impl Gates<'_> {
 
     /// Handles a candidate of the running version whose suffix and publication time suggest
     /// opposite orders.
-    fn contradiction(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
+    fn check_contradiction(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         let is_later = candidate.rank.published > self.running.rank.published;
         let is_plain = candidate.rank.version.as_ref().is_some_and(|version| !version.has_suffix());
         // npm's prerelease `1.6.0-1` looks like a build.
-        if is_later && is_plain && self.running.is_marked && !candidate.is_prerelease() {
+        if is_later && is_plain && self.running.is_marked_prerelease && !candidate.is_prerelease() {
             return None;
         }
 
@@ -259,18 +278,16 @@ impl Gates<'_> {
              image yourself",
             self.running_tag()
         );
-        let runs_prerelease = self.running.is_marked
+        let runs_prerelease = self.running.is_marked_prerelease
             || self.running.rank.version.as_ref().is_some_and(Version::is_prerelease);
         let may_be_newer = runs_prerelease || !candidate.is_prerelease();
-        Some(
-            GateRefusal::new(Gate::Lower, message)
-                .with(may_be_newer.then_some(Concern::MayBeNewer)),
-        )
+        let refusal = GateRefusal::new(Gate::Lower, message);
+        if may_be_newer { Some(refusal.with_concern(Concern::MayBeNewer)) } else { Some(refusal) }
     }
 
-    /// A project that restarted its numbering has old releases with high versions. Belay takes one
-    /// of those only if `range` asks for it.
-    fn older_numbering(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
+    /// Refuses an old release with a high version, which a project has after it has restarted its
+    /// numbering. Belay takes one of those only if `range` asks for it.
+    fn check_numbering(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         if !matches!(self.scope, Scope::Recent | Scope::BeforeLatest) {
             return None;
         }
@@ -286,16 +303,16 @@ impl Gates<'_> {
             self.running_tag(),
             self.key(AnnotationKey::Range)
         );
-        Some(GateRefusal::new(Gate::Range, message).with(Some(Concern::MayBeNewer)))
+        Some(GateRefusal::new(Gate::Range, message).with_concern(Concern::MayBeNewer))
     }
 
-    fn without_image_tag(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
+    fn check_image_tag(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         if candidate.image_tag.is_some() && candidate.release.tag.chars().count() <= limits::TAG {
             return None;
         }
         let Some(template) = self.running.form.template() else {
-            let message = self.ambiguity(self.running.form.ambiguity()?);
-            return Some(GateRefusal::new(Gate::InvalidTag, message).with(Some(Concern::Form)));
+            let message = self.describe_ambiguity(self.running.form.ambiguity()?);
+            return Some(GateRefusal::new(Gate::InvalidTag, message).with_concern(Concern::Form));
         };
 
         let message = if template.needs_commit() && candidate.release.commit.is_none() {
@@ -305,10 +322,10 @@ impl Gates<'_> {
         } else {
             format!("{template} does not give a valid image tag for it")
         };
-        Some(GateRefusal::new(Gate::InvalidTag, message).with(Some(Concern::MayBeNewer)))
+        Some(GateRefusal::new(Gate::InvalidTag, message).with_concern(Concern::MayBeNewer))
     }
 
-    fn ambiguity(&self, ambiguity: &Ambiguity) -> String {
+    fn describe_ambiguity(&self, ambiguity: &Ambiguity) -> String {
         let image_tag = self.context.running.image_tag.unwrap_or_default();
         let key = self.key(AnnotationKey::TagTemplate);
         match ambiguity {
@@ -328,15 +345,15 @@ impl Gates<'_> {
         }
     }
 
-    fn flawed(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
+    fn check_image_flaws(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         let (message, concern) = match self.context.flaws.get(candidate.image_tag.as_ref()?)? {
             ImageFlaw::NoImage(message) => (message, Concern::NoImage),
             ImageFlaw::Older(message) => (message, Concern::MayBeNewer),
         };
-        Some(GateRefusal::new(Gate::Pattern, message).with(Some(concern)))
+        Some(GateRefusal::new(Gate::Pattern, message).with_concern(concern))
     }
 
-    fn blocked(&self, candidate: &Ranked<'_>, selection: &mut Selection) -> Option<String> {
+    fn check_blocks(&self, candidate: &Ranked<'_>, selection: &mut Selection) -> Option<String> {
         let tag = &candidate.release.tag;
         let pattern = &self.settings.tag_pattern;
         let allowed = self.context.allowed;
@@ -347,7 +364,7 @@ impl Gates<'_> {
         }
 
         let covers = |block: &&Block| {
-            block.counts_at(self.context.now) && block.covers(tag, &candidate.rank, pattern)
+            block.is_in_effect_at(self.context.now) && block.covers(tag, &candidate.rank, pattern)
         };
         let blocks = self.context.blocks.iter().filter(covers);
         // The candidate is unblocked when the last of its blocks ends.
@@ -365,19 +382,19 @@ impl Gates<'_> {
         })
     }
 
-    fn too_young(&self, candidate: &Ranked<'_>, selection: &mut Selection) -> Option<String> {
+    fn check_age(&self, candidate: &Ranked<'_>, selection: &mut Selection) -> Option<String> {
         let min_age = self.settings.min_age;
         if min_age.as_secs() == 0 {
             return None;
         }
 
-        let (since, unknown) = if self.settings.repo.is_registry() {
-            let seen = self.context.seen.get(candidate.release.tag.as_str()).copied();
+        let (since, why_unknown) = if self.settings.repo.is_registry() {
+            let seen = self.context.first_seen.get(candidate.release.tag.as_str()).copied();
             (seen, "its age counts from when the operator first sees its digest")
         } else {
             (candidate.release.published, "GitHub gives no time of publication")
         };
-        let Some(since) = since else { return Some(unknown.to_owned()) };
+        let Some(since) = since else { return Some(why_unknown.to_owned()) };
 
         let old_enough = time::after(since, min_age);
         if self.context.now >= old_enough {
@@ -392,12 +409,12 @@ impl Gates<'_> {
         })
     }
 
-    /// A candidate without an image gives way to the next lower one: at once if GitHub has marked a
-    /// later release as the latest, and with a range after an hour.
-    fn image_overdue(&self, candidate: &Ranked<'_>) -> Option<String> {
-        let missing = self.context.missing.get(candidate.release.tag.as_str())?;
+    /// Refuses a candidate without an image, so that it gives way to the next lower one: at once if
+    /// GitHub has marked a later release as the latest, and with a range after an hour.
+    fn check_missing_image(&self, candidate: &Ranked<'_>) -> Option<String> {
+        let missing = self.context.missing_images.get(candidate.release.tag.as_str())?;
         if self.settings.range.is_some()
-            && self.context.now >= time::plus(missing.since, YIELD_AFTER)
+            && self.context.now >= time::plus(missing.since, MAX_WAIT_FOR_IMAGE)
         {
             return Some("the registry has not had its image for 1h".to_owned());
         }
@@ -411,6 +428,11 @@ impl Gates<'_> {
             )
         })
     }
+}
+
+/// A refusal at this gate, if its check has returned a message.
+fn refusal_at(gate: Gate, message: Option<String>) -> Option<GateRefusal> {
+    Some(GateRefusal::new(gate, message?))
 }
 
 /// Describes what happened to a blocked release.

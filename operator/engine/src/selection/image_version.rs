@@ -7,7 +7,7 @@
 use super::Versions;
 use crate::version::{
     TagParts, TagPattern, Version,
-    suffix::{SEPARATORS, is_alike, is_commit},
+    suffix::{SEPARATORS, has_same_words, is_commit},
 };
 
 /// The part of an image tag that its release's tag would have.
@@ -18,7 +18,7 @@ pub(super) struct ImageVersion {
     /// The length of the rest of the image tag.
     pub(super) rest_length: usize,
     /// Whether the release with a suffix like this is marked as a prerelease.
-    pub(super) is_marked: bool,
+    pub(super) is_marked_prerelease: bool,
 }
 
 /// Which releases can show that a suffix belongs to the version.
@@ -32,25 +32,25 @@ pub(super) enum KnownSuffixes {
 struct ReleaseVersion<'r> {
     parts: TagParts<'r>,
     /// Whether the source marks the release as a prerelease.
-    is_marked: bool,
+    is_marked_prerelease: bool,
 }
 
 /// A suffix that belongs to the version.
 #[derive(Default)]
 struct Suffix {
     text: String,
-    is_marked: bool,
+    is_marked_prerelease: bool,
 }
 
 impl ImageVersion {
-    /// Returns `None` if the tag has no version of the application.
-    pub(super) fn read(
+    /// Reads the version in an image tag. Returns `None` if it has no version of the application.
+    pub(super) fn parse(
         image_tag: &str,
         releases: &Versions,
         pattern: &TagPattern,
         known_suffixes: KnownSuffixes,
     ) -> Option<Self> {
-        let parts = TagParts::of(image_tag)?;
+        let parts = TagParts::parse(image_tag)?;
         let releases = release_versions(releases, pattern);
 
         let has_product = !parts.product().is_empty();
@@ -68,7 +68,7 @@ impl ImageVersion {
             text: format!("{prefix}{}{}", parts.numbers, suffix.text),
             has_suffix: !suffix.text.is_empty(),
             rest_length: parts.suffix.len() - suffix.text.len(),
-            is_marked: suffix.is_marked,
+            is_marked_prerelease: suffix.is_marked_prerelease,
         })
     }
 }
@@ -76,8 +76,8 @@ impl ImageVersion {
 fn release_versions<'r>(releases: &'r Versions, pattern: &TagPattern) -> Vec<ReleaseVersion<'r>> {
     let mut versions = Vec::new();
     for release in &releases.items {
-        if let Some(parts) = pattern.version_of(&release.tag).and_then(TagParts::of) {
-            versions.push(ReleaseVersion { parts, is_marked: release.prerelease });
+        if let Some(parts) = pattern.version_of(&release.tag).and_then(TagParts::parse) {
+            versions.push(ReleaseVersion { parts, is_marked_prerelease: release.prerelease });
         }
     }
     versions
@@ -93,16 +93,16 @@ fn version_suffix(
 
     let like_releases = releases.iter().filter_map(|release| {
         let counts = known_suffixes == KnownSuffixes::OfAllReleases
-            || release.is_marked
+            || release.is_marked_prerelease
             || release.parts.version().as_ref().is_some_and(Version::is_final);
         if !counts {
             return None;
         }
         let text = suffix_like(release.parts.suffix, &starts)?;
-        Some(Suffix { text, is_marked: release.is_marked })
+        Some(Suffix { text, is_marked_prerelease: release.is_marked_prerelease })
     });
-    let like_prerelease =
-        prerelease_suffix(parts.numbers, &starts).map(|text| Suffix { text, is_marked: false });
+    let like_prerelease = prerelease_suffix(parts.numbers, &starts)
+        .map(|text| Suffix { text, is_marked_prerelease: false });
 
     like_releases.chain(like_prerelease).max_by_key(|suffix| suffix.text.len()).unwrap_or_default()
 }
@@ -121,7 +121,7 @@ fn suffix_starts(suffix: &str) -> Vec<&str> {
 fn suffix_like(release_suffix: &str, starts: &[&str]) -> Option<String> {
     let wanted = release_suffix.trim_start_matches(SEPARATORS);
     let start =
-        starts.iter().find(|start| is_alike(start.trim_start_matches(SEPARATORS), wanted))?;
+        starts.iter().find(|start| has_same_words(start.trim_start_matches(SEPARATORS), wanted))?;
 
     // An image tag cannot contain the release's `+`, so put it back.
     let mut text = (*start).to_owned();

@@ -10,7 +10,7 @@ use super::{
 use crate::version::Rank;
 
 impl Gates<'_> {
-    pub(super) fn mismatch(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
+    pub(super) fn check_mismatch(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         let refusal = match candidate.mismatch? {
             Mismatch::Pattern => {
                 let message = format!("the tag does not match {}", self.settings.tag_pattern);
@@ -24,7 +24,8 @@ impl Gates<'_> {
             Mismatch::Product => self.refuse_other_product(candidate),
             Mismatch::Shape(difference) => {
                 let message = self.describe_difference(candidate, difference);
-                GateRefusal::new(Gate::Pattern, message).with(self.concern(candidate, difference))
+                let concern = self.concern(candidate, difference);
+                GateRefusal { gate: Gate::Pattern, message, concern }
             }
         };
         Some(refusal)
@@ -32,7 +33,7 @@ impl Gates<'_> {
 
     /// Whether the annotations rule the candidate out, whatever its shape.
     pub(super) fn is_excluded(&self, candidate: &Ranked<'_>) -> bool {
-        self.prerelease(candidate).is_some() || self.out_of_range(candidate).is_some()
+        self.check_prerelease(candidate).is_some() || self.check_range(candidate).is_some()
     }
 
     fn refuse_other_product(&self, candidate: &Ranked<'_>) -> GateRefusal {
@@ -47,7 +48,7 @@ impl Gates<'_> {
         let is_latest = self.context.releases.latest.as_deref() == Some(&candidate.release.tag);
         let both_have_prefixes = has_prefix(&candidate.rank) && has_prefix(&self.running.rank);
         if is_latest && !both_have_prefixes {
-            return refusal.with(Some(Concern::MayBeNewer));
+            return refusal.with_concern(Concern::MayBeNewer);
         }
         refusal
     }

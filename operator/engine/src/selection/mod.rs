@@ -91,7 +91,7 @@ pub struct Versions {
 
 impl Versions {
     /// The only version of a fixed tag: the digest that it names.
-    pub fn of_fixed_tag(tag: &str, pin: Pin) -> Self {
+    pub fn from_fixed_tag(tag: &str, pin: Pin) -> Self {
         let Some(tag) = VersionId::pinned(tag, &pin.digest) else { return Self::default() };
         let version = ListedVersion { tag, pin: Some(pin.into()), ..ListedVersion::default() };
         Self { items: vec![version], ..Self::default() }
@@ -118,7 +118,8 @@ impl Versions {
 pub struct Candidate {
     pub tag: VersionId,
     pub rank: Rank,
-    /// A fixed tag has its whole digest here. It is empty if the gate is `Pattern` or `InvalidTag`.
+    /// The tag of its image. A fixed tag has its whole digest here. It is empty if the gate is
+    /// `Pattern` or `InvalidTag`.
     pub image_tag: String,
     /// The gate that stops it.
     pub gate: Option<Gate>,
@@ -139,16 +140,16 @@ pub struct Selection {
     /// They may still be blocked or waiting.
     pub updates: Vec<String>,
     /// The image tags that have been missing for too long to wait for, but should still be checked.
-    pub overdue: Vec<String>,
+    pub overdue_image_tags: Vec<String>,
     /// What a user must decide, if nothing is chosen.
     pub obstacle: Option<Obstacle>,
     /// Why nothing is chosen although a release may be newer.
-    pub unclear: Option<String>,
+    pub unclear_note: Option<String>,
     /// A message that names the higher tags which are not images, such as Helm charts.
-    pub no_images: Option<String>,
+    pub no_images_note: Option<String>,
     /// The earliest time at which a temporary gate opens, and the reason for the wait.
-    pub free: Option<(WaitReason, Timestamp)>,
-    /// Set if a candidate waits for a window.
+    pub next_opening: Option<(WaitReason, Timestamp)>,
+    /// When the next window opens, if a candidate waits for it.
     pub window_opens: Option<Timestamp>,
     /// The tags that would wait for an approval or a window if there were no hold.
     pub behind_hold: Vec<VersionId>,
@@ -179,8 +180,8 @@ pub enum Obstacle {
 impl Selection {
     /// Records when a temporary gate opens, keeping the earliest time.
     fn record_wait(&mut self, reason: WaitReason, time: Timestamp) {
-        if self.free.is_none_or(|(_, earliest)| time < earliest) {
-            self.free = Some((reason, time));
+        if self.next_opening.is_none_or(|(_, earliest)| time < earliest) {
+            self.next_opening = Some((reason, time));
         }
     }
 

@@ -34,7 +34,7 @@ pub enum SourceQuery {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReleaseQuery {
     pub repo: RepoSlug,
-    pub wants: WantedReleases,
+    pub wanted: WantedReleases,
 }
 
 impl ReleaseQuery {
@@ -42,7 +42,7 @@ impl ReleaseQuery {
     /// catch up.
     #[must_use]
     pub fn with_group(mut self, group: &Group) -> Self {
-        if self.wants.list {
+        if self.wanted.needs_all_pages {
             return self;
         }
 
@@ -54,7 +54,7 @@ impl ReleaseQuery {
             .filter(|release| open_activation(release).is_some())
             .filter_map(|release| tag_from(release, &source))
             .collect();
-        self.wants.tags.extend(tags.into_iter().map(str::to_owned));
+        self.wanted.tags.extend(tags.into_iter().map(str::to_owned));
         self
     }
 }
@@ -72,16 +72,16 @@ pub struct TagQuery {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WantedReleases {
     /// Whether the release that GitHub calls the latest is needed.
-    pub latest: bool,
+    pub needs_latest: bool,
     /// Whether all pages of releases are needed.
-    pub list: bool,
+    pub needs_all_pages: bool,
     /// Whether the first page is needed, because the latest release alone does not decide the next
     /// version.
-    pub recent: bool,
+    pub needs_first_page: bool,
     /// Whether the first page is needed if it shows that the latest release is a backport.
-    pub backport: bool,
+    pub needs_backport_check: bool,
     /// Whether the commits of the releases are needed.
-    pub commits: bool,
+    pub needs_commits: bool,
     /// A few more tags whose releases are needed: the running or last release, or those that could
     /// have produced the running image. It is empty if all pages are listed.
     pub tags: BTreeSet<String>,
@@ -89,12 +89,12 @@ pub struct WantedReleases {
 
 impl WantedReleases {
     /// Adds what `other` needs.
-    pub fn join(&mut self, other: &Self) {
-        self.latest |= other.latest;
-        self.list |= other.list;
-        self.recent |= other.recent;
-        self.backport |= other.backport;
-        self.commits |= other.commits;
+    pub fn merge(&mut self, other: &Self) {
+        self.needs_latest |= other.needs_latest;
+        self.needs_all_pages |= other.needs_all_pages;
+        self.needs_first_page |= other.needs_first_page;
+        self.needs_backport_check |= other.needs_backport_check;
+        self.needs_commits |= other.needs_commits;
         for tag in &other.tags {
             // Most followers of a repository want the same tags.
             if !self.tags.contains(tag) {
@@ -115,23 +115,23 @@ impl WantedReleases {
 
         // The running release's tag may have a prefix or a suffix like the latest one, even though
         // its image tag has none.
-        let parts = TagParts::of(&latest.tag);
+        let parts = TagParts::parse(&latest.tag);
         let is_plain =
             parts.is_none_or(|parts| parts.product().is_empty() && parts.suffix.is_empty());
         if let Some(latest_parts) = parts
             && !latest_parts.product().is_empty()
-            && let Some(running_parts) = unexplained.and_then(TagParts::of)
+            && let Some(running_parts) = unexplained.and_then(TagParts::parse)
         {
             self.tags.insert(format!("{}{}", latest_parts.prefix, running_parts.numbers));
         }
 
         let is_hard_to_guess =
-            unexplained.is_some_and(|tag| self.commits || !is_plain || has_build_suffix(tag));
+            unexplained.is_some_and(|tag| self.needs_commits || !is_plain || has_build_suffix(tag));
 
         let tag = Some(latest.tag.to_string());
         let known = Versions { items: vec![latest], latest: tag, truncated: false };
-        let running = RunningVersion::of(running, &known, target);
-        self.recent =
+        let running = RunningVersion::identify(running, &known, target);
+        self.needs_first_page =
             is_hard_to_guess || Scope::choose(target, &running, &known, now) != Scope::Latest;
     }
 }
@@ -158,15 +158,16 @@ impl SourceQuery {
         let query = match &target.repo {
             Source::Github(repo) => {
                 let annotated = workload.annotation(&settings.prefix, AnnotationKey::Release);
-                let wants = release_wants(releases, live, annotated, &target, || latest(repo), now);
-                Self::Releases(ReleaseQuery { repo: repo.clone(), wants })
+                let wanted =
+                    wanted_releases(releases, live, annotated, &target, || latest(repo), now);
+                Self::Releases(ReleaseQuery { repo: repo.clone(), wanted })
             }
             Source::Registry(repository) => {
                 let image = asked_image(releases, live).parse::<ImageRef>().ok();
                 let tag = image.as_ref().and_then(ImageRef::tag).unwrap_or_default();
                 Self::Tags(TagQuery {
                     repository: repository.clone(),
-                    filter: TagFilter::of(&target, tag),
+                    filter: TagFilter::new(&target, tag),
                     fixed_tag: None,
                 })
             }
@@ -182,7 +183,7 @@ impl SourceQuery {
 
 /// What a target that runs the `live` image needs of its GitHub repository. `annotated` is the
 /// Release that the workload's annotation `release` names.
-fn release_wants<'r>(
+fn wanted_releases<'r>(
     releases: impl IntoIterator<Item = &'r Release>,
     live: &str,
     annotated: Option<&str>,
@@ -190,9 +191,13 @@ fn release_wants<'r>(
     latest: impl FnOnce() -> Option<ListedVersion>,
     now: Timestamp,
 ) -> WantedReleases {
-    let commits = target.tag_template.as_ref().is_some_and(TagTemplate::needs_commit);
+    let needs_commits = target.tag_template.as_ref().is_some_and(TagTemplate::needs_commit);
     if target.needs_release_list() {
-        return WantedReleases { list: true, commits, ..WantedReleases::default() };
+        return WantedReleases {
+            needs_all_pages: true,
+            needs_commits,
+            ..WantedReleases::default()
+        };
     }
 
     let RecordedTags { tags, live_tag } = recorded_tags(releases, live, annotated, target);
@@ -200,15 +205,20 @@ fn release_wants<'r>(
     let running =
         RunningImage { release_tag: live_tag, image_tag: image.as_ref().and_then(ImageRef::tag) };
 
-    let mut wants =
-        WantedReleases { latest: true, backport: true, commits, tags, ..WantedReleases::default() };
+    let mut wanted = WantedReleases {
+        needs_latest: true,
+        needs_backport_check: true,
+        needs_commits,
+        tags,
+        ..WantedReleases::default()
+    };
     if let Some(image_tag) = unexplained_tag(running) {
-        wants.tags.extend(guess_release_tags(image_tag, target));
+        wanted.tags.extend(guess_release_tags(image_tag, target));
     }
     if let Some(latest) = latest() {
-        wants.widen(latest, running, target, now);
+        wanted.widen(latest, running, target, now);
     }
-    wants
+    wanted
 }
 
 /// Whether the tag has a suffix that is not a prerelease. A build has many spellings, so a guess
@@ -298,7 +308,7 @@ fn guess_release_tags(image_tag: &str, target: &TargetSettings) -> BTreeSet<Stri
         return possible_tags(image_tag, pattern, template);
     }
 
-    let Some(parts) = TagParts::of(image_tag) else {
+    let Some(parts) = TagParts::parse(image_tag) else {
         let mut tags = possible_tags(image_tag, pattern, &TagTemplate::default());
         tags.extend(image_tag.split(SEPARATORS).find(|word| is_commit(word)).map(Into::into));
         return tags;

@@ -32,7 +32,7 @@ pub struct RunningVersion {
     /// Candidates are compared with this rank.
     pub rank: Rank,
     /// Whether the source marks it as a prerelease.
-    pub(super) is_marked: bool,
+    pub(super) is_marked_prerelease: bool,
     pub form: TagForm,
     /// The shape that candidates need, if they are image tags themselves.
     pub(super) shape: Option<Shape>,
@@ -53,15 +53,25 @@ pub(super) enum Mismatch {
 impl RunningVersion {
     /// Takes the version from the active Release, or else from the release that fits the image tag,
     /// or else from the image tag alone.
-    pub fn of(running: RunningImage<'_>, releases: &Versions, settings: &TargetSettings) -> Self {
+    pub fn identify(
+        running: RunningImage<'_>,
+        releases: &Versions,
+        settings: &TargetSettings,
+    ) -> Self {
         let pattern = &settings.tag_pattern;
         let image_tag = running.image_tag.unwrap_or_default();
 
         if settings.repo.fixed_tag().is_some() {
             let tag = running.release_tag.or(running.image_tag);
-            let rank = Rank::of(tag.unwrap_or_default(), pattern, None);
+            let rank = Rank::from_tag(tag.unwrap_or_default(), pattern, None);
             let form = TagForm::for_image_tags(settings);
-            return Self { tag: tag.map(Into::into), rank, is_marked: false, form, shape: None };
+            return Self {
+                tag: tag.map(Into::into),
+                rank,
+                is_marked_prerelease: false,
+                form,
+                shape: None,
+            };
         }
 
         if settings.repo.is_registry() {
@@ -70,13 +80,13 @@ impl RunningVersion {
             let form = TagForm::for_registry(image_tag, version.as_ref(), settings);
             let tag = running.image_tag.map(Into::into);
             let rank = Rank { version, ..Rank::default() };
-            return Self { tag, rank, is_marked: false, form, shape: Some(shape) };
+            return Self { tag, rank, is_marked_prerelease: false, form, shape: Some(shape) };
         }
 
-        Self::on_github(running, releases, settings)
+        Self::identify_on_github(running, releases, settings)
     }
 
-    fn on_github(
+    fn identify_on_github(
         running: RunningImage<'_>,
         releases: &Versions,
         settings: &TargetSettings,
@@ -90,12 +100,12 @@ impl RunningVersion {
         let tag = identified.as_ref().copied().unwrap_or_default();
 
         let release = tag.and_then(|tag| releases.get(tag));
-        let mut is_marked = release.is_some_and(|release| release.prerelease);
+        let mut is_marked_prerelease = release.is_some_and(|release| release.prerelease);
         let mut text = tag.and_then(|tag| pattern.version_of(tag)).map(ToOwned::to_owned);
         if text.is_none()
             && let Some(guess) = guess_version(image_tag, releases, settings)
         {
-            is_marked |= guess.is_marked;
+            is_marked_prerelease |= guess.is_marked_prerelease;
             text = Some(guess.text);
         }
 
@@ -109,7 +119,7 @@ impl RunningVersion {
             published: release.and_then(|release| release.published),
             digest: None,
         };
-        Self { tag: tag.map(ToOwned::to_owned), rank, is_marked, form, shape: None }
+        Self { tag: tag.map(ToOwned::to_owned), rank, is_marked_prerelease, form, shape: None }
     }
 
     /// Why a release cannot follow the running one, if it cannot.
@@ -122,7 +132,7 @@ impl RunningVersion {
         let Some(text) = pattern.version_of(&release.tag) else { return Some(Mismatch::Pattern) };
 
         if let Some(required) = &self.shape {
-            return match Shape::of(&release.tag, pattern) {
+            return match Shape::parse(&release.tag, pattern) {
                 Some((shape, _)) => required.difference(&shape).map(Mismatch::Shape),
                 None => Some(Mismatch::Shape(Difference::Unrelated)),
             };
@@ -174,7 +184,7 @@ impl RunningVersion {
         // prerelease.
         let is_plain = variant.is_empty() || (release.prerelease && !version.is_prerelease());
         let running_is_plain = running_variant.is_empty()
-            || (self.is_marked && !running.is_some_and(Version::is_prerelease));
+            || (self.is_marked_prerelease && !running.is_some_and(Version::is_prerelease));
         is_plain && running_is_plain
     }
 }
@@ -189,7 +199,7 @@ fn guess_version(
     let template = settings.tag_template.as_ref();
     let within_template = template.and_then(|template| template.version_in(image_tag, pattern));
     let text = within_template.as_deref().unwrap_or(image_tag);
-    ImageVersion::read(text, releases, pattern, KnownSuffixes::OfAllReleases)
+    ImageVersion::parse(text, releases, pattern, KnownSuffixes::OfAllReleases)
 }
 
 /// A release whose version appears in an image tag.
@@ -213,7 +223,8 @@ struct Score {
 }
 
 impl<'r> MatchingRelease<'r> {
-    /// `apparent` is the version that the image tag seems to have.
+    /// Scores a release against an image tag, or returns `None` if it does not fit. `apparent` is
+    /// the version that the image tag seems to have.
     fn new(
         release: &'r ListedVersion,
         image_tag: &str,
@@ -222,7 +233,7 @@ impl<'r> MatchingRelease<'r> {
     ) -> Option<Self> {
         let pattern = &settings.tag_pattern;
         let text = pattern.version_of(&release.tag)?;
-        let (product, bare) = match TagParts::of(text) {
+        let (product, bare) = match TagParts::parse(text) {
             Some(parts) => (parts.product(), &text[parts.prefix.len()..]),
             None => ("", text),
         };
@@ -255,7 +266,7 @@ impl<'r> MatchingRelease<'r> {
         Some(Self {
             score,
             product,
-            rank: Rank::of(&release.tag, pattern, release.published),
+            rank: Rank::from_tag(&release.tag, pattern, release.published),
             release,
         })
     }
@@ -269,7 +280,7 @@ fn identify_release<'r>(
 ) -> Result<Option<&'r str>, Ambiguity> {
     let pattern = &settings.tag_pattern;
     let apparent =
-        ImageVersion::read(image_tag, releases, pattern, KnownSuffixes::OfPrereleasesAndBuilds);
+        ImageVersion::parse(image_tag, releases, pattern, KnownSuffixes::OfPrereleasesAndBuilds);
     let matching: Vec<_> = releases
         .items
         .iter()
@@ -279,7 +290,7 @@ fn identify_release<'r>(
 
     let best = matching
         .iter()
-        .max_by(|left, right| left.score.cmp(&right.score).then(left.rank.order(&right.rank)));
+        .max_by(|left, right| left.score.cmp(&right.score).then(left.rank.total_cmp(&right.rank)));
     let Some(best) = best else { return Ok(None) };
     let best_tag = best.release.tag.as_str();
     if best.score.names_product || best.score.has_no_product {
@@ -290,7 +301,7 @@ fn identify_release<'r>(
     let has_higher_plain_release = releases
         .items
         .iter()
-        .filter_map(|release| Rank::of(&release.tag, pattern, None).version)
+        .filter_map(|release| Rank::from_tag(&release.tag, pattern, None).version)
         .any(|version| version.product().is_empty() && Some(&version) > best.rank.version.as_ref());
     if has_higher_plain_release {
         return Ok(None);

@@ -26,22 +26,22 @@ const TAGS_PER_NOTE: usize = 4;
 #[derive(Debug, Clone, Copy)]
 pub struct SelectionContext<'a> {
     pub releases: &'a Versions,
-    /// For messages that name an annotation.
+    /// The prefix for messages that name an annotation.
     pub prefix: &'a AnnotationPrefix,
-    /// For the commands in messages. `None` without a cluster.
+    /// The namespace for the commands in messages. It is `None` without a cluster.
     pub namespace: Option<&'a str>,
     pub running: RunningImage<'a>,
-    /// Includes expired blocks.
+    /// The target's blocks, including expired ones.
     pub blocks: &'a [Block],
     /// The tag that `allow` unblocks, unless the annotation has been used already.
     pub allowed: Option<&'a str>,
     /// Release tags whose image the registry does not have.
-    pub missing: &'a BTreeMap<String, MissingImage>,
+    pub missing_images: &'a BTreeMap<String, MissingImage>,
     /// What the registry has revealed about images, by image tag.
     pub flaws: &'a BTreeMap<String, ImageFlaw>,
     /// For `min-age`: when Belay first saw each of a registry's tags with the digest that it has
     /// now.
-    pub seen: &'a BTreeMap<String, Timestamp>,
+    pub first_seen: &'a BTreeMap<String, Timestamp>,
     /// Whether each release was approved or rejected, by release tag.
     pub approvals: &'a BTreeMap<String, ApprovalState>,
     pub now: Timestamp,
@@ -66,9 +66,10 @@ pub struct MissingImage {
 /// pass.
 pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Selection {
     let releases = context.releases;
-    let running = RunningVersion::of(context.running, releases, settings);
+    let running = RunningVersion::identify(context.running, releases, settings);
     let scope = Scope::choose(settings, &running, releases, context.now);
-    let gates = Gates { settings, context, running: &running, scope, opening: OnceCell::new() };
+    let gates =
+        Gates { settings, context, running: &running, scope, window_opening: OnceCell::new() };
     let ranked = &ranked_in_scope(&gates);
 
     let mut selection = Selection::default();
@@ -76,7 +77,7 @@ pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Sele
         ranked.iter().map(|release| gates.judge(release, &mut selection)).collect();
     refuse_ties(ranked, &mut refusals, &gates);
     selection.choice = choose(ranked, &mut refusals);
-    selection.fallbacks = fallbacks(ranked, &refusals, selection.choice);
+    selection.fallbacks = find_fallbacks(ranked, &refusals, selection.choice);
     gates.thin_out(ranked, &mut refusals);
 
     // Without any release of the running product, "up to date" would be a guess.
@@ -87,13 +88,13 @@ pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Sele
     add_candidates(&mut selection, ranked, refusals, fits_no_release);
 
     if selection.updates.is_empty() && selection.obstacle.is_none() {
-        selection.obstacle = gates.dead_end(ranked);
+        selection.obstacle = gates.find_dead_end(ranked);
         // The mode `observe` reports no stall, but it does report this note.
         if let Some(Obstacle::Form(message) | Obstacle::Suspected(message)) = &selection.obstacle {
-            selection.unclear.get_or_insert_with(|| message.clone());
+            selection.unclear_note.get_or_insert_with(|| message.clone());
         }
     }
-    shorten(&mut selection, &has_concern);
+    truncate_candidates(&mut selection, &has_concern);
 
     if settings.is_held() && settings.has_waiting_releases() {
         let without_hold = TargetSettings { hold: None, is_frozen: false, ..settings.clone() };
@@ -106,7 +107,7 @@ pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Sele
 /// The releases that become candidates, best first.
 fn ranked_in_scope<'a>(gates: &Gates<'a>) -> Vec<Ranked<'a>> {
     let releases = gates.context.releases;
-    let rank = |release| Ranked::of(release, gates.running, gates.settings, gates.context.allowed);
+    let rank = |release| Ranked::new(release, gates.running, gates.settings, gates.context.allowed);
     let latest = releases.latest_version().map(rank);
 
     let mut ranked: Vec<_> = releases
@@ -140,7 +141,7 @@ fn is_in_scope(ranked: &Ranked<'_>, latest: Option<&Ranked<'_>>, gates: &Gates<'
 fn best_first(left: &Ranked<'_>, right: &Ranked<'_>) -> Ordering {
     let by_form = right.mismatch.is_none().cmp(&left.mismatch.is_none());
     by_form
-        .then_with(|| right.rank.order(&left.rank))
+        .then_with(|| right.rank.total_cmp(&left.rank))
         .then_with(|| right.release.tag.cmp(&left.release.tag))
 }
 
@@ -172,7 +173,7 @@ fn refuse_ties(ranked: &[Ranked<'_>], refusals: &mut [Option<GateRefusal>], gate
             rival.release.tag,
             gates.allow_command(tied)
         );
-        let refusal = GateRefusal::new(Gate::Pattern, message).with(Some(Concern::MayBeNewer));
+        let refusal = GateRefusal::new(Gate::Pattern, message).with_concern(Concern::MayBeNewer);
         refusals[*index] = Some(refusal);
     }
 }
@@ -207,7 +208,7 @@ fn overtakes(other: &Ranked<'_>, release: &Ranked<'_>) -> bool {
 }
 
 /// The next best releases that pass every gate, in case admission denies the chosen one.
-fn fallbacks(
+fn find_fallbacks(
     ranked: &[Ranked<'_>],
     refusals: &[Option<GateRefusal>],
     choice: Option<usize>,
@@ -243,7 +244,7 @@ fn add_candidates(
         let concern = concern_of(refusal.as_ref());
         let candidate = to_candidate(release, refusal);
         if candidate.gate == Some(Gate::WaitingForImage) {
-            selection.overdue.push(candidate.image_tag.clone());
+            selection.overdue_image_tags.push(candidate.image_tag.clone());
         }
 
         match concern {
@@ -267,8 +268,8 @@ fn add_candidates(
         selection.candidates.push(candidate);
     }
 
-    selection.unclear = join_as_note(&unclear);
-    selection.no_images = join_as_note(&no_images);
+    selection.unclear_note = join_as_note(&unclear);
+    selection.no_images_note = join_as_note(&no_images);
 }
 
 fn why_skipped(candidate: &Candidate) -> String {
@@ -317,7 +318,7 @@ enum Relevance {
 
 /// Truncates the list to the length that a status allows. The chosen candidate stays, and those
 /// that may be updates take the place of those that are below the running version.
-fn shorten(selection: &mut Selection, has_concern: &[bool]) {
+fn truncate_candidates(selection: &mut Selection, has_concern: &[bool]) {
     let candidates = std::mem::take(&mut selection.candidates);
     let mut kept: Vec<_> = candidates.into_iter().enumerate().collect();
 

@@ -41,13 +41,13 @@ pub(super) enum Difference {
 
 impl Shape {
     /// The shape and the version of a tag that matches the pattern.
-    pub(super) fn of(tag: &str, pattern: &TagPattern) -> Option<(Self, Version)> {
-        let (shape, version) = Self::of_version(pattern.version_of(tag)?, pattern)?;
+    pub(super) fn parse(tag: &str, pattern: &TagPattern) -> Option<(Self, Version)> {
+        let (shape, version) = Self::parse_version(pattern.version_of(tag)?, pattern)?;
         Some((Self { has_v: Some(tag.starts_with('v')), ..shape }, version))
     }
 
-    fn of_version(text: &str, pattern: &TagPattern) -> Option<(Self, Version)> {
-        let parts = TagParts::of(text)?;
+    fn parse_version(text: &str, pattern: &TagPattern) -> Option<(Self, Version)> {
+        let parts = TagParts::parse(text)?;
         let version = parts.version()?;
         if version.is_only_a_commit(pattern) {
             return None;
@@ -77,7 +77,8 @@ impl Shape {
         // If the running tag does not match, the annotations ask for a different variant, so use
         // the running version without its variant.
         let text = text.or_else(|| version_without_variant(image_tag, pattern));
-        let Some((shape, version)) = text.and_then(|text| Self::of_version(&text, pattern)) else {
+        let Some((shape, version)) = text.and_then(|text| Self::parse_version(&text, pattern))
+        else {
             return (Self::default(), None);
         };
 
@@ -90,7 +91,7 @@ impl Shape {
         self.count.unwrap_or_default()
     }
 
-    /// `None` if `tag` can follow a tag of this shape.
+    /// How `tag` differs from this shape. Returns `None` if it can follow a tag of this shape.
     pub(super) fn difference(&self, tag: &Self) -> Option<Difference> {
         if self.product != tag.product || self.is_dotted() != tag.is_dotted() {
             return Some(Difference::Unrelated);
@@ -156,5 +157,5 @@ impl Shape {
 fn version_without_variant(image_tag: &str, pattern: &TagPattern) -> Option<String> {
     let no_releases = Versions::default();
     let suffixes = KnownSuffixes::OfPrereleasesAndBuilds;
-    ImageVersion::read(image_tag, &no_releases, pattern, suffixes).map(|version| version.text)
+    ImageVersion::parse(image_tag, &no_releases, pattern, suffixes).map(|version| version.text)
 }

@@ -38,12 +38,12 @@ pub struct TagFilter {
     /// kept, however many higher versions wait for approval.
     running_numbers: Option<[u64; 2]>,
     /// How many extra tags to keep, to make up for those whose images turn out to be unusable.
-    spare: usize,
+    spare_tags: usize,
 }
 
 impl TagFilter {
     /// The filter of a target that runs `image_tag`.
-    pub fn of(settings: &TargetSettings, image_tag: &str) -> Self {
+    pub fn new(settings: &TargetSettings, image_tag: &str) -> Self {
         let pattern = settings.tag_pattern.clone();
         let (shape, running) =
             Shape::required_after(image_tag, &pattern, settings.tag_template.as_ref());
@@ -55,7 +55,7 @@ impl TagFilter {
             }
             _ => None,
         };
-        Self { pattern, shape, range, prereleases, running_numbers, spare: 0 }
+        Self { pattern, shape, range, prereleases, running_numbers, spare_tags: 0 }
     }
 
     /// Keeps more tags for a target that has already checked `checked` images. Otherwise many
@@ -64,7 +64,7 @@ impl TagFilter {
     #[must_use]
     pub fn after_checks(self, checked: usize) -> Self {
         let steps = checked / (MAX_ELIGIBLE / 2);
-        Self { spare: (steps * MAX_ELIGIBLE).min(MAX_SPARE), ..self }
+        Self { spare_tags: (steps * MAX_ELIGIBLE).min(MAX_SPARE), ..self }
     }
 }
 
@@ -106,14 +106,14 @@ impl<'f> Shortlist<'f> {
         }
 
         let filter = self.filter;
-        let Some((shape, version)) = Shape::of(tag, &filter.pattern) else { return };
+        let Some((shape, version)) = Shape::parse(tag, &filter.pattern) else { return };
         let is_wanted = (filter.prereleases || !version.is_prerelease())
             && filter.range.as_ref().is_none_or(|range| range.contains(&version));
 
         let (kept, limit) = match (filter.shape.difference(&shape), is_wanted) {
             (None, true) => {
                 self.add_within_running(&version, tag);
-                (&mut self.eligible, MAX_ELIGIBLE + filter.spare)
+                (&mut self.eligible, MAX_ELIGIBLE + filter.spare_tags)
             }
             (None, false) => (&mut self.excluded, MAX_EXCLUDED),
             (Some(Difference::Unrelated), _) | (Some(_), false) => return,

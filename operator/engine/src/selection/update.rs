@@ -47,10 +47,10 @@ pub fn has_update(
         },
         blocks: &[],
         allowed: None,
-        missing: &BTreeMap::new(),
+        missing_images: &BTreeMap::new(),
         flaws: &BTreeMap::new(),
         approvals: &BTreeMap::new(),
-        seen: &BTreeMap::new(),
+        first_seen: &BTreeMap::new(),
         now,
     };
 

@@ -15,7 +15,7 @@ use super::{WorkloadKind, WorkloadObject};
 use crate::{
     annotations::{
         AnnotatedWorkload, AnnotationProblem, COPIES_LOST, ContainerName, EnabledFeatures,
-        LiveContainer, ParsedAnnotations, read,
+        LiveContainer, ParsedAnnotations, parse_annotations,
     },
     intent::Precondition,
     judge::RolloutFacts,
@@ -47,8 +47,8 @@ pub struct WorkloadFacts {
     #[serde(default)]
     pub lacks_copies: bool,
     /// The managers that own its `release` annotation.
-    #[serde(default)]
-    pub annotation_held_by: Vec<FieldOwner>,
+    #[serde(rename = "annotationHeldBy", default)]
+    pub annotation_owners: Vec<FieldOwner>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<Box<Undo>>,
     /// The containers of its pod template, init containers first.
@@ -58,7 +58,7 @@ pub struct WorkloadFacts {
     /// When Helm last changed any of its fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helm_wrote: Option<Timestamp>,
-    /// The caller fills in `images_are_stored` and the pods later.
+    /// The state of its rollout. The caller fills in `images_are_stored` and the pods later.
     pub rollout: RolloutFacts,
 }
 
@@ -69,7 +69,8 @@ pub struct ContainerState {
     #[serde(flatten)]
     pub live: LiveContainer,
     /// The managers that own the image.
-    pub held_by: Vec<FieldOwner>,
+    #[serde(rename = "heldBy")]
+    pub owners: Vec<FieldOwner>,
 }
 
 /// A manager that owns a field.
@@ -107,7 +108,7 @@ impl Undo {
         matches!(manager.trim_end_matches(".exe"), "kubectl" | "oc" | "k9s")
     }
 
-    /// `prefix` is the prefix of Belay's annotations, with its slash.
+    /// Finds the last undo. `prefix` is the prefix of Belay's annotations, with its slash.
     fn find(object: &WorkloadObject, ownership: &Ownership, prefix: &str) -> Option<Self> {
         // The undo of a StatefulSet changes only its pod template.
         if object.kind != WorkloadKind::Deployment {
@@ -132,7 +133,7 @@ impl Undo {
 }
 
 impl WorkloadFacts {
-    /// `release_key` is the whole key of the `release` annotation.
+    /// Reads a workload. `release_key` is the whole key of the `release` annotation.
     pub fn from_object(object: &WorkloadObject, release_key: &str) -> Self {
         let metadata = &object.metadata;
         let ownership = Ownership::decode(metadata.managed_fields.as_deref().unwrap_or_default());
@@ -145,13 +146,18 @@ impl WorkloadFacts {
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect();
         let prefix = release_key.trim_end_matches(AnnotationKey::Release.as_str());
-        let lacks_copies = read_pod_settings(object, prefix, &mut annotations);
+        let lacks_copies = recover_pod_settings(object, prefix, &mut annotations);
         let release_path = FieldPath::of_fields(["metadata", "annotations", release_key]);
 
         let live_containers = object.containers();
-        let applied = AppliedContainers::of(object.kind, &live_containers, &ownership, release_key);
+        let applied = AppliedContainers::from_ownership(
+            object.kind,
+            &live_containers,
+            &ownership,
+            release_key,
+        );
         let containers = live_containers.into_iter().map(|live| ContainerState {
-            held_by: held_by(&ownership, &object.kind.image_path(&live.name)),
+            owners: field_owners(&ownership, &object.kind.image_path(&live.name)),
             live,
         });
 
@@ -165,19 +171,19 @@ impl WorkloadFacts {
             deleting: metadata.deletion_timestamp.is_some(),
             annotations,
             lacks_copies,
-            annotation_held_by: held_by(&ownership, &release_path),
+            annotation_owners: field_owners(&ownership, &release_path),
             undo: Undo::find(object, &ownership, prefix).map(Box::new),
             applied,
             containers: containers.collect(),
             helm_wrote: last_write_by_helm(&ownership),
-            rollout: object.rollout(),
+            rollout: object.rollout_facts(),
         }
     }
 
     /// Parses its annotations.
     pub fn parse_annotations(&self, settings: &Settings) -> ParsedAnnotations {
         let live: Vec<_> = self.containers.iter().map(|container| container.live.clone()).collect();
-        let subject = AnnotatedWorkload {
+        let workload = AnnotatedWorkload {
             kind: &self.kind,
             name: &self.name,
             annotations: &self.annotations,
@@ -185,12 +191,12 @@ impl WorkloadFacts {
             applied: &self.applied,
             progress_deadline: self.rollout.progress_deadline,
         };
-        let support = EnabledFeatures {
+        let features = EnabledFeatures {
             scaled_objects: settings.scaled_objects,
             image_check_skip: settings.image_check_skip,
         };
 
-        let mut parsed = read(&settings.prefix, subject, support);
+        let mut parsed = parse_annotations(&settings.prefix, workload, features);
         if self.lacks_copies
             && let ParsedAnnotations::Followed { settings: config, .. } = &mut parsed
         {
@@ -234,7 +240,7 @@ impl WorkloadFacts {
 /// Returns whether only the pod template says what to follow. If the annotation `copies` is `lost`,
 /// this also adds the pod template's settings to the workload's `annotations`. `prefix` ends with
 /// its slash.
-fn read_pod_settings(
+fn recover_pod_settings(
     object: &WorkloadObject,
     prefix: &str,
     annotations: &mut BTreeMap<String, String>,
@@ -261,7 +267,7 @@ fn read_pod_settings(
     true
 }
 
-fn held_by(ownership: &Ownership, path: &FieldPath) -> Vec<FieldOwner> {
+fn field_owners(ownership: &Ownership, path: &FieldPath) -> Vec<FieldOwner> {
     ownership
         .at(path)
         .owners

@@ -5,7 +5,7 @@ mod object;
 mod rollout;
 
 pub use belay_workload::{
-    AppliedContainers, ContainerChoice, PodSpec, Spec, UnknownKind, WorkloadKind,
+    AppliedContainers, ContainerChoice, Spec, TemplatePodSpec, UnknownKind, WorkloadKind,
     listed_containers, may_be_followed,
 };
 

@@ -1,6 +1,6 @@
 //! One parser for all kinds of workload. It skips the fields that Belay never reads.
 
-use belay_workload::{LiveContainer, PodSpec, Spec, WorkloadKind};
+use belay_workload::{LiveContainer, Spec, TemplatePodSpec, WorkloadKind};
 use k8s_openapi::{
     api::apps::v1::DeploymentCondition, apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
@@ -42,8 +42,8 @@ impl WorkloadObject {
         Self { kind, metadata, spec, status }
     }
 
-    /// Init containers come first.
+    /// The containers of its pod template, init containers first.
     pub fn containers(&self) -> Vec<LiveContainer> {
-        self.spec.pod().map(PodSpec::containers).unwrap_or_default()
+        self.spec.pod().map(TemplatePodSpec::containers).unwrap_or_default()
     }
 }

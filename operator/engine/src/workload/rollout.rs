@@ -11,8 +11,9 @@ use crate::judge::{
 };
 
 impl WorkloadObject {
-    /// The caller adds the pods, and whether the images are the stored ones.
-    pub fn rollout(&self) -> RolloutFacts {
+    /// Reads the state of its rollout. The caller adds the pods, and whether the images are the
+    /// stored ones.
+    pub fn rollout_facts(&self) -> RolloutFacts {
         let generation = self.metadata.generation.unwrap_or_default();
         let counts = RolloutFacts {
             generation,
@@ -97,7 +98,8 @@ impl WorkloadObject {
         // present is in effect.
         let configured =
             strategy.rolling_update.as_ref().and_then(|update| update.max_unavailable.as_ref());
-        let at_once = self.hundredths(configured).map_or(1, |hundredths| (hundredths / 100).max(1));
+        let at_once =
+            self.hundredths_of_a_pod(configured).map_or(1, |hundredths| (hundredths / 100).max(1));
         // Pods that a scale-out has not created yet do not count as unavailable.
         let needed = counts.wanted.min(counts.replicas).saturating_sub(at_once).max(1);
         let available = counts.wanted == 0 || counts.available >= needed;
@@ -146,14 +148,14 @@ impl WorkloadObject {
     /// no surge is allowed either.
     fn max_unavailable(&self) -> Option<i32> {
         let update = self.spec.strategy.rolling_update.as_ref()?;
-        let pods = self.hundredths(update.max_unavailable.as_ref())? / 100;
-        let allows_no_surge = self.hundredths(update.max_surge.as_ref()) == Some(0);
+        let pods = self.hundredths_of_a_pod(update.max_unavailable.as_ref())? / 100;
+        let allows_no_surge = self.hundredths_of_a_pod(update.max_surge.as_ref()) == Some(0);
         let least = i32::from(allows_no_surge);
         Some(pods.max(least))
     }
 
     /// A number of pods or a percentage of the replicas, in hundredths of a pod.
-    fn hundredths(&self, value: Option<&IntOrString>) -> Option<i32> {
+    fn hundredths_of_a_pod(&self, value: Option<&IntOrString>) -> Option<i32> {
         match value? {
             IntOrString::Int(pods) => pods.checked_mul(100),
             IntOrString::String(text) => {

@@ -21,7 +21,10 @@ fn stateful_set(spec: &Value, [replicas, updated, available]: [i32; 3]) -> Rollo
         },
     });
     set["spec"]["replicas"] = json!(3);
-    RolloutFacts { images_are_stored: true, ..from_value::<WorkloadObject>(set).unwrap().rollout() }
+    RolloutFacts {
+        images_are_stored: true,
+        ..from_value::<WorkloadObject>(set).unwrap().rollout_facts()
+    }
 }
 
 #[rstest]
@@ -147,5 +150,5 @@ fn a_cron_job_is_healthy_as_soon_as_it_has_the_image() {
     }))
     .unwrap();
     assert_eq!(job.containers()[0].image, "report:7");
-    assert_eq!(replay(&terms(), &[(0, job.rollout())]).0, ["healthy"]);
+    assert_eq!(replay(&terms(), &[(0, job.rollout_facts())]).0, ["healthy"]);
 }

@@ -427,12 +427,12 @@ fn absurd_numbers_cause_no_panic() {
                         applied: now,
                         deadline: Duration::from_secs(u64::MAX),
                         bake: Duration::from_secs(u64::MAX),
-                        fast: Duration::from_secs(u64::MAX),
+                        early_failure_after: Duration::from_secs(u64::MAX),
                         followed: Vec::new(),
                         fail_fast: true,
                         is_rollback: false,
                         awaits_resume: false,
-                        resume: Duration::from_secs(u64::MAX),
+                        resume_timeout: Duration::from_secs(u64::MAX),
                     };
                     let first = judge(&facts, &terms, &Progress::default(), now);
                     judge(&facts, &terms, &first.progress, Timestamp::MAX);

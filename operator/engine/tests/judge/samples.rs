@@ -21,11 +21,11 @@ pub(crate) fn at(second: i64) -> Timestamp {
 pub(crate) fn terms() -> RolloutLimits {
     RolloutLimits {
         awaits_resume: false,
-        resume: Duration::from_secs(0),
+        resume_timeout: Duration::from_secs(0),
         applied: at(0),
         deadline: Duration::from_secs(600),
         bake: Duration::from_secs(60),
-        fast: Duration::from_secs(30),
+        early_failure_after: Duration::from_secs(30),
         fail_fast: false,
         is_rollback: false,
         followed: vec!["app".parse().unwrap()],

@@ -50,7 +50,7 @@ impl World {
         let blocks = self.target().into_iter().flat_map(|record| &record.status.blocked);
         Rest {
             version: number_of(self.image()),
-            way_back: foreseen.ok().and_then(|to| number(self.release(to.ways.first()?)?)),
+            way_back: foreseen.ok().and_then(|to| number(self.release(to.destinations.first()?)?)),
             hold: self.annotation("hold").map(str::to_owned),
             blocked: blocks.map(|block| block.from.clone()).collect(),
         }

@@ -156,7 +156,7 @@ impl Deployment {
         edited.retain(|name| !owned.contains(name));
         let state = |container: &Container| ContainerState {
             live: live(&container.name, &container.image),
-            held_by: container.owners.iter().map(|(manager, time)| held(manager, *time)).collect(),
+            owners: container.owners.iter().map(|(manager, time)| held(manager, *time)).collect(),
         };
 
         WorkloadFacts {
@@ -169,7 +169,7 @@ impl Deployment {
             deleting: false,
             annotations,
             lacks_copies: self.lacks_copies,
-            annotation_held_by: self
+            annotation_owners: self
                 .release_by
                 .iter()
                 .map(|manager| held(manager, self.released_at))

@@ -92,7 +92,7 @@ impl World {
 
     fn move_tag(&mut self, digest: String) {
         let pin = Pin { digest, since: at(self.now) };
-        self.github.extend(Versions::of_fixed_tag(TAG, pin.clone()).items);
+        self.github.extend(Versions::from_fixed_tag(TAG, pin.clone()).items);
         self.fixed_tag = Some(pin);
     }
 
@@ -161,7 +161,7 @@ impl World {
     }
 
     pub(crate) fn show_digest(&mut self, pin: Pin) {
-        let answer = SourceAnswer::tags(Versions::of_fixed_tag(TAG, pin));
+        let answer = SourceAnswer::from_tags(Versions::from_fixed_tag(TAG, pin));
         self.observed.source = Fact::known(answer, at(self.now));
     }
 

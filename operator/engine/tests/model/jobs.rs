@@ -44,7 +44,7 @@ impl Jobs {
         let earlier =
             self.pods.first().map(|name| EarlierPod { name: name.clone(), since: at(START) });
         let is_read = job.as_ref().is_none_or(|job| job.state == JobState::New);
-        MigrationObjects { job, template, earlier: earlier.filter(|_| is_read) }
+        MigrationObjects { job, template, earlier_pod: earlier.filter(|_| is_read) }
     }
 
     pub(crate) fn write(&mut self, write: &JobWrite) -> Result<(), String> {

@@ -248,7 +248,7 @@ impl World {
     pub(crate) fn poll_scaler(&mut self) -> bool {
         let now = at(self.now);
         let fact = if self.keda.is_unreadable {
-            Fact::Unknown { why: "forbidden".to_owned(), read: now }
+            Fact::Unknown { reason: "forbidden".to_owned(), read: now }
         } else if self.keda.is_absent {
             Fact::known(Scaler::NoKeda, now)
         } else if let Some(object) = self.object() {

@@ -107,7 +107,7 @@ impl Pod {
             created: at(self.created),
             deleting: self.ends.is_some(),
             grace_ends: self.ends.map(at),
-            images: Some(PodFacts::hash_images(self.images.iter().map(String::as_str))),
+            images_hash: Some(PodFacts::hash_images(self.images.iter().map(String::as_str))),
             ..PodFacts::default()
         };
         if !self.has_node {

@@ -243,7 +243,7 @@ fn the_rules_notice_an_image_that_no_release_names() {
         image: "web:2".to_owned(),
     });
     let intent = Intent {
-        from: Precondition::default(),
+        precondition: Precondition::default(),
         generation: 1,
         images: images.collect(),
         release: "none".to_owned(),

@@ -36,7 +36,8 @@ pub(crate) struct Namespace {
 fn peer(world: &World) -> Peer {
     let wanted = world.target().and_then(|record| record.status.wanted.as_ref()?.release.as_ref());
     let releases = world.observed.releases.value().unwrap().iter().filter(|release| {
-        Peer::needs(release, &world.settings.prefix) || release.metadata.name.as_ref() == wanted
+        Peer::is_release_needed(release, &world.settings.prefix)
+            || release.metadata.name.as_ref() == wanted
     });
     let status = world.target().map(|record| record.status.clone());
     let rollbacks = world.rollbacks().iter().cloned().map(Into::into);
@@ -84,7 +85,9 @@ impl Namespace {
             let is_rejected = |image: &str| {
                 member
                     .releases()
-                    .flat_map(|release| Rejected::all(release, &member.settings.prefix))
+                    .flat_map(|release| {
+                        Rejected::all_from_release(release, &member.settings.prefix)
+                    })
                     .any(|rejected| image.contains(rejected.tag))
             };
             answers.any(|(image, answer)| {

@@ -62,13 +62,13 @@ impl World {
             return Ok(effects);
         }
 
-        effects.fetched = decided.pods && !self.watches_pods;
-        self.watches_pods = decided.pods;
+        effects.fetched = decided.watches_pods && !self.watches_pods;
+        self.watches_pods = decided.watches_pods;
         if let Some(step) = &decided.step {
             self.log(|| format!("  step {}", brief(step)));
             self.check_step(step)?;
             self.cover(kind(step));
-            for notice in decided.notices.iter().filter(|notice| notice.reason == "PauseLost") {
+            for notice in decided.events.iter().filter(|notice| notice.reason == "PauseLost") {
                 self.cover(&format!("told {}", notice.reason));
             }
             effects.wrote |= self.act(step)?;
@@ -164,7 +164,7 @@ impl World {
     fn answer(&self, image: &str, is_head: bool) -> Fact<ImageAnswer> {
         let read = at(self.now);
         if self.registry_is_down {
-            return Fact::Unknown { why: "connection refused".to_owned(), read };
+            return Fact::Unknown { reason: "connection refused".to_owned(), read };
         }
         if let Some(answer) = self.answer_for_digest(&self.resolve(image), is_head) {
             return Fact::known(answer, read);
@@ -222,9 +222,9 @@ impl World {
                 let release = Release { metadata, spec: release.spec.clone(), status: None };
                 value_mut(&mut self.observed.releases).push(release.into());
             }
-            Step::ReleaseStatus { name, from, status } => {
+            Step::ReleaseStatus { name, precondition, status } => {
                 let Some(old) = self.release(name) else { return Ok(false) };
-                if old.metadata.resource_version.as_ref() != Some(&from.resource_version) {
+                if old.metadata.resource_version.as_ref() != Some(&precondition.resource_version) {
                     return Ok(false);
                 }
                 self.check_release(status, old.status.as_ref())?;
@@ -256,8 +256,8 @@ impl World {
             }
             Step::Apply(intent) => return Ok(self.apply(intent)),
             Step::ClaimPause(intent) => return self.claim_pause(intent),
-            Step::DropPause { scaled_object, from } => {
-                return Ok(self.drop_pause(scaled_object, from));
+            Step::DropPause { scaled_object, precondition } => {
+                return Ok(self.drop_pause(scaled_object, precondition));
             }
             Step::RemovePause { .. } => return Err("there are no marks".to_owned()),
             Step::CreateRollback(rollback) => {
@@ -338,8 +338,8 @@ impl World {
     /// Models server-side apply for the images and one annotation.
     fn apply(&mut self, intent: &Intent) -> bool {
         let deployment = &self.deployment;
-        if intent.from.uid != deployment.uid()
-            || intent.from.resource_version != deployment.version.to_string()
+        if intent.precondition.uid != deployment.uid()
+            || intent.precondition.resource_version != deployment.version.to_string()
         {
             return false;
         }

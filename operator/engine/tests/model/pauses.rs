@@ -29,8 +29,8 @@ impl World {
     pub(crate) fn claim_pause(&mut self, intent: &PauseIntent) -> Result<bool, String> {
         self.observed.scaler = None;
         let version = self.version;
-        let kind = PauseKind::of(intent.mode).ok_or("a claim without a mode")?;
-        if self.is_stale(&intent.scaled_object, &intent.from) {
+        let kind = PauseKind::from_mode(intent.mode).ok_or("a claim without a mode")?;
+        if self.is_stale(&intent.scaled_object, &intent.precondition) {
             // KEDA changed the object after it was read. The next reconcile reads it again.
             return Ok(true);
         }
@@ -308,7 +308,7 @@ impl World {
         let Some(reading) = &self.observed.scaler else {
             return violation("applied without a reading");
         };
-        if reading.read().as_second() < self.now - 10 {
+        if reading.read_time().as_second() < self.now - 10 {
             return violation("applied by an old reading");
         }
         let Some(Scaler::Found(facts)) = reading.value() else {

@@ -518,7 +518,7 @@ impl Namespace {
 
         let has_blocked =
             member.past.history.last().and_then(|last| block(member.release_of(last)?));
-        let has_blocked = has_blocked.is_some_and(|block| block.counts_at(at(member.now)));
+        let has_blocked = has_blocked.is_some_and(|block| block.is_in_effect_at(at(member.now)));
         let has_no_order = member.fixed_tag.is_some();
         let past = &mut member.past;
 

@@ -248,7 +248,7 @@ impl Sequence {
             world.cleanup.keeps_indexes = !world.cleanup.drops_old_digests && self.rng.roll(2) == 0;
             // Enable polls of the running digest only where they matter, because they slow a
             // sequence down.
-            world.settings.windows.running_tag =
+            world.settings.timings.image_recheck_interval =
                 world.cleanup.drops_old_digests.then(|| Duration::from_secs(12 * 3_600));
         } else if self.has(Feature::Tags) {
             world.follow_tags();

@@ -38,7 +38,7 @@ pub(crate) fn tag(release: &Release) -> &str {
 }
 
 pub(crate) fn block(release: &Release) -> Option<Block> {
-    Block::of(release, &AnnotationPrefix::default())
+    Block::from_release(release, &AnnotationPrefix::default())
 }
 
 impl World {
@@ -359,7 +359,7 @@ impl World {
         // The first status only claims the target.
         let is_followed =
             self.target().is_some() && self.annotation("mode").is_none() && plan.lookups.is_empty();
-        if !is_judged && is_followed && self.deployment.wanted > 0 && !plan.pods {
+        if !is_judged && is_followed && self.deployment.wanted > 0 && !plan.watches_pods {
             return Err("a rollout is judged without its pods".to_owned());
         }
         if status.instance.as_ref() != Some(&self.settings.instance) {

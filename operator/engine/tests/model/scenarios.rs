@@ -412,13 +412,13 @@ fn a_failed_read_moves_nothing(#[case] fact: u8) {
     let now = at(world.now);
     world.show_workload();
     let mut observed = world.observed.clone();
-    let why = "it could not be read".to_owned();
+    let reason = "it could not be read".to_owned();
     match fact {
-        0 => observed.workload = Fact::Unknown { why, read: now },
-        1 => observed.target = Fact::Unknown { why, read: now },
-        2 => observed.releases = Fact::Unknown { why, read: now },
-        3 => observed.rollbacks = Fact::Unknown { why, read: now },
-        _ => observed.neighbours = Fact::Unknown { why, read: now },
+        0 => observed.workload = Fact::Unknown { reason, read: now },
+        1 => observed.target = Fact::Unknown { reason, read: now },
+        2 => observed.releases = Fact::Unknown { reason, read: now },
+        3 => observed.rollbacks = Fact::Unknown { reason, read: now },
+        _ => observed.neighbours = Fact::Unknown { reason, read: now },
     }
     let plan = plan(&observed, &world.settings, now);
     assert_eq!((plan.step, plan.lookups), (None, Vec::new()));

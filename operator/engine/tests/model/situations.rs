@@ -637,7 +637,7 @@ impl Play {
         };
         let blocked = match block(web.release_of(NEW)?) {
             None => Never,
-            Some(block) if !block.counts_at(at(web.now)) => Ended,
+            Some(block) if !block.is_in_effect_at(at(web.now)) => Ended,
             Some(block) if block.needs_person() => AsksPerson,
             Some(block) if block.reason == BlockedReason::RolloutFailed => Lasts,
             Some(block) => panic!("the tries go on: {block:?}"),

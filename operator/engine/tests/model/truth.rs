@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 use belay_api::{gates::Verdict, release::ReleaseStatus, rollback::InitiatorType};
 use belay_engine::{
-    block::MIGRATION,
+    block::MIGRATION_ORDINAL,
     history::is_group_rollback,
     plan::{Plan, Step, foresee_rollback},
     workload::WorkloadKind,
@@ -182,7 +182,7 @@ impl Namespace {
             let has_cause = explains(member)
                 || (has_followed
                     && (self.peers(index).any(explains) || self.ledger.has_lost_a_member))
-                || block.ordinal == MIGRATION;
+                || block.ordinal == MIGRATION_ORDINAL;
             if block.until.is_none() && !has_cause {
                 return Err(format!("the good version {version} is blocked for good"));
             }
@@ -221,8 +221,10 @@ impl Namespace {
         }
 
         let foreseen =
-            foresee_rollback(&member.observed, &member.settings, at(member.now), None, false);
-        let mut ways = foreseen?.ways.into_iter().filter_map(|name| number(member.release(&name)?));
+            foresee_rollback(&member.observed, &member.settings, at(member.now), None, false)
+                .map_err(|error| error.to_string())?;
+        let mut ways =
+            foreseen.destinations.into_iter().filter_map(|name| number(member.release(&name)?));
         if !ways.any(|way| way == way_back) && stall != Some("ManagedByGitOps") {
             return Err(format!("the proven version {way_back} is no way back"));
         }

@@ -172,7 +172,7 @@ impl World {
             repository_id: Some(7),
             releases: Versions::default(),
             is_anonymous: false,
-            is_low: false,
+            is_quota_low: false,
         };
         let observed = Observed {
             namespace: "shop".to_owned(),
@@ -200,7 +200,7 @@ impl World {
             now: START,
             version: 1,
             settings: Settings {
-                windows: Timings { running_tag: None, ..Timings::default() },
+                timings: Timings { image_recheck_interval: None, ..Timings::default() },
                 ..Settings::default()
             },
             deployment,
@@ -332,8 +332,8 @@ impl World {
     pub(crate) fn show_source(&mut self) {
         let read = at(self.now);
         if self.source_is_down {
-            let why = "GitHub cannot be reached".to_owned();
-            self.observed.source = Fact::Unknown { why, read };
+            let reason = "GitHub cannot be reached".to_owned();
+            self.observed.source = Fact::Unknown { reason, read };
             return;
         }
 
@@ -342,7 +342,7 @@ impl World {
         }
         if self.follows_registry() {
             let tags = Versions { items: self.github.clone(), ..Versions::default() };
-            self.observed.source = Fact::known(SourceAnswer::tags(tags), read);
+            self.observed.source = Fact::known(SourceAnswer::from_tags(tags), read);
             return;
         }
 
@@ -356,7 +356,7 @@ impl World {
             repository_id: Some(7),
             releases,
             is_anonymous: false,
-            is_low: false,
+            is_quota_low: false,
         };
         self.observed.source = Fact::known(found, read);
     }
@@ -453,7 +453,7 @@ impl World {
         self.observed.pods = if self.watches_pods {
             Fact::known(self.deployment.pod_facts(), at(self.now))
         } else {
-            Fact::Unknown { why: String::new(), read: at(self.now) }
+            Fact::Unknown { reason: String::new(), read: at(self.now) }
         };
     }
 }
@@ -461,7 +461,7 @@ impl World {
 pub(crate) fn value_mut<T>(fact: &mut Fact<T>) -> &mut T {
     match fact {
         Fact::Known { value, .. } => value,
-        Fact::Unknown { why, .. } => panic!("not known: {why}"),
+        Fact::Unknown { reason, .. } => panic!("not known: {reason}"),
     }
 }
 

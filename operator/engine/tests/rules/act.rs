@@ -81,7 +81,7 @@ impl Case {
     }
 
     fn record_events(&mut self, plan: &Plan) {
-        self.event_reasons.extend(plan.notices.iter().map(|notice| notice.reason.clone()));
+        self.event_reasons.extend(plan.events.iter().map(|notice| notice.reason.clone()));
     }
 
     /// Reconciles without advancing the clock, until nothing changes. Returns the steps.
@@ -181,9 +181,12 @@ impl Case {
                 release.metadata = ObjectMeta { labels, annotations, ..metadata };
                 self.releases().push(release.into());
             }
-            Step::ReleaseStatus { name, from, status } => {
+            Step::ReleaseStatus { name, precondition, status } => {
                 let release = Self::named(self.releases(), name);
-                assert_eq!(release.metadata.resource_version, Some(from.resource_version.clone()));
+                assert_eq!(
+                    release.metadata.resource_version,
+                    Some(precondition.resource_version.clone())
+                );
                 release.status = Some(status.as_ref().clone());
                 release.metadata.resource_version = Some(version);
             }
@@ -240,7 +243,9 @@ impl Case {
             }
             Step::Apply(intent) => self.apply(intent),
             Step::ClaimPause(intent) => self.claim_pause(intent),
-            Step::DropPause { scaled_object, from } => self.drop_pause(scaled_object, from),
+            Step::DropPause { scaled_object, precondition } => {
+                self.drop_pause(scaled_object, precondition);
+            }
             Step::RemovePause { scaled_object, marks, .. } => {
                 self.remove_pause(scaled_object, marks);
             }
@@ -250,9 +255,12 @@ impl Case {
                 rollback.metadata = ObjectMeta { labels: rollback.metadata.labels, ..metadata };
                 self.rollbacks().push(rollback);
             }
-            Step::RollbackStatus { name, from, status } => {
+            Step::RollbackStatus { name, precondition, status } => {
                 let rollback = Self::named_rollback(self.rollbacks(), name);
-                assert_eq!(rollback.metadata.resource_version, Some(from.resource_version.clone()));
+                assert_eq!(
+                    rollback.metadata.resource_version,
+                    Some(precondition.resource_version.clone())
+                );
                 rollback.status = Some(status.as_ref().clone());
                 rollback.metadata.resource_version = Some(version);
             }
@@ -304,7 +312,7 @@ impl Case {
     /// Models server-side apply for the images and one annotation.
     fn apply(&mut self, intent: &Intent) {
         let now = self.now;
-        assert_eq!(intent.from.resource_version, self.workload().resource_version);
+        assert_eq!(intent.precondition.resource_version, self.workload().resource_version);
         if !self.is_accepted(intent) {
             return;
         }
@@ -316,12 +324,12 @@ impl Case {
             let container = containers.iter_mut().find(|live| live.live.name == intended.container);
             let container = container.unwrap();
             container.live.image.clone_from(&intended.image);
-            container.held_by = vec![held_by(US, true, now)];
+            container.owners = vec![held_by(US, true, now)];
         }
 
         let workload = self.workload();
         workload.annotations.insert("belay.dev/release".to_owned(), intent.release.clone());
-        workload.annotation_held_by = vec![held_by(US, true, now)];
+        workload.annotation_owners = vec![held_by(US, true, now)];
         self.changed();
 
         match self.fate {
@@ -335,12 +343,12 @@ impl Case {
 fn conflict(workload: &WorkloadFacts, intent: &Intent) -> Option<RefusalCause> {
     let owners_in_the_way = |intended: &IntendedImage| {
         let container = workload.container(&intended.container).unwrap();
-        (container.live.image != intended.image).then(|| container.held_by.clone())
+        (container.live.image != intended.image).then(|| container.owners.clone())
     };
     let mut owners: Vec<_> = intent.images.iter().filter_map(owners_in_the_way).flatten().collect();
     let annotation = workload.annotations.get("belay.dev/release");
     if annotation.is_some_and(|value| *value != intent.release) {
-        owners.extend(workload.annotation_held_by.clone());
+        owners.extend(workload.annotation_owners.clone());
     }
 
     let mut managers: Vec<_> = owners

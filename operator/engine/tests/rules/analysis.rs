@@ -21,7 +21,7 @@ fn with(mut case: Case, templates: &[&str]) -> Case {
 
 fn end(case: &mut Case, phases: &[&str]) {
     for (run, phase) in case.analysis().runs.iter_mut().zip(phases) {
-        run.result = RunResult::of(phase, false);
+        run.result = RunResult::from_phase(phase, false);
     }
     case.work(HOUR);
 }

@@ -21,9 +21,9 @@ fn recreate(mut case: Case, version: &str) -> Case {
     "uid-new".clone_into(&mut workload.uid);
     workload.created = at(now);
     workload.annotations.remove("belay.dev/release");
-    workload.annotation_held_by.clear();
+    workload.annotation_owners.clear();
     workload.containers[0].live.image = image(version);
-    workload.containers[0].held_by = vec![held_by("helm", false, now)];
+    workload.containers[0].owners = vec![held_by("helm", false, now)];
     case.observed.target = Fact::known(None, at(now));
     case
 }
@@ -66,7 +66,7 @@ fn a_workload_that_came_back_no_lower_is_left(#[case] version: &str) {
 #[case::paused(|case: &mut Case| case.workload().rollout.paused = true)]
 #[case::owned_by_gitops(|case: &mut Case| {
     let now = case.now;
-    case.workload().containers[0].held_by = vec![held_by("argocd-controller", true, now)];
+    case.workload().containers[0].owners = vec![held_by("argocd-controller", true, now)];
 })]
 fn a_gate_that_stops_an_update_also_stops_a_restore(#[case] change: fn(&mut Case)) {
     let mut case = recreated("1.0.0");
@@ -128,7 +128,7 @@ fn twin(version: &str) -> Case {
 fn the_image_of_another_workload_is_no_move_back(#[case] manager: &str) {
     let mut case = twin("1.0.0");
     let now = case.now;
-    case.workload().containers[0].held_by = vec![held_by(manager, false, now - HOUR)];
+    case.workload().containers[0].owners = vec![held_by(manager, false, now - HOUR)];
     case.annotate(AnnotationKey::TakeOver, "helm");
     recorded(&mut case);
     case.work(30);
@@ -163,9 +163,9 @@ fn a_twin_does_not_inherit_a_manual_change_of_the_older_workload() {
     "uid-new".clone_into(&mut workload.uid);
     workload.created = at(now - 20 * DAY);
     workload.annotations.remove("belay.dev/release");
-    workload.annotation_held_by.clear();
+    workload.annotation_owners.clear();
     workload.containers[0].live.image = image("1.0.0");
-    workload.containers[0].held_by = vec![held_by("helm", false, now)];
+    workload.containers[0].owners = vec![held_by("helm", false, now)];
     for tag in ["v1.0.0", "v1.1.0"] {
         let status = case.release_mut(tag).status.as_mut().unwrap();
         status.activations[0].workload = Some(ActivationWorkload { uid: "uid-web".to_owned() });

@@ -193,7 +193,7 @@ fn a_registry_keeps_the_lesser_updates_however_many_higher_tags_wait() {
     else {
         panic!()
     };
-    let filter = TagFilter::of(&settings, "1.0.0");
+    let filter = TagFilter::new(&settings, "1.0.0");
     let mut list = Shortlist::new(&filter);
     for tag in ["1.0.1", "1.0.2", "1.1.0", "1.2.0"] {
         list.add(tag);
@@ -272,7 +272,7 @@ fn an_observed_target_announces_each_version_once() {
     case.work(HOUR);
     case.publish("v1.1.0");
     assert_eq!(brief(&news(&mut case, HOUR)), ["Offered 1.0.0 1.1.0"]);
-    let outage = Fact::Unknown { why: "down".to_owned(), read: at(case.now) };
+    let outage = Fact::Unknown { reason: "down".to_owned(), read: at(case.now) };
     let source = std::mem::replace(&mut case.observed.source, outage);
     let mut events = news(&mut case, 10);
     case.observed.source = source;

@@ -30,7 +30,7 @@ pub(crate) fn query(case: &mut Case) -> Option<SourceQuery> {
 }
 
 fn tags(case: &mut Case) -> Vec<String> {
-    ask(case).unwrap().wants.tags.into_iter().collect()
+    ask(case).unwrap().wanted.tags.into_iter().collect()
 }
 
 #[rstest]
@@ -47,8 +47,11 @@ fn pages_are_listed_where_a_range_or_a_pattern_is_written(
         case.annotate(name.parse().unwrap(), value);
     }
     let ask = ask(&mut case).unwrap();
-    assert_eq!((ask.repo.as_str(), ask.wants.latest, ask.wants.list), ("acme/web", latest, list));
-    assert_eq!(ask.wants.tags.is_empty(), list);
+    assert_eq!(
+        (ask.repo.as_str(), ask.wanted.needs_latest, ask.wanted.needs_all_pages),
+        ("acme/web", latest, list)
+    );
+    assert_eq!(ask.wanted.tags.is_empty(), list);
 }
 
 #[rstest]
@@ -66,8 +69,11 @@ fn recent_releases_are_listed_only_if_the_latest_is_not_enough(
     let mut case = Case::moved(HOUR, Some(60));
     case.annotate(AnnotationKey::MinAge, min_age);
     case.publish(latest);
-    let wants = ask(&mut case).unwrap().wants;
-    assert_eq!((wants.recent, wants.list, wants.commits), (expected, false, false));
+    let wants = ask(&mut case).unwrap().wanted;
+    assert_eq!(
+        (wants.needs_first_page, wants.needs_all_pages, wants.needs_commits),
+        (expected, false, false)
+    );
 }
 
 #[test]

@@ -35,8 +35,11 @@ impl Case {
     /// Builds a target that a pipeline has deployed these revisions to.
     pub(crate) fn pipeline(deployed: &[&str]) -> Self {
         let mut case = Self::bare("1.0.0");
-        case.outside.drivers =
-            Some(Drivers { github: Some(vec!["acme/web".to_owned()]), argocd: true, probe: None });
+        case.outside.drivers = Some(Drivers {
+            github_repos: Some(vec!["acme/web".to_owned()]),
+            has_argocd: true,
+            probe: None,
+        });
         for id in deployed {
             case.deploy(id);
         }
@@ -109,8 +112,8 @@ impl Case {
             name: text(&metadata["name"]),
             release: text(&metadata["ownerReferences"][0]["uid"]),
             ordinal: text(&metadata["labels"]["belay.dev/activation"]).parse().unwrap(),
-            health: metadata["labels"]["health"] == "true",
-            rollback: metadata["labels"]["rollback"] == "true",
+            affects_health: metadata["labels"]["health"] == "true",
+            affects_rollback: metadata["labels"]["rollback"] == "true",
             result: RunResult::InProgress,
             message: String::new(),
         });

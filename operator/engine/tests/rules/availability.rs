@@ -86,7 +86,7 @@ fn a_target_is_not_ready_after_a_minute_of_unavailability_until_it_recovers(
     assert_eq!(case.work(DAY), []);
     case.set_available(true);
     assert_eq!(case.work(10).len(), 1);
-    assert!(!case.plan().pods);
+    assert!(!case.plan().watches_pods);
     assert_eq!(case.ready(), usual);
 }
 

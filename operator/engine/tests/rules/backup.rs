@@ -70,7 +70,7 @@ fn objects_of_the_first_version_keep_history_blocks_and_holds(
 /// The causes of the runs of a Release.
 fn causes(case: &mut Case, tag: &str) -> Vec<(Began, Option<String>)> {
     let release = case.release_mut(tag);
-    let causes = activations(release).iter().map(|run| Cause::of(release, run));
+    let causes = activations(release).iter().map(|run| Cause::from_run(release, run));
     causes.map(|cause| (cause.began, cause.changed_by)).collect()
 }
 
@@ -146,8 +146,8 @@ fn a_restore_in_any_order_moves_nothing_and_leaves_a_way_back(
     let mut case = rolled_back();
     if !keeps_owners {
         let owner = vec![held_by("velero", false, case.now)];
-        case.workload().annotation_held_by.clone_from(&owner);
-        case.workload().containers[0].held_by = owner;
+        case.workload().annotation_owners.clone_from(&owner);
+        case.workload().containers[0].owners = owner;
     }
     let (releases, mut rollbacks) = (take(case.releases()), take(case.rollbacks()));
     for next in order {

@@ -1,7 +1,7 @@
 //! Rolling back to the version that ran before Belay's first update.
 
 use belay_api::{reasons::BlockedReason, rollback::InitiatorType};
-use belay_engine::reverted::reverted;
+use belay_engine::reverted::find_revert;
 use rstest::rstest;
 
 use crate::case::{Case, DAY, Fate, HOUR, image};
@@ -49,7 +49,7 @@ fn an_undo_of_the_first_update_is_accepted(#[case] after: i64) {
     // The baseline's ReplicaSet has no `release` annotation, so kubectl removes it.
     case.write("kubectl", false, &image("1.0.0"));
     case.workload().annotations.remove("belay.dev/release");
-    case.workload().annotation_held_by.clear();
+    case.workload().annotation_owners.clear();
     case.work(HOUR);
     assert_eq!((case.live(), case.stalled()), (image("1.0.0"), None));
     assert_eq!(case.block("v1.1.0").unwrap().reason, BlockedReason::RolledBackByPerson);
@@ -71,8 +71,8 @@ fn an_image_that_others_put_back_counts_as_reverted_while_it_runs(
     go_back(&mut case);
     case.work(HOUR);
     assert!(case.block("v1.1.0").is_some());
-    assert_eq!(reverted("web", case.status()).is_some(), expected);
+    assert_eq!(find_revert("web", case.status()).is_some(), expected);
     case.write("helm", false, &image("1.2.0"));
     case.work(HOUR);
-    assert_eq!(reverted("web", case.status()), None);
+    assert_eq!(find_revert("web", case.status()), None);
 }

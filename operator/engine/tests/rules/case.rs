@@ -136,12 +136,12 @@ impl Case {
             deleting: false,
             annotations,
             lacks_copies: false,
-            annotation_held_by: Vec::new(),
+            annotation_owners: Vec::new(),
             undo: None,
             applied: AppliedContainers::default(),
             containers: vec![ContainerState {
                 live: LiveContainer { name: "app".parse().unwrap(), image: image(version) },
-                held_by: vec![held_by("helm", false, now - 30 * DAY)],
+                owners: vec![held_by("helm", false, now - 30 * DAY)],
             }],
             rollout: RolloutFacts {
                 generation: 1,
@@ -164,7 +164,7 @@ impl Case {
             repository_id: Some(7),
             releases,
             is_anonymous: false,
-            is_low: false,
+            is_quota_low: false,
         };
         let read = at(now);
         let observed = Observed {
@@ -189,7 +189,7 @@ impl Case {
 
         let mut case = Self {
             settings: Settings {
-                windows: Timings { running_tag: None, ..Timings::default() },
+                timings: Timings { image_recheck_interval: None, ..Timings::default() },
                 ..Settings::default()
             },
             observed,
@@ -315,7 +315,7 @@ impl Case {
         let now = self.now;
         let container = &mut self.workload().containers[0];
         image.clone_into(&mut container.live.image);
-        container.held_by = vec![held_by(manager, applies, now)];
+        container.owners = vec![held_by(manager, applies, now)];
         self.changed();
         self.complete();
     }
@@ -327,7 +327,7 @@ impl Case {
         let now = self.now;
         let workload = self.workload();
         workload.annotations.insert("belay.dev/release".to_owned(), name);
-        workload.annotation_held_by = vec![held_by("kubectl", false, now)];
+        workload.annotation_owners = vec![held_by("kubectl", false, now)];
     }
 
     /// Adds a second followed container with the same image, also to earlier Releases.
@@ -484,9 +484,9 @@ impl Case {
         let time = START + applied;
         let workload = self.workload();
         workload.annotations.insert("belay.dev/release".to_owned(), name_of(tag));
-        workload.annotation_held_by = vec![held_by(US, true, time)];
+        workload.annotation_owners = vec![held_by(US, true, time)];
         workload.containers[0].live.image = image(tag.trim_start_matches('v'));
-        workload.containers[0].held_by = vec![held_by(US, true, time)];
+        workload.containers[0].owners = vec![held_by(US, true, time)];
     }
 
     /// Creates a Rollback at the current time. An empty `to` lets the operator choose the Release.

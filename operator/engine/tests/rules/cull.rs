@@ -221,6 +221,6 @@ fn rollbacks_that_the_breaker_counts_are_kept_for_a_day() {
 #[test]
 fn no_release_goes_while_the_limit_is_unknown() {
     let mut case = many(32);
-    case.neighbours().release_limit = ReleaseLimit::Unknown { why: "timed out".to_owned() };
+    case.neighbours().release_limit = ReleaseLimit::Unknown { reason: "timed out".to_owned() };
     assert_eq!(deleted(&case.work(DAY)), [""; 0]);
 }

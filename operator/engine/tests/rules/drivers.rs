@@ -146,8 +146,8 @@ fn when_the_pipeline_deploys_meanwhile_the_last_deployment_is_active(
 #[rstest]
 #[case::timeout(|_: &mut Case| ())]
 #[case::release_deleted(|case: &mut Case| drop(case.releases().remove(0)))]
-#[case::driver_switched_off(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = None)]
-#[case::consent_withdrawn(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = Some(vec![]))]
+#[case::driver_switched_off(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github_repos = None)]
+#[case::consent_withdrawn(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github_repos = Some(vec![]))]
 fn an_end_without_an_outcome_says_what_is_left_behind(#[case] change: fn(&mut Case)) {
     let mut case = asked(Github, json!({}));
     case.reconcile_until_idle();
@@ -204,13 +204,13 @@ fn the_newest_final_status_on_github_decides(
     #[case] expected: DeployState,
 ) {
     let statuses: Vec<_> = states.iter().map(|state| json!({ "state": state })).collect();
-    assert_eq!(on_github(json!({})).answer(7, &statuses).state, expected);
+    assert_eq!(on_github(json!({})).interpret_statuses(7, &statuses).state, expected);
 }
 
 #[test]
 fn only_temporary_errors_are_retried() {
     let passes = |status: &u16| {
-        DriverAnswer::of_status("GET /", *status, &Value::Null).state == DeployState::Pending
+        DriverAnswer::from_status("GET /", *status, &Value::Null).state == DeployState::Pending
     };
     assert!(
         [429, 500, 502].iter().all(passes) && ![301, 401, 403, 404, 409, 422].iter().any(passes)

@@ -293,7 +293,7 @@ fn an_outage_of_the_registry_stops_no_rollback() {
         case.reconcile();
     }
     assert_eq!(case.plan().lookups, [Lookup::Image(image("1.1.0"))]);
-    let unknown = Fact::Unknown { why: "connection refused".to_owned(), read: at(case.now) };
+    let unknown = Fact::Unknown { reason: "connection refused".to_owned(), read: at(case.now) };
     case.observed.images.insert(image("1.1.0"), unknown);
     assert_eq!(applies(&case.work(10)), [(image("1.1.0"), false)]);
 }
@@ -455,7 +455,7 @@ fn at_zero_replicas_a_release_is_active_and_the_next_one_may_come() {
     let conditions = case.release_mut("v1.1.0").status.clone().unwrap().conditions;
     let ready = belay_api::conditions::find(&conditions, "Ready").unwrap().reason.clone();
     assert_eq!(ready, "ScaledToZero");
-    assert!(!case.plan().pods);
+    assert!(!case.plan().watches_pods);
     assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
     case.publish("v1.2.0");
     case.work(100);

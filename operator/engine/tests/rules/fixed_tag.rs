@@ -57,7 +57,7 @@ impl Case {
         };
         self.registry.extend([pinned(letter), image("main")].map(|name| (name, answer.clone())));
         let pin = Pin { digest: digest(letter), since: at(self.now) };
-        let answer = SourceAnswer::tags(Versions::of_fixed_tag("main", pin));
+        let answer = SourceAnswer::from_tags(Versions::from_fixed_tag("main", pin));
         self.observed.source = Fact::known(answer, at(self.now));
     }
 

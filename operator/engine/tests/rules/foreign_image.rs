@@ -48,7 +48,7 @@ fn the_image_of_a_gitops_controller_is_never_overwritten(
 fn a_gitops_controller_that_owns_the_image_is_reported_before_any_update() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     let now = case.now;
-    case.workload().containers[0].held_by.push(held_by("argocd-controller", true, now));
+    case.workload().containers[0].owners.push(held_by("argocd-controller", true, now));
     case.reconcile_until_idle();
     assert_eq!(case.stalled().as_deref(), Some("ManagedByGitOps"));
 }
@@ -326,7 +326,7 @@ fn a_person_who_changes_one_of_two_containers_can_be_adopted_from() {
     let now = case.now;
     let second = &mut case.workload().containers[1];
     second.live.image = image(OTHER);
-    second.held_by = vec![held_by("kubectl-edit", false, now)];
+    second.owners = vec![held_by("kubectl-edit", false, now)];
     case.changed();
     assert!(!writes_workload(&case.work(HOUR)));
     let adopt = format!("kubectl-edit={}", image(OTHER));
@@ -357,7 +357,7 @@ fn an_undo_permits_force_only_against_its_own_manager() {
     case.undo("v1.0.0");
     case.work(HOUR);
     let now = case.now;
-    case.workload().annotation_held_by.push(held_by("auditor", false, now));
+    case.workload().annotation_owners.push(held_by("auditor", false, now));
     case.changed();
     case.publish("v1.2.0");
     let steps = case.work(HOUR);
@@ -400,7 +400,7 @@ fn a_hotfix_that_helm_sets_is_not_replaced_while_github_is_down() {
     case.request_rollback("back", "", InitiatorType::User);
     case.work(2 * HOUR);
     case.publish("v1.0.1");
-    let down = Fact::Unknown { why: "timeout".to_owned(), read: at(case.now) };
+    let down = Fact::Unknown { reason: "timeout".to_owned(), read: at(case.now) };
     let answer = std::mem::replace(&mut case.observed.source, down);
     case.write("helm", false, &image("1.0.1"));
     assert!(!writes_workload(&case.work(HOUR)));
@@ -411,7 +411,7 @@ fn a_hotfix_that_helm_sets_is_not_replaced_while_github_is_down() {
 #[test]
 fn an_image_that_nobody_owns_counts_as_a_manual_change() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
-    case.workload().containers[0].held_by.clear();
+    case.workload().containers[0].owners.clear();
     case.workload().containers[0].live.image = image(OTHER);
     case.changed();
     assert!(!writes_workload(&case.work(HOUR)));
@@ -435,8 +435,8 @@ fn an_image_that_somebody_wrote_into_a_release_is_not_put_in_place(#[case] asked
 #[test]
 fn lost_ownership_of_our_own_image_is_no_change() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
-    case.workload().containers[0].held_by.clear();
-    case.workload().annotation_held_by.clear();
+    case.workload().containers[0].owners.clear();
+    case.workload().annotation_owners.clear();
     case.changed();
     assert_eq!(case.work(DAY), []);
     assert_eq!((case.stalled(), case.reason("Ready").as_deref()), (None, Some("Ready")));
@@ -471,9 +471,9 @@ fn force_needs_permission_for_every_conflicting_manager(
     let owners = managers.iter().filter(|manager| !manager.starts_with("argocd"));
     let owners: Vec<_> = owners.map(|manager| held_by(manager, false, now)).collect();
     if share_the_image {
-        case.workload().containers[0].held_by.extend(owners.clone());
+        case.workload().containers[0].owners.extend(owners.clone());
     }
-    case.workload().annotation_held_by.extend(owners);
+    case.workload().annotation_owners.extend(owners);
     case.reconcile_until_idle();
     case.publish("v1.2.0");
     let managers = managers.iter().map(|manager| (*manager).to_owned()).collect();
@@ -494,7 +494,7 @@ fn a_tool_that_applied_the_running_image_does_not_stop_the_next_update(
 ) {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     let now = case.now;
-    case.workload().containers[0].held_by.push(held_by(manager, applies_it, now));
+    case.workload().containers[0].owners.push(held_by(manager, applies_it, now));
     case.reconcile_until_idle();
     case.publish("v1.2.0");
     case.refusals = vec![RefusalCause::Conflict { managers: vec![manager.to_owned()] }];
@@ -617,7 +617,7 @@ fn a_container_that_was_left_behind_joins_the_next_update(
     let mut init = case.workload().containers[0].clone();
     init.live.name = "init:copy".parse().unwrap();
     init.live.image = image(version);
-    init.held_by = vec![held_by(manager, false, case.now - DAY)];
+    init.owners = vec![held_by(manager, false, case.now - DAY)];
     case.workload().containers.push(init);
     if let Some(listed) = listed {
         case.annotate(AnnotationKey::Container, listed);

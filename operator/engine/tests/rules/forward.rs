@@ -440,5 +440,5 @@ fn only_an_adoption_may_be_postponed(#[case] mut case: Case, #[case] is_adoption
     case.hang();
     case.work(1);
     let plan = case.plan();
-    assert_eq!((plan.pods, plan.demand.is_adoption), (true, is_adoption));
+    assert_eq!((plan.watches_pods, plan.demand.is_adoption), (true, is_adoption));
 }

@@ -200,7 +200,7 @@ fn a_crash_between_the_note_and_the_move_does_not_cost_the_permission() {
 #[test]
 fn a_release_remembers_the_last_holds_that_have_ended() {
     let mut case = Case::new();
-    for _ in 0..=hold_log::LIMIT {
+    for _ in 0..=hold_log::MAX_LOGGED_HOLDS {
         case.annotate(AnnotationKey::Hold, "true");
         case.annotate(AnnotationKey::HeldBy, RECORD);
         case.settle(100);
@@ -209,11 +209,12 @@ fn a_release_remembers_the_last_holds_that_have_ended() {
         case.settle(100);
     }
 
-    let holds = LoggedHold::all(case.release_mut("v1.0.0"), &AnnotationPrefix::default());
+    let holds =
+        LoggedHold::all_from_release(case.release_mut("v1.0.0"), &AnnotationPrefix::default());
 
-    assert_eq!(holds.len(), hold_log::LIMIT);
+    assert_eq!(holds.len(), hold_log::MAX_LOGGED_HOLDS);
     for hold in holds {
         assert_eq!((hold.by.as_deref(), hold.reason.as_deref()), (Some("alice"), Some("year end")));
-        assert!(hold.end.is_some() && !hold.freeze, "{hold:?}");
+        assert!(hold.end.is_some() && !hold.is_freeze, "{hold:?}");
     }
 }

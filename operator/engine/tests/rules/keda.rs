@@ -147,7 +147,7 @@ impl Case {
 
         let object = self.keda.objects.iter().find(|object| Some(&object.name) == name.as_ref());
         let fact = match (&self.keda.unreadable, object) {
-            (Some(why), _) => Fact::Unknown { why: why.clone(), read: now },
+            (Some(why), _) => Fact::Unknown { reason: why.clone(), read: now },
             _ if self.keda.is_absent => Fact::known(Scaler::NoKeda, now),
             (None, None) => Fact::known(Scaler::Missing, now),
             (None, Some(facts)) => Fact::known(Scaler::Found(Box::new(facts.clone())), now),
@@ -165,8 +165,8 @@ impl Case {
         }
 
         let version = self.version.to_string();
-        let object = self.find_object(&intent.scaled_object, &intent.from);
-        let kind = PauseKind::of(intent.mode).unwrap();
+        let object = self.find_object(&intent.scaled_object, &intent.precondition);
+        let kind = PauseKind::from_mode(intent.mode).unwrap();
         release_keys(object, Some(kind));
         match object.pauses.iter_mut().find(|key| key.kind == kind) {
             Some(key) => {

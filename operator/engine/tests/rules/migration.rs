@@ -51,11 +51,11 @@ impl Case {
             containers: containers
                 .map(|(name, image)| LiveContainer { name: name.parse().unwrap(), image })
                 .collect(),
-            named: self.jobs.own_image.map(|_| "app,sql".to_owned()),
+            container_annotation: self.jobs.own_image.map(|_| "app,sql".to_owned()),
             ..MigrationTemplate::default()
         });
         let job = self.jobs.all.get(&query.job).cloned();
-        let found = MigrationObjects { job, template, earlier: self.jobs.earlier.clone() };
+        let found = MigrationObjects { job, template, earlier_pod: self.jobs.earlier.clone() };
         self.observed.automation.migration.answer =
             Some((query.clone(), Fact::known(found, at(self.now))));
     }
@@ -187,7 +187,7 @@ fn without_the_permission_nothing_moves_and_nothing_is_read() {
 }
 
 #[rstest]
-#[case::foreign_owner(|case: &mut Case| case.workload().containers[0].held_by.push(held_by("terraform", true, 0)), "FieldConflict")]
+#[case::foreign_owner(|case: &mut Case| case.workload().containers[0].owners.push(held_by("terraform", true, 0)), "FieldConflict")]
 #[case::admission(|case: &mut Case| case.refusals = vec![RefusalCause::Denied { message: "unsigned".into() }; 99], "ApplyRefused")]
 #[case::verifier_is_down(|case: &mut Case| case.refusals = vec![RefusalCause::Failed { message: "timeout".into() }; 99], "ApplyRefused")]
 fn no_job_exists_while_the_update_would_be_refused(

@@ -48,20 +48,20 @@ fn reconcile(case: &mut Case, events: &mut Vec<Event>) -> bool {
     for new in subject.releases {
         let mut releases = before.releases.value().unwrap().iter();
         if let Some(old) = releases.find(|old| old.metadata.name == new.metadata.name) {
-            events.extend(subject.release_written(old, new));
+            events.extend(subject.events_for_release(old, new));
         }
     }
     for new in subject.rollbacks {
         let mut rollbacks = before.rollbacks.value().unwrap().iter();
         if let Some(old) = rollbacks.find(|old| old.metadata.name == new.metadata.name) {
-            events.extend(subject.rollback_written(old, new));
+            events.extend(subject.event_for_rollback(old, new));
         }
     }
     for (old, new) in before.automation.policies.iter().zip(&after.automation.policies) {
-        events.extend(subject.policy_written(old, new));
+        events.extend(subject.event_for_policy(old, new));
     }
     if let Some(new) = new_status {
-        events.extend(subject.target_written(old_status, new, &plan.messages));
+        events.extend(subject.events_for_target(old_status, new, &plan.messages));
     }
     moved
 }
@@ -286,7 +286,7 @@ fn a_persons_change_is_announced_without_a_command_that_undoes_it() {
 }
 
 #[rstest]
-#[case::failed(Fact::Unknown { why: "timeout".to_owned(), read: at(0) })]
+#[case::failed(Fact::Unknown { reason: "timeout".to_owned(), read: at(0) })]
 #[case::throttled(Fact::known(SourceAnswer::Throttled { until: Timestamp::MAX }, at(0)))]
 fn a_poll_without_an_answer_does_not_repeat_a_stall(#[case] poll: Fact<SourceAnswer>) {
     let mut case = Case::new();
@@ -349,7 +349,8 @@ fn a_stall_has_the_first_step_of_its_reason() {
 
     let stall = only(news(&mut case, HOUR), EventKind::Stalled);
 
-    let steps = Explanation::of(StalledReason::InvalidConfig).commands("web", Some("shop"));
+    let steps =
+        Explanation::from_reason(StalledReason::InvalidConfig).commands("web", Some("shop"));
     assert_eq!(stall.advice.as_ref(), Some(&steps[0]));
     assert_eq!(stall.next, "kubectl release why web -n shop");
 }

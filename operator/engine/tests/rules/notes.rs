@@ -13,11 +13,11 @@ use crate::case::{Case, at};
 fn pods_that_are_listed_instead_of_watched_are_noted_while_that_is_so() {
     let mut case = Case::new();
     let why = "the operator has no right to watch pods, and lists them every 10 s".to_owned();
-    case.observed.limitations.pods_listed = Some(why.clone());
+    case.observed.limitations.pod_polling_reason = Some(why.clone());
     case.reconcile_until_idle();
     assert_eq!(case.condition("PodsListed"), Some(("PodsListed".to_owned(), why)));
     assert_eq!(case.reason("Ready").as_deref(), Some("Ready"), "it hinders nothing");
-    case.observed.limitations.pods_listed = None;
+    case.observed.limitations.pod_polling_reason = None;
     case.reconcile_until_idle();
     assert_eq!(case.condition("PodsListed"), None);
 }
@@ -34,7 +34,7 @@ fn platforms_that_nobody_checks_are_noted_where_images_are_checked(
     case.annotate(AnnotationKey::ImageCheck, check);
     case.reconcile_until_idle();
     assert_eq!(case.condition("PlatformsNotChecked"), None);
-    case.observed.limitations.no_platforms = true;
+    case.observed.limitations.cannot_read_nodes = true;
     case.reconcile_until_idle();
     assert_eq!(case.condition("PlatformsNotChecked").is_some(), is_noted);
 }
@@ -44,11 +44,12 @@ fn what_is_left_of_githubs_limit_is_shown_in_one_word() {
     let budget = |case: &mut Case| case.status().forge.clone().unwrap().budget.known();
     let mut case = Case::new();
     assert_eq!(budget(&mut case), Some(ForgeBudget::Ok));
-    let Fact::Known { value: SourceAnswer::Found { is_low, .. }, .. } = &mut case.observed.source
+    let Fact::Known { value: SourceAnswer::Found { is_quota_low, .. }, .. } =
+        &mut case.observed.source
     else {
         panic!("GitHub's answer is not known")
     };
-    *is_low = true;
+    *is_quota_low = true;
     case.reconcile_until_idle();
     assert_eq!(budget(&mut case), Some(Low));
     let until = at(case.now + 60);

@@ -59,7 +59,7 @@ fn a_fault_of_the_environment_is_tried_again_and_holds_no_other_target_back(
         case.work(700);
         assert_eq!(case.live(), image("1.0.0"));
         let prefix = case.settings.prefix.clone();
-        let trial = neighbours::Trial::of(case.release_mut("v1.1.0"), &prefix);
+        let trial = neighbours::Trial::from_release(case.release_mut("v1.1.0"), &prefix);
         assert_eq!(trial.is_none(), tries > 1);
         case.wait(DAY);
     }

@@ -9,8 +9,8 @@ use crate::case::{Case, Fate, HOUR, at, image};
 fn asks(case: &mut Case) -> bool {
     for _ in 0..40 {
         let (decided, moved) = case.reconcile();
-        if decided.pods || !moved {
-            return decided.pods;
+        if decided.watches_pods || !moved {
+            return decided.watches_pods;
         }
     }
     panic!("no rest")
@@ -18,7 +18,7 @@ fn asks(case: &mut Case) -> bool {
 
 #[test]
 fn pods_are_not_watched_at_rest() {
-    assert!(!Case::new().plan().pods);
+    assert!(!Case::new().plan().watches_pods);
 }
 
 #[test]
@@ -32,13 +32,13 @@ fn pods_are_watched_from_the_apply_to_the_verdict() {
     let end = case.now + 60;
     while case.now < end {
         let (decided, moved) = case.reconcile();
-        assert!(decided.pods, "{decided:?}");
+        assert!(decided.watches_pods, "{decided:?}");
         if !moved {
             case.wait(1);
         }
     }
     case.work(10);
-    assert!(!case.plan().pods);
+    assert!(!case.plan().watches_pods);
 }
 
 #[test]
@@ -50,9 +50,9 @@ fn the_reconcile_that_applies_an_image_starts_the_pod_watch() {
         if let Some(belay_engine::plan::Step::Apply(_)) = decided.step {
             break decided;
         }
-        assert!(!decided.pods);
+        assert!(!decided.watches_pods);
     };
-    assert!(applies.pods);
+    assert!(applies.watches_pods);
 }
 
 #[test]
@@ -60,9 +60,9 @@ fn pods_are_watched_while_a_baseline_bakes() {
     let mut case = Case::bare("1.0.0");
     assert!(asks(&mut case));
     case.work(30);
-    assert!(case.plan().pods);
+    assert!(case.plan().watches_pods);
     case.work(60);
-    assert!(!case.plan().pods);
+    assert!(!case.plan().watches_pods);
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn pods_are_watched_while_a_rollback_waits() {
     case.workload().rollout.paused = true;
     case.request_rollback("by-hand", "", User);
     case.work(60);
-    assert!(case.plan().pods);
+    assert!(case.plan().watches_pods);
 }
 
 #[test]
@@ -80,11 +80,11 @@ fn a_briefly_failed_read_does_not_close_the_pod_watch() {
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
     case.work(60);
-    assert!(case.plan().pods);
+    assert!(case.plan().watches_pods);
     let read = at(case.now);
-    case.observed.releases = Fact::Unknown { why: "because".to_owned(), read };
+    case.observed.releases = Fact::Unknown { reason: "because".to_owned(), read };
     case.reconcile();
-    assert!(case.plan().pods);
+    assert!(case.plan().watches_pods);
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn pods_are_watched_during_a_foreign_rollout() {
     let mut case = Case::new();
     case.hang();
     case.reconcile_until_idle();
-    assert!(case.plan().pods);
+    assert!(case.plan().watches_pods);
     case.complete();
-    assert!(!case.plan().pods);
+    assert!(!case.plan().watches_pods);
 }

@@ -219,8 +219,8 @@ impl Case {
 
 #[rstest]
 #[case::no_driver(|case: &mut Case| case.template_spec().driver = None, "set rollbackTemplate.spec.driver")]
-#[case::driver_off(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = None, "allowDeployments is not set")]
-#[case::no_consent(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = Some(vec![]), "lacks shop=acme/web")]
+#[case::driver_off(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github_repos = None, "allowDeployments is not set")]
+#[case::no_consent(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github_repos = Some(vec![]), "lacks shop=acme/web")]
 #[case::bad_option(|case: &mut Case| case.template_spec().driver = Some(Driver::Argocd), "environment is not one of")]
 #[case::refused(|case: &mut Case| case.outside.first_state = Some(DeployState::Refused), "so it goes")]
 fn a_policy_reports_at_once_what_would_reject_its_rollback_and_stays_armed(

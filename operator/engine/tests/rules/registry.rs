@@ -92,7 +92,7 @@ fn each_registry_answer_gives_its_gate(
 fn a_registry_that_cannot_be_reached_is_a_gate_and_is_asked_again() {
     let mut case = Case::new();
     case.publish("v1.1.0");
-    let unknown = Fact::Unknown { why: "connection refused".to_owned(), read: at(case.now) };
+    let unknown = Fact::Unknown { reason: "connection refused".to_owned(), read: at(case.now) };
     case.observed.images.insert(image("1.1.0"), unknown);
     assert_eq!(case.plan().lookups, []);
     case.reconcile();
@@ -111,7 +111,7 @@ fn a_missing_image_is_asked_for_after_15_seconds_and_then_more_slowly_up_to_5_mi
     let end = case.now + 2 * HOUR;
     while case.now < end {
         case.reconcile_until_idle();
-        let read = case.observed.images[&image("1.1.0")].read().as_second();
+        let read = case.observed.images[&image("1.1.0")].read_time().as_second();
         if times.last() != Some(&read) {
             times.push(read);
         }

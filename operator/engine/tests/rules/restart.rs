@@ -6,7 +6,7 @@ use belay_engine::{judge::PodFacts, observed::Fact};
 use crate::case::{Case, Fate, at};
 
 fn unknown<T>(case: &Case) -> Fact<T> {
-    Fact::Unknown { why: "it was not read yet".to_owned(), read: at(case.now) }
+    Fact::Unknown { reason: "it was not read yet".to_owned(), read: at(case.now) }
 }
 
 #[test]

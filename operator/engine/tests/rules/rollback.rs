@@ -67,7 +67,7 @@ fn a_rollback_goes_only_to_a_permitted_release(
         foresee_rollback(&case.observed, &case.settings, at(case.now), named, force).unwrap();
     assert_eq!(foreseen.from, Some(name_of("v1.3.0")));
     assert_eq!(foreseen.to, expected.map(|version| name_of(&format!("v{version}"))));
-    assert_eq!(foreseen.ways, [name_of("v1.2.0"), name_of("v1.0.0")]);
+    assert_eq!(foreseen.destinations, [name_of("v1.2.0"), name_of("v1.0.0")]);
     case.request_rollback(OWN, &name, User).force = force;
     let steps = case.work(200);
     match expected {
@@ -257,7 +257,7 @@ fn the_noop_driver_succeeds_under_its_own_id() {
 fn a_rollback_of_an_image_that_a_gitops_controller_owns_is_rejected() {
     let mut case = history();
     let now = case.now;
-    case.workload().containers[0].held_by.push(held_by("argocd-controller", true, now));
+    case.workload().containers[0].owners.push(held_by("argocd-controller", true, now));
     case.request_rollback(OWN, "", User);
     assert!(!writes_workload(&case.work(100)));
     assert_eq!(rejection(&mut case), Some(Rejection::ManagedByGitOps));
@@ -356,7 +356,7 @@ fn a_rollback_is_forced_only_against_managers_from_before_its_creation(
     let mut case = history();
     let created = case.now;
     case.write("kubectl-edit", false, &image("1.0.7"));
-    case.workload().containers[0].held_by = vec![held_by("kubectl-edit", false, created + written)];
+    case.workload().containers[0].owners = vec![held_by("kubectl-edit", false, created + written)];
     case.wait(10);
     case.reconcile_until_idle();
     case.request_rollback(OWN, &name_of("v1.0.0"), User);

@@ -33,7 +33,8 @@ impl Case {
         let mut shortlist = Shortlist::new(&query.filter);
         let images = self.registry.keys().filter(|image| !image.contains('@'));
         images.for_each(|image| shortlist.add(image.rsplit(':').next().unwrap()));
-        self.observed.source = Fact::known(SourceAnswer::tags(shortlist.finish()), at(self.now));
+        self.observed.source =
+            Fact::known(SourceAnswer::from_tags(shortlist.finish()), at(self.now));
         self.work(seconds);
     }
 
@@ -102,7 +103,7 @@ fn a_waiting_tag_that_is_deleted_never_deploys(#[values(false, true)] is_listed_
 #[test]
 fn new_tags_never_push_out_waiting_ones() {
     let mut case = patient();
-    case.settings.windows.running_tag = None;
+    case.settings.timings.image_recheck_interval = None;
     for hour in 1..=75 {
         case.offer(&format!("1.{hour}.0"), 'b');
         case.list_for(HOUR);

@@ -14,7 +14,7 @@ fn fail(case: &mut Case, answer: Result<SourceAnswer, &str>) -> Fact<SourceAnswe
     case.observed.source_read.get_or_insert(at(case.now - 60));
     let fact = match answer {
         Ok(answer) => Fact::known(answer, read),
-        Err(why) => Fact::Unknown { why: why.to_owned(), read },
+        Err(why) => Fact::Unknown { reason: why.to_owned(), read },
     };
     std::mem::replace(&mut case.observed.source, fact)
 }

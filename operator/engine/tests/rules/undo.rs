@@ -70,7 +70,7 @@ impl Story {
             self.replica_set.iter().filter(|(key, value)| before.get(*key) != Some(value));
         let written = changed.map(|(key, _)| key.replace("belay.dev/", "")).collect();
         workload.undo = Some(Box::new(Undo { time, written }));
-        workload.annotation_held_by.clear();
+        workload.annotation_owners.clear();
     }
 
     fn settings(&mut self) -> Annotations {

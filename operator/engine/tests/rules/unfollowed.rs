@@ -27,8 +27,10 @@ fn step(rollback: &Rollback) -> Option<Step> {
 
 fn end(rollback: &Rollback) -> RollbackStatus {
     let step = step(rollback);
-    let Some(Step::RollbackStatus { name, from, status }) = step else { panic!("{step:?}") };
-    assert_eq!((name.as_str(), from.uid.as_str()), ("by-hand", "uid-by-hand"));
+    let Some(Step::RollbackStatus { name, precondition, status }) = step else {
+        panic!("{step:?}")
+    };
+    assert_eq!((name.as_str(), precondition.uid.as_str()), ("by-hand", "uid-by-hand"));
     *status
 }
 

@@ -184,7 +184,7 @@ fn a_version_that_a_person_set_in_one_container_is_a_way_back_once_resumed(
     let owner = held_by("kubectl-set", false, case.now);
     let container = &mut case.workload().containers[index];
     container.live.image = image(version);
-    container.held_by = vec![owner];
+    container.owners = vec![owner];
     case.changed();
     let by_hand = images(&mut case);
     case.annotate(AnnotationKey::Hold, "true");

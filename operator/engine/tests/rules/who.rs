@@ -28,9 +28,9 @@ fn of_another(held: bool) -> Case {
 #[test]
 fn a_target_of_another_living_operator_is_left_alone_but_for_an_event() {
     let case = of_another(true);
-    let Plan { step, status, lookups, pods, notices, .. } = case.plan();
-    assert_eq!((step, status, lookups, pods), (None, None, Vec::new(), false));
-    let [notice] = notices.as_slice() else { panic!("{notices:?}") };
+    let Plan { step, status, lookups, watches_pods, events, .. } = case.plan();
+    assert_eq!((step, status, lookups, watches_pods), (None, None, Vec::new(), false));
+    let [notice] = events.as_slice() else { panic!("{events:?}") };
     assert!(notice.is_warning && notice.reason == "AnotherOperator");
     assert!(notice.message.contains("belay.dev/adopt: instance=other/belay"), "{notice:?}");
 }
@@ -39,9 +39,9 @@ fn a_target_of_another_living_operator_is_left_alone_but_for_an_event() {
 fn bad_configuration_is_not_written_to_the_target_of_another_operator() {
     let mut case = of_another(true);
     case.annotate(AnnotationKey::Bake, "soon");
-    let Plan { step, status, notices, .. } = case.plan();
+    let Plan { step, status, events, .. } = case.plan();
     assert_eq!((step, status), (None, None));
-    assert_eq!(notices[0].reason, "InvalidConfig");
+    assert_eq!(events[0].reason, "InvalidConfig");
 }
 
 #[rstest]
@@ -58,7 +58,7 @@ fn a_target_is_taken_over_and_that_is_written_first(#[case] held: bool, #[case] 
     }
     let decided = case.plan();
     assert_eq!(decided.step, None);
-    assert!(decided.notices.iter().any(|notice| notice.reason == "TakenOver"));
+    assert!(decided.events.iter().any(|notice| notice.reason == "TakenOver"));
     let status = decided.status.unwrap();
     assert_eq!(status.instance.as_deref(), Some("belay/belay-operator"));
     assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
@@ -76,11 +76,11 @@ fn a_second_workload_of_a_target_says_so_by_an_event() {
     let mut case = Case::new();
     case.publish("v1.1.0");
     case.neighbours().duplicate_of = Some("Deployment/older".to_owned());
-    let Plan { step, status, notices, .. } = case.plan();
+    let Plan { step, status, events, .. } = case.plan();
     // The status belongs to the older workload.
     assert_eq!((step, status), (None, None));
-    assert_eq!(notices[0].reason, "DuplicateTarget");
-    assert!(notices[0].message.contains("Deployment/older"));
+    assert_eq!(events[0].reason, "DuplicateTarget");
+    assert!(events[0].message.contains("Deployment/older"));
     case.annotate(AnnotationKey::Range, "1.2.3");
     assert_eq!((case.plan().step, case.plan().status), (None, None));
 }
@@ -172,7 +172,7 @@ fn what_runs_becomes_the_baseline_once_it_is_complete(
     if !is_complete {
         assert_eq!(steps, []);
         assert_eq!(case.reason("Progressing").as_deref(), Some("FirstSight"));
-        assert!(case.plan().pods);
+        assert!(case.plan().watches_pods);
     } else if wanted == 0 {
         let healthy = case.release_mut("v1.0.0").status.clone().unwrap();
         let healthy = belay_api::conditions::find(&healthy.conditions, "Healthy").cloned().unwrap();
@@ -203,7 +203,7 @@ fn a_broken_workload_without_a_newer_release_is_said_to_be_broken() {
     let now = at(case.now);
     let known = std::mem::replace(
         &mut case.observed.neighbours,
-        Fact::Unknown { why: "because".to_owned(), read: now },
+        Fact::Unknown { reason: "because".to_owned(), read: now },
     );
     case.reconcile_until_idle();
     assert_eq!(case.reason("Ready").as_deref(), Some("Unknown"));
@@ -239,7 +239,7 @@ fn without_github_there_is_no_baseline_yet() {
     let now = at(case.now);
     let known = std::mem::replace(
         &mut case.observed.source,
-        Fact::Unknown { why: "GitHub cannot be reached".to_owned(), read: now },
+        Fact::Unknown { reason: "GitHub cannot be reached".to_owned(), read: now },
     );
     assert_eq!(case.work(HOUR), []);
     case.observed.source = Fact::known(SourceAnswer::Throttled { until: at(case.now + 60) }, now);

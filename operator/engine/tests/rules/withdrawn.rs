@@ -16,7 +16,7 @@ use crate::{
 
 impl Case {
     pub(crate) fn check_hourly(&mut self) {
-        self.settings.windows.running_tag = Some(Duration::from_secs(3_600));
+        self.settings.timings.image_recheck_interval = Some(Duration::from_secs(3_600));
     }
 }
 
@@ -86,7 +86,7 @@ fn a_withdrawn_release_is_announced_once_and_nothing_moves(
 
 #[rstest]
 #[case::github_fails(from_github(), |case: &mut Case| {
-    case.observed.source = Fact::Unknown { why: "timeout".to_owned(), read: at(case.now) };
+    case.observed.source = Fact::Unknown { reason: "timeout".to_owned(), read: at(case.now) };
 })]
 #[case::older_than_the_list(from_github(), |case: &mut Case| {
     unpublish(case);

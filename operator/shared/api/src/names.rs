@@ -228,9 +228,9 @@ pub fn rollback_name(
     target: &TargetName,
     from: &ShortHash,
     to: &ShortHash,
-    again: Option<u16>,
+    repeat_number: Option<u16>,
 ) -> String {
-    let suffix = again.map(|number| format!("-{number}")).unwrap_or_default();
+    let suffix = repeat_number.map(|number| format!("-{number}")).unwrap_or_default();
     format!("{}-{from}-to-{to}{suffix}", rollback_target(target))
 }
 

@@ -13,7 +13,7 @@ use crate::{
     duration::Duration,
     limits,
     rollback::{Driver, timeout_rules},
-    schema::{self, immutable},
+    schema::{self, RootSchema, immutable},
     values::{NamedValue, named_values},
 };
 
@@ -124,15 +124,15 @@ impl JsonSchema for AutomatedRollbackPolicy {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        schema::root(
-            "Rolls a target back when a condition of its active Release is met.",
-            vec![
+        schema::root(RootSchema {
+            description: "Rolls a target back when a condition of its active Release is met.",
+            properties: vec![
                 ("spec", generator.subschema_for::<PolicySpec>()),
                 ("status", generator.subschema_for::<PolicyStatus>()),
             ],
-            &["spec"],
-            &[],
-        )
+            required: &["spec"],
+            rules: &[],
+        })
     }
 }
 

@@ -11,7 +11,7 @@ use crate::{
     gates::Verdict,
     limits,
     names::Signature,
-    schema::{self, immutable, rule, rule_at},
+    schema::{self, RootSchema, immutable, rule, rule_at},
     values::Open,
 };
 
@@ -89,14 +89,14 @@ impl JsonSchema for Release {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        schema::root(
-            "One version of a target that is or was deployed.",
-            vec![
+        schema::root(RootSchema {
+            description: "One version of a target that is or was deployed.",
+            properties: vec![
                 ("config", generator.subschema_for::<ReleaseConfig>()),
                 ("status", generator.subschema_for::<ReleaseStatus>()),
             ],
-            &["config"],
-            &[
+            required: &["config"],
+            rules: &[
                 rule(
                     "self.metadata.name.startsWith(self.config.targetName + '-') && \
                      self.metadata.name.size() == self.config.targetName.size() + 8 && \
@@ -114,7 +114,7 @@ impl JsonSchema for Release {
                     "is written once",
                 ),
             ],
-        )
+        })
     }
 }
 

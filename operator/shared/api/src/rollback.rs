@@ -14,7 +14,7 @@ use crate::{
     limits,
     reasons::Rejection,
     release::ReleaseRef,
-    schema::{self, immutable, rule, rule_at},
+    schema::{self, RootSchema, immutable, rule, rule_at},
     values::{NamedValue, Open, named_values},
 };
 
@@ -174,16 +174,16 @@ impl JsonSchema for Rollback {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        schema::root(
-            "Returns a target to an earlier Release.",
-            vec![
+        schema::root(RootSchema {
+            description: "Returns a target to an earlier Release.",
+            properties: vec![
                 ("spec", generator.subschema_for::<RollbackSpec>()),
                 ("status", generator.subschema_for::<RollbackStatus>()),
             ],
-            &["spec"],
+            required: &["spec"],
             // This rule is on the root, because a rule on the status does not run if the status is
             // removed.
-            &[rule_at(
+            rules: &[rule_at(
                 ".status",
                 "!has(oldSelf.status) || !has(oldSelf.status.conditions) || \
                  !oldSelf.status.conditions.exists(c, \
@@ -191,7 +191,7 @@ impl JsonSchema for Rollback {
                  (has(self.status) && self.status == oldSelf.status)",
                 "an ended Rollback never changes",
             )],
-        )
+        })
     }
 }
 

@@ -151,13 +151,18 @@ fn metadata_map(value: &Value) -> Schema {
     })
 }
 
-/// The schema of a whole object. `properties` are its top-level fields, other than `metadata`.
-pub(crate) fn root(
-    description: &str,
-    properties: Vec<(&str, Schema)>,
-    required: &[&str],
-    rules: &[Value],
-) -> Schema {
+/// The parts of the schema of a whole object.
+pub(crate) struct RootSchema<'a> {
+    pub(crate) description: &'a str,
+    /// The top-level fields, other than `metadata`.
+    pub(crate) properties: Vec<(&'a str, Schema)>,
+    pub(crate) required: &'a [&'a str],
+    pub(crate) rules: &'a [Value],
+}
+
+/// Builds the schema of a whole object.
+pub(crate) fn root(parts: RootSchema<'_>) -> Schema {
+    let RootSchema { description, properties, required, rules } = parts;
     let properties: Map<String, Value> =
         properties.into_iter().map(|(name, schema)| (name.to_owned(), schema.to_value())).collect();
     let mut schema = json!({

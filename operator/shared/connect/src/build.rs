@@ -17,7 +17,7 @@ pub fn commit() -> Option<&'static str> {
 }
 
 /// The version, with the commit as SemVer's build metadata: `1.2.3+0b3e8d1c55aa`.
-pub fn name() -> String {
+pub fn version_with_commit() -> String {
     match commit() {
         Some(commit) => format!("{VERSION}+{commit}"),
         None => VERSION.to_owned(),

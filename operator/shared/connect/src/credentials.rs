@@ -80,7 +80,8 @@ fn prepare_token(login: &mut AuthInfo) -> Result<(), TokenError> {
     Ok(())
 }
 
-/// A token whose expiry cannot be read counts as valid, and the API server decides.
+/// Whether a token has expired. If its expiry cannot be read, it counts as valid, and the API
+/// server decides.
 fn has_expired(jwt: &str) -> bool {
     match (expiry_of(jwt), UNIX_EPOCH.elapsed()) {
         (Some(expiry), Ok(now)) => expiry <= now.as_secs(),

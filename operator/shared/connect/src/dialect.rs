@@ -34,8 +34,8 @@ struct Rewrite {
 
 impl Rewrite {
     /// Makes a plain scalar valid, by quoting it or by changing its last character.
-    fn plain_scalar(text: &str, range: Range<usize>, keep: Preserve) -> Self {
-        let replacement = match keep {
+    fn plain_scalar(text: &str, range: Range<usize>, preserve: Preserve) -> Self {
+        let replacement = match preserve {
             Preserve::Values => format!("'{}'", text[range.clone()].replace('\'', "''")),
             Preserve::Spans => format!("{}_", &text[range.start..range.end - 1]),
         };
@@ -49,8 +49,8 @@ impl Rewrite {
 
     /// Replaces each `\'` in the double-quoted scalar that begins at `start`. It becomes `\x27`,
     /// which has the same value, or `\/`, which has the same length.
-    fn escaped_apostrophes(text: &str, start: usize, keep: Preserve) -> Self {
-        let escape = match keep {
+    fn escaped_apostrophes(text: &str, start: usize, preserve: Preserve) -> Self {
+        let escape = match preserve {
             Preserve::Values => "x27",
             Preserve::Spans => "/",
         };
@@ -72,20 +72,20 @@ impl Rewrite {
 }
 
 /// Rewrites the text as standard YAML.
-pub fn to_standard_yaml(text: &str, keep: Preserve) -> Cow<'_, str> {
+pub fn to_standard_yaml(text: &str, preserve: Preserve) -> Cow<'_, str> {
     let max_rewrites = MAX_REWRITES.min(MAX_PARSED_BYTES / text.len().max(1));
 
     let mut text = Cow::Borrowed(text);
     for _ in 0..max_rewrites {
-        let Some(rewrite) = next_rewrite(&text, keep) else { break };
+        let Some(rewrite) = next_rewrite(&text, preserve) else { break };
         text.to_mut().replace_range(rewrite.range, &rewrite.replacement);
     }
     text
 }
 
-fn next_rewrite(text: &str, keep: Preserve) -> Option<Rewrite> {
+fn next_rewrite(text: &str, preserve: Preserve) -> Option<Rewrite> {
     if let Some(scalar) = find_scalar_ending_in_colon(text) {
-        return Some(Rewrite::plain_scalar(text, scalar, keep));
+        return Some(Rewrite::plain_scalar(text, scalar, preserve));
     }
 
     let error = first_error(text)?;
@@ -94,7 +94,7 @@ fn next_rewrite(text: &str, keep: Preserve) -> Option<Rewrite> {
     let rewrite = match error.kind() {
         // A lone dash in a flow collection, as in `[-f, -]`.
         ErrorKind::PlainScalarStartsWithDashFlowIndicator if rest.starts_with('-') => {
-            Rewrite::plain_scalar(text, offset..offset + 1, keep)
+            Rewrite::plain_scalar(text, offset..offset + 1, preserve)
         }
         // A comment without a space before it, as in `'7'#was 6`.
         ErrorKind::CommentNotSeparated
@@ -105,7 +105,9 @@ fn next_rewrite(text: &str, keep: Preserve) -> Option<Rewrite> {
             let length = rest.find(['\r', '\n']).unwrap_or(rest.len());
             Rewrite::blank(offset..offset + length)
         }
-        ErrorKind::UnknownQuotedScalarEscape => Rewrite::escaped_apostrophes(text, offset, keep),
+        ErrorKind::UnknownQuotedScalarEscape => {
+            Rewrite::escaped_apostrophes(text, offset, preserve)
+        }
         ErrorKind::TabInBlockIndentation if ends_in_flow_collection(before) => {
             let indentation_start = before.trim_end_matches([' ', '\t']).len();
             Rewrite::blank(indentation_start..offset)

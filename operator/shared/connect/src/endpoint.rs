@@ -17,7 +17,7 @@ pub struct Endpoint {
     /// The kubeconfig context, if one is used.
     pub context: Option<String>,
     /// Whether the server and credentials come from the pod's service account.
-    pub in_cluster: bool,
+    pub is_in_cluster: bool,
 }
 
 impl Endpoint {
@@ -52,9 +52,9 @@ pub fn resolve(overrides: &Overrides, environment: &Environment) -> Result<Endpo
 
     overrides.apply_to_cluster(&mut cluster)?;
 
-    let pod_namespace = pod::namespace(environment);
-    let in_cluster = cluster.server.is_none();
-    let mut config = if !in_cluster {
+    let pod_namespace = pod::read_namespace(environment);
+    let is_in_cluster = cluster.server.is_none();
+    let mut config = if !is_in_cluster {
         build_config(cluster, user)
             .map_err(|error| unusable_context(context_name, error_chain(error.as_ref())))?
     } else if pod_namespace.is_some() {
@@ -74,7 +74,7 @@ pub fn resolve(overrides: &Overrides, environment: &Environment) -> Result<Endpo
         .unwrap_or("default");
     namespace.clone_into(&mut config.default_namespace);
 
-    Ok(Endpoint { config, context: context_name.map(str::to_owned), in_cluster })
+    Ok(Endpoint { config, context: context_name.map(str::to_owned), is_in_cluster })
 }
 
 fn explain_missing_server(file: &Kubeconfig, context_name: Option<&str>) -> ConfigError {

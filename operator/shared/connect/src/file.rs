@@ -16,7 +16,7 @@ use crate::dialect::{self, Preserve};
 pub const MAX_BYTES: u64 = 64 << 20;
 const MAX_DEPTH: usize = 64;
 /// The most nodes that aliases may add to a document.
-const MAX_ALIASED: usize = 100_000;
+const MAX_ALIASED_NODES: usize = 100_000;
 
 /// Why a file cannot be read. No variant quotes the content, which may be a Secret.
 #[derive(Debug, thiserror::Error)]
@@ -29,7 +29,7 @@ pub enum FileError {
     Encoding,
     #[error("it is nested more than {MAX_DEPTH} levels deep")]
     TooDeep,
-    #[error("its aliases expand to more than {MAX_ALIASED} nodes")]
+    #[error("its aliases expand to more than {MAX_ALIASED_NODES} nodes")]
     Aliases,
     #[error("it is not valid YAML or JSON at line {line}, column {column}")]
     Syntax {
@@ -57,8 +57,8 @@ pub fn read(path: &Path) -> Result<Vec<u8>, FileError> {
 /// # Errors
 ///
 /// Fails if the file is malformed, exceeds a limit, or has no document. An empty List is valid.
-pub fn objects(bytes: &[u8]) -> Result<Vec<Value>, FileError> {
-    let mut documents = documents(&decode_text(bytes)?)?;
+pub fn parse_objects(bytes: &[u8]) -> Result<Vec<Value>, FileError> {
+    let mut documents = parse_documents(&decode_text(bytes)?)?;
     documents.retain(|document| !document.is_null());
     if documents.is_empty() {
         return Err(FileError::Empty);
@@ -125,7 +125,7 @@ fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Option<String> {
 /// # Errors
 ///
 /// Fails if the text is malformed or exceeds a limit.
-pub fn documents(text: &str) -> Result<Vec<Value>, FileError> {
+pub fn parse_documents(text: &str) -> Result<Vec<Value>, FileError> {
     // JSON may be indented with tabs, which YAML does not allow.
     if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {
         return Ok(values);
@@ -150,11 +150,11 @@ fn parse_standard_yaml(text: &str) -> Result<Vec<Value>, FileError> {
         non_finite_float_policy: serde_saphyr::options::NonFiniteFloatPolicy::AsString,
         legacy_octal_numbers: true,
         with_snippet: false,
-        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: MAX_ALIASED },
+        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: MAX_ALIASED_NODES },
         budget: serde_saphyr::budget! {
             max_depth: MAX_DEPTH,
             max_documents: usize::MAX,
-            max_events: text.len() * 2 + MAX_ALIASED * 2,
+            max_events: text.len() * 2 + MAX_ALIASED_NODES * 2,
             max_nodes: usize::MAX,
             enforce_alias_anchor_ratio: false,
         },
@@ -207,7 +207,7 @@ mod tests {
             &utf16(u16::to_le_bytes),
             &utf16(u16::to_be_bytes),
         ] {
-            let parsed = objects(bytes).unwrap();
+            let parsed = parse_objects(bytes).unwrap();
             let kinds: Vec<_> =
                 parsed.iter().map(|object| object["kind"].as_str().unwrap()).collect();
             assert_eq!(kinds, expected);
@@ -223,7 +223,7 @@ mod tests {
     #[case::comment("'7'#was 6", json!("7"))]
     #[case::tabs("[\n\ta,\n\tb]", json!(["a", "b"]))]
     fn yaml_that_only_go_accepts_has_the_same_value(#[case] value: &str, #[case] expected: Value) {
-        let parsed = documents(&format!("a: 1\n---\nargs: {value}\n")).unwrap();
+        let parsed = parse_documents(&format!("a: 1\n---\nargs: {value}\n")).unwrap();
         assert_eq!(parsed[1]["args"], expected);
     }
 
@@ -244,7 +244,7 @@ mod tests {
         #[case] bytes: impl AsRef<[u8]>,
         #[case] words: &str,
     ) {
-        let error = objects(bytes.as_ref()).unwrap_err().to_string();
+        let error = parse_objects(bytes.as_ref()).unwrap_err().to_string();
         assert!(error.contains(words) && !error.contains("hunter2"), "{error}");
     }
 }

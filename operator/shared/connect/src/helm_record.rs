@@ -26,17 +26,37 @@ pub enum StorageDriver {
     ConfigMap,
 }
 
+/// Helm keeps its records outside the cluster, such as in a database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("HELM_DRIVER names a storage whose records belay does not read")]
+pub struct UnsupportedDriver;
+
+/// Why a record cannot be decoded. The message never quotes the content, which may be secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidRecord {
+    #[error("it has no key `release`")]
+    NoReleaseKey,
+    #[error("it is not base64")]
+    NotBase64,
+    #[error("it cannot be unpacked")]
+    BrokenGzip,
+    #[error("it is too large")]
+    TooLarge,
+    #[error("it is not a record of Helm")]
+    OtherContent,
+}
+
 impl StorageDriver {
     /// Parses the value of `HELM_DRIVER`.
     ///
     /// # Errors
     ///
     /// Fails for drivers that do not store records in the cluster.
-    pub fn of(variable: Option<&str>) -> Result<Self, &'static str> {
+    pub fn from_variable(variable: Option<&str>) -> Result<Self, UnsupportedDriver> {
         match variable {
             None | Some("" | "secret" | "secrets") => Ok(Self::Secret),
             Some("configmap" | "configmaps") => Ok(Self::ConfigMap),
-            Some(_) => Err("HELM_DRIVER names a storage whose records belay does not read"),
+            Some(_) => Err(UnsupportedDriver),
         }
     }
 
@@ -103,16 +123,12 @@ fn sorted_revisions<'l, T>(
 }
 
 /// Decodes a record's `release` key, which is JSON, gzipped and then base64-encoded.
-///
-/// # Errors
-///
-/// Returns the reason as part of a sentence. It never quotes the content, which may be secret.
-pub fn decode<T: DeserializeOwned>(release: &[u8]) -> Result<T, &'static str> {
-    let packed = BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?;
+pub fn decode<T: DeserializeOwned>(release: &[u8]) -> Result<T, InvalidRecord> {
+    let packed = BASE64_STANDARD.decode(release).map_err(|_| InvalidRecord::NotBase64)?;
     // Early versions of Helm 3 did not compress.
     let json =
         if packed.starts_with(&GZIP_MAGIC) { unpack(&packed, MAX_UNPACKED_BYTES)? } else { packed };
-    serde_json::from_slice(&json).map_err(|_| "it is not a record of Helm")
+    serde_json::from_slice(&json).map_err(|_| InvalidRecord::OtherContent)
 }
 
 /// Estimates how many bytes a manifest takes in a stored record.
@@ -125,12 +141,12 @@ pub fn stored_size(manifest: &str) -> usize {
     packed_size / 3 * 4
 }
 
-fn unpack(packed: &[u8], limit: u64) -> Result<Vec<u8>, &'static str> {
+fn unpack(packed: &[u8], limit: u64) -> Result<Vec<u8>, InvalidRecord> {
     let mut json = Vec::new();
     let mut reader = GzDecoder::new(packed).take(limit);
-    reader.read_to_end(&mut json).map_err(|_| "it cannot be unpacked")?;
+    reader.read_to_end(&mut json).map_err(|_| InvalidRecord::BrokenGzip)?;
 
-    if reader.limit() == 0 { Err("it is too large") } else { Ok(json) }
+    if reader.limit() == 0 { Err(InvalidRecord::TooLarge) } else { Ok(json) }
 }
 
 #[cfg(test)]
@@ -163,14 +179,14 @@ mod tests {
     fn a_record_is_read_up_to_a_limit_and_never_quoted() {
         let mut packed = Vec::new();
         GzEncoder::new(&b"12345"[..], Compression::fast()).read_to_end(&mut packed).unwrap();
-        assert_eq!(unpack(&packed, 4), Err("it is too large"));
+        assert_eq!(unpack(&packed, 4), Err(InvalidRecord::TooLarge));
 
         for (release, expected) in [
             (&*BASE64_STANDARD.encode(packed), Ok(12345)),
             ("Nw==", Ok(7)),
-            ("***", Err("it is not base64")),
-            ("aGVsbG8=", Err("it is not a record of Helm")),
-            ("H4sIAAAA", Err("it cannot be unpacked")),
+            ("***", Err(InvalidRecord::NotBase64)),
+            ("aGVsbG8=", Err(InvalidRecord::OtherContent)),
+            ("H4sIAAAA", Err(InvalidRecord::BrokenGzip)),
         ] {
             assert_eq!(decode(release.as_bytes()), expected);
         }

@@ -89,7 +89,7 @@ fn config_in(home: &str) -> PathBuf {
 /// client-go accepts both.
 fn merge(merged: Kubeconfig, path: &Path) -> Result<Kubeconfig, LoadError> {
     let bytes = file::read(path).map_err(LoadError::File)?;
-    let documents = match file::objects(&bytes) {
+    let documents = match file::parse_objects(&bytes) {
         Ok(documents) => documents,
         Err(FileError::Empty) => return Ok(merged),
         Err(error) => return Err(LoadError::File(error)),

@@ -1,7 +1,8 @@
 //! Reads files and connects to an API server as Helm and kubectl do, following client-go's rules.
 //!
 //! [`resolve`] turns flags, environment variables, kubeconfigs and the in-cluster configuration
-//! into an [`Endpoint`]. [`transport`] sends requests to it. No error quotes a secret.
+//! into an [`Endpoint`]. [`build_transport`] makes the service that sends requests to it. No error
+//! quotes a secret.
 //!
 //! This crate is internal to Belay's programs. Its items may change in any version.
 
@@ -33,7 +34,7 @@ pub use self::{
     no_proxy::matches_no_proxy,
     overrides::Overrides,
     proxy::{Proxy, ProxyError},
-    transport::{Transport, TransportOptions, transport},
+    transport::{Transport, TransportOptions, build_transport},
     trust::CertificateVerifier,
 };
 
@@ -41,7 +42,7 @@ pub use self::{
 pub type Environment = std::collections::BTreeMap<String, String>;
 
 /// Returns this process's environment. Names are upper-cased on Windows, which ignores their case.
-pub fn environment() -> Environment {
+pub fn read_environment() -> Environment {
     let mut environment = Environment::new();
     for (name, value) in std::env::vars_os() {
         let mut name = name.to_string_lossy().into_owned();

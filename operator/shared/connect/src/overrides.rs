@@ -128,7 +128,7 @@ fn check_impersonation(login: &AuthInfo) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// `purpose` says in the error what the URL is for.
+/// Parses the URL in a flag. `purpose` says in the error what the URL is for.
 fn parse_url(purpose: &str, text: &str) -> Result<Uri, ConfigError> {
     text.parse().map_err(|error| {
         let redacted = redact::without_user(text);

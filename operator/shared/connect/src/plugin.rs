@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tower::BoxError;
 
-use crate::{Environment, environment, nonempty, redact::one_line, variable};
+use crate::{Environment, nonempty, read_environment, redact::one_line, variable};
 
 /// A credential plugin and its latest credential.
 #[derive(Clone)]
@@ -117,7 +117,7 @@ fn run(exec: &ExecConfig) -> Result<Credential, PluginError> {
 
 fn build_command(exec: &ExecConfig) -> Result<Command, PluginError> {
     let program = exec.command.as_ref().ok_or(PluginError::NoCommand)?;
-    let path = if cfg!(windows) { find_by_pathext(program, &environment()) } else { None };
+    let path = if cfg!(windows) { find_by_pathext(program, &read_environment()) } else { None };
     let mut command = Command::new(path.unwrap_or_else(|| program.into()));
     command.args(exec.args.iter().flatten());
 

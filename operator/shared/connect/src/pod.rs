@@ -7,7 +7,7 @@ use crate::{Environment, variable};
 const SERVICE_ACCOUNT_FOLDER: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Returns the pod's namespace, or `None` outside a pod or without a mounted token.
-pub(crate) fn namespace(environment: &Environment) -> Option<String> {
+pub(crate) fn read_namespace(environment: &Environment) -> Option<String> {
     let folder = Path::new(SERVICE_ACCOUNT_FOLDER);
     let is_in_pod = variable(environment, "KUBERNETES_SERVICE_HOST").is_some()
         && variable(environment, "KUBERNETES_SERVICE_PORT").is_some()

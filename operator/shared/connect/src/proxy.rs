@@ -47,16 +47,16 @@ impl fmt::Display for ProxySetting {
 
 /// A proxy is misconfigured or cannot be used.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("{why}")]
+#[error("{reason}")]
 pub struct ProxyError {
-    pub why: String,
+    pub reason: String,
     /// What the user can do about it.
     pub hint: String,
 }
 
 impl ProxyError {
     /// Finds a proxy error among an error and its causes.
-    pub fn within<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e Self> {
+    pub fn find_in<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e Self> {
         std::iter::successors(Some(error), |&error| error.source())
             .find_map(|cause| cause.downcast_ref())
     }
@@ -68,7 +68,7 @@ impl Proxy {
     /// # Errors
     ///
     /// Fails if the proxy is unusable. There is no fallback to a direct connection.
-    pub fn of(
+    pub fn choose(
         config: &Config,
         overrides: &Overrides,
         environment: &Environment,
@@ -96,7 +96,7 @@ impl Proxy {
 
     fn parse(url: &str, setting: ProxySetting, server: &Uri) -> Result<Self, ProxyError> {
         let invalid = |problem: &str| ProxyError {
-            why: format!("the proxy {} {problem}", redact::without_user(url)),
+            reason: format!("the proxy {} {problem}", redact::without_user(url)),
             hint: format!("it stands in {setting}; write http://, https:// or socks5://HOST:PORT"),
         };
 
@@ -134,7 +134,7 @@ impl Proxy {
         };
 
         Box::new(ProxyError {
-            why: format!("the proxy {} {problem}", self.redacted_url()),
+            reason: format!("the proxy {} {problem}", self.redacted_url()),
             hint: format!("the proxy stands in {}{advice}", self.setting),
         })
     }
@@ -192,8 +192,11 @@ mod tests {
             .iter()
             .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
             .collect();
-        let proxy =
-            Proxy::of(&Config::new(server.parse().unwrap()), &Overrides::default(), &environment)?;
+        let proxy = Proxy::choose(
+            &Config::new(server.parse().unwrap()),
+            &Overrides::default(),
+            &environment,
+        )?;
         Ok(proxy.map(|proxy| proxy.redacted_url()))
     }
 
@@ -265,6 +268,6 @@ mod tests {
     ) {
         let error = chosen("https://a.example", &[("HTTPS_PROXY", text)]).unwrap_err();
         assert!(error.hint.starts_with("it stands in HTTPS_PROXY"), "{error:?}");
-        assert!(!error.why.contains("hidden"), "{error:?}");
+        assert!(!error.reason.contains("hidden"), "{error:?}");
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct Retries {
 }
 
 impl Retries {
-    /// No retry starts later than `retry_for` after the first attempt.
+    /// Creates a policy that starts no retry later than `retry_for` after the first attempt.
     pub(crate) fn within(retry_for: Duration) -> Self {
         Self { retry_for, first_sent: None, count: 0 }
     }

@@ -45,7 +45,7 @@ pub struct TransportOptions<'a> {
     pub retry_for: Duration,
     /// Whether requests share one HTTP/2 connection. The API server allows 100 concurrent requests
     /// on it, including watches.
-    pub multiplex: bool,
+    pub uses_http2: bool,
 }
 
 /// Builds the transport without sending a request. This may run a credential plugin.
@@ -53,15 +53,18 @@ pub struct TransportOptions<'a> {
 /// # Errors
 ///
 /// Fails if the credentials or certificates are unusable.
-pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Transport, BoxError> {
-    let TransportOptions { agent, proxy, retry_for, multiplex } = options;
+pub fn build_transport(
+    config: &Config,
+    options: TransportOptions<'_>,
+) -> Result<Transport, BoxError> {
+    let TransportOptions { agent, proxy, retry_for, uses_http2 } = options;
     let mut config = config.clone();
     let plugin = credentials::prepare(&mut config.auth_info)?;
-    let connector = connector(&config, proxy, multiplex)?;
+    let connector = build_connector(&config, proxy, uses_http2)?;
 
     let mut builder = HyperClient::builder(TokioExecutor::new());
     builder.timer(TokioTimer::new()).http2_keep_alive_interval(KEEP_ALIVE);
-    if !multiplex {
+    if !uses_http2 {
         builder.pool_timer(TokioTimer::new()).pool_idle_timeout(MAX_IDLE);
     }
     let client: HyperClient<_, Body> = builder.build(connector);
@@ -81,14 +84,14 @@ pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Trans
 }
 
 /// Stacks the layers of a connection: TCP, the proxy, TLS and the timeouts.
-fn connector(
+fn build_connector(
     config: &Config,
     proxy: Option<Proxy>,
-    multiplex: bool,
+    uses_http2: bool,
 ) -> Result<TimeoutConnector<HttpsConnector<Route>>, BoxError> {
     let mut tls = config.rustls_client_config()?;
-    if let Some(trust) = CertificateVerifier::from_config(config)? {
-        tls.dangerous().set_certificate_verifier(Arc::new(trust));
+    if let Some(verifier) = CertificateVerifier::from_config(config)? {
+        tls.dangerous().set_certificate_verifier(Arc::new(verifier));
     }
 
     let mut tcp = HttpConnector::new();
@@ -99,7 +102,8 @@ fn connector(
     tcp.set_keepalive_interval(Some(KEEP_ALIVE_RETRY));
     let route = Route::new(tcp, proxy, &tls);
 
-    let mut connector = TimeoutConnector::new(https_connector(config, tls, route, multiplex)?);
+    let mut connector =
+        TimeoutConnector::new(build_https_connector(config, tls, route, uses_http2)?);
     connector.set_connect_timeout(config.connect_timeout);
     connector.set_read_timeout(config.read_timeout);
     connector.set_write_timeout(config.write_timeout);
@@ -108,11 +112,11 @@ fn connector(
     Ok(connector)
 }
 
-fn https_connector(
+fn build_https_connector(
     config: &Config,
     tls: ClientConfig,
     route: Route,
-    multiplex: bool,
+    uses_http2: bool,
 ) -> Result<HttpsConnector<Route>, BoxError> {
     let mut builder = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
     if let Some(name) = &config.tls_server_name {
@@ -121,7 +125,7 @@ fn https_connector(
     }
 
     let builder = builder.enable_http1();
-    Ok(if multiplex {
+    Ok(if uses_http2 {
         builder.enable_http2().wrap_connector(route)
     } else {
         builder.wrap_connector(route)

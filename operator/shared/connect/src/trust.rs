@@ -29,7 +29,7 @@ pub struct CertificateVerifier {
 }
 
 impl CertificateVerifier {
-    /// `chain_verifier` should include `certificates` among its roots.
+    /// Creates a verifier. `chain_verifier` should include `certificates` among its roots.
     pub fn new(
         certificates: Vec<CertificateDer<'static>>,
         chain_verifier: Arc<dyn ServerCertVerifier>,
@@ -37,7 +37,7 @@ impl CertificateVerifier {
         Self { certificates, chain_verifier, file: None }
     }
 
-    /// Returns `None` if the configuration has no CA or skips verification.
+    /// Trusts the configuration's CA. Returns `None` if it has none, or skips verification.
     pub(crate) fn from_config(config: &kube::Config) -> Result<Option<Self>, BoxError> {
         if config.accept_invalid_certs {
             return Ok(None);
@@ -45,8 +45,8 @@ impl CertificateVerifier {
         let Some(roots) = &config.root_cert else { return Ok(None) };
 
         let certificates = roots.iter().cloned().map(CertificateDer::from).collect();
-        let trust = Self::from_certificates(certificates)?;
-        Ok(Some(Self { file: config.root_cert_file.clone(), ..trust }))
+        let verifier = Self::from_certificates(certificates)?;
+        Ok(Some(Self { file: config.root_cert_file.clone(), ..verifier }))
     }
 
     /// Trusts these certificates, and no other roots.

@@ -87,8 +87,8 @@ impl<'b> FieldCollector<'b> {
 
         let structure = field_type.map(|field_type| field_type.structure);
         match (value, structure) {
-            (_, Some(Structure::Atomic)) => self.add(Some(value)),
-            (Value::Object(fields), _) if fields.is_empty() => self.add(None),
+            (_, Some(Structure::Atomic)) => self.claim_value(value),
+            (Value::Object(fields), _) if fields.is_empty() => self.claim_presence(),
             (Value::Object(fields), _) => self.visit_map(fields, field_type)?,
             (Value::Array(items), Some(Structure::Associative(key_names))) => {
                 let item_type = field_type.and_then(FieldType::item);
@@ -99,11 +99,11 @@ impl<'b> FieldCollector<'b> {
             (Value::Array(items), Some(Structure::Set)) => {
                 for member in items.iter().filter_map(Literal::scalar) {
                     self.path.push(Element::Value(member));
-                    self.add(None);
+                    self.claim_presence();
                     self.path.pop();
                 }
             }
-            _ => self.add(Some(value)),
+            _ => self.claim_value(value),
         }
         Ok(())
     }
@@ -121,9 +121,9 @@ impl<'b> FieldCollector<'b> {
 
         self.path.push(Element::Key(key));
         if item_type.is_some_and(|item_type| item_type.structure == Structure::Atomic) {
-            self.add(Some(item));
+            self.claim_value(item);
         } else {
-            self.add(None);
+            self.claim_presence();
             if let Value::Object(fields) = item {
                 self.visit_map(fields, item_type)?;
             }
@@ -132,7 +132,13 @@ impl<'b> FieldCollector<'b> {
         Ok(())
     }
 
-    fn add(&mut self, value: Option<&'b Value>) {
-        self.wanted.push(Wanted { path: FieldPath::new(self.path.clone()), value });
+    /// Records that the apply sets the current field to this value.
+    fn claim_value(&mut self, value: &'b Value) {
+        self.wanted.push(Wanted { path: FieldPath::new(self.path.clone()), value: Some(value) });
+    }
+
+    /// Records that the apply only says that the current field exists.
+    fn claim_presence(&mut self) {
+        self.wanted.push(Wanted { path: FieldPath::new(self.path.clone()), value: None });
     }
 }

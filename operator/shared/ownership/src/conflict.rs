@@ -58,7 +58,7 @@ impl Ownership {
     }
 }
 
-/// Two fields of the same atomic value are only one conflict.
+/// Adds a conflict unless the list has it. Two fields of the same atomic value are one conflict.
 fn add_once(conflicts: &mut Vec<Conflict>, path: FieldPath, owner: &Identity) {
     let conflict = Conflict { path, owner: owner.clone() };
     if !conflicts.contains(&conflict) {
@@ -68,7 +68,9 @@ fn add_once(conflicts: &mut Vec<Conflict>, path: FieldPath, owner: &Identity) {
 
 fn would_change(field: &Wanted<'_>, live: &Value) -> bool {
     match (field.value, field.path.value_in(live)) {
+        // The apply creates the field.
         (_, None) => true,
+        // The apply only claims that the field exists, and it does.
         (None, Some(_)) => false,
         (Some(wanted), Some(live)) => !is_same_value(wanted, live),
     }

@@ -127,7 +127,8 @@ pub enum Note {
 }
 
 impl Note {
-    /// `co_owned_by_apply` means that an applier also owns the field.
+    /// Returns the note for an owner, if any. `co_owned_by_apply` means that an applier also owns
+    /// the field.
     pub(crate) fn for_owner(owner: &Identity, co_owned_by_apply: bool) -> Option<Self> {
         if owner.operation != Operation::Update {
             return None;

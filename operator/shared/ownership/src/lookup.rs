@@ -122,7 +122,9 @@ impl Ownership {
     /// Looks up exactly this path. [`Self::lookup`] also resolves indices, partial keys and
     /// wildcards.
     pub fn at(&self, path: &FieldPath) -> Answer<'_> {
-        self.answer(path.clone(), None, Vec::new())
+        let live_value = None;
+        let hints = Vec::new();
+        self.answer(path.clone(), live_value, hints)
     }
 
     pub(crate) fn answer<'a>(
@@ -195,6 +197,7 @@ impl Ownership {
                         Relation::Owns(Via::Atomic(FieldPath::new(path[..depth].to_vec())))
                     }
                     (false, true) => Relation::OwnsAncestor,
+                    // The entry only passes through this ancestor, on its way to other fields.
                     (false, false) => continue,
                 };
                 relations.push((mark.owner, relation));

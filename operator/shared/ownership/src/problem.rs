@@ -119,7 +119,7 @@ pub struct Undecodable {
 
 impl Undecodable {
     /// Creates a problem that belongs to no particular manager.
-    pub(crate) fn new(problem: Problem) -> Self {
+    pub(crate) fn without_manager(problem: Problem) -> Self {
         Self {
             manager: String::new(),
             operation: String::new(),

@@ -27,7 +27,8 @@ pub(crate) struct Mark {
     pub(crate) is_member: bool,
 }
 
-/// Nodes are stored in one vector, so that building and dropping the tree need no recursion.
+/// The fields of all entries. The nodes are stored in one vector, so that building and dropping the
+/// tree need no recursion.
 #[derive(Debug)]
 pub(crate) struct Tree {
     nodes: Vec<Node>,
@@ -54,7 +55,7 @@ impl Tree {
     /// Adds an owner's fields. Owners must be added in ascending order, and may repeat.
     pub(crate) fn add(&mut self, owner: usize, entry: DecodedEntry) {
         // Nobody owns the whole object, even if an entry has `.` at its root.
-        self.mark(ROOT, owner, false);
+        self.add_mark(ROOT, Mark { owner, is_member: false });
 
         // The node in this tree for each of the entry's nodes so far.
         let mut ids: Vec<NodeId> = Vec::with_capacity(entry.nodes.len());
@@ -64,7 +65,7 @@ impl Tree {
                 None => ROOT,
             };
             let id = self.find_or_add_child(parent, node.element);
-            self.mark(id, owner, node.is_member);
+            self.add_mark(id, Mark { owner, is_member: node.is_member });
             ids.push(id);
         }
     }
@@ -78,11 +79,11 @@ impl Tree {
         id
     }
 
-    fn mark(&mut self, id: NodeId, owner: usize, is_member: bool) {
+    fn add_mark(&mut self, id: NodeId, mark: Mark) {
         let marks = &mut self.nodes[id].marks;
         match marks.last_mut() {
-            Some(last) if last.owner == owner => last.is_member |= is_member,
-            _ => marks.push(Mark { owner, is_member }),
+            Some(last) if last.owner == mark.owner => last.is_member |= mark.is_member,
+            _ => marks.push(mark),
         }
     }
 

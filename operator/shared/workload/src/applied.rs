@@ -20,7 +20,7 @@ pub struct AppliedContainers {
 impl AppliedContainers {
     /// Finds these containers in `managedFields`. The operator's name can be configured, so it is
     /// recognized as the field manager that applied the annotation `release_key`.
-    pub fn of(
+    pub fn from_ownership(
         kind: WorkloadKind,
         pod: &[LiveContainer],
         ownership: &Ownership,

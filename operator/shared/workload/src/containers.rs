@@ -26,22 +26,28 @@ pub struct LiveContainer {
     pub image: String,
 }
 
+/// Text that is not a valid [`ContainerName`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{text:?} is not a valid container name")]
+pub struct InvalidContainerName {
+    text: String,
+}
+
 impl ContainerName {
     /// The field of the pod spec that lists this container.
-    pub fn list(&self) -> &'static str {
+    pub fn list_field(&self) -> &'static str {
         if self.is_init { "initContainers" } else { "containers" }
     }
 }
 
 impl FromStr for ContainerName {
-    type Err = String;
+    type Err = InvalidContainerName;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         let is_init = text.starts_with(INIT_PREFIX);
         let name = text.strip_prefix(INIT_PREFIX).unwrap_or(text);
         if !is_dns_label(name) {
-            let text = limits::clip(text, MAX_QUOTED_LENGTH);
-            return Err(format!("{text:?} is not a valid container name"));
+            return Err(InvalidContainerName { text: limits::clip(text, MAX_QUOTED_LENGTH) });
         }
 
         Ok(Self { is_init, name: name.to_owned() })

@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 use belay_api::{annotations::AnnotationKey, limits};
 
 use crate::{
-    AppliedContainers, ContainerName, LiveContainer,
+    AppliedContainers, ContainerName, InvalidContainerName, LiveContainer,
     annotations::Source,
     image::{ImageRef, Repository},
     version::{TagPattern, TagTemplate, Version},
@@ -25,7 +25,7 @@ const MAX_LIST_LENGTH: usize = 300;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ContainerError {
     #[error("{0}")]
-    InvalidName(String),
+    InvalidName(InvalidContainerName),
     #[error("{0} is listed twice")]
     ListedTwice(ContainerName),
     #[error("more than {} containers", limits::CONTAINERS)]
@@ -66,7 +66,7 @@ impl<'p> ParsedContainer<'p> {
         &self.container.name
     }
 
-    /// An invalid image equals no other container's image.
+    /// Whether both run the same image. An invalid image equals no other container's image.
     fn has_same_image(&self, other: &Self) -> bool {
         match (&self.image, &other.image) {
             (Some(image), Some(other_image)) => image == other_image,
@@ -89,7 +89,7 @@ struct Likelihood {
 impl<'a> ContainerChoice<'a> {
     /// Reads the choice from a workload's annotations. An invalid `repo`, `image` or `tag-template`
     /// counts as absent.
-    pub fn of(annotation: impl Fn(AnnotationKey) -> Option<&'a str>) -> Self {
+    pub fn from_annotations(annotation: impl Fn(AnnotationKey) -> Option<&'a str>) -> Self {
         let source = annotation(AnnotationKey::Repo).and_then(|text| text.parse::<Source>().ok());
         let image = annotation(AnnotationKey::Image).and_then(|text| text.parse().ok());
 
@@ -188,8 +188,9 @@ impl<'a> ContainerChoice<'a> {
             .collect()
     }
 
-    /// Without the annotation `container`, a tag such as `tools` counts as an unrelated image, even
-    /// in the followed repository.
+    /// Whether a container that is not followed runs an image like a followed one. Without the
+    /// annotation `container`, a tag such as `tools` counts as an unrelated image, even in the
+    /// followed repository.
     fn is_left_out(
         &self,
         container: &ParsedContainer<'_>,
@@ -285,7 +286,7 @@ impl<'a> ContainerChoice<'a> {
     /// Whether the container's image is from the repository that the annotations name.
     fn has_named_repository(&self, container: &ParsedContainer<'_>) -> bool {
         match (&self.repository, &container.image) {
-            (Some(named), Some(image)) => named.is_copy_of(image.repository()),
+            (Some(named), Some(image)) => named.is_mirror_ignoring_prefix(image.repository()),
             _ => false,
         }
     }
@@ -341,7 +342,9 @@ pub fn may_be_followed(annotation: Option<&str>, container: &ContainerName) -> b
     }
 }
 
-fn parse_names(annotation: &str) -> impl Iterator<Item = Result<ContainerName, String>> {
+fn parse_names(
+    annotation: &str,
+) -> impl Iterator<Item = Result<ContainerName, InvalidContainerName>> {
     annotation.split(',').map(|name| name.trim().parse())
 }
 
@@ -377,7 +380,7 @@ mod tests {
             containers.push(LiveContainer { name, image: format!("{repository}{image}") });
         }
 
-        let choice = ContainerChoice::of(|key| {
+        let choice = ContainerChoice::from_annotations(|key| {
             settings.split(' ').find_map(|word| word.strip_prefix(&format!("{key}=")))
         });
         let followed = choice.followed(&containers, &applied)?;

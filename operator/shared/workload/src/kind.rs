@@ -33,7 +33,7 @@ impl WorkloadKind {
     pub const FOLLOWABLE: [Self; 3] = [Self::Deployment, Self::StatefulSet, Self::CronJob];
 
     /// The kind of an object with this `apiVersion` and `kind`.
-    pub fn of(api_version: &str, kind: &str) -> Option<Self> {
+    pub fn from_type_meta(api_version: &str, kind: &str) -> Option<Self> {
         let kind: Self = kind.parse().ok()?;
         if kind.api_version() == api_version { Some(kind) } else { None }
     }
@@ -99,7 +99,7 @@ impl WorkloadKind {
 
     /// The path of a container, as `managedFields` names it.
     pub fn container_path(self, container: &ContainerName) -> FieldPath {
-        let list = self.pod_spec_path().iter().copied().chain([container.list()]);
+        let list = self.pod_spec_path().iter().copied().chain([container.list_field()]);
         FieldPath::of_fields(list).join(Element::item("name", container.name.as_str()))
     }
 

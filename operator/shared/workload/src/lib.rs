@@ -21,10 +21,10 @@ pub mod version;
 pub use self::{
     annotations::{OWN_ANNOTATIONS, is_setting},
     applied::AppliedContainers,
-    containers::{ContainerName, LiveContainer},
+    containers::{ContainerName, InvalidContainerName, LiveContainer},
     followed::{ContainerChoice, ContainerError, listed_containers, may_be_followed},
     kind::{UnknownKind, WorkloadKind},
     managers::{is_gitops, is_helm, is_kubectl},
-    spec::{PodSpec, Spec},
+    spec::{Spec, TemplatePodSpec},
     upgrade_mark::{UpgradeMark, UpgradeStart, last_write_by_helm},
 };

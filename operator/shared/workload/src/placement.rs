@@ -8,7 +8,7 @@ use std::{cmp::Ordering, collections::BTreeMap};
 
 use k8s_openapi::api::core::v1::{NodeSelectorRequirement, NodeSelectorTerm, Taint, Toleration};
 
-use crate::{PodSpec, slim::Node};
+use crate::{TemplatePodSpec, slim::Node};
 
 /// The parts of a node that affect scheduling.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -40,8 +40,8 @@ impl From<Node> for SchedulingNode {
     }
 }
 
-/// A node that is cordoned or not ready may come back before the rollout ends, so the taints for
-/// those conditions do not count.
+/// Whether a taint rules out a node for pods that do not tolerate it. A node that is cordoned or
+/// not ready may come back before the rollout ends, so the taints for those conditions do not.
 fn keeps_pods_away(taint: &Taint) -> bool {
     let condition = taint.key.strip_prefix("node.kubernetes.io/");
     let is_temporary = matches!(condition, Some("not-ready" | "unreachable" | "unschedulable"));
@@ -59,7 +59,7 @@ pub struct Placement {
     tolerations: Vec<Toleration>,
 }
 
-impl PodSpec {
+impl TemplatePodSpec {
     pub fn placement(&self) -> Placement {
         Placement {
             node_name: self.node_name.clone(),
@@ -134,7 +134,7 @@ fn is_met(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool
     }
 }
 
-/// Returns `None` unless both texts are present and are whole numbers.
+/// Compares two texts as whole numbers. Returns `None` if either is absent or is not one.
 fn compare_numbers(value: Option<&String>, limit: Option<&String>) -> Option<Ordering> {
     let value: i64 = value?.parse().ok()?;
     let limit: i64 = limit?.parse().ok()?;
@@ -189,7 +189,7 @@ mod tests {
     #[case(required(&[("metadata.name", "In", "win")]), "win")]
     fn pods_run_where_the_scheduler_may_put_them(#[case] mut pod: Value, #[case] expected: &str) {
         pod["containers"] = json!([]);
-        let placement = from_value::<PodSpec>(pod).unwrap().placement();
+        let placement = from_value::<TemplatePodSpec>(pod).unwrap().placement();
         let nodes = [
             ("amd", "linux", "4", "node.kubernetes.io/unschedulable", "NoSchedule"),
             ("arm", "linux", "8", "pool", "NoSchedule"),

@@ -45,7 +45,7 @@ struct JobTemplate {
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 struct PodTemplate {
     metadata: Option<PodMetadata>,
-    spec: Option<PodSpec>,
+    spec: Option<TemplatePodSpec>,
 }
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -56,7 +56,7 @@ struct PodMetadata {
 /// The containers of a pod, and what decides where it runs and how it pulls images.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct PodSpec {
+pub struct TemplatePodSpec {
     containers: Vec<Container>,
     init_containers: Option<Vec<Container>>,
     pub image_pull_secrets: Option<Vec<LocalObjectReference>>,
@@ -89,7 +89,7 @@ struct NodeAffinity {
 
 impl Spec {
     /// The spec of the pod template.
-    pub fn pod(&self) -> Option<&PodSpec> {
+    pub fn pod(&self) -> Option<&TemplatePodSpec> {
         self.template().spec.as_ref()
     }
 
@@ -105,7 +105,7 @@ impl Spec {
     }
 }
 
-impl PodSpec {
+impl TemplatePodSpec {
     /// Returns all containers, with the init containers first.
     pub fn containers(&self) -> Vec<LiveContainer> {
         let init = self.init_containers.iter().flatten().map(|container| (container, true));

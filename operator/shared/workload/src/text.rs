@@ -26,7 +26,7 @@ pub(crate) fn has_only_hex_digits(text: &str) -> bool {
     text.chars().all(is_hex_digit)
 }
 
-/// Commits and digests are written in lower case, so upper-case digits do not count.
+/// Whether `character` is a hex digit in lower case, as commits and digests are written.
 pub(crate) fn is_hex_digit(character: char) -> bool {
     matches!(character, '0'..='9' | 'a'..='f')
 }

@@ -30,7 +30,8 @@ pub struct UpgradeMark {
     pub unguarded: BTreeSet<String>,
     /// The time until which the upgrade may still be running.
     pub until: Timestamp,
-    /// Marks that version 0.1.1 wrote lack this field. They mean nothing once `until` has passed.
+    /// What `belay` found when the upgrade began. Marks that version 0.1.1 wrote lack this field,
+    /// and mean nothing once `until` has passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<UpgradeStart>,
 }
@@ -102,8 +103,8 @@ pub fn last_write_by_helm(ownership: &Ownership) -> Option<Timestamp> {
         .max()
 }
 
-/// Compares only what follows the last `/`, because an admission webhook may have redirected an
-/// image to a mirror.
+/// Whether `images` has this image. It compares only what follows the last `/`, because an
+/// admission webhook may have redirected an image to a mirror.
 fn contains_image(images: &BTreeSet<String>, image: &str) -> bool {
     let name = image.rsplit('/').next();
     images.iter().any(|listed| listed.rsplit('/').next() == name)

@@ -11,7 +11,7 @@ use belay_api::{
 use belay_workload::AppliedContainers;
 use belay_workload::annotations::{
     Adopt, AnnotatedWorkload, AnnotationProblem, EnabledFeatures, Hold, LiveContainer,
-    ParsedAnnotations, TargetSettings, read, target_name,
+    ParsedAnnotations, TargetSettings, parse_annotations, target_name,
 };
 use proptest::prelude::*;
 use rstest::rstest;
@@ -43,7 +43,7 @@ fn read_with(
         applied: &AppliedContainers::default(),
         progress_deadline: deadline,
     };
-    read(&AnnotationPrefix::default(), subject, support)
+    parse_annotations(&AnnotationPrefix::default(), subject, support)
 }
 
 fn settings(annotations: &[(&str, &str)]) -> TargetSettings {
@@ -74,7 +74,7 @@ fn defaults_are_the_documented_ones() {
     assert_eq!(settings.containers, ["app".parse().unwrap()]);
     assert_eq!(settings.target.as_str(), "web");
     assert_eq!(settings.tag_pattern.to_string(), "v?{version}");
-    assert!(!settings.lists_releases);
+    assert!(!settings.has_tag_pattern);
     assert_eq!(settings.tag_template, None);
     assert_eq!(settings.range, None);
     assert_eq!(settings.min_age, Duration::from_secs(0));
@@ -119,7 +119,7 @@ fn every_annotation_is_read() {
     assert_eq!(settings.image.unwrap().path(), "acme/web");
     assert_eq!(settings.target, "shop.web".parse::<TargetName>().unwrap());
     assert_eq!(settings.scaled_object.as_deref(), Some("web"));
-    assert!(settings.lists_releases && settings.prereleases && settings.digest == Some(true));
+    assert!(settings.has_tag_pattern && settings.prereleases && settings.digest == Some(true));
     assert_eq!(settings.range.unwrap().to_string(), "^1.9");
     assert_eq!(settings.min_age, Duration::from_secs(3600));
     assert_eq!(settings.pause, Some(PauseMode::Full));
@@ -134,7 +134,7 @@ fn every_annotation_is_read() {
 }
 
 #[rstest]
-#[case::hold_true(&[("hold", "true")], |s: &TargetSettings| s.hold == Some(Hold::Here))]
+#[case::hold_true(&[("hold", "true")], |s: &TargetSettings| s.hold == Some(Hold::Running))]
 #[case::hold_false(&[("hold", "false")], |s: &TargetSettings| s.hold.is_none())]
 #[case::skip(&[("image-check", "skip")], |s: &TargetSettings| s.image_check == ImageCheck::Skip)]
 fn annotation_values_are_parsed_as_written(
@@ -379,8 +379,11 @@ fn another_prefix_has_annotations_of_its_own() {
         applied: &AppliedContainers::default(),
         progress_deadline: None,
     };
-    let reading =
-        read(&"release.example.com".parse().unwrap(), subject, EnabledFeatures::default());
+    let reading = parse_annotations(
+        &"release.example.com".parse().unwrap(),
+        subject,
+        EnabledFeatures::default(),
+    );
     let ParsedAnnotations::Followed { settings, .. } = reading else { panic!("{reading}") };
     assert_eq!(settings.repo.to_string(), "acme/web");
 }

@@ -32,7 +32,7 @@ pub struct GlobalArgs {
 }
 
 impl GlobalArgs {
-    /// The value of `-n`. As in kubectl, an empty value counts as unset.
+    /// Returns the value of `-n`. As in kubectl, an empty value counts as unset.
     pub fn namespace_flag(&self) -> Option<&str> {
         self.cluster.namespace.as_deref().filter(|name| !name.is_empty())
     }

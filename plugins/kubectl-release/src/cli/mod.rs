@@ -64,7 +64,7 @@ Examples:
   kubectl release owners web --path image   show who owns the image
 ";
 
-/// The verb groups, examples and exit codes of the top-level help.
+/// Returns the verb groups, examples and exit codes of the top-level help.
 fn overview() -> String {
     let codes = Exit::ALL.map(|exit| format!("  {:<4} {}", exit.code(), exit.describe()));
     format!("{VERBS_AND_EXAMPLES}\nExit codes:\n{}", codes.join("\n"))

@@ -8,7 +8,9 @@ use std::{
 };
 
 use belay_connect::{
-    ConfigError, Environment, Overrides, Proxy, error_chain, helm_record::StorageDriver, kubeconfig,
+    ConfigError, Environment, Overrides, Proxy, error_chain,
+    helm_record::{StorageDriver, UnsupportedDriver},
+    kubeconfig,
 };
 use kube::{Client, config::AuthInfo};
 
@@ -34,7 +36,7 @@ pub struct Cluster {
     /// The timeout of each request, if any.
     pub timeout: Option<Duration>,
     /// Helm's storage driver from `HELM_DRIVER`, or the reason why it is not supported.
-    pub helm_driver: Result<StorageDriver, &'static str>,
+    pub helm_driver: Result<StorageDriver, UnsupportedDriver>,
 }
 
 impl Cluster {
@@ -70,21 +72,21 @@ impl std::fmt::Debug for Cluster {
 /// # Errors
 /// The kubeconfig, the flags or the credentials cannot be used.
 pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster, Error> {
-    let overrides = overrides(args)?;
+    let overrides = overrides_from_flags(args)?;
     let endpoint = belay_connect::resolve(&overrides, environment)?;
     let server = endpoint.server();
     let attempt = format!("prepare the connection to {server}");
 
-    let proxy = Proxy::of(&endpoint.config, &overrides, environment)
-        .map_err(|error| Error::other(format!("{attempt}: {error}")).hint(error.hint))?;
+    let proxy = Proxy::choose(&endpoint.config, &overrides, environment)
+        .map_err(|error| Error::other(format!("{attempt}: {error}")).with_hint(error.hint))?;
     let proxy_url = proxy.as_ref().map(Proxy::redacted_url);
 
     let agent = format!("kubectl-release/{} ({OS}/{ARCH})", env!("CARGO_PKG_VERSION"));
     let timeout = if args.request_timeout.is_zero() { None } else { Some(args.request_timeout) };
     let retry_for = timeout.unwrap_or(Duration::MAX);
     let options =
-        belay_connect::TransportOptions { agent: &agent, proxy, retry_for, multiplex: true };
-    let service = belay_connect::transport(&endpoint.config, options)
+        belay_connect::TransportOptions { agent: &agent, proxy, retry_for, uses_http2: true };
+    let service = belay_connect::build_transport(&endpoint.config, options)
         .map_err(|cause| Error::other(format!("{attempt}: {}", error_chain(cause.as_ref()))))?;
 
     Ok(Cluster {
@@ -95,12 +97,14 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
         server,
         proxy: proxy_url,
         timeout,
-        helm_driver: StorageDriver::of(environment.get("HELM_DRIVER").map(String::as_str)),
+        helm_driver: StorageDriver::from_variable(
+            environment.get("HELM_DRIVER").map(String::as_str),
+        ),
     })
 }
 
 /// Groups the values of `--as-user-extra` by their keys.
-fn user_extra(pairs: &[String]) -> Result<HashMap<String, Vec<String>>, Error> {
+fn parse_user_extra(pairs: &[String]) -> Result<HashMap<String, Vec<String>>, Error> {
     let mut extra: HashMap<String, Vec<String>> = HashMap::new();
     for pair in pairs {
         let Some((key, value)) = pair.split_once('=').filter(|(key, _)| !key.is_empty()) else {
@@ -112,9 +116,9 @@ fn user_extra(pairs: &[String]) -> Result<HashMap<String, Vec<String>>, Error> {
 }
 
 /// Converts the flags into the settings that take precedence over the kubeconfig.
-fn overrides(args: &ClusterArgs) -> Result<Overrides, Error> {
+fn overrides_from_flags(args: &ClusterArgs) -> Result<Overrides, Error> {
     let args = args.clone();
-    let extra = user_extra(&args.as_user_extra)?;
+    let extra = parse_user_extra(&args.as_user_extra)?;
 
     let login = AuthInfo {
         token: secret_flag(args.token).map(Into::into),
@@ -153,7 +157,7 @@ fn overrides(args: &ClusterArgs) -> Result<Overrides, Error> {
     })
 }
 
-/// As in kubectl, an empty flag counts as unset.
+/// Treats an empty flag as unset, as kubectl does.
 fn non_empty(flag: Option<String>) -> Option<String> {
     flag.filter(|text| !text.is_empty())
 }
@@ -171,10 +175,11 @@ impl From<ConfigError> for Error {
         let failed = Self::other(error.to_string());
         match error {
             ConfigError::Usage(why) => Self::usage(why),
-            ConfigError::NoCluster => failed.hint("name one with --kubeconfig or in KUBECONFIG"),
-            ConfigError::NoCurrentContext => {
-                failed.hint("name one with --context, or set one with kubectl config use-context")
+            ConfigError::NoCluster => {
+                failed.with_hint("name one with --kubeconfig or in KUBECONFIG")
             }
+            ConfigError::NoCurrentContext => failed
+                .with_hint("name one with --context, or set one with kubectl config use-context"),
             _ => failed,
         }
     }

@@ -49,7 +49,7 @@ fn environment(files: &[&NamedTempFile]) -> Environment {
 fn resolved(flags: &[&str], environment: &Environment) -> Result<belay_connect::Endpoint, Error> {
     let words = ["kubectl-release", "version"].iter().chain(flags);
     Ok(belay_connect::resolve(
-        &overrides(&Cli::try_parse_from(words).unwrap().global.cluster)?,
+        &overrides_from_flags(&Cli::try_parse_from(words).unwrap().global.cluster)?,
         environment,
     )?)
 }

@@ -8,12 +8,12 @@ const DAY: i64 = 24 * HOUR;
 const YEAR: i64 = 365 * DAY;
 
 /// Formats the time from `since` to `now`.
-pub fn between(since: Timestamp, now: Timestamp) -> String {
-    human(now.duration_since(since))
+pub fn format_between(since: Timestamp, now: Timestamp) -> String {
+    format_duration(now.duration_since(since))
 }
 
 /// Formats a duration, such as `41s`, `6m30s`, `3d4h` or `212d`.
-pub fn human(length: SignedDuration) -> String {
+pub fn format_duration(length: SignedDuration) -> String {
     let seconds = length.as_secs();
     match seconds {
         // Tolerate one second of clock skew between machines.
@@ -71,6 +71,6 @@ mod tests {
     #[case(8 * YEAR, "8y")]
     #[case(9 * YEAR + 100 * DAY, "9y")]
     fn ages_are_formatted_as_in_kubectl(#[case] seconds: i64, #[case] expected: &str) {
-        assert_eq!(human(SignedDuration::from_secs(seconds)), expected);
+        assert_eq!(format_duration(SignedDuration::from_secs(seconds)), expected);
     }
 }

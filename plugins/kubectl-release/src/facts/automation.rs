@@ -21,13 +21,13 @@ pub struct Row {
     pub label: &'static str,
     pub icon: Icon,
     pub text: String,
-    /// Supplies the suggested next steps.
+    /// What the reason means, and which steps to suggest for it.
     pub explanation: Option<Explanation>,
 }
 
 impl Row {
     /// Shows a condition's message, or the explanation if the message is empty.
-    pub(super) fn of_condition(
+    pub(super) fn from_condition(
         label: &'static str,
         icon: Icon,
         condition: &Condition,
@@ -48,14 +48,14 @@ impl Row {
 }
 
 /// Returns the Release whose condition `Active` is true.
-pub fn active(snapshot: &Snapshot) -> Option<&Release> {
+pub fn release_marked_active(snapshot: &Snapshot) -> Option<&Release> {
     snapshot.releases.values().find(|release| is_active(release))
 }
 
 /// Returns the rows about analysis and policies. A target without either has none.
 pub fn rows(snapshot: &Snapshot) -> Vec<Row> {
     let mut rows = Vec::new();
-    if let Some(release) = active(snapshot) {
+    if let Some(release) = release_marked_active(snapshot) {
         rows.extend(analysis_not_started(release));
         rows.extend(analysis_result(release));
     }
@@ -72,7 +72,7 @@ fn analysis_not_started(release: &Release) -> Option<Row> {
     }
 
     let explanation = explain::<AnalysisStartedReason>(&started.reason);
-    Some(Row::of_condition("Analysis", Icon::Warn, started, explanation))
+    Some(Row::from_condition("Analysis", Icon::Warn, started, explanation))
 }
 
 fn analysis_result(release: &Release) -> Option<Row> {
@@ -98,14 +98,14 @@ fn policy_row(policy: &AutomatedRollbackPolicy) -> Row {
         && blocked.status == "True"
     {
         let explanation = explain::<RollbackBlockedReason>(&blocked.reason);
-        return Row::of_condition(label, Icon::Bad, blocked, explanation);
+        return Row::from_condition(label, Icon::Bad, blocked, explanation);
     }
 
     let (icon, text) = match find(conditions, "Automated") {
         None => (Icon::Warn, "has not been seen by an operator".to_owned()),
         Some(automated) if automated.status != "True" => {
             let explanation = explain::<AutomatedReason>(&automated.reason);
-            return Row::of_condition(label, Icon::Warn, automated, explanation);
+            return Row::from_condition(label, Icon::Warn, automated, explanation);
         }
         Some(automated) if !automated.message.is_empty() => {
             (Icon::Warn, format!("may not be able to roll back: {}", automated.message))

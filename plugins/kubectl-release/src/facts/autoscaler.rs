@@ -15,7 +15,7 @@ pub struct AtMaximum {
 impl AtMaximum {
     /// Returns `None` unless the autoscaler scales the workload with this `kind` and `name`, and is
     /// at its maximum.
-    pub fn of(autoscaler: &DynamicObject, kind: &str, name: &str) -> Option<Self> {
+    pub fn from_autoscaler(autoscaler: &DynamicObject, kind: &str, name: &str) -> Option<Self> {
         let spec = &autoscaler.data["spec"];
         let status = &autoscaler.data["status"];
         if spec["scaleTargetRef"]["kind"] != kind || spec["scaleTargetRef"]["name"] != name {

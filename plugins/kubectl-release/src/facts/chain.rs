@@ -7,7 +7,7 @@ use belay_api::{
     AnnotationPrefix, NamedValue as _,
     annotations::AnnotationKey,
     reasons::HealthyReason,
-    target::{CandidateStatus, Gate, Note, ProgressingReason, TargetStatus, UpdateStep as Step},
+    target::{CandidateStatus, Gate, Note, ProgressingReason, TargetStatus, UpdateStep},
 };
 use belay_engine::{
     advice::{Explanation, explain, is_block},
@@ -20,14 +20,14 @@ use super::{
     age,
     diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
     history::has_never_started,
-    live::{LiveWorkload, short_digest},
+    live::{LiveWorkload, shorten_digest},
     obstacle::{note_message, selected_candidate},
     pause,
     plan::followed_containers,
 };
 use crate::{print::Icon, read::Snapshot};
 
-const UNREAD: &str = "unknown: the workload could not be read";
+const WORKLOAD_UNKNOWN: &str = "unknown: the workload could not be read";
 
 /// How many of the versions that the settings rule out are named.
 const MAX_RULED_OUT: usize = 2;
@@ -35,8 +35,8 @@ const MAX_RULED_OUT: usize = 2;
 /// The state of one step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Link {
-    pub step: Step,
-    /// `Icon::None` if the step was not reached.
+    pub step: UpdateStep,
+    /// The step's result. It is `Icon::None` if the step was not reached.
     pub icon: Icon,
     pub text: String,
 }
@@ -50,17 +50,17 @@ pub struct Chain {
 }
 
 impl Chain {
-    pub fn of(
+    pub fn new(
         snapshot: &Snapshot,
         prefix: &AnnotationPrefix,
         diagnosis: &Diagnosis,
         now: Timestamp,
     ) -> Self {
         let status = snapshot.status().cloned().unwrap_or_default();
-        let live = snapshot.workload().map(|workload| LiveWorkload::of(workload, prefix));
+        let live = snapshot.workload().map(|workload| LiveWorkload::from_object(workload, prefix));
         let inputs =
             ChainInputs { snapshot, prefix, diagnosis, status: &status, live: live.as_ref(), now };
-        let links = Step::ALL.iter().map(|step| inputs.link(*step)).collect();
+        let links = UpdateStep::ALL.iter().map(|step| inputs.link(*step)).collect();
         Self { title: inputs.title(), links }
     }
 }
@@ -76,7 +76,7 @@ struct ChainInputs<'a> {
     prefix: &'a AnnotationPrefix,
     diagnosis: &'a Diagnosis,
     status: &'a TargetStatus,
-    /// `None` if the workload could not be read.
+    /// The workload, or `None` if it could not be read.
     live: Option<&'a LiveWorkload>,
     now: Timestamp,
 }
@@ -85,7 +85,7 @@ impl ChainInputs<'_> {
     fn title(&self) -> String {
         let target = format!("{}/{}", self.snapshot.namespace, self.snapshot.name);
         if let Some(outage) = self.snapshot.outage() {
-            return format!("{target} is Unknown: {}.", outage.fact);
+            return format!("{target} is Unknown: {}.", outage.description);
         }
 
         let current = self.status.current.as_ref();
@@ -121,7 +121,7 @@ impl ChainInputs<'_> {
             }
             _ => {
                 let lasting = self.duration_suffix(state.since);
-                format!("{target} {verb} {running} and is {}{lasting}.", state.word)
+                format!("{target} {verb} {running} and is {}{lasting}.", state.reason_text)
             }
         }
     }
@@ -136,7 +136,7 @@ impl ChainInputs<'_> {
         let step = progress.and_then(|progress| progress.reason).and_then(ProgressingReason::step);
         match (selected, intended) {
             (Some(selected), Some(intended))
-                if step > Some(Step::Release) && !is_same_tag(selected, intended) =>
+                if step > Some(UpdateStep::Release) && !is_same_tag(selected, intended) =>
             {
                 Some(intended)
             }
@@ -160,7 +160,9 @@ impl ChainInputs<'_> {
     }
 
     fn duration_suffix(&self, since: Option<Timestamp>) -> String {
-        since.map(|since| format!(" for {}", age::between(since, self.now))).unwrap_or_default()
+        since
+            .map(|since| format!(" for {}", age::format_between(since, self.now)))
+            .unwrap_or_default()
     }
 
     /// The earliest time at which Belay is known to have seen a version.
@@ -184,29 +186,29 @@ impl ChainInputs<'_> {
         times.into_iter().map(|time| time.0).min()
     }
 
-    fn link(&self, step: Step) -> Link {
-        let unread = note_message(self.status, Note::SourceUnread);
-        let (icon, text) = match (&self.diagnosis.cause, unread) {
+    fn link(&self, step: UpdateStep) -> Link {
+        let source_error = note_message(self.status, Note::SourceUnread);
+        let (icon, text) = match (&self.diagnosis.cause, source_error) {
             (Some(cause), _) if cause.step == step => {
                 (icon(cause.severity), self.describe_cause(cause))
             }
             (Some(cause), _) if cause.step < step => (Icon::None, self.describe_not_reached(step)),
             // If the source could not be read, "no newer release" would be a guess.
-            (_, Some(why)) if step == Step::Policy => {
+            (_, Some(why)) if step == UpdateStep::Policy => {
                 (Icon::Warn, format!("{}: {why}", Note::SourceUnread))
             }
             _ => (Icon::Good, self.describe_passed(step)),
         };
 
         // While no operator runs, nobody looks for newer releases.
-        if step == Step::Policy && self.snapshot.outage().is_some() {
+        if step == UpdateStep::Policy && self.snapshot.outage().is_some() {
             return Link { step, icon: Icon::Warn, text: format!("when it last ran: {text}") };
         }
         Link { step, icon, text }
     }
 
     fn describe_cause(&self, cause: &Cause) -> String {
-        let pod = if cause.step == Step::Rollout { self.pod_suffix() } else { String::new() };
+        let pod = if cause.step == UpdateStep::Rollout { self.pod_suffix() } else { String::new() };
         cause.sentence() + &pod
     }
 
@@ -220,37 +222,39 @@ impl ChainInputs<'_> {
         format!("; {}", pod.line.sentence())
     }
 
-    fn describe_passed(&self, step: Step) -> String {
+    fn describe_passed(&self, step: UpdateStep) -> String {
         match step {
-            Step::Policy => self.describe_selection(),
-            Step::Release => match &self.status.wanted {
+            UpdateStep::Policy => self.describe_selection(),
+            UpdateStep::Release => match &self.status.wanted {
                 Some(wanted) => {
                     let version = wanted.tag.as_deref().or(wanted.image.as_deref()).unwrap_or("-");
                     format!("wants {version}, not held or blocked")
                 }
                 None => "not held or blocked".to_owned(),
             },
-            Step::Image => {
+            UpdateStep::Image => {
                 match self.status.current.as_ref().and_then(|current| current.digest.as_deref()) {
-                    Some(digest) => format!("found, {}", short_digest(digest)),
+                    Some(digest) => format!("found, {}", shorten_digest(digest)),
                     None => "no known problem".to_owned(),
                 }
             }
-            Step::Apply => self.describe_owners(),
-            Step::Rollout => self.describe_replicas(),
-            Step::Health => match self.health_details() {
+            UpdateStep::Apply => self.describe_owners(),
+            UpdateStep::Rollout => self.describe_replicas(),
+            UpdateStep::Health => match self.health_details() {
                 Some(details) => format!("{}: {details}", self.describe_health()),
                 None => self.describe_health(),
             },
         }
     }
 
-    fn describe_not_reached(&self, step: Step) -> String {
+    fn describe_not_reached(&self, step: UpdateStep) -> String {
         match step {
-            Step::Apply => self.describe_owners(),
-            Step::Rollout => self.describe_replicas(),
-            Step::Health => self.describe_health(),
-            Step::Policy | Step::Release | Step::Image => "not reached".to_owned(),
+            UpdateStep::Apply => self.describe_owners(),
+            UpdateStep::Rollout => self.describe_replicas(),
+            UpdateStep::Health => self.describe_health(),
+            UpdateStep::Policy | UpdateStep::Release | UpdateStep::Image => {
+                "not reached".to_owned()
+            }
         }
     }
 
@@ -292,7 +296,7 @@ impl ChainInputs<'_> {
     }
 
     fn describe_owners(&self) -> String {
-        let Some(live) = self.live else { return UNREAD.to_owned() };
+        let Some(live) = self.live else { return WORKLOAD_UNKNOWN.to_owned() };
         let containers = followed_containers(self.snapshot, live, self.prefix);
         if containers.is_empty() {
             return "no followed container".to_owned();
@@ -302,20 +306,20 @@ impl ChainInputs<'_> {
         for container in containers {
             let owners = container.managers().join(", ");
             let owners = if owners.is_empty() { "nobody" } else { &owners };
-            parts.push(format!("{} {} owned by {owners}", container.name, container.tag()));
+            parts.push(format!("{} {} owned by {owners}", container.name, container.version()));
         }
         parts.join("; ")
     }
 
     fn describe_replicas(&self) -> String {
-        let Some(live) = self.live else { return UNREAD.to_owned() };
+        let Some(live) = self.live else { return WORKLOAD_UNKNOWN.to_owned() };
         if !live.has_replicas() {
             return "none: the next Job runs the image".to_owned();
         }
 
         let replicas = &live.replicas;
         let pod = self.pod_suffix();
-        let pause = pause::sentence(self.status, self.now);
+        let pause = pause::describe_with_notes(self.status, self.now);
         let pause = pause.map(|pause| format!("; {pause}")).unwrap_or_default();
         format!(
             "{} of {} updated, {} available{pod}{pause}",
@@ -359,7 +363,7 @@ fn icon(severity: Severity) -> Icon {
 /// Says why the target's settings rule a candidate out. Returns `None` if they do not.
 fn why_ruled_out(candidate: &CandidateStatus) -> Option<String> {
     let gate = candidate.known_gate()?;
-    if gate.step() != Some(Step::Policy) {
+    if gate.step() != Some(UpdateStep::Policy) {
         return None;
     }
 
@@ -383,7 +387,7 @@ mod tests {
     use crate::facts::diagnosis::tests::{NOW, Scene, at};
 
     fn chain(scene: &Scene) -> Chain {
-        Chain::of(&scene.snapshot(), &AnnotationPrefix::default(), &scene.diagnosis(), at(NOW))
+        Chain::new(&scene.snapshot(), &AnnotationPrefix::default(), &scene.diagnosis(), at(NOW))
     }
 
     #[test]

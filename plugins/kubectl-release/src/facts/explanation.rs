@@ -17,7 +17,7 @@ use super::{
 };
 use crate::read::Snapshot;
 
-const NO_DRIVER: &str =
+const ADVICE_WITHOUT_DRIVER: &str =
     "roll back in your pipeline, or with `kubectl release rollback` and its --driver";
 
 /// Whether `rollback` would accept this destination. It asks the code behind that verb, so that the
@@ -31,9 +31,10 @@ pub fn can_roll_back(
 ) -> bool {
     let request = RollbackRequest { to: destination, force: false, hold: false };
     let error = if snapshot.is_from_pipeline(Some(prefix)) {
-        pipeline::plan(snapshot, prefix.clone(), &request).err()
+        pipeline::preview_rollback(snapshot, prefix.clone(), &request).err()
     } else if let Some(workload) = snapshot.workload() {
-        plan_rollback(snapshot, &LiveWorkload::of(workload, prefix), prefix, &request, now).err()
+        plan_rollback(snapshot, &LiveWorkload::from_object(workload, prefix), prefix, &request, now)
+            .err()
     } else {
         return true;
     };
@@ -41,14 +42,14 @@ pub fn can_roll_back(
 }
 
 /// Collects the names for a target's suggested commands. `namespace` is set if they need `-n`.
-pub fn names_in<'a>(
+pub fn collect_placeholders<'a>(
     snapshot: &'a Snapshot,
     prefix: &AnnotationPrefix,
     namespace: Option<&'a str>,
     now: Timestamp,
 ) -> Placeholders<'a> {
     let status = snapshot.status();
-    let summary = TargetSummary::of(status);
+    let summary = TargetSummary::from_status(status);
     let workload = status.and_then(|status| status.workload.as_ref());
     let job = snapshot.job.as_ref().map(|job| JobName {
         namespace: &job.namespace,
@@ -61,10 +62,10 @@ pub fn names_in<'a>(
         namespace,
         workload: workload.map(|workload| workload.name.as_str()),
         candidate: status.and_then(selected_candidate).map(|candidate| candidate.tag.as_str()),
-        held: held_tag(snapshot, prefix, now),
+        held_tag: held_tag(snapshot, prefix, now),
         pod: None,
         job,
-        no_rollback: instead_of_rollback(snapshot, prefix, now),
+        instead_of_rollback: instead_of_rollback(snapshot, prefix, now),
         holder: holder(snapshot, prefix, &summary),
         is_idle: status.is_some() && summary.progressing.is_none() && summary.is_final(),
     }
@@ -77,6 +78,7 @@ fn held_tag<'s>(
     now: Timestamp,
 ) -> Option<&'s str> {
     let hold = snapshot.status()?.hold.as_deref()?;
+    // A hold with this value names no version.
     if hold == "true" {
         return None;
     }
@@ -96,11 +98,11 @@ fn instead_of_rollback(
     prefix: &AnnotationPrefix,
     now: Timestamp,
 ) -> Option<&'static str> {
-    if !can_roll_back(snapshot, prefix, &Destination::Latest, now) {
+    if !can_roll_back(snapshot, prefix, &Destination::LastHealthy, now) {
         return Some(NO_DESTINATION);
     }
     if lacks_driver(snapshot, prefix) {
-        return Some(NO_DRIVER);
+        return Some(ADVICE_WITHOUT_DRIVER);
     }
     None
 }
@@ -113,7 +115,7 @@ fn holder(snapshot: &Snapshot, prefix: &AnnotationPrefix, summary: &TargetSummar
 
     let has_own_hold = snapshot
         .workload()
-        .is_some_and(|workload| LiveWorkload::of(workload, prefix).is_held(prefix));
+        .is_some_and(|workload| LiveWorkload::from_object(workload, prefix).is_held(prefix));
     if has_own_hold { Holder::Both } else { Holder::Namespace }
 }
 
@@ -147,7 +149,7 @@ mod tests {
         let all = Placeholders {
             workload: Some("api-v2"),
             candidate: Some("v2"),
-            held: Some("v1"),
+            held_tag: Some("v1"),
             pod: Some(pod),
             job: Some(job),
             ..few
@@ -168,7 +170,7 @@ mod tests {
         }
 
         let without_pod = JobName { has_pod: false, ..job };
-        let failed = Explanation::of(StalledReason::MigrationFailed);
+        let failed = Explanation::from_reason(StalledReason::MigrationFailed);
         let commands = failed.commands_for(&Placeholders { job: Some(without_pod), ..few });
         assert_eq!(commands[0], "kubectl describe job api-migrate-1 -n pay");
         assert!(StalledReason::ALL.iter().all(|reason| !reason.next_steps().is_empty()));
@@ -177,10 +179,14 @@ mod tests {
 
     #[test]
     fn an_explanation_fits_into_a_sentence_about_one_target() {
-        let hold = Explanation::of(HeldReason::OnHold);
+        let hold = Explanation::from_reason(HeldReason::OnHold);
         assert_eq!(hold.clause(), "updates are on hold");
         assert_eq!(hold.commands("web", Some("pay")), ["kubectl release resume web -n pay"]);
-        assert!(Explanation::of(StalledReason::RepositoryNotFound).clause().starts_with("GitHub"));
+        assert!(
+            Explanation::from_reason(StalledReason::RepositoryNotFound)
+                .clause()
+                .starts_with("GitHub")
+        );
         assert_eq!(explain::<HeldReason>("OfANewerOperator"), None);
     }
 }

@@ -20,9 +20,9 @@ use kube::{ResourceExt as _, api::DynamicObject};
 /// A workload of the namespace, followed or not.
 #[derive(Debug, Clone)]
 pub struct Neighbour {
-    /// As kubectl names it: `cronjob/report`.
+    /// Its kind and name, as kubectl writes them: `cronjob/report`.
     name: String,
-    /// `None` unless it is followed.
+    /// The name of its target, or `None` if it is not followed.
     target: Option<String>,
     repo: Option<String>,
     range: Option<String>,
@@ -42,7 +42,7 @@ pub struct LeftBehind {
 
 impl Neighbour {
     /// Returns `None` for a workload that runs nothing, such as the template of a migration.
-    pub fn of(
+    pub fn from_object(
         kind: WorkloadKind,
         object: DynamicObject,
         prefix: &AnnotationPrefix,
@@ -252,7 +252,7 @@ mod tests {
         }
         let object =
             json!({ "metadata": { "name": name, "annotations": annotations }, "spec": spec });
-        Neighbour::of(kind, from_value(object).unwrap(), &AnnotationPrefix::default())
+        Neighbour::from_object(kind, from_value(object).unwrap(), &AnnotationPrefix::default())
     }
 
     fn has_run(target: &str, image: &str) -> Release {

@@ -26,20 +26,19 @@ use crate::print::object;
 /// A workload as it is in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LiveWorkload {
-    /// As kubectl prints it: `deployment.apps/web`.
+    /// Its resource and name, as kubectl prints them: `deployment.apps/web`.
     pub resource: String,
-    /// Such as `Deployment`.
+    /// Its kind, such as `Deployment`.
     pub kind: String,
     pub name: String,
     pub annotations: BTreeMap<String, String>,
     /// The containers of its pod template, init containers first.
     pub containers: Vec<LiveContainer>,
     pub applied: AppliedContainers,
-    /// Whether it has `managedFields`.
-    pub has_owners: bool,
+    pub has_managed_fields: bool,
     /// The operator's field manager: the one that applied the `release` annotation, or else
     /// [`IMAGE_FIELD_MANAGER`].
-    pub operator: String,
+    pub operator_manager: String,
     pub replicas: Replicas,
     /// The revision that its controller gave the template.
     pub revision: Option<String>,
@@ -53,7 +52,7 @@ pub struct LiveWorkload {
 pub struct LiveContainer {
     pub name: ContainerName,
     pub image: String,
-    /// The image's version, as [`version`] formats it.
+    /// The image's version, as [`describe_version`] formats it.
     version: String,
     /// The field managers that own the image.
     pub owners: Vec<Identity>,
@@ -68,47 +67,51 @@ pub struct Replicas {
     pub updated: i64,
     pub available: i64,
     /// Whether the controller has observed the current generation. If not, the counts are stale.
-    pub is_observed: bool,
+    pub are_up_to_date: bool,
 }
 
 impl LiveWorkload {
     /// Parses any object with a pod template.
-    pub fn of(object: &DynamicObject, prefix: &AnnotationPrefix) -> Self {
+    pub fn from_object(object: &DynamicObject, prefix: &AnnotationPrefix) -> Self {
         let TypeMeta { api_version, kind } = object.types.clone().unwrap_or_default();
         let name = object.name_any();
         let ownership = Ownership::decode(object.managed_fields());
-        let workload = workload(object);
+        let workload = parse_workload(object);
         let source = parse_source(object.annotations(), prefix);
         let release_key = prefix.key(AnnotationKey::Release);
 
         let pod_containers = workload.containers();
-        let applied =
-            AppliedContainers::of(workload.kind, &pod_containers, &ownership, &release_key);
+        let applied = AppliedContainers::from_ownership(
+            workload.kind,
+            &pod_containers,
+            &ownership,
+            &release_key,
+        );
         let mut containers = Vec::new();
         for container in pod_containers {
             let owners = ownership.at(&workload.kind.image_path(&container.name)).owners;
             containers.push(LiveContainer {
                 owners: owners.iter().map(|owner| owner.entry.identity().clone()).collect(),
-                version: version(&container.image, source.as_ref()),
+                version: describe_version(&container.image, source.as_ref()),
                 name: container.name,
                 image: container.image,
             });
         }
 
-        let rollout = workload.rollout();
+        let rollout = workload.rollout_facts();
         Self {
-            resource: object::name(&api_version, &kind, &name),
+            resource: object::format_name(&api_version, &kind, &name),
             kind,
             annotations: object.annotations().clone(),
             containers,
             applied,
-            has_owners: ownership.has_entries(),
-            operator: operator_manager(&ownership, &release_key),
+            has_managed_fields: ownership.has_entries(),
+            operator_manager: operator_manager(&ownership, &release_key),
             replicas: Replicas {
                 wanted: rollout.wanted.into(),
                 updated: rollout.updated.into(),
                 available: rollout.available.into(),
-                is_observed: rollout.observed_generation >= rollout.generation,
+                are_up_to_date: rollout.observed_generation >= rollout.generation,
             },
             revision: object.annotations().get("deployment.kubernetes.io/revision").cloned(),
             is_paused: rollout.paused,
@@ -155,7 +158,7 @@ impl LiveWorkload {
         let names = if names.is_empty() {
             let containers: Vec<_> =
                 self.containers.iter().map(LiveContainer::without_owners).collect();
-            let choice = ContainerChoice::of(|key| self.annotation(prefix, key));
+            let choice = ContainerChoice::from_annotations(|key| self.annotation(prefix, key));
             choice.followed(&containers, &self.applied).unwrap_or_default()
         } else {
             names.iter().filter_map(|name| name.parse().ok()).collect()
@@ -179,21 +182,21 @@ impl LiveWorkload {
 }
 
 /// Parses an object with a pod template. An unknown kind is read like a Deployment.
-pub fn workload(object: &DynamicObject) -> WorkloadObject {
+pub fn parse_workload(object: &DynamicObject) -> WorkloadObject {
     let kind = object.types.as_ref().and_then(|types| types.kind.parse().ok());
     WorkloadObject::from_parts(kind.unwrap_or_default(), object.metadata.clone(), &object.data)
 }
 
 /// Returns the `metadata` of a workload's pod template.
 pub fn pod_metadata(object: &DynamicObject) -> Option<&Value> {
-    let (_, template_path) = workload(object).kind.pod_spec_path().split_last()?;
+    let (_, template_path) = parse_workload(object).kind.pod_spec_path().split_last()?;
     let template = template_path.iter().fold(&object.data, |parent, key| &parent[*key]);
     Some(&template["metadata"])
 }
 
 impl LiveContainer {
-    /// Returns the image's [`version`].
-    pub fn tag(&self) -> String {
+    /// Returns the image's version, as [`describe_version`] formats it.
+    pub fn version(&self) -> String {
         self.version.clone()
     }
 
@@ -235,7 +238,7 @@ fn parse_source(
 }
 
 /// Like [`tag`], but a fixed tag comes with the start of its digest.
-pub fn version(image: &str, source: Option<&Source>) -> String {
+pub fn describe_version(image: &str, source: Option<&Source>) -> String {
     if let Some(source) = source
         && let Ok(parsed) = image.parse()
         && let Some(pinned) = source.pinned_version(&parsed)
@@ -245,9 +248,9 @@ pub fn version(image: &str, source: Option<&Source>) -> String {
     tag(image)
 }
 
-/// Like [`short`], but shows the image's `version` if that is a digest.
-pub fn short_as(image: &str, version: &str) -> String {
-    let short = short(image);
+/// Like [`shorten_image`], but shows the image's `version` if that is a digest.
+pub fn shorten_image_with_version(image: &str, version: &str) -> String {
+    let short = shorten_image(image);
     if VersionId::from(version).is_digest() {
         format!("{}:{version}", short.split(':').next().unwrap_or_default())
     } else {
@@ -256,13 +259,13 @@ pub fn short_as(image: &str, version: &str) -> String {
 }
 
 /// Returns the last path segment of an image, with its tag: `web:1.9.2`.
-pub fn short(image: &str) -> &str {
+pub fn shorten_image(image: &str) -> &str {
     let image = image.split_once('@').map_or(image, |(name, _)| name);
     image.rsplit_once('/').map_or(image, |(_, last)| last)
 }
 
 /// Shortens a digest: `sha256:4f1c…a9`.
-pub fn short_digest(digest: &str) -> String {
+pub fn shorten_digest(digest: &str) -> String {
     match digest.split_once(':') {
         Some((algorithm, hex)) if hex.is_ascii() && hex.len() > 8 => {
             format!("{algorithm}:{}…{}", &hex[..4], &hex[hex.len() - 2..])
@@ -289,7 +292,10 @@ mod tests {
     use super::*;
 
     fn live(object: Value) -> LiveWorkload {
-        LiveWorkload::of(&serde_json::from_value(object).unwrap(), &AnnotationPrefix::default())
+        LiveWorkload::from_object(
+            &serde_json::from_value(object).unwrap(),
+            &AnnotationPrefix::default(),
+        )
     }
 
     fn deployment() -> Value {
@@ -336,7 +342,10 @@ mod tests {
     fn images_owners_and_replicas_are_read_from_a_workload() {
         let live = live(deployment());
         assert_eq!(live.resource, "deployment.apps/web");
-        assert_eq!((live.operator.as_str(), live.revision.as_deref()), ("roller", Some("14")));
+        assert_eq!(
+            (live.operator_manager.as_str(), live.revision.as_deref()),
+            ("roller", Some("14"))
+        );
         assert_eq!(live.replicas, Replicas { wanted: 4, updated: 2, ..Replicas::default() });
         let followed = live.followed(&[], &AnnotationPrefix::default());
         let names: Vec<_> = followed.iter().map(|container| container.name.to_string()).collect();
@@ -368,7 +377,7 @@ mod tests {
         #[case] tagged: &str,
         #[case] name: &str,
     ) {
-        assert_eq!((tag(image).as_str(), short(image)), (tagged, name));
+        assert_eq!((tag(image).as_str(), shorten_image(image)), (tagged, name));
     }
 
     #[rstest]
@@ -377,7 +386,7 @@ mod tests {
     #[case("sha256:ééééééééé", "sha256:ééééééééé")]
     #[case("odd", "odd")]
     fn only_a_long_ascii_digest_is_shortened(#[case] digest: &str, #[case] expected: &str) {
-        assert_eq!(short_digest(digest), expected);
+        assert_eq!(shorten_digest(digest), expected);
     }
 
     #[rstest]

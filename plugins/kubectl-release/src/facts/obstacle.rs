@@ -12,14 +12,17 @@ use belay_api::{
 pub use belay_engine::advice::is_block;
 use belay_engine::{
     advice::{Explanation, PUBLISH, Placeholders, PodName, explain, stuck_candidate},
-    judge::PodFacts,
-    reverted::reverted,
+    reverted::find_revert,
     slim::Pod,
     version::{Rank, TagPattern},
 };
 use kube::ResourceExt as _;
 
-use super::{live::LiveWorkload, pods::PodLine, summary::TargetSummary};
+use super::{
+    live::LiveWorkload,
+    pods::{PodLine, pod_facts},
+    summary::TargetSummary,
+};
 use crate::read::{Snapshot, slim::ReplicaSet};
 
 /// Returns the best candidate that the target's settings do not rule out.
@@ -34,14 +37,21 @@ pub fn selected_candidate(status: &TargetStatus) -> Option<&CandidateStatus> {
 pub struct StuckRelease {
     /// The release, its gate and the reason, in one line.
     pub line: String,
-    /// The gate and the release's tag, or `None` if Belay is unsure which release is next.
-    pub gated: Option<(Gate, String)>,
+    /// `None` if Belay is unsure which release is next.
+    pub gated: Option<GatedTag>,
+}
+
+/// A release's tag, and the gate at which it waits.
+#[derive(Debug, Clone)]
+pub struct GatedTag {
+    pub gate: Gate,
+    pub tag: String,
 }
 
 impl StuckRelease {
     /// Returns the best candidate if it is stuck. Waiting for a rollout slot or for `min-age` does
     /// not count.
-    pub fn of(status: &TargetStatus) -> Option<Self> {
+    pub fn from_status(status: &TargetStatus) -> Option<Self> {
         if let Some(stuck) = Self::at_gate(status) {
             return Some(stuck);
         }
@@ -51,12 +61,12 @@ impl StuckRelease {
 
     fn at_gate(status: &TargetStatus) -> Option<Self> {
         let GatedVersion { gate, tag, line } = describe_gated(stuck_candidate(status)?)?;
-        Some(Self { line, gated: Some((gate, tag.to_owned())) })
+        Some(Self { line, gated: Some(GatedTag { gate, tag: tag.to_owned() }) })
     }
 
     /// Whether the release is blocked, which is intended and no fault of the setup.
     pub fn is_blocked(&self) -> bool {
-        self.gated.as_ref().is_some_and(|(gate, _)| is_block(*gate))
+        self.gated.as_ref().is_some_and(|gated| is_block(gated.gate))
     }
 
     /// Returns the next step, unless the line already says what to do. It never lifts a block.
@@ -64,14 +74,14 @@ impl StuckRelease {
         if self.is_blocked() {
             return Some(PUBLISH.to_owned());
         }
-        let (gate, tag) = self.gated.as_ref()?;
+        let GatedTag { gate, tag } = self.gated.as_ref()?;
         let names = Placeholders {
             target: name,
             namespace,
             candidate: Some(tag),
             ..Placeholders::default()
         };
-        Explanation::of(*gate).commands_for(&names).into_iter().next()
+        Explanation::from_reason(*gate).commands_for(&names).into_iter().next()
     }
 }
 
@@ -92,7 +102,7 @@ fn describe_gated(candidate: &CandidateStatus) -> Option<GatedVersion<'_>> {
 
 /// Returns the candidates that wait for a harmless reason but still deserve a line. Those are the
 /// best candidate at each gate, and every candidate that waits for a person.
-pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = GatedVersion<'_>> {
+pub fn versions_at_gates(status: &TargetStatus) -> impl Iterator<Item = GatedVersion<'_>> {
     let mut shown = Vec::new();
     let gated = status.candidates.iter().filter_map(describe_gated);
     gated.filter(move |GatedVersion { gate, .. }| match gate.attention() {
@@ -118,11 +128,12 @@ pub fn outside_range<'s>(
     // An image's tag need not fit the pattern of the releases' tags.
     let running = [&pattern, &TagPattern::default()]
         .into_iter()
-        .map(|pattern| Rank::of(running_tag, pattern, None))
+        .map(|pattern| Rank::from_tag(running_tag, pattern, None))
         .find(|rank| rank.version.is_some())?;
 
     status.candidates.iter().filter_map(describe_gated).find(|version| {
-        version.gate == Gate::Range && Rank::of(version.tag, &pattern, None).is_above(&running)
+        version.gate == Gate::Range
+            && Rank::from_tag(version.tag, &pattern, None).is_above(&running)
     })
 }
 
@@ -134,20 +145,23 @@ pub fn note_message(status: &TargetStatus, note: Note) -> Option<&str> {
 /// Helm or a person restored an older image. It still runs, and the newer release is blocked.
 #[derive(Debug, Clone)]
 pub struct Reverted {
-    pub by_helm: bool,
+    pub is_by_helm: bool,
     /// Says who restored which image, and what is blocked.
     pub line: String,
 }
 
 impl Reverted {
-    /// `target` is the name of the ReleaseTarget.
-    pub fn of(target: &str, status: &TargetStatus) -> Option<Self> {
+    /// Finds a restored image in the status of the ReleaseTarget with the name `target`.
+    pub fn from_status(target: &str, status: &TargetStatus) -> Option<Self> {
         let current = status.current.as_ref()?;
         let image = current.tag.as_ref().or(current.image.as_ref())?;
-        let block = reverted(target, status)?;
-        let by_helm = block.reason.known() == Some(BlockedReason::RolledBackByHelm);
-        let actor = if by_helm { "Helm" } else { "a person" };
-        Some(Self { by_helm, line: format!("{actor} put {image} back; {} is blocked", block.from) })
+        let block = find_revert(target, status)?;
+        let is_by_helm = block.reason.known() == Some(BlockedReason::RolledBackByHelm);
+        let actor = if is_by_helm { "Helm" } else { "a person" };
+        Some(Self {
+            is_by_helm,
+            line: format!("{actor} put {image} back; {} is blocked", block.from),
+        })
     }
 }
 
@@ -160,23 +174,23 @@ pub struct TroubledPod {
 }
 
 impl TroubledPod {
-    /// Pods of a Deployment's older revisions are left out, because they are about to be deleted.
-    /// Those of a StatefulSet count: they can block its rollout.
-    pub fn all(snapshot: &Snapshot) -> Vec<Self> {
+    /// Finds the pods with a problem. Pods of a Deployment's older revisions are left out, because
+    /// they are about to be deleted. Those of a StatefulSet count: they can block its rollout.
+    pub fn find_all(snapshot: &Snapshot) -> Vec<Self> {
         let newest = snapshot.replica_sets.items().first();
         let pods = snapshot.pods.items().iter();
         pods.filter(|pod| newest.is_none_or(|newest| is_owned_by_replica_set(pod, newest)))
-            .filter_map(Self::of)
+            .filter_map(Self::from_pod)
             .collect()
     }
 
-    fn of(pod: &Pod) -> Option<Self> {
-        let line = PodLine::of(pod);
-        if !line.is_trouble() {
+    fn from_pod(pod: &Pod) -> Option<Self> {
+        let line = PodLine::from_pod(pod);
+        if !line.has_problem() {
             return None;
         }
 
-        let facts = PodFacts::from_pod(pod, true);
+        let facts = pod_facts(pod);
         let troubled = facts.containers.iter().find(|container| container.summary().is_some());
         Some(Self { line, container: troubled.map(|container| container.name.name.clone()) })
     }
@@ -187,20 +201,21 @@ impl TroubledPod {
 
     /// Whether its image cannot be pulled.
     pub fn cannot_pull(&self) -> bool {
-        ["ErrImagePull", "ImagePullBackOff", "InvalidImageName"].contains(&self.line.word.as_str())
+        ["ErrImagePull", "ImagePullBackOff", "InvalidImageName"]
+            .contains(&self.line.status.as_str())
     }
 
     /// Explains the kubelet's reason, if Belay knows it.
     pub fn explanation(&self) -> Option<Explanation> {
         if self.cannot_pull() {
-            return Some(Explanation::of(HealthyReason::ImagePullFailed));
+            return Some(Explanation::from_reason(HealthyReason::ImagePullFailed));
         }
-        match self.line.word.as_str() {
-            "Unschedulable" => Some(Explanation::of(ProgressingReason::Unschedulable)),
+        match self.line.status.as_str() {
+            "Unschedulable" => Some(Explanation::from_reason(ProgressingReason::Unschedulable)),
             "CreateContainerError" => {
-                Some(Explanation::of(HealthyReason::CreateContainerConfigError))
+                Some(Explanation::from_reason(HealthyReason::CreateContainerConfigError))
             }
-            word => explain::<HealthyReason>(word),
+            status => explain::<HealthyReason>(status),
         }
     }
 }

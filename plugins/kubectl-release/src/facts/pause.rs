@@ -20,21 +20,26 @@ pub fn describe(pause: &PauseStatus) -> String {
     format!("ScaledObject {}, {effect} for {}", pause.scaled_object, pause.release)
 }
 
-/// Describes the expiry, and returns whether it has passed.
-pub fn describe_expiry(pause: &PauseStatus, now: Timestamp) -> (String, bool) {
+/// Whether the pause should have ended by now.
+pub fn is_overdue(pause: &PauseStatus, now: Timestamp) -> bool {
+    pause.expires.0 <= now
+}
+
+/// Says when the pause expires, or since when it is overdue.
+pub fn describe_expiry(pause: &PauseStatus, now: Timestamp) -> String {
     let expires = pause.expires.0;
-    if expires <= now {
-        (format!("should have ended {} ago", age::between(expires, now)), true)
+    if is_overdue(pause, now) {
+        format!("should have ended {} ago", age::format_between(expires, now))
     } else {
-        (format!("expires in {}", age::between(now, expires)), false)
+        format!("expires in {}", age::format_between(now, expires))
     }
 }
 
 /// Describes the pause, and any notes about it, in one sentence.
-pub fn sentence(status: &TargetStatus, now: Timestamp) -> Option<String> {
+pub fn describe_with_notes(status: &TargetStatus, now: Timestamp) -> Option<String> {
     let mut parts = Vec::new();
     if let Some(pause) = &status.pause {
-        let (expiry, _) = describe_expiry(pause, now);
+        let expiry = describe_expiry(pause, now);
         parts.push(format!("{}, {expiry}", describe(pause)));
     }
     for note in [Note::RolledUnpaused, Note::ResumeUnproven, Note::PauseOverdue] {
@@ -83,13 +88,14 @@ mod tests {
         #[case] expected: &str,
         #[case] is_over: bool,
     ) {
-        assert_eq!(describe_expiry(&pause("scale-in"), at(now)), (expected.to_owned(), is_over));
+        assert_eq!(describe_expiry(&pause("scale-in"), at(now)), expected);
+        assert_eq!(is_overdue(&pause("scale-in"), at(now)), is_over);
     }
 
     #[test]
     fn sentence_includes_the_notes_about_the_pause() {
         let mut status = TargetStatus::default();
-        assert_eq!(sentence(&status, at(0)), None);
+        assert_eq!(describe_with_notes(&status, at(0)), None);
 
         status.conditions.push(Condition {
             type_: "RolledUnpaused".to_owned(),
@@ -100,10 +106,10 @@ mod tests {
             observed_generation: None,
         });
         let unpaused = "RolledUnpaused: there is no ScaledObject web";
-        assert_eq!(sentence(&status, at(0)).as_deref(), Some(unpaused));
+        assert_eq!(describe_with_notes(&status, at(0)).as_deref(), Some(unpaused));
 
         status.pause = Some(pause("full"));
-        let text = sentence(&status, at(940)).unwrap();
+        let text = describe_with_notes(&status, at(940)).unwrap();
         assert!(text.starts_with("ScaledObject web, scaling held") && text.ends_with(unpaused));
     }
 }

@@ -16,7 +16,7 @@ use belay_engine::{
 use kube::ResourceExt as _;
 
 use super::{
-    automation::{self, Row, active},
+    automation::{self, Row, release_marked_active},
     history::describe_requester,
     plan::{RollbackPreview, RollbackPreviewError, RollbackRequest, choose_route},
 };
@@ -24,7 +24,7 @@ use crate::{print::Icon, read::Snapshot};
 
 /// Returns the rows that describe the target's state.
 pub fn rows(snapshot: &Snapshot, prefix: Option<&AnnotationPrefix>) -> Vec<Row> {
-    let active = active(snapshot);
+    let active = release_marked_active(snapshot);
 
     let mut rows = vec![release_row(active)];
     rows.extend(unfinished_deployment_row(snapshot, prefix));
@@ -47,7 +47,8 @@ fn release_row(active: Option<&Release>) -> Row {
         if condition(release, kind).is_some_and(|condition| condition.status == bad_status) {
             row.icon = Icon::Bad;
             row.text = format!("{}, {kind}={bad_status}", row.text);
-            row.explanation = Some(Explanation::of(RollbackRequiredReason::AnalysisFailed));
+            row.explanation =
+                Some(Explanation::from_reason(RollbackRequiredReason::AnalysisFailed));
         }
     }
     row
@@ -60,7 +61,7 @@ fn invalid_annotations_row(release: &Release) -> Option<Row> {
     }
 
     let explanation = explain::<AnnotationsValidReason>(&valid.reason);
-    Some(Row::of_condition("Release", Icon::Warn, valid, explanation).with_name(name(release)))
+    Some(Row::from_condition("Release", Icon::Warn, valid, explanation).with_name(name(release)))
 }
 
 /// Returns the newest Rollback that had not ended when the active Release started.
@@ -117,7 +118,7 @@ fn rollback_row(rollback: &Rollback) -> Row {
 }
 
 /// Plans a rollback with the operator's own rules.
-pub fn plan(
+pub fn preview_rollback(
     snapshot: &Snapshot,
     prefix: AnnotationPrefix,
     request: &RollbackRequest<'_>,
@@ -132,5 +133,5 @@ pub fn plan(
     let route = choose_route(snapshot, request.to, |release| {
         Ok(foresee_pipeline_rollback(&target, &facts, &settings, release, request.force))
     })?;
-    Ok(route.plan)
+    Ok(route.preview)
 }

@@ -12,7 +12,7 @@ pub struct PodLine {
     pub name: String,
     pub icon: Icon,
     /// The status, as `kubectl get pods` shows it.
-    pub word: String,
+    pub status: String,
     pub created: Option<Timestamp>,
     /// The ready count, or the problem.
     pub info: String,
@@ -24,34 +24,41 @@ pub struct PodLine {
 const NORMAL_WAITING_REASONS: [&str; 3] = ["ContainerCreating", "PodInitializing", ""];
 
 impl PodLine {
-    pub fn of(pod: &Pod) -> Self {
-        let facts = PodFacts::from_pod(pod, true);
-        let PodState { icon, word, info } = PodState::of(pod, &facts);
+    pub fn from_pod(pod: &Pod) -> Self {
+        let facts = pod_facts(pod);
+        let PodState { icon, status, info } = PodState::from_pod(pod, &facts);
         let created = pod.metadata.creation_timestamp.as_ref().map(|time| time.0);
         let container = first_problem(&facts).map(|problem| problem.container);
-        Self { name: facts.name, icon, word, created, info, container }
+        Self { name: facts.name, icon, status, created, info, container }
     }
 
     /// Whether the pod has a problem that will not go away by itself.
-    pub fn is_trouble(&self) -> bool {
+    pub fn has_problem(&self) -> bool {
         self.icon == Icon::Bad
     }
 
     /// Formats it for a log: `pod web-1 app ImagePullBackOff: manifest unknown`.
-    pub fn brief(&self) -> String {
+    pub fn log_line(&self) -> String {
         if let Some(container) = &self.container
             && let Some(rest) = self.info.strip_prefix(container)
             && let Some(details) = rest.strip_prefix(": ")
         {
-            return format!("pod {} {container} {}: {details}", self.name, self.word);
+            return format!("pod {} {container} {}: {details}", self.name, self.status);
         }
-        format!("pod {} {} {}", self.name, self.word, self.info)
+        format!("pod {} {} {}", self.name, self.status, self.info)
     }
 
     /// Formats it for a sentence: `pod web-1 ImagePullBackOff: app: manifest unknown`.
     pub fn sentence(&self) -> String {
-        format!("pod {} {}: {}", self.name, self.word, self.info)
+        format!("pod {} {}: {}", self.name, self.status, self.info)
     }
+}
+
+/// Reads a pod's status as the operator does.
+pub(super) fn pod_facts(pod: &Pod) -> PodFacts {
+    // Only the operator's verdict depends on which template a pod comes from.
+    let is_new = true;
+    PodFacts::from_pod(pod, is_new)
 }
 
 struct ContainerProblem<'a> {
@@ -84,16 +91,16 @@ fn first_problem(facts: &PodFacts) -> Option<ContainerProblem<'_>> {
 /// The part of a [`PodLine`] that depends on the pod's status.
 struct PodState {
     icon: Icon,
-    word: String,
+    status: String,
     info: String,
 }
 
 impl PodState {
-    fn new(icon: Icon, word: &str, info: String) -> Self {
-        Self { icon, word: word.to_owned(), info }
+    fn new(icon: Icon, status: &str, info: String) -> Self {
+        Self { icon, status: status.to_owned(), info }
     }
 
-    fn of(pod: &Pod, facts: &PodFacts) -> Self {
+    fn from_pod(pod: &Pod, facts: &PodFacts) -> Self {
         if facts.deleting {
             return Self::new(Icon::Busy, "Terminating", ready_count(pod));
         }
@@ -105,34 +112,34 @@ impl PodState {
                 if details.is_empty() { container } else { format!("{container}: {details}") };
             return Self::new(Icon::Bad, reason, info);
         }
-        Self::of_phase(pod, facts)
+        Self::from_phase(pod, facts)
     }
 
-    fn of_phase(pod: &Pod, facts: &PodFacts) -> Self {
+    fn from_phase(pod: &Pod, facts: &PodFacts) -> Self {
         let status = pod.status.as_ref();
         let phase = status.and_then(|status| status.phase.as_deref()).unwrap_or("Unknown");
-        let word = status.and_then(|status| status.reason.as_deref()).unwrap_or(phase);
+        let reason = status.and_then(|status| status.reason.as_deref()).unwrap_or(phase);
 
         match phase {
             "Failed" => {
                 let message = status.and_then(|status| status.message.clone()).unwrap_or_default();
                 // An evicted pod is replaced, so no one needs to act.
                 let icon = if facts.disrupted { Icon::Warn } else { Icon::Bad };
-                Self::new(icon, word, message)
+                Self::new(icon, reason, message)
             }
-            "Succeeded" => Self::new(Icon::Idle, word, ready_count(pod)),
+            "Succeeded" => Self::new(Icon::Idle, reason, ready_count(pod)),
             "Running" => {
                 let icon = if facts.ready { Icon::Good } else { Icon::Busy };
                 let most_restarts =
                     facts.containers.iter().map(|container| container.restarts).max();
                 let restarts = restarts_suffix(most_restarts.unwrap_or_default());
-                Self::new(icon, word, ready_count(pod) + &restarts)
+                Self::new(icon, reason, ready_count(pod) + &restarts)
             }
             _ => {
                 let waiting =
                     facts.containers.iter().find_map(|container| container.waiting.as_deref());
-                let word = waiting.filter(|reason| !reason.is_empty()).unwrap_or(word);
-                Self::new(Icon::Busy, word, ready_count(pod))
+                let reason = waiting.filter(|waiting| !waiting.is_empty()).unwrap_or(reason);
+                Self::new(Icon::Busy, reason, ready_count(pod))
             }
         }
     }
@@ -166,7 +173,7 @@ mod tests {
             "spec": {"containers": [{"name": "app"}]},
         });
         pod["status"] = status;
-        PodLine::of(&serde_json::from_value(pod).unwrap())
+        PodLine::from_pod(&serde_json::from_value(pod).unwrap())
     }
 
     fn container(state: Value, last: Value, restarts: i32) -> Value {
@@ -186,7 +193,7 @@ mod tests {
     fn a_colon_in_the_schedulers_message_names_no_container() {
         let line = line(json!({"conditions": [{"type": "PodScheduled", "status": "False",
             "reason": "Unschedulable", "message": "0/2 nodes are available: no cpu"}]}));
-        assert_eq!(line.brief(), "pod web-1 Unschedulable 0/2 nodes are available: no cpu");
+        assert_eq!(line.log_line(), "pod web-1 Unschedulable 0/2 nodes are available: no cpu");
     }
 
     #[rstest]
@@ -240,6 +247,6 @@ mod tests {
         #[case] info: &str,
     ) {
         let line = line(status);
-        assert_eq!((line.icon, line.word.as_str(), line.info.as_str()), (icon, word, info));
+        assert_eq!((line.icon, line.status.as_str(), line.info.as_str()), (icon, word, info));
     }
 }

@@ -16,15 +16,15 @@ use crate::print::Icon;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TargetSummary {
     /// The reason of `Ready` as the operator wrote it, or `Unknown` if there is none.
-    pub word: String,
+    pub reason_text: String,
     /// The parsed reason, if this version knows it.
     pub reason: Option<TargetReadyReason>,
     /// When the target entered this state, according to its conditions.
     pub since: Option<Timestamp>,
     pub message: String,
-    /// Set if `Stalled` is true.
+    /// The condition `Stalled`, if it is true.
     pub stalled: Option<TrueCondition<StalledReason>>,
-    /// Set if `Progressing` is true.
+    /// The condition `Progressing`, if it is true.
     pub progressing: Option<TrueCondition<ProgressingReason>>,
 }
 
@@ -32,7 +32,7 @@ pub struct TargetSummary {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrueCondition<T> {
     /// The reason as the operator wrote it.
-    pub word: String,
+    pub reason_text: String,
     /// The parsed reason, if this version knows it.
     pub reason: Option<T>,
     pub message: String,
@@ -40,7 +40,7 @@ pub struct TrueCondition<T> {
 
 impl TargetSummary {
     /// Summarizes a status. A missing one counts as `Unknown`.
-    pub fn of(status: Option<&TargetStatus>) -> Self {
+    pub fn from_status(status: Option<&TargetStatus>) -> Self {
         let conditions = status.map(|status| status.conditions.as_slice()).unwrap_or_default();
         let Some(ready) = find(conditions, TargetCondition::Ready.as_str()) else {
             return Self::unknown("the operator has not written a status yet");
@@ -60,18 +60,18 @@ impl TargetSummary {
         };
 
         Self {
-            word: ready.reason.clone(),
+            reason_text: ready.reason.clone(),
             reason,
             since: Some(matching.unwrap_or(ready).last_transition_time.0),
             message: ready.message.clone(),
-            stalled: stalled.map(TrueCondition::of),
-            progressing: progressing.map(TrueCondition::of),
+            stalled: stalled.map(TrueCondition::from_condition),
+            progressing: progressing.map(TrueCondition::from_condition),
         }
     }
 
     pub fn unknown(why: &str) -> Self {
         Self {
-            word: TargetReadyReason::Unknown.as_str().to_owned(),
+            reason_text: TargetReadyReason::Unknown.as_str().to_owned(),
             reason: Some(TargetReadyReason::Unknown),
             since: None,
             message: why.to_owned(),
@@ -99,14 +99,14 @@ impl TargetSummary {
                 | TargetReadyReason::Failed
                 | TargetReadyReason::RolledBack,
             ) => Icon::Bad,
-            None if self.is_observed() => Icon::Idle,
+            None if self.is_in_observe_mode() => Icon::Idle,
             Some(TargetReadyReason::Unknown) | None => Icon::Warn,
         }
     }
 
     /// Whether Belay only reports what it would deploy.
-    pub fn is_observed(&self) -> bool {
-        self.word == PassiveReason::Observed.as_str()
+    pub fn is_in_observe_mode(&self) -> bool {
+        self.reason_text == PassiveReason::Observed.as_str()
     }
 
     /// Whether Belay waits for a rollout that began before it knew the workload.
@@ -159,13 +159,13 @@ pub(super) fn find_true(conditions: &[Condition], kind: impl NamedValue) -> Opti
 impl<T: NamedValue> TrueCondition<T> {
     /// Formats the reason, followed by the message if there is one.
     pub fn sentence(&self) -> String {
-        let Self { word, message, .. } = self;
-        if message.is_empty() { word.clone() } else { format!("{word}: {message}") }
+        let Self { reason_text, message, .. } = self;
+        if message.is_empty() { reason_text.clone() } else { format!("{reason_text}: {message}") }
     }
 
-    fn of(condition: &Condition) -> Self {
+    fn from_condition(condition: &Condition) -> Self {
         Self {
-            word: condition.reason.clone(),
+            reason_text: condition.reason.clone(),
             reason: parse(&condition.reason).ok(),
             message: condition.message.clone(),
         }
@@ -187,7 +187,7 @@ mod tests {
             })
         });
         let status = json!({"conditions": conditions.collect::<Vec<_>>()});
-        TargetSummary::of(Some(&serde_json::from_value(status).unwrap()))
+        TargetSummary::from_status(Some(&serde_json::from_value(status).unwrap()))
     }
 
     #[rstest]
@@ -213,7 +213,7 @@ mod tests {
         #[case] ends: bool,
     ) {
         let summary = summary(&conditions);
-        assert_eq!(summary.word, word);
+        assert_eq!(summary.reason_text, word);
         assert_eq!((summary.is_bad(), summary.is_final()), (bad, ends));
     }
 

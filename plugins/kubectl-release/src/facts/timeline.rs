@@ -26,7 +26,7 @@ pub struct TimelineRow {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Timestamp>,
     pub namespace: String,
-    /// `None` for a freeze.
+    /// The target's name, or `None` for a freeze.
     pub target: Option<String>,
     pub event: &'static str,
     pub version: Option<String>,
@@ -47,7 +47,7 @@ const NOT_ROLLED_BACK: &str = "not-rolled-back";
 impl TimelineRow {
     /// The row for a target's hold, or for a freeze if `target` is `None`. The time comes from the
     /// record, or from `since` if there is no record.
-    pub fn of_hold(
+    pub fn from_hold(
         namespace: String,
         target: Option<String>,
         record: Option<HoldRecord>,
@@ -77,16 +77,16 @@ impl TimelineRow {
     }
 
     /// The row for a hold that a Release has logged. It is `None` if the hold still lasts.
-    fn of_ended_hold(release: &Release, hold: LoggedHold) -> Option<Self> {
+    fn from_ended_hold(release: &Release, hold: LoggedHold) -> Option<Self> {
         let until = Some(hold.end?);
         let namespace = release.namespace().unwrap_or_default();
 
-        let row = if hold.freeze {
-            Self::of_hold(namespace, None, None, hold.start)
+        let row = if hold.is_freeze {
+            Self::from_hold(namespace, None, None, hold.start)
         } else {
             let target = release.spec.config.target_name.clone();
             let version = Some(history::tag(release).to_owned());
-            Self { version, ..Self::of_hold(namespace, Some(target), None, hold.start) }
+            Self { version, ..Self::from_hold(namespace, Some(target), None, hold.start) }
         };
         Some(Self { until, by: hold.by, note: hold.reason, ..row })
     }
@@ -168,29 +168,29 @@ pub fn timeline<'a>(
         holds.add(hold);
     }
 
-    let mut changes = Vec::new();
+    let mut rows = Vec::new();
     for ((namespace, target), TargetRecords { releases, rollbacks }) in &targets {
         let prefix = prefix_of(namespace, target);
         for release in releases {
             for activation in activations(release) {
-                changes.extend(activation_rows(release, activation, rollbacks, &prefix));
+                rows.extend(activation_rows(release, activation, rollbacks, &prefix));
             }
 
-            let logged = LoggedHold::all(release, &prefix).into_iter();
-            for ended in logged.filter_map(|hold| TimelineRow::of_ended_hold(release, hold)) {
+            let logged = LoggedHold::all_from_release(release, &prefix).into_iter();
+            for ended in logged.filter_map(|hold| TimelineRow::from_ended_hold(release, hold)) {
                 if !holds.is_known_freeze(&ended) {
                     holds.add(ended);
                 }
             }
         }
-        changes.extend(rollbacks.iter().filter_map(|rollback| rollback_row(rollback, releases)));
+        rows.extend(rollbacks.iter().filter_map(|rollback| rollback_row(rollback, releases)));
     }
-    changes.extend(holds.rows);
+    rows.extend(holds.rows);
 
     // Times have whole seconds. The stable sort keeps failure, rollback and hold in that order.
-    changes.sort_by_key(|change| change.time);
-    changes.reverse();
-    changes
+    rows.sort_by_key(|row| row.time);
+    rows.reverse();
+    rows
 }
 
 /// Returns a row for the start of an activation, and another if it failed. The first is left out
@@ -201,7 +201,7 @@ fn activation_rows(
     rollbacks: &[&Rollback],
     prefix: &AnnotationPrefix,
 ) -> Vec<TimelineRow> {
-    let approval = Approved::read(release, prefix);
+    let approval = Approved::from_release(release, prefix);
     let approval = approval.filter(|approval| approval.ordinal == activation.ordinal);
     let start = TimelineRow {
         time: activation.start_time.0,
@@ -216,17 +216,17 @@ fn activation_rows(
         object: format!("release.belay.dev/{}", release.name_any()),
     };
 
-    let mut changes = Vec::new();
+    let mut rows = Vec::new();
     if rollback_to(release, activation, rollbacks.iter().copied()).is_none() {
-        changes.push(start.clone());
+        rows.push(start.clone());
     }
     if history::verdict(activation) == Some(Verdict::Failed) {
-        changes.push(failure_row(release, activation, start));
+        rows.push(failure_row(release, activation, start));
     }
-    changes
+    rows
 }
 
-/// `start` is the row for the start of the activation that has failed.
+/// Returns the row for an activation's failure. `start` is the row for its start.
 fn failure_row(release: &Release, activation: &Activation, start: TimelineRow) -> TimelineRow {
     let mut time = activation.end_time.as_ref().map_or(start.time, |end| end.0);
     let mut note = activation.message.clone();
@@ -256,7 +256,8 @@ fn rollback_row(rollback: &Rollback, releases: &[&Release]) -> Option<TimelineRo
     };
 
     let notes = [
-        history::from_release(rollback).map(|name| format!("from {}", version_of(releases, name))),
+        history::from_release_name(rollback)
+            .map(|name| format!("from {}", version_of(releases, name))),
         given_reason(rollback).map(str::to_owned),
         failure.map(|failure| failure.reason.clone()),
     ];
@@ -268,7 +269,8 @@ fn rollback_row(rollback: &Rollback, releases: &[&Release]) -> Option<TimelineRo
         namespace: rollback.namespace().unwrap_or_default(),
         target: Some(rollback.spec.to_release_ref.target.clone()),
         event,
-        version: history::to_release(rollback).map(|name| version_of(releases, name).to_owned()),
+        version: history::to_release_name(rollback)
+            .map(|name| version_of(releases, name).to_owned()),
         by: Some(rollback.spec.initiated_by.principal.clone()),
         note: if notes.is_empty() { None } else { Some(notes.join("; ")) },
         url: status.deployment_url.clone(),
@@ -293,7 +295,7 @@ mod tests {
         let until = Some(Timestamp::from_second(start + 100).unwrap());
         TimelineRow {
             until,
-            ..TimelineRow::of_hold(namespace.into(), target.map(Into::into), None, since)
+            ..TimelineRow::from_hold(namespace.into(), target.map(Into::into), None, since)
         }
     }
 

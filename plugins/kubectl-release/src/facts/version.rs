@@ -41,9 +41,10 @@ pub struct Build {
 }
 
 impl Build {
-    /// `announced` is the `VERSION+COMMIT` on the operator's Lease. The commit counts only if that
-    /// version is the Deployment's, because an older operator does not remove the annotation.
-    pub fn of_operator(version: String, announced: Option<&str>) -> Self {
+    /// Returns an operator's build. `announced` is the `VERSION+COMMIT` on its Lease. The commit
+    /// counts only if that version is the Deployment's, because an older operator does not remove
+    /// the annotation.
+    pub fn for_operator(version: String, announced: Option<&str>) -> Self {
         let commit = announced.and_then(|build| build.strip_prefix(&version)?.strip_prefix('+'));
         let commit = commit.filter(|hash| hash.bytes().all(|byte| byte.is_ascii_hexdigit()));
         Self { commit: commit.map(str::to_owned), version }
@@ -132,7 +133,7 @@ mod tests {
         #[case] differs: bool,
     ) {
         let plugin = Build { version: "0.3.2".to_owned(), commit: Some("aa".to_owned()) };
-        let operator = Build::of_operator(version.to_owned(), announced);
+        let operator = Build::for_operator(version.to_owned(), announced);
         assert_eq!(plugin.differs_from(&operator), differs);
     }
 

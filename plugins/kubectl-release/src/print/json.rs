@@ -3,12 +3,12 @@
 use serde_json::Value;
 
 /// Serializes to one line, with sorted keys and Go's escapes.
-pub(super) fn compact(value: &Value) -> String {
-    escaped(&sorted(value).to_string())
+pub(super) fn to_compact_string(value: &Value) -> String {
+    escape_html(&with_sorted_keys(value).to_string())
 }
 
 /// Returns a copy in which the keys of every object are sorted.
-pub(super) fn sorted(value: &Value) -> Value {
+pub(super) fn with_sorted_keys(value: &Value) -> Value {
     let mut sorted = value.clone();
     sorted.sort_all_objects();
     sorted
@@ -16,7 +16,7 @@ pub(super) fn sorted(value: &Value) -> Value {
 
 /// Escapes HTML characters as Go does. In JSON they occur only inside strings, so a plain replace
 /// is safe.
-pub(super) fn escaped(json: &str) -> String {
+pub(super) fn escape_html(json: &str) -> String {
     json.replace('<', "\\u003c")
         .replace('>', "\\u003e")
         .replace('&', "\\u0026")

@@ -6,7 +6,7 @@ use serde::Serialize as _;
 use serde_json::{Value, json};
 
 use super::{
-    json::{self, escaped, sorted},
+    json::{self, escape_html, with_sorted_keys},
     jsonpath::Template,
     width,
 };
@@ -23,8 +23,8 @@ pub fn print(
     out: &mut Console,
 ) -> Result<(), Error> {
     let text = match format {
-        Format::Json | Format::Wide => json(value),
-        Format::Yaml => yaml(value)?,
+        Format::Json | Format::Wide => format_json(value),
+        Format::Yaml => format_yaml(value)?,
         Format::Name => names.iter().flat_map(|name| [name.as_str(), "\n"]).collect(),
         Format::JsonPath(template) => {
             let parsed = Template::parse(template)
@@ -33,13 +33,15 @@ pub fn print(
                 .evaluate(value)
                 .map_err(|why| Error::other(format!("-o jsonpath={template}: {why}")))?
         }
-        Format::Columns { columns, has_headers } => custom_columns(value, columns, *has_headers)?,
+        Format::Columns { columns, has_headers } => {
+            format_custom_columns(value, columns, *has_headers)?
+        }
     };
-    Ok(out.raw(&text)?)
+    Ok(out.write_raw(&text)?)
 }
 
 /// Formats a row for each item of a list, as kubectl does.
-fn custom_columns(value: &Value, columns: &str, has_headers: bool) -> Result<String, Error> {
+fn format_custom_columns(value: &Value, columns: &str, has_headers: bool) -> Result<String, Error> {
     const GAP: usize = 3;
     const MIN_WIDTH: usize = 6;
 
@@ -81,33 +83,33 @@ fn column_cells(path: &str, items: &[Value]) -> Result<Vec<String>, Error> {
 }
 
 /// Formats JSON with an indent of four spaces, as kubectl does.
-pub fn json(value: &Value) -> String {
+pub fn format_json(value: &Value) -> String {
     let mut text = Vec::new();
     let formatter = serde_json::ser::PrettyFormatter::with_indent(b"    ");
     let mut serializer = serde_json::Serializer::with_formatter(&mut text, formatter);
 
     // This cannot fail: all keys are strings, and the writer is a `Vec`.
-    if sorted(value).serialize(&mut serializer).is_err() {
+    if with_sorted_keys(value).serialize(&mut serializer).is_err() {
         return String::new();
     }
     text.push(b'\n');
-    escaped(&String::from_utf8(text).unwrap_or_default())
+    escape_html(&String::from_utf8(text).unwrap_or_default())
 }
 
 /// Formats JSON as one line.
-pub fn compact(value: &Value) -> String {
-    format!("{}\n", json::compact(value))
+pub fn format_json_line(value: &Value) -> String {
+    format!("{}\n", json::to_compact_string(value))
 }
 
 /// Formats YAML with sorted keys, as kubectl does.
-pub fn yaml(value: &Value) -> Result<String, Error> {
-    let text = serde_saphyr::to_string(&sorted(value))
+pub fn format_yaml(value: &Value) -> Result<String, Error> {
+    let text = serde_saphyr::to_string(&with_sorted_keys(value))
         .map_err(|error| Error::other(format!("print it as YAML: {error}")))?;
     Ok(if text.ends_with('\n') { text } else { format!("{text}\n") })
 }
 
 /// Formats `kind.group/name` in lower case. The core group has no suffix.
-pub fn name(api_version: &str, kind: &str, name: &str) -> String {
+pub fn format_name(api_version: &str, kind: &str, name: &str) -> String {
     let kind = kind.to_ascii_lowercase();
     match api_version.split_once('/') {
         Some((group, _)) => format!("{kind}.{group}/{name}"),
@@ -123,10 +125,10 @@ pub fn without_managed_fields(mut object: Value) -> Value {
     object
 }
 
-/// The [`name`] of an object.
+/// Formats the name of an object as [`format_name`] does.
 pub fn name_of(object: &Value) -> String {
     let text = |pointer| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
-    name(text("/apiVersion"), text("/kind"), text("/metadata/name"))
+    format_name(text("/apiVersion"), text("/kind"), text("/metadata/name"))
 }
 
 /// Prints an object as kubectl does.

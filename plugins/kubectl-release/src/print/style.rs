@@ -98,14 +98,14 @@ impl Icon {
 /// Whether a stream gets colour, and whether it is limited to ASCII.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Style {
-    pub colour: bool,
-    pub ascii: bool,
+    pub uses_colour: bool,
+    pub is_ascii_only: bool,
 }
 
 impl Style {
     /// Wraps the text in its colour's escape codes, if colour is on.
     pub fn paint(self, paint: Paint, text: &str) -> String {
-        if !self.colour || paint == Paint::Plain || text.is_empty() {
+        if !self.uses_colour || paint == Paint::Plain || text.is_empty() {
             return text.to_owned();
         }
         let ansi = paint.ansi();
@@ -114,7 +114,7 @@ impl Style {
 
     /// Converts the text to ASCII, if the stream is limited to that.
     pub fn fit_charset(self, text: &str) -> Cow<'_, str> {
-        if !self.ascii || text.is_ascii() {
+        if !self.is_ascii_only || text.is_ascii() {
             return Cow::Borrowed(text);
         }
 
@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn every_symbol_has_an_ascii_form() {
-        let style = Style { colour: false, ascii: true };
+        let style = Style { uses_colour: false, is_ascii_only: true };
         assert_eq!(style.fit_charset("✔⚠✖◌•–→…├─└│≤é"), "+!xo*-->...|-`|<=\\u{e9}");
     }
 

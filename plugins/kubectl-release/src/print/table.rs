@@ -107,13 +107,13 @@ impl Table {
         let mut lines = Vec::new();
         if self.has_headers {
             let header: Vec<_> = self.columns.iter().map(|column| Line::from(*column)).collect();
-            lines.push(self.aligned(&header, style, widths));
+            lines.push(self.align_row(&header, style, widths));
         }
-        lines.extend(self.rows.iter().map(|row| self.aligned(row, style, widths)));
+        lines.extend(self.rows.iter().map(|row| self.align_row(row, style, widths)));
         lines
     }
 
-    fn aligned(&self, cells: &[Line], style: Style, widths: &[usize]) -> Line {
+    fn align_row(&self, cells: &[Line], style: Style, widths: &[usize]) -> Line {
         let mut line = Line::new();
         let mut padding = 0;
         for ((cell, column), &column_width) in cells.iter().zip(&self.columns).zip(widths) {
@@ -143,7 +143,7 @@ impl Table {
     }
 
     pub fn print(&self, out: &mut Console) -> io::Result<()> {
-        out.lines(self.lines(out.style))
+        out.print_lines(self.lines(out.style))
     }
 }
 
@@ -167,7 +167,7 @@ mod tests {
             "NAME  STATUS   INFO\n日本  ✔ Ready  -\na     b        more…\n"
         );
         assert_eq!(
-            text(&table, Style { colour: false, ascii: true }).lines().nth(2).unwrap(),
+            text(&table, Style { uses_colour: false, is_ascii_only: true }).lines().nth(2).unwrap(),
             "a                 b        more..."
         );
     }
@@ -177,7 +177,7 @@ mod tests {
         let mut table = Table::new(&["A", "B"]);
         table.push_row([Line::styled(Paint::Bad, "xx"), "y".into()]);
         assert_eq!(
-            text(&table, Style { colour: true, ascii: false }),
+            text(&table, Style { uses_colour: true, is_ascii_only: false }),
             "A   B\n\u{1b}[31mxx\u{1b}[0m  y\n"
         );
     }

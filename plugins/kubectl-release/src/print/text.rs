@@ -64,7 +64,7 @@ impl Line {
 
     /// Lets the line wrap and continue at column `indent`. An indent that is already set is kept.
     #[must_use]
-    pub fn hanging(self, indent: usize) -> Self {
+    pub fn with_hanging_indent(self, indent: usize) -> Self {
         Self { indent: self.indent.or(Some(indent)), ..self }
     }
 
@@ -167,7 +167,7 @@ impl Line {
     }
 
     /// Like `render`, but truncated to `columns`.
-    pub fn clipped(&self, style: Style, columns: usize) -> String {
+    pub fn render_clipped(&self, style: Style, columns: usize) -> String {
         let mut remaining = columns;
         let mut clipped = String::new();
         for span in &self.spans {
@@ -247,7 +247,7 @@ mod tests {
         &["Cause: the next", "       `helm upgrade x` keeps", "       it"]
     )]
     fn text_wraps_and_a_command_stays_whole(#[case] text: &str, #[case] expected: &[&str]) {
-        let lines = Line::from(text).hanging(7).wrapped(Style::default(), 30);
+        let lines = Line::from(text).with_hanging_indent(7).wrapped(Style::default(), 30);
         let lines: Vec<_> = lines.iter().map(|line| line.render(Style::default())).collect();
         assert_eq!(lines, expected);
     }
@@ -255,16 +255,19 @@ mod tests {
     #[test]
     fn a_line_is_cleaned_and_coloured_piece_by_piece() {
         let line = Line::new().plain("a\u{1b}[2J ").icon(Icon::Bad, "Stalled");
-        let style = Style { colour: true, ascii: false };
+        let style = Style { uses_colour: true, is_ascii_only: false };
         assert_eq!(line.render(style), "a^[[2J \u{1b}[31m✖ Stalled\u{1b}[0m");
-        assert_eq!(line.render(Style { colour: false, ascii: true }), "a^[[2J x Stalled");
+        assert_eq!(
+            line.render(Style { uses_colour: false, is_ascii_only: true }),
+            "a^[[2J x Stalled"
+        );
     }
 
     #[test]
     fn a_line_is_clipped_by_columns_not_by_bytes() {
         let line = Line::new().plain("日本").dim("語x");
-        assert_eq!(line.clipped(Style::default(), 5), "日本");
-        assert_eq!(line.clipped(Style::default(), 6), "日本語");
-        assert_eq!(line.clipped(Style::default(), 99), "日本語x");
+        assert_eq!(line.render_clipped(Style::default(), 5), "日本");
+        assert_eq!(line.render_clipped(Style::default(), 6), "日本語");
+        assert_eq!(line.render_clipped(Style::default(), 99), "日本語x");
     }
 }

@@ -11,7 +11,7 @@ use kube::{
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::fact::Fact;
+use super::fact::{Fact, NOT_SERVED};
 use crate::{
     Cluster,
     error::{Error, ErrorClass},
@@ -32,19 +32,19 @@ impl Cluster {
             None => request.await,
             Some(limit) => tokio::time::timeout(limit, request)
                 .await
-                .map_err(|_| self.no_answer(attempt, limit))?,
+                .map_err(|_| self.timeout_error(attempt, limit))?,
         };
 
         result.map_err(|error| {
             let error = Error::from_kube(attempt, &error);
             if error.class == ErrorClass::Unreachable && error.hints.is_empty() {
-                return error.hint(format!("the API server is {}", self.server));
+                return error.with_hint(format!("the API server is {}", self.server));
             }
             error
         })
     }
 
-    fn no_answer(&self, attempt: &str, limit: Duration) -> Error {
+    fn timeout_error(&self, attempt: &str, limit: Duration) -> Error {
         let seconds = limit.as_secs_f64();
         let server = &self.server;
         let route = match &self.proxy {
@@ -53,7 +53,8 @@ impl Cluster {
         };
 
         let message = format!("{attempt}: no answer from {server}{route} within {seconds}s");
-        Error::new(ErrorClass::Unreachable, message).hint("give it longer with --request-timeout")
+        Error::new(ErrorClass::Unreachable, message)
+            .with_hint("give it longer with --request-timeout")
     }
 
     /// Gets an untyped object, or `None` if it does not exist. If the kind is not served, the error
@@ -67,7 +68,7 @@ impl Cluster {
         let attempt = format!("get {} \"{name}\"", resource_name(kind));
         match self.request(&attempt, self.api(kind, namespace).get(name)).await {
             Ok(object) => Ok(Some(object)),
-            Err(error) if is_unserved(&error) => Err(unserved(kind)),
+            Err(error) if is_not_served(&error) => Err(not_served_error(kind)),
             Err(error) if error.class == ErrorClass::NotFound => Ok(None),
             Err(error) => Err(error),
         }
@@ -80,11 +81,11 @@ impl Cluster {
         namespace: Option<&str>,
         params: &ListParams,
     ) -> Result<Vec<DynamicObject>, Error> {
-        Ok(self.page(kind, namespace, params).await?.items)
+        Ok(self.list_page(kind, namespace, params).await?.items)
     }
 
     /// Lists a kind page by page. Errors are as for [`Cluster::get`].
-    pub async fn pages(
+    pub async fn list_all(
         &self,
         kind: &ApiResource,
         namespace: Option<&str>,
@@ -95,7 +96,7 @@ impl Cluster {
 
         let mut objects = Vec::new();
         loop {
-            let page = self.page(kind, namespace, &params).await?;
+            let page = self.list_page(kind, namespace, &params).await?;
             objects.extend(page.items);
             match page.metadata.continue_ {
                 Some(token) if !token.is_empty() => params = params.continue_token(&token),
@@ -104,7 +105,7 @@ impl Cluster {
         }
     }
 
-    async fn page(
+    async fn list_page(
         &self,
         kind: &ApiResource,
         namespace: Option<&str>,
@@ -113,18 +114,18 @@ impl Cluster {
         let attempt = format!("list {}", resource_name(kind));
         match self.request(&attempt, self.api(kind, namespace).list(params)).await {
             Ok(page) => Ok(ObjectList { items: with_types(page.items, kind), ..page }),
-            Err(error) if error.class == ErrorClass::NotFound => Err(unserved(kind)),
+            Err(error) if error.class == ErrorClass::NotFound => Err(not_served_error(kind)),
             Err(error) => Err(error),
         }
     }
 
     /// Returns the API resource of a kind. Built-in workload kinds need no discovery request.
-    pub(super) async fn resource_of(
+    pub(super) async fn discover_resource(
         &self,
         api_version: &str,
         kind: &str,
     ) -> Result<ApiResource, Error> {
-        if let Some(kind) = WorkloadKind::of(api_version, kind) {
+        if let Some(kind) = WorkloadKind::from_type_meta(api_version, kind) {
             return Ok(workload_resource(kind));
         }
 
@@ -137,7 +138,7 @@ impl Cluster {
     }
 
     /// Reads the Kubernetes version.
-    pub async fn server_version(&self) -> Fact<String> {
+    pub async fn read_server_version(&self) -> Fact<String> {
         let request = self.client.apiserver_version();
         let version = self.request("get the version of the API server", request).await;
         Fact::from(version).map(|version| version.git_version)
@@ -162,7 +163,7 @@ impl Cluster {
 }
 
 /// Returns the API resource of a statically known type.
-pub fn kind_of<K: Resource<DynamicType = ()>>() -> ApiResource {
+pub fn api_resource<K: Resource<DynamicType = ()>>() -> ApiResource {
     ApiResource::erase::<K>(&())
 }
 
@@ -179,19 +180,24 @@ pub fn resource_name(kind: &ApiResource) -> String {
     }
 }
 
+/// Whether the API server has refused a request as malformed, for example for its selector.
+pub(super) fn is_bad_request(error: &Error) -> bool {
+    error.reason.as_deref() == Some("BadRequest")
+}
+
 /// Whether a 404 means that the kind is not served. A 404 for a missing object names that object.
-fn is_unserved(error: &Error) -> bool {
+fn is_not_served(error: &Error) -> bool {
     error.class == ErrorClass::NotFound && !error.names_object
 }
 
-fn unserved(kind: &ApiResource) -> Error {
+fn not_served_error(kind: &ApiResource) -> Error {
     let message =
         format!("the server does not serve {} in version {}", resource_name(kind), kind.version);
-    Error::new(ErrorClass::NotFound, message).reason("NotServed")
+    Error::new(ErrorClass::NotFound, message).with_reason(NOT_SERVED)
 }
 
 /// Deserializes an object into this version's type.
-pub fn typed<T: DeserializeOwned>(raw: &Value) -> Result<T, Error> {
+pub fn deserialize_object<T: DeserializeOwned>(raw: &Value) -> Result<T, Error> {
     T::deserialize(raw).map_err(|error| Error::other(format!("read the object: {error}")))
 }
 

@@ -13,7 +13,7 @@ use kube::{
 };
 
 use super::{
-    api::{kind_of, typed},
+    api::{api_resource, deserialize_object},
     fact::{Fact, UnknownReason},
     object::Object,
     slim::ReplicaSet,
@@ -28,16 +28,22 @@ use crate::{
 impl Cluster {
     /// Reads the requested `parts` of a target. A part that cannot be read is unknown in the
     /// snapshot, with the reason.
-    pub async fn snapshot(&self, namespace: &str, name: &str, parts: SnapshotParts) -> Snapshot {
+    pub async fn read_snapshot(
+        &self,
+        namespace: &str,
+        name: &str,
+        parts: SnapshotParts,
+    ) -> Snapshot {
+        // Each step's future is large. Boxing them keeps the futures of all callers small.
         let mut snapshot = Box::pin(self.read_target(namespace, name, parts)).await;
 
-        if (parts.group || parts.members)
+        if (parts.group || parts.member_snapshots)
             && let Some(workload) = snapshot.workload()
         {
             let prefix = snapshot.prefix(None);
-            snapshot.group = Box::pin(self.group_of(namespace, workload, &prefix)).await;
+            snapshot.group = Box::pin(self.read_group(namespace, workload, &prefix)).await;
         }
-        if parts.members {
+        if parts.member_snapshots {
             snapshot.members = Box::pin(self.read_members(&snapshot, parts.rollbacks)).await;
         }
         if parts.surroundings && snapshot.target().is_some() {
@@ -61,7 +67,7 @@ impl Cluster {
 
     /// Reads the parts that need nothing but the target's name and status.
     async fn read_target(&self, namespace: &str, name: &str, mut parts: SnapshotParts) -> Snapshot {
-        let target = self.get(&kind_of::<ReleaseTarget>(), Some(namespace), name).await;
+        let target = self.get(&api_resource::<ReleaseTarget>(), Some(namespace), name).await;
         if let Err(error) = &target
             && error.class == ErrorClass::Unreachable
         {
@@ -75,7 +81,7 @@ impl Cluster {
         }
 
         let target =
-            target.and_then(|object| object.map(Object::<ReleaseTarget>::read).transpose());
+            target.and_then(|object| object.map(Object::<ReleaseTarget>::parse).transpose());
         let status = match &target {
             Ok(Some(target)) => target.value.status.as_ref(),
             Ok(None) | Err(_) => None,
@@ -88,13 +94,21 @@ impl Cluster {
             parts = SnapshotParts { releases: true, rollbacks: true, policies: true, ..parts };
         }
 
-        let (workload_parts, releases, rollbacks, policies, operator, lease) = join!(
-            self.workload_and_dependents(namespace, name, workload_ref, parts),
-            self.records::<Release>(namespace, name, "config.targetName", parts.releases),
-            self.records::<Rollback>(namespace, name, "spec.toReleaseRef.target", parts.rollbacks),
-            self.records(namespace, name, "spec.targetName", parts.policies),
-            read_if(parts.operator, async { Ok(self.list_operators(instance).await?) }),
-            self.operators_of(if parts.lease { status } else { None }),
+        let status_for_lease = if parts.lease { status } else { None };
+        let (workload_parts, releases, rollbacks, policies, operator_deployments, lease) = join!(
+            self.read_workload_parts(namespace, name, workload_ref, parts),
+            self.list_records::<Release>(namespace, name, "config.targetName", parts.releases),
+            self.list_records::<Rollback>(
+                namespace,
+                name,
+                "spec.toReleaseRef.target",
+                parts.rollbacks
+            ),
+            self.list_records(namespace, name, "spec.targetName", parts.policies),
+            read_if(parts.operator, async {
+                Ok(self.list_operators_with_fallback(instance).await?)
+            }),
+            self.read_leases(status_for_lease),
         );
 
         Snapshot {
@@ -104,15 +118,16 @@ impl Cluster {
             releases: releases.objects.map(newest_first),
             rollbacks: rollbacks.objects.map(newest_first),
             policies: policies.objects,
-            operator,
+            operator_deployments,
             lease,
-            unread: [releases.unread, rollbacks.unread, policies.unread].concat(),
+            parse_errors: [releases.parse_errors, rollbacks.parse_errors, policies.parse_errors]
+                .concat(),
             ..workload_parts
         }
     }
 
     /// Reads the workload and the parts that depend on it. The rest of the snapshot stays empty.
-    async fn workload_and_dependents(
+    async fn read_workload_parts(
         &self,
         namespace: &str,
         name: &str,
@@ -128,7 +143,7 @@ impl Cluster {
         });
 
         let mut snapshot = Snapshot::default();
-        match self.resource_of(&workload_ref.api_version, &workload_ref.kind).await {
+        match self.discover_resource(&workload_ref.api_version, &workload_ref.kind).await {
             Ok(resource) => {
                 let workload = self.get(&resource, Some(namespace), &workload_ref.name).await;
                 snapshot.workload = workload.into();
@@ -138,17 +153,21 @@ impl Cluster {
         }
 
         let workload = &snapshot.workload;
-        (snapshot.replica_sets, snapshot.pods, snapshot.helm) = join!(
+        (snapshot.replica_sets, snapshot.pods, snapshot.helm_records) = join!(
             read_if(parts.replica_sets, async {
-                self.replica_sets(namespace, require(workload)?).await
+                self.list_replica_sets(namespace, require_workload(workload)?).await
             }),
-            read_if(parts.pods, async { self.pods(namespace, require(workload)?).await }),
-            read_if(parts.helm, async { self.helm_of(namespace, require(workload)?).await }),
+            read_if(parts.pods, async {
+                self.list_pods(namespace, require_workload(workload)?).await
+            }),
+            read_if(parts.helm_records, async {
+                self.read_helm_records_of(namespace, require_workload(workload)?).await
+            }),
         );
         snapshot
     }
 
-    async fn replica_sets(
+    async fn list_replica_sets(
         &self,
         namespace: &str,
         workload: &DynamicObject,
@@ -167,7 +186,7 @@ impl Cluster {
         Ok(sets)
     }
 
-    async fn pods(
+    async fn list_pods(
         &self,
         namespace: &str,
         workload: &DynamicObject,
@@ -182,7 +201,7 @@ impl Cluster {
     }
 
     /// Reads Helm's newest record, and the newest deployed one if that is different.
-    async fn helm_of(
+    async fn read_helm_records_of(
         &self,
         namespace: &str,
         workload: &DynamicObject,
@@ -190,7 +209,7 @@ impl Cluster {
         let annotations = workload.annotations();
         let Some(release) = annotations.get(RELEASE_NAME) else { return Ok(Vec::new()) };
         let namespace = annotations.get(RELEASE_NAMESPACE).map_or(namespace, String::as_str);
-        Ok(self.helm_records(namespace, release).await?)
+        Ok(self.read_helm_records(namespace, release).await?)
     }
 }
 
@@ -209,11 +228,15 @@ async fn read_if<T>(
 }
 
 /// Returns the workload, or the reason why the parts that depend on it are unknown.
-fn require(workload: &Fact<Option<DynamicObject>>) -> Result<&DynamicObject, UnknownReason> {
+fn require_workload(
+    workload: &Fact<Option<DynamicObject>>,
+) -> Result<&DynamicObject, UnknownReason> {
     match workload {
         Fact::Known(Some(object)) => Ok(object),
-        Fact::Known(None) => Err(UnknownReason::Depends("there is no workload".to_owned())),
-        Fact::Unknown(why) => Err(UnknownReason::Depends(format!(
+        Fact::Known(None) => {
+            Err(UnknownReason::DependencyUnknown("there is no workload".to_owned()))
+        }
+        Fact::Unknown(why) => Err(UnknownReason::DependencyUnknown(format!(
             "the workload could not be read: {}",
             why.describe()
         ))),
@@ -237,7 +260,8 @@ pub fn selector_of(workload: &DynamicObject) -> Result<Selector, UnknownReason> 
     let Some(json) = workload.data.pointer("/spec/selector") else {
         return Err(bad_selector("it has none"));
     };
-    let labels: LabelSelector = typed(json).map_err(|error| bad_selector(&error.message))?;
+    let labels: LabelSelector =
+        deserialize_object(json).map_err(|error| bad_selector(&error.message))?;
     let selector = Selector::try_from(labels).map_err(|error| bad_selector(&error.to_string()))?;
 
     if selector.selects_all() {

@@ -5,6 +5,9 @@
 
 use crate::error::{Error, ErrorClass};
 
+/// The reason of an [`Error`] about a kind that the API server does not serve.
+pub(super) const NOT_SERVED: &str = "NotServed";
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fact<T> {
     Known(T),
@@ -24,7 +27,7 @@ pub enum UnknownReason {
     /// The API server does not serve this kind.
     NotServed(String),
     /// It depends on another value that is unknown.
-    Depends(String),
+    DependencyUnknown(String),
     /// Any other error, with this message.
     Failed(String),
 }
@@ -33,7 +36,7 @@ impl UnknownReason {
     /// Whether to show the reason. It is not shown if the value was not requested, or if the cause
     /// is reported elsewhere.
     pub fn should_report(&self) -> bool {
-        !matches!(self, Self::NotAsked | Self::Depends(_))
+        !matches!(self, Self::NotAsked | Self::DependencyUnknown(_))
     }
 
     /// Returns the text to print after `unknown: `.
@@ -42,7 +45,7 @@ impl UnknownReason {
             Self::NotAsked => "it was not asked for",
             Self::Forbidden(message)
             | Self::NotServed(message)
-            | Self::Depends(message)
+            | Self::DependencyUnknown(message)
             | Self::Failed(message) => message,
             Self::Unreachable(error) => &error.message,
         }
@@ -51,11 +54,11 @@ impl UnknownReason {
 
 impl<T> Fact<T> {
     pub fn value(&self) -> Option<&T> {
-        self.get().ok()
+        self.as_result().ok()
     }
 
-    pub fn why(&self) -> Option<&UnknownReason> {
-        self.get().err()
+    pub fn unknown_reason(&self) -> Option<&UnknownReason> {
+        self.as_result().err()
     }
 
     pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Fact<U> {
@@ -65,7 +68,7 @@ impl<T> Fact<T> {
         }
     }
 
-    pub fn get(&self) -> Result<&T, &UnknownReason> {
+    pub fn as_result(&self) -> Result<&T, &UnknownReason> {
         match self {
             Self::Known(value) => Ok(value),
             Self::Unknown(why) => Err(why),
@@ -101,7 +104,7 @@ impl From<Error> for UnknownReason {
         match error.class {
             ErrorClass::Forbidden => Self::Forbidden(message),
             ErrorClass::Unreachable | ErrorClass::Timeout => Self::Unreachable(error),
-            ErrorClass::NotFound if error.reason.as_deref() == Some("NotServed") => {
+            ErrorClass::NotFound if error.reason.as_deref() == Some(NOT_SERVED) => {
                 Self::NotServed(message)
             }
             _ => Self::Failed(message),

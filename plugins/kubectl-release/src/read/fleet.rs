@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, api::DynamicObject};
 
 use super::{
-    api::{kind_of, workload_resource},
+    api::{api_resource, is_bad_request, workload_resource},
     fact::{Fact, UnknownReason},
     lease::Operators,
     object::Object,
@@ -38,7 +38,7 @@ pub struct ListedTarget {
     pub target: Object<ReleaseTarget>,
     /// The workload, or `None` if it does not exist.
     pub live: Fact<Option<LiveWorkload>>,
-    /// Set at [`Depth::Chart`], if Helm installed the workload.
+    /// The image in the workload's chart. It is set at [`Depth::Chart`], if Helm installed it.
     pub chart: Option<DeclaredImage>,
 }
 
@@ -56,20 +56,20 @@ impl ListedTarget {
 /// The targets of a namespace or of the cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Fleet {
-    /// Sorted by namespace and name.
-    pub members: Vec<ListedTarget>,
+    /// The targets, sorted by namespace and name.
+    pub targets: Vec<ListedTarget>,
     /// An error for each listed object that this version cannot parse.
-    pub unread: Vec<String>,
-    /// Empty until [`Cluster::check_operators`] has run.
+    pub parse_errors: Vec<String>,
+    /// The targets' operators. It is empty until [`Cluster::check_operators`] has run.
     pub operators: Operators,
 }
 
 impl Fleet {
-    /// Summarizes a member. Its state is `Unknown` while no operator updates its status.
-    pub fn summary(&self, member: &ListedTarget) -> TargetSummary {
-        match self.operators.outage(member.status()) {
-            Some(outage) => TargetSummary::unknown(&outage.fact),
-            None => TargetSummary::of(member.status()),
+    /// Summarizes a target. Its state is `Unknown` while no operator updates its status.
+    pub fn summary(&self, listed: &ListedTarget) -> TargetSummary {
+        match self.operators.outage(listed.status()) {
+            Some(outage) => TargetSummary::unknown(&outage.description),
+            None => TargetSummary::from_status(listed.status()),
         }
     }
 }
@@ -97,17 +97,17 @@ impl NamespacedName {
         Self { namespace: object.namespace().unwrap_or_default(), name: object.name_any() }
     }
 
-    fn of_workload(member: &ListedTarget) -> Option<Self> {
-        let name = member.status()?.workload.as_ref()?.name.clone();
-        Some(Self { namespace: member.target.value.namespace().unwrap_or_default(), name })
+    fn of_workload(listed: &ListedTarget) -> Option<Self> {
+        let name = listed.status()?.workload.as_ref()?.name.clone();
+        Some(Self { namespace: listed.target.value.namespace().unwrap_or_default(), name })
     }
 
-    fn of_helm_release(member: &ListedTarget) -> Option<Self> {
-        let annotations = &member.live()?.annotations;
+    fn of_helm_release(listed: &ListedTarget) -> Option<Self> {
+        let annotations = &listed.live()?.annotations;
         let name = annotations.get(RELEASE_NAME)?.clone();
         let namespace = match annotations.get(RELEASE_NAMESPACE) {
             Some(namespace) => namespace.clone(),
-            None => member.target.value.namespace().unwrap_or_default(),
+            None => listed.target.value.namespace().unwrap_or_default(),
         };
         Some(Self { namespace, name })
     }
@@ -116,54 +116,56 @@ impl NamespacedName {
 impl Cluster {
     /// Reads the targets of a namespace, or of all. It fails only if ReleaseTargets cannot be
     /// listed.
-    pub async fn fleet(
+    pub async fn read_fleet(
         &self,
         namespace: Option<&str>,
         selector: Option<&str>,
         depth: Depth,
         prefix: Option<&AnnotationPrefix>,
     ) -> Result<Fleet, Error> {
-        let listed = self.targets(namespace, selector).await?;
+        let objects = self.list_targets(namespace, selector).await?;
 
         let mut fleet = Fleet::default();
-        for object in listed {
+        for object in objects {
             let name = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
-            match Object::<ReleaseTarget>::read(object) {
+            match Object::<ReleaseTarget>::parse(object) {
                 Ok(target) => {
-                    fleet.members.push(ListedTarget { target, live: Fact::default(), chart: None });
+                    fleet.targets.push(ListedTarget { target, live: Fact::default(), chart: None });
                 }
-                Err(error) => fleet.unread.push(format!("releasetarget {name}: {}", error.message)),
+                Err(error) => {
+                    fleet.parse_errors.push(format!("releasetarget {name}: {}", error.message));
+                }
             }
         }
 
         if depth != Depth::Target {
-            self.workloads(namespace, &mut fleet.members, prefix).await;
+            self.read_workloads(namespace, &mut fleet.targets, prefix).await;
         }
         if depth == Depth::Chart {
-            self.read_charts(&mut fleet.members, prefix).await;
+            self.read_charts(&mut fleet.targets, prefix).await;
         }
         Ok(fleet)
     }
 
     /// Reads the Leases of a fleet's operators, and returns the notes about what has changed.
     pub async fn check_operators(&self, fleet: &mut Fleet) -> Vec<String> {
-        let latest = self.operators_of(fleet.members.iter().filter_map(ListedTarget::status)).await;
+        let latest = self.read_leases(fleet.targets.iter().filter_map(ListedTarget::status)).await;
         fleet.operators.update(latest)
     }
 
     /// Lists ReleaseTargets. `selector` matches the labels of a target's workload, or those that
     /// somebody has given the ReleaseTarget itself.
-    pub async fn targets(
+    pub async fn list_targets(
         &self,
         namespace: Option<&str>,
         selector: Option<&str>,
     ) -> Result<Vec<DynamicObject>, Error> {
-        let resource = kind_of::<ReleaseTarget>();
-        let mut targets = self.pages(&resource, namespace, None).await?;
+        let resource = api_resource::<ReleaseTarget>();
+        let mut targets = self.list_all(&resource, namespace, None).await?;
         let Some(labels) = selector else { return Ok(targets) };
 
-        let labelled = match self.pages(&resource, namespace, selector).await {
-            Err(error) if error.reason.as_deref() == Some("BadRequest") => {
+        let labelled = match self.list_all(&resource, namespace, selector).await {
+            Err(error) if is_bad_request(&error) => {
                 return Err(Error::usage(format!("-l {labels:?}: {}", error.message)));
             }
             listed => listed?,
@@ -176,7 +178,7 @@ impl Cluster {
         let mut matching_by_kind = BTreeMap::new();
         for kind in WorkloadKind::FOLLOWABLE {
             if targets.iter().filter_map(workload_of).any(|(used, _)| used == kind.as_str()) {
-                let listed = self.pages(&workload_resource(kind), namespace, selector).await?;
+                let listed = self.list_all(&workload_resource(kind), namespace, selector).await?;
                 let matching: BTreeSet<_> = listed.iter().map(NamespacedName::of_object).collect();
                 matching_by_kind.insert(kind.as_str(), matching);
             }
@@ -189,50 +191,50 @@ impl Cluster {
     }
 
     /// Lists the active Release of each target that a pipeline deploys.
-    pub async fn active_pipeline_releases(
+    pub async fn list_active_pipeline_releases(
         &self,
         namespace: Option<&str>,
         prefix: &AnnotationPrefix,
     ) -> Result<Vec<Release>, Error> {
         let label = pipeline_label(prefix);
-        let listed = self.pages(&kind_of::<Release>(), namespace, Some(&label)).await?;
+        let listed = self.list_all(&api_resource::<Release>(), namespace, Some(&label)).await?;
         let releases = listed.into_iter().filter_map(|object| object.try_parse::<Release>().ok());
         Ok(releases.filter(is_active).collect())
     }
 
-    /// Reads the workloads of these members.
-    pub async fn workloads(
+    /// Reads the workload of each target into its field `live`.
+    pub async fn read_workloads(
         &self,
         namespace: Option<&str>,
-        members: &mut [ListedTarget],
+        targets: &mut [ListedTarget],
         prefix: Option<&AnnotationPrefix>,
     ) {
         let mut by_kind: BTreeMap<_, Vec<&mut ListedTarget>> = BTreeMap::new();
-        for member in members {
-            if let Some(workload) = member.status().and_then(|status| status.workload.as_ref()) {
+        for listed in targets {
+            if let Some(workload) = listed.status().and_then(|status| status.workload.as_ref()) {
                 let key = (workload.api_version.clone(), workload.kind.clone());
-                by_kind.entry(key).or_default().push(member);
+                by_kind.entry(key).or_default().push(listed);
             } else {
                 let why = "the operator has not named its workload yet".to_owned();
-                member.live = Fact::Unknown(UnknownReason::Depends(why));
+                listed.live = Fact::Unknown(UnknownReason::DependencyUnknown(why));
             }
         }
 
         let mut reads = Vec::new();
-        for ((api_version, kind), members) in &by_kind {
-            let wanted = members.iter().filter_map(|member| NamespacedName::of_workload(member));
-            reads.push(self.read_workloads(api_version, kind, namespace, wanted.collect()));
+        for ((api_version, kind), targets) in &by_kind {
+            let wanted = targets.iter().filter_map(|listed| NamespacedName::of_workload(listed));
+            reads.push(self.read_workloads_of_kind(api_version, kind, namespace, wanted.collect()));
         }
         let results = join_all(reads).await;
 
-        for (members, result) in by_kind.into_values().zip(results) {
-            for member in members {
-                member.live = match &result {
+        for (targets, result) in by_kind.into_values().zip(results) {
+            for listed in targets {
+                listed.live = match &result {
                     Ok(objects) => {
-                        let key = NamespacedName::of_workload(member);
+                        let key = NamespacedName::of_workload(listed);
                         let object = key.and_then(|key| objects.get(&key));
-                        let prefix = prefix_of(&member.target.value, prefix);
-                        Fact::Known(object.map(|object| LiveWorkload::of(object, &prefix)))
+                        let prefix = prefix_of(&listed.target.value, prefix);
+                        Fact::Known(object.map(|object| LiveWorkload::from_object(object, &prefix)))
                     }
                     Err(why) => Fact::Unknown(why.clone()),
                 };
@@ -240,23 +242,23 @@ impl Cluster {
         }
     }
 
-    /// Fills in each member's `chart`. It reads the record of each Helm release only once.
-    async fn read_charts(&self, members: &mut [ListedTarget], prefix: Option<&AnnotationPrefix>) {
+    /// Fills in each target's `chart`. It reads the record of each Helm release only once.
+    async fn read_charts(&self, targets: &mut [ListedTarget], prefix: Option<&AnnotationPrefix>) {
         let mut by_release: BTreeMap<_, Vec<&mut ListedTarget>> = BTreeMap::new();
-        for member in members {
-            if let Some(release) = NamespacedName::of_helm_release(member) {
-                by_release.entry(release).or_default().push(member);
+        for listed in targets {
+            if let Some(release) = NamespacedName::of_helm_release(listed) {
+                by_release.entry(release).or_default().push(listed);
             }
         }
 
         let mut reads = Vec::new();
-        for (release, members) in by_release {
+        for (release, targets) in by_release {
             reads.push(async move {
                 let records =
-                    Fact::from(self.helm_records(&release.namespace, &release.name).await);
-                for member in members {
-                    let prefix = prefix_of(&member.target.value, prefix);
-                    member.chart = declared_image(member, &records, &prefix);
+                    Fact::from(self.read_helm_records(&release.namespace, &release.name).await);
+                for listed in targets {
+                    let prefix = prefix_of(&listed.target.value, prefix);
+                    listed.chart = declared_image(listed, &records, &prefix);
                 }
             });
         }
@@ -264,21 +266,21 @@ impl Cluster {
     }
 
     /// Reads the `wanted` workloads of one kind.
-    async fn read_workloads(
+    async fn read_workloads_of_kind(
         &self,
         api_version: &str,
         kind: &str,
         namespace: Option<&str>,
         wanted: BTreeSet<NamespacedName>,
     ) -> Result<BTreeMap<NamespacedName, DynamicObject>, UnknownReason> {
-        let resource = self.resource_of(api_version, kind).await?;
+        let resource = self.discover_resource(api_version, kind).await?;
         let objects = if wanted.len() <= MAX_SINGLE_GETS {
             let reads =
                 wanted.iter().map(|key| self.get(&resource, Some(&key.namespace), &key.name));
             let results: Result<Vec<_>, Error> = join_all(reads).await.into_iter().collect();
             results?.into_iter().flatten().collect()
         } else {
-            self.pages(&resource, namespace, None).await?
+            self.list_all(&resource, namespace, None).await?
         };
 
         let keyed = objects.into_iter().map(|object| (NamespacedName::of_object(&object), object));
@@ -311,15 +313,15 @@ fn has_workload_in(
     workloads_by_kind.get(kind).is_some_and(|workloads| workloads.contains(&workload))
 }
 
-/// Returns the chart's image for the member's first followed container.
+/// Returns the chart's image for the target's first followed container.
 fn declared_image(
-    member: &ListedTarget,
+    listed: &ListedTarget,
     helm_records: &Fact<Vec<Secret>>,
     prefix: &AnnotationPrefix,
 ) -> Option<DeclaredImage> {
-    let live = member.live()?;
-    let status = member.status()?;
+    let live = listed.live()?;
+    let status = listed.status()?;
     let followed = live.followed(&status.containers, prefix);
     let container = followed.first()?;
-    DeclaredImage::of(&HelmRelease::of(live, helm_records), live, container, prefix)
+    DeclaredImage::find(&HelmRelease::from_records(live, helm_records), live, container, prefix)
 }

@@ -13,13 +13,13 @@ use crate::Cluster;
 #[derive(Debug, Clone)]
 pub struct Group {
     pub name: String,
-    /// Sorted by name.
+    /// The members, sorted by name.
     pub members: Fact<Vec<ListedTarget>>,
 }
 
 impl Cluster {
-    /// Returns `None` if the workload is in no group.
-    pub(super) async fn group_of(
+    /// Reads the members of the workload's group. Returns `None` if it is in no group.
+    pub(super) async fn read_group(
         &self,
         namespace: &str,
         workload: &DynamicObject,
@@ -28,12 +28,12 @@ impl Cluster {
         let key = prefix.key(AnnotationKey::Group);
         let name = workload.annotations().get(&key)?.clone();
 
-        let fleet = self.fleet(Some(namespace), None, Depth::Workload, None).await;
-        let mut members = Fact::from(fleet).map(|fleet| fleet.members);
+        let fleet = self.read_fleet(Some(namespace), None, Depth::Workload, None).await;
+        let mut members = Fact::from(fleet).map(|fleet| fleet.targets);
 
         // A target whose workload cannot be read may be a member, so the members are then unknown.
-        let mut unread = members.items().iter().filter_map(|member| member.live.why());
-        if let Some(why) = unread.find(|why| why.should_report()).cloned() {
+        let mut reasons = members.items().iter().filter_map(|member| member.live.unknown_reason());
+        if let Some(why) = reasons.find(|why| why.should_report()).cloned() {
             members = Fact::Unknown(why);
         }
 
@@ -48,9 +48,9 @@ impl Cluster {
 
 impl Group {
     /// Names the members other than `target`, for a sentence. Returns `None` if there are none.
-    pub fn others(&self, target: &str) -> Option<String> {
+    pub fn describe_others(&self, target: &str) -> Option<String> {
         let group = &self.name;
-        let members = match self.members.get() {
+        let members = match self.members.as_result() {
             Ok(members) => members,
             Err(why) => {
                 let why = why.describe();

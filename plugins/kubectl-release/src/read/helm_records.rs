@@ -13,12 +13,12 @@ use kube::{
 };
 use serde::Deserialize as _;
 
-use super::api::kind_of;
+use super::api::api_resource;
 use crate::{Cluster, Error};
 
 impl Cluster {
     /// Returns the namespace and name of each Helm release in one namespace, or in all.
-    pub async fn helm_releases(
+    pub async fn list_helm_releases(
         &self,
         namespace: Option<&str>,
     ) -> Result<BTreeSet<(String, String)>, Error> {
@@ -34,7 +34,11 @@ impl Cluster {
 
     /// Reads a release's newest record, and the deployed one if that is different. A record stored
     /// in a ConfigMap is converted to a Secret.
-    pub async fn helm_records(&self, namespace: &str, release: &str) -> Result<Vec<Secret>, Error> {
+    pub async fn read_helm_records(
+        &self,
+        namespace: &str,
+        release: &str,
+    ) -> Result<Vec<Secret>, Error> {
         let params = ListParams::default().labels(&format!("owner=helm,name={release}"));
         let (api, resource) = self.helm_storage(Some(namespace))?;
         let listed = self.request(&format!("list {resource}"), api.list_metadata(&params)).await?;
@@ -59,10 +63,10 @@ impl Cluster {
 
     /// Returns the API of the kind in which Helm stores its records, and that kind's resource name.
     fn helm_storage(&self, namespace: Option<&str>) -> Result<(Api<DynamicObject>, &str), Error> {
-        let driver = self.helm_driver.map_err(Error::other)?;
+        let driver = self.helm_driver.map_err(|error| Error::other(error.to_string()))?;
         let resource = match driver {
-            StorageDriver::Secret => kind_of::<Secret>(),
-            StorageDriver::ConfigMap => kind_of::<ConfigMap>(),
+            StorageDriver::Secret => api_resource::<Secret>(),
+            StorageDriver::ConfigMap => api_resource::<ConfigMap>(),
         };
         Ok((self.api(&resource, namespace), driver.resource()))
     }

@@ -66,7 +66,7 @@ struct DryRunResult {
 
 impl Cluster {
     /// Reads the live state of a manifest's objects, in order. It changes nothing.
-    pub async fn installed(
+    pub async fn read_installed_objects(
         &self,
         objects: &[Value],
         namespace: &str,
@@ -110,9 +110,10 @@ impl Cluster {
         let Some(live) = self.get(&resource, scope, name).await? else { return Ok(None) };
 
         let settings = context.settings;
-        let mut comparison = Comparison::new(object, json!(live)).map_err(UnknownReason::Failed)?;
+        let mut comparison = Comparison::new(object, json!(live))
+            .map_err(|error| UnknownReason::Failed(error.to_string()))?;
         let previous = context.history.find(object);
-        let restored = previous.map(|previous| comparison.restore(previous, settings));
+        let restored = previous.map(|previous| comparison.undo_edits(previous, settings));
 
         let mut drift = Ok(Vec::new());
         if comparison.may_drift(settings) {
@@ -139,7 +140,7 @@ impl Cluster {
 
         let is_scaled = drift.iter().flatten().any(|change| change.path == replicas::path());
         let autoscaler = if is_scaled && resource.group == "apps" {
-            self.autoscaler(namespace, kind, name, context.autoscalers).await
+            self.find_autoscaler(namespace, kind, name, context.autoscalers).await
         } else {
             None
         };
@@ -147,7 +148,7 @@ impl Cluster {
     }
 
     /// Searches a namespace for the autoscalers of an `apps` workload.
-    pub async fn autoscaler(
+    pub async fn find_autoscaler(
         &self,
         namespace: &str,
         kind: &str,
@@ -158,7 +159,7 @@ impl Cluster {
         let lists = cell.get_or_init(|| self.list_autoscalers(namespace)).await;
 
         let searches = lists.iter().map(|listed| match listed {
-            Ok(autoscalers) => Ok(replicas::autoscaler(autoscalers, kind, name)),
+            Ok(autoscalers) => Ok(replicas::find_autoscaler(autoscalers, kind, name)),
             Err(error) => Err(error.clone()),
         });
         searches.reduce(replicas::combine_searches)
@@ -200,7 +201,7 @@ async fn forecast_drift(
     comparison: &mut Comparison,
     settings: &Settings,
 ) -> kube::Result<Result<Vec<Drift>, UnknownReason>> {
-    let mut result = dry_run(api, name, &comparison.body, &settings.helm).await;
+    let mut result = dry_run(api, name, &comparison.body, &settings.helm_manager).await;
 
     let mut refused = Vec::new();
     if let Err(kube::Error::Api(status)) = &result {
@@ -209,13 +210,13 @@ async fn forecast_drift(
         refused = comparison.exclude_rejected(&fields, settings);
     }
     if !refused.is_empty() {
-        result = dry_run(api, name, &comparison.body, &settings.helm).await;
+        result = dry_run(api, name, &comparison.body, &settings.helm_manager).await;
     }
 
     let DryRunResult { conflicts, applied } = result?;
-    Ok(match comparison.drift(&conflicts, &json!(applied), settings) {
+    Ok(match comparison.compute_drift(&conflicts, &json!(applied), settings) {
         Ok(drift) => Ok([refused, drift].concat()),
-        Err(why) => Err(UnknownReason::Failed(why)),
+        Err(error) => Err(UnknownReason::Failed(error.to_string())),
     })
 }
 

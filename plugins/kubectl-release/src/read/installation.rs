@@ -20,30 +20,31 @@ use crate::{
 const CONCURRENCY: usize = 8;
 
 impl Cluster {
-    /// Reads the release's deployed revision, because a failed one may have other values.
-    pub async fn installation(
+    /// Reads a Helm release and its targets. It takes the deployed revision, because a failed one
+    /// may have other values.
+    pub async fn read_installation(
         &self,
         release: &str,
         prefix: Option<&AnnotationPrefix>,
     ) -> Result<Installation, Error> {
         let namespace = &self.namespace;
-        let secrets = self.helm_records(namespace, release).await?;
+        let secrets = self.read_helm_records(namespace, release).await?;
         let Some(secret) = secrets.last() else {
             let message = format!("there is no Helm release {release} in namespace {namespace}");
             let hint = format!("helm list -n {} shows the names", quote(namespace));
-            return Err(Error::new(ErrorClass::NotFound, message).hint(hint));
+            return Err(Error::new(ErrorClass::NotFound, message).with_hint(hint));
         };
 
         let unreadable = |why| Error::other(format!("read the Helm release {release}: {why}"));
-        let record: Record = record::read(secret).map_err(unreadable)?;
-        let chart = record::read_as(secret).map_err(unreadable)?;
+        let record: Record = record::decode(secret).map_err(unreadable)?;
+        let chart = record::decode_as(secret).map_err(unreadable)?;
         let containers = chart::containers(&record);
 
         let namespaces: BTreeSet<_> =
             containers.iter().map(|container| container.namespace.clone()).collect();
         let mut targets = Vec::new();
         for namespace in namespaces {
-            for target in self.targets(Some(&namespace), None).await? {
+            for target in self.list_targets(Some(&namespace), None).await? {
                 let is_in_release = containers.iter().any(|container| {
                     let workload = (container.kind.as_str(), container.workload.as_str());
                     container.namespace == namespace && workload_of(&target) == Some(workload)
@@ -55,9 +56,11 @@ impl Cluster {
         }
 
         let parts = SnapshotParts { releases: true, lease: true, ..SnapshotParts::default() };
-        let reads: Vec<_> =
-            targets.iter().map(|(namespace, name)| self.snapshot(namespace, name, parts)).collect();
+        let reads: Vec<_> = targets
+            .iter()
+            .map(|(namespace, name)| self.read_snapshot(namespace, name, parts))
+            .collect();
         let snapshots: Vec<_> = stream::iter(reads).buffered(CONCURRENCY).collect().await;
-        Installation::of(record, chart, containers, &snapshots, prefix)
+        Installation::new(record, chart, containers, &snapshots, prefix)
     }
 }

@@ -5,6 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fmt,
     time::Duration,
 };
 
@@ -31,7 +32,7 @@ pub struct Operators(BTreeMap<String, Fact<Operator>>);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Operator {
     pub outage: Option<Outage>,
-    /// It is `None` if the operator is too old to write its interval to the Lease.
+    /// How often it polls, or `None` if it is too old to write that to the Lease.
     pub poll_interval: Option<Duration>,
 }
 
@@ -39,20 +40,20 @@ pub struct Operator {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outage {
     /// What its Lease shows, and since when.
-    pub fact: String,
+    pub description: String,
     /// The command that shows the operator's pods.
     pub command: String,
 }
 
 impl Operators {
     /// Returns the operator that writes this status, or `None` if the status names none.
-    pub fn of(&self, status: Option<&TargetStatus>) -> Option<&Fact<Operator>> {
+    pub fn for_status(&self, status: Option<&TargetStatus>) -> Option<&Fact<Operator>> {
         self.0.get(status?.instance.as_ref()?)
     }
 
     /// Returns the outage, if it is known that the operator of this status does not run.
     pub fn outage(&self, status: Option<&TargetStatus>) -> Option<&Outage> {
-        self.of(status)?.value()?.outage.as_ref()
+        self.for_status(status)?.value()?.outage.as_ref()
     }
 
     pub fn outages(&self) -> impl Iterator<Item = &Outage> {
@@ -60,8 +61,8 @@ impl Operators {
     }
 
     /// The notes about the Leases that could not be read.
-    pub fn unchecked(&self) -> impl Iterator<Item = String> {
-        self.0.values().filter_map(Fact::why).map(|why| {
+    pub fn notes_on_failed_reads(&self) -> impl Iterator<Item = String> {
+        self.0.values().filter_map(Fact::unknown_reason).map(|why| {
             let remedy = match why {
                 UnknownReason::Forbidden(_) => "; the chart's rbac.leaseReaders grants that",
                 _ => "",
@@ -96,20 +97,28 @@ impl Operators {
 }
 
 impl Outage {
-    fn new(namespace: &str, fact: String) -> Self {
+    fn new(namespace: &str, description: String) -> Self {
         let namespace = quote(namespace);
         let command = format!("kubectl get pods -n {namespace} -l app.kubernetes.io/name=belay");
-        Self { fact, command }
+        Self { description, command }
     }
 
+    /// Returns the lines that tell the user about the outage.
     pub fn notes(&self) -> [String; 2] {
-        let fact = format!("note: {}: nothing moves while no operator runs", self.fact);
-        [fact, format!("hint: {}", self.command)]
+        let note = format!("note: {self}: nothing moves while no operator runs");
+        [note, format!("hint: {}", self.command)]
+    }
+}
+
+impl fmt::Display for Outage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.description)
     }
 }
 
 impl Operator {
-    /// `now` is the API server's time, because this machine's clock may differ from the cluster's.
+    /// Interprets an operator's Lease. `now` is the API server's time, because this machine's clock
+    /// may differ from the cluster's.
     fn from_lease(instance: &str, lease: Option<&Lease>, now: Timestamp) -> Self {
         let namespace = instance.split('/').next().unwrap_or_default();
         let outage = describe_outage(instance, lease, now);
@@ -158,7 +167,7 @@ pub(super) fn annotation(lease: &Lease, key: AnnotationKey) -> Option<&str> {
 
 impl Cluster {
     /// Reads the Lease of each operator that these statuses name, once.
-    pub async fn operators_of<'s>(
+    pub async fn read_leases<'s>(
         &self,
         statuses: impl IntoIterator<Item = &'s TargetStatus>,
     ) -> Operators {
@@ -175,8 +184,8 @@ impl Cluster {
 
     /// Returns an outage if operators are known to be installed, and none has a ready pod. This
     /// serves a target that a pipeline deploys, which has no status that names a Lease.
-    pub async fn outage_of_all(&self) -> Option<Outage> {
-        let operators = self.operators().await;
+    pub async fn find_outage_by_pods(&self) -> Option<Outage> {
+        let operators = self.list_operators().await;
         if operators.items().iter().any(|operator| operator.status.ready_replicas > 0) {
             return None;
         }
@@ -244,7 +253,7 @@ mod tests {
     )]
     fn a_lease_says_since_when_no_operator_runs(#[case] spec: Value, #[case] fact: Option<&str>) {
         let operator = operator(&spec);
-        assert_eq!(operator.outage.map(|outage| outage.fact).as_deref(), fact);
+        assert_eq!(operator.outage.map(|outage| outage.description).as_deref(), fact);
         assert_eq!(operator.poll_interval, Some(Duration::from_mins(2)));
     }
 

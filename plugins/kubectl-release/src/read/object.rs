@@ -7,23 +7,24 @@ use kube::api::DynamicObject;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{api::typed, fact::Fact};
+use super::{api::deserialize_object, fact::Fact};
 use crate::{error::Error, print::object::without_managed_fields};
 
 /// An object in both typed and raw form.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Object<T> {
     pub value: T,
-    /// Includes fields that only another version knows, but not `managedFields`.
+    /// The object as JSON, with the fields that only another version knows, but without
+    /// `managedFields`.
     pub raw: Value,
 }
 
 impl<T: DeserializeOwned> Object<T> {
     /// Deserializes an object into this version's type, and keeps the raw form too.
-    pub fn read(object: DynamicObject) -> Result<Self, Error> {
+    pub fn parse(object: DynamicObject) -> Result<Self, Error> {
         let raw = serde_json::to_value(object)
             .map_err(|error| Error::other(format!("read the object: {error}")))?;
-        Ok(Self { value: typed(&raw)?, raw: without_managed_fields(raw) })
+        Ok(Self { value: deserialize_object(&raw)?, raw: without_managed_fields(raw) })
     }
 }
 

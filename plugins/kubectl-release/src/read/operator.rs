@@ -11,13 +11,13 @@ const OPERATOR_SELECTOR: &str = "app.kubernetes.io/name=belay";
 
 impl Cluster {
     /// Lists the operator's Deployments in all namespaces.
-    pub async fn operators(&self) -> Fact<Vec<Deployment>> {
-        self.list_operators(None).await.into()
+    pub async fn list_operators(&self) -> Fact<Vec<Deployment>> {
+        self.list_operators_with_fallback(None).await.into()
     }
 
     /// Lists the operator's Deployments in all namespaces. If that is forbidden, it tries the
     /// namespace of `instance`, which is the operator's Lease as `NAMESPACE/NAME`.
-    pub(super) async fn list_operators(
+    pub(super) async fn list_operators_with_fallback(
         &self,
         instance: Option<&str>,
     ) -> Result<Vec<Deployment>, Error> {
@@ -38,7 +38,7 @@ impl Cluster {
     /// operator writes its commit to its Lease.
     ///
     /// Returns `None` if the Lease cannot be read, or the operator is too old to write its build.
-    pub async fn build_of(&self, operator: &Deployment) -> Option<String> {
+    pub async fn read_build(&self, operator: &Deployment) -> Option<String> {
         let leases: Api<Lease> = self.namespaced(&operator.namespace()?);
         // The chart gives the Lease the name of the Deployment.
         let name = operator.name_any();

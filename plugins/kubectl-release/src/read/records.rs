@@ -3,19 +3,23 @@
 use kube::{Resource, ResourceExt as _, api::ListParams};
 use serde::de::DeserializeOwned;
 
-use super::{api::kind_of, fact::Fact, object::Object};
+use super::{
+    api::{api_resource, is_bad_request},
+    fact::Fact,
+    object::Object,
+};
 use crate::Cluster;
 
 /// The objects of one kind that belong to a target.
 pub(super) struct Records<K> {
     pub objects: Fact<Vec<Object<K>>>,
     /// An error for each listed object that this version cannot parse.
-    pub unread: Vec<String>,
+    pub parse_errors: Vec<String>,
 }
 
 impl Cluster {
     /// Lists the objects whose `field` names the target. It sends no request unless `is_wanted`.
-    pub(super) async fn records<K>(
+    pub(super) async fn list_records<K>(
         &self,
         namespace: &str,
         target: &str,
@@ -26,14 +30,14 @@ impl Cluster {
         K: Resource<DynamicType = ()> + DeserializeOwned,
     {
         if !is_wanted {
-            return Records { objects: Fact::default(), unread: Vec::new() };
+            return Records { objects: Fact::default(), parse_errors: Vec::new() };
         }
 
-        let kind = kind_of::<K>();
+        let kind = api_resource::<K>();
         let params = ListParams::default().fields(&format!("{field}={target}"));
         let listed = match self.list(&kind, Some(namespace), &params).await {
             // Field selectors on custom resources need Kubernetes 1.30.
-            Err(error) if error.reason.as_deref() == Some("BadRequest") => {
+            Err(error) if is_bad_request(&error) => {
                 self.list(&kind, Some(namespace), &ListParams::default()).await
             }
             listed => listed,
@@ -41,21 +45,21 @@ impl Cluster {
         let listed = match listed {
             Ok(listed) => listed,
             Err(error) => {
-                return Records { objects: Fact::Unknown(error.into()), unread: Vec::new() };
+                return Records { objects: Fact::Unknown(error.into()), parse_errors: Vec::new() };
             }
         };
 
         let mut objects = Vec::new();
-        let mut unread = Vec::new();
+        let mut parse_errors = Vec::new();
         for object in listed {
             let name = object.name_any();
-            match Object::<K>::read(object) {
+            match Object::<K>::parse(object) {
                 Ok(record) if names_target(&record, field, target) => objects.push(record),
                 Ok(_) => {}
-                Err(error) => unread.push(format!("{} {name}: {}", kind.kind, error.message)),
+                Err(error) => parse_errors.push(format!("{} {name}: {}", kind.kind, error.message)),
             }
         }
-        Records { objects: Fact::Known(objects), unread }
+        Records { objects: Fact::Known(objects), parse_errors }
     }
 }
 

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ApiResource, DynamicObject};
 
 use super::{
-    fact::{Fact, UnknownReason},
+    fact::{Fact, NOT_SERVED, UnknownReason},
     fleet::prefix_of,
     group::Group,
     lease::{Operators, Outage},
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     error::{Error, ErrorClass},
-    facts::{autoscaler::AtMaximum, left_behind::LeftBehind, setup::operator::INSTALL},
+    facts::{autoscaler::AtMaximum, left_behind::LeftBehind, setup::operator::INSTALL_COMMAND},
 };
 
 /// What to read into a [`Snapshot`], besides the ReleaseTarget and the workload.
@@ -27,16 +27,16 @@ pub struct SnapshotParts {
     pub releases: bool,
     pub rollbacks: bool,
     pub policies: bool,
-    /// Only a Deployment has them.
+    /// The workload's ReplicaSets. Only a Deployment has them.
     pub replica_sets: bool,
     pub pods: bool,
     /// The records of the Helm release that the workload belongs to.
-    pub helm: bool,
+    pub helm_records: bool,
     pub operator: bool,
     /// The members of its group.
     pub group: bool,
     /// A snapshot of each member of its group, with its Releases. Planning a rollback needs them.
-    pub members: bool,
+    pub member_snapshots: bool,
     /// The migration's Job, the autoscaler, the workloads left behind, and the namespace's hold.
     pub surroundings: bool,
     /// Whether its operator runs.
@@ -48,25 +48,25 @@ pub struct SnapshotParts {
 pub struct Snapshot {
     pub namespace: String,
     pub name: String,
-    /// `None` if there is no ReleaseTarget.
+    /// The ReleaseTarget, or `None` if it does not exist.
     pub target: Fact<Option<Object<ReleaseTarget>>>,
     /// The workload with its `managedFields`, or `None` if it does not exist.
     pub workload: Fact<Option<DynamicObject>>,
     /// The workload's API resource, if it could be determined.
     pub resource: Option<ApiResource>,
-    /// Newest first.
+    /// The Releases, newest first.
     pub releases: Fact<Vec<Object<Release>>>,
-    /// Newest first.
+    /// The Rollbacks, newest first.
     pub rollbacks: Fact<Vec<Object<Rollback>>>,
     pub policies: Fact<Vec<Object<AutomatedRollbackPolicy>>>,
-    /// Newest revision first.
+    /// The workload's ReplicaSets, newest revision first.
     pub replica_sets: Fact<Vec<ReplicaSet>>,
     pub pods: Fact<Vec<Pod>>,
     /// Helm's release Secrets, newest revision first.
-    pub helm: Fact<Vec<Secret>>,
+    pub helm_records: Fact<Vec<Secret>>,
     /// The operator's Deployments in all namespaces, or only in the operator's if the user may not
     /// list them all.
-    pub operator: Fact<Vec<Deployment>>,
+    pub operator_deployments: Fact<Vec<Deployment>>,
     /// What the Lease of its operator says.
     pub lease: Operators,
     /// Whether its namespace is known to be on hold.
@@ -82,7 +82,7 @@ pub struct Snapshot {
     /// The notes about workloads that ran the same image as this one, and now run another version.
     pub left_behind: Vec<LeftBehind>,
     /// An error for each listed object that this version cannot parse.
-    pub unread: Vec<String>,
+    pub parse_errors: Vec<String>,
 }
 
 /// The Job of a migration.
@@ -123,7 +123,7 @@ impl Snapshot {
             Fact::Known(None) => Err(self.missing_target_error()),
             Fact::Unknown(UnknownReason::NotServed(message)) => Err(not_installed(message)),
             Fact::Unknown(UnknownReason::Forbidden(message)) => {
-                Err(Error::new(ErrorClass::Forbidden, message.as_str()).reason("Forbidden"))
+                Err(Error::new(ErrorClass::Forbidden, message.as_str()).with_reason("Forbidden"))
             }
             Fact::Unknown(UnknownReason::Unreachable(error)) => Err(error.clone()),
             Fact::Unknown(why) => Err(Error::other(why.describe())),
@@ -142,24 +142,24 @@ impl Snapshot {
         let Self { name, namespace, .. } = self;
         let message =
             format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}");
-        let error = Error::new(ErrorClass::NotFound, message).reason("NotFound");
+        let error = Error::new(ErrorClass::NotFound, message).with_reason("NotFound");
 
         if self.is_from_pipeline(None) {
             let cause = format!(
                 "a pipeline deploys {name}, and this command needs a workload that Belay follows"
             );
             let hint = format!("kubectl release status {name} -n {namespace}");
-            return error.cause(cause).hint(hint);
+            return error.with_cause(cause).with_hint(hint);
         }
         if self.workload().is_none() {
-            return error.hint("kubectl release status -A");
+            return error.with_hint("kubectl release status -A");
         }
 
         let hint = format!(
             "give it the annotation {DEFAULT_PREFIX}/repo, with OWNER/NAME on GitHub or \
              oci://HOST/PATH"
         );
-        error.cause(format!("Belay does not follow the Deployment {name} yet")).hint(hint)
+        error.with_cause(format!("Belay does not follow the Deployment {name} yet")).with_hint(hint)
     }
 
     /// Returns the workload, if it was read and exists.
@@ -177,15 +177,15 @@ impl Snapshot {
 
     /// Returns the target itself, and then the other members of its group. It fails if a member or
     /// its Releases could not be read.
-    pub fn members(&self) -> Result<&[Self], Error> {
+    pub fn require_members(&self) -> Result<&[Self], Error> {
         if let Some(group) = &self.group
-            && let Some(why) = group.members.why()
+            && let Some(why) = group.members.unknown_reason()
         {
             return Err(Error::other(format!("read the group {}: {}", group.name, why.describe())));
         }
 
         for member in &self.members {
-            if let Some(why) = member.releases.why() {
+            if let Some(why) = member.releases.unknown_reason() {
                 let message = format!("read the Releases of {}: {}", member.name, why.describe());
                 return Err(Error::other(message));
             }
@@ -197,13 +197,13 @@ impl Snapshot {
 /// Turns a "kind not served" error about one of Belay's kinds into "Belay is not installed".
 pub fn explain_not_installed(error: Error) -> Error {
     match error.reason.as_deref() {
-        Some("NotServed") => not_installed(&error.message),
+        Some(NOT_SERVED) => not_installed(&error.message),
         _ => error,
     }
 }
 
 fn not_installed(cause: &str) -> Error {
     Error::new(ErrorClass::NotFound, "Belay is not installed in this cluster")
-        .cause(cause)
-        .hint(INSTALL)
+        .with_cause(cause)
+        .with_hint(INSTALL_COMMAND)
 }

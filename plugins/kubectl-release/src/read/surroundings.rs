@@ -12,7 +12,7 @@ use k8s_openapi::api::{
 use kube::api::ListParams;
 
 use super::{
-    api::{kind_of, workload_resource},
+    api::{api_resource, workload_resource},
     object::Object,
     snapshot::{MigrationJob, Snapshot},
 };
@@ -31,9 +31,9 @@ impl Cluster {
     pub(super) async fn add_surroundings(&self, snapshot: &mut Snapshot) {
         let prefix = snapshot.prefix(None);
         let (job, at_maximum, mut left_behind, is_frozen) = join!(
-            self.migration_job(snapshot),
-            self.autoscaler_at_maximum(snapshot),
-            self.left_behind(&snapshot.namespace, &prefix),
+            self.read_migration_job(snapshot),
+            self.find_autoscaler_at_maximum(snapshot),
+            self.find_left_behind(&snapshot.namespace, &prefix),
             self.is_frozen(&snapshot.namespace, &prefix)
         );
         left_behind.retain(|workload| workload.concerns(&snapshot.name));
@@ -46,7 +46,7 @@ impl Cluster {
     }
 
     /// Returns the migration's Job that the status names, unless it is known to be gone.
-    async fn migration_job(&self, snapshot: &Snapshot) -> Option<MigrationJob> {
+    async fn read_migration_job(&self, snapshot: &Snapshot) -> Option<MigrationJob> {
         let status = snapshot.status()?;
         let conditions = status.conditions.iter().map(|condition| &condition.message);
         let candidates =
@@ -54,8 +54,8 @@ impl Cluster {
         let name = conditions.chain(candidates).find_map(|message| job_in(message))?;
 
         let namespace = &snapshot.namespace;
-        let job_kind = kind_of::<Job>();
-        let pod_kind = kind_of::<Pod>();
+        let job_kind = api_resource::<Job>();
+        let pod_kind = api_resource::<Pod>();
         let pods_of_job = ListParams::default().labels(&format!("{JOB_LABEL}={name}")).limit(1);
         let (job, pods) = join!(
             self.get(&job_kind, Some(namespace), name),
@@ -69,32 +69,38 @@ impl Cluster {
         Some(MigrationJob { namespace: namespace.clone(), name: name.to_owned(), has_pod })
     }
 
-    async fn autoscaler_at_maximum(&self, snapshot: &Snapshot) -> Option<AtMaximum> {
+    async fn find_autoscaler_at_maximum(&self, snapshot: &Snapshot) -> Option<AtMaximum> {
         let workload = snapshot.status()?.workload.as_ref()?;
-        let kind = kind_of::<HorizontalPodAutoscaler>();
+        let kind = api_resource::<HorizontalPodAutoscaler>();
         let autoscalers =
             self.list(&kind, Some(&snapshot.namespace), &ListParams::default()).await.ok()?;
-        autoscalers
-            .iter()
-            .find_map(|autoscaler| AtMaximum::of(autoscaler, &workload.kind, &workload.name))
+        autoscalers.iter().find_map(|autoscaler| {
+            AtMaximum::from_autoscaler(autoscaler, &workload.kind, &workload.name)
+        })
     }
 
     /// Whether the namespace has the annotation `hold`. Returns `None` if it cannot be read.
     pub async fn is_frozen(&self, namespace: &str, prefix: &AnnotationPrefix) -> Option<bool> {
-        let object = self.get(&kind_of::<Namespace>(), None, namespace).await.ok()?;
+        let object = self.get(&api_resource::<Namespace>(), None, namespace).await.ok()?;
         let annotations = object.and_then(|object| object.metadata.annotations).unwrap_or_default();
         let hold = annotations.get(&prefix.key(AnnotationKey::Hold));
         Some(hold.is_some_and(|hold| hold != "false"))
     }
 
     /// Finds the workloads of a namespace that ran a target's image, and now run another version.
-    pub async fn left_behind(&self, namespace: &str, prefix: &AnnotationPrefix) -> Vec<LeftBehind> {
-        let all = ListParams::default();
+    pub async fn find_left_behind(
+        &self,
+        namespace: &str,
+        prefix: &AnnotationPrefix,
+    ) -> Vec<LeftBehind> {
+        let unfiltered = ListParams::default();
         let lists = WorkloadKind::FOLLOWABLE.map(async |kind| {
             let resource = workload_resource(kind);
-            let listed = self.list(&resource, Some(namespace), &all).await.unwrap_or_default();
-            let neighbours =
-                listed.into_iter().filter_map(|object| Neighbour::of(kind, object, prefix));
+            let listed =
+                self.list(&resource, Some(namespace), &unfiltered).await.unwrap_or_default();
+            let neighbours = listed
+                .into_iter()
+                .filter_map(|object| Neighbour::from_object(kind, object, prefix));
             neighbours.collect::<Vec<_>>()
         });
         let workloads: Vec<_> = join_all(lists).await.into_iter().flatten().collect();
@@ -102,9 +108,11 @@ impl Cluster {
             return Vec::new();
         }
 
-        let listed =
-            self.list(&kind_of::<Release>(), Some(namespace), &all).await.unwrap_or_default();
-        let parsed = listed.into_iter().filter_map(|object| Object::<Release>::read(object).ok());
+        let listed = self
+            .list(&api_resource::<Release>(), Some(namespace), &unfiltered)
+            .await
+            .unwrap_or_default();
+        let parsed = listed.into_iter().filter_map(|object| Object::<Release>::parse(object).ok());
         let releases: Vec<_> = parsed.map(|release| release.value).collect();
         left_behind::find(&workloads, &releases, prefix)
     }

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 use belay_api::{AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey};
 use belay_engine::workload::WorkloadKind;
-use belay_render_rules::review::kind_limit;
+use belay_render_rules::review::describe_kind_limit;
 use futures::future::join_all;
 use kube::{
     ResourceExt as _,
@@ -15,7 +15,7 @@ use kube::{
 };
 
 use super::{
-    api::{kind_of, resource_name, workload_resource},
+    api::{api_resource, resource_name, workload_resource},
     fact::Fact,
     snapshot::Snapshot,
 };
@@ -47,11 +47,11 @@ struct AnnotatedWorkload {
 }
 
 impl AnnotatedWorkload {
-    fn into_unsupported(self, prefix: &AnnotationPrefix) -> UnfollowedWorkload {
+    fn into_unfollowed(self, prefix: &AnnotationPrefix) -> UnfollowedWorkload {
         let Self { kind, namespace, name, .. } = self;
         let key = prefix.key(AnnotationKey::Repo);
         let kind_name = &kind.kind;
-        let why = kind_limit(kind_name).unwrap_or_default();
+        let why = describe_kind_limit(kind_name).unwrap_or_default();
 
         let is_followable =
             kind_name.parse().is_ok_and(|known| WorkloadKind::FOLLOWABLE.contains(&known));
@@ -68,9 +68,9 @@ impl AnnotatedWorkload {
 }
 
 impl Cluster {
-    /// Searches one namespace or all, optionally by name. Also returns the errors of the kinds that
-    /// could not be listed.
-    pub async fn unsupported(
+    /// Finds the annotated workloads of a kind that the operator does not follow, in one namespace
+    /// or in all. Also returns the errors of the kinds that could not be listed.
+    pub async fn find_unsupported(
         &self,
         namespace: Option<&str>,
         name: Option<&str>,
@@ -78,12 +78,12 @@ impl Cluster {
     ) -> (Vec<UnfollowedWorkload>, Vec<Error>) {
         let (annotated, errors) = self.list_annotated(namespace, name, prefix).await;
         let annotated = annotated.into_iter().filter(|workload| workload.target.is_none());
-        (annotated.map(|workload| workload.into_unsupported(prefix)).collect(), errors)
+        (annotated.map(|workload| workload.into_unfollowed(prefix)).collect(), errors)
     }
 
     /// Finds the workloads that have `repo` only on their pod template. `name` may be a workload's
     /// name or a target's, such as `cronjob.report`.
-    pub async fn misplaced(
+    pub async fn find_misplaced(
         &self,
         namespace: Option<&str>,
         name: Option<&str>,
@@ -98,7 +98,7 @@ impl Cluster {
         });
 
         let key = prefix.key(AnnotationKey::Repo);
-        let mut unsupported = Vec::new();
+        let mut unfollowed = Vec::new();
         for workload in join_all(lists).await.into_iter().flatten() {
             let is_on_template = pod_metadata(&workload)
                 .is_some_and(|metadata| metadata["annotations"].get(&key).is_some());
@@ -109,7 +109,7 @@ impl Cluster {
                 && let Some(namespace) = workload.namespace()
             {
                 let name = workload.name_any();
-                unsupported.push(UnfollowedWorkload {
+                unfollowed.push(UnfollowedWorkload {
                     namespace,
                     name,
                     message,
@@ -117,7 +117,7 @@ impl Cluster {
                 });
             }
         }
-        unsupported
+        unfollowed
     }
 
     /// Lists the workloads other than Deployments that have the annotation `repo`. Also returns the
@@ -166,12 +166,13 @@ impl Cluster {
             return (Vec::new(), errors);
         }
 
-        let all = ListParams::default();
-        let targets = match self.list(&kind_of::<ReleaseTarget>(), namespace, &all).await {
-            Ok(targets) => targets,
-            Err(error) if error.class == ErrorClass::NotFound => Vec::new(),
-            Err(error) => return (Vec::new(), vec![error]),
-        };
+        let unfiltered = ListParams::default();
+        let targets =
+            match self.list(&api_resource::<ReleaseTarget>(), namespace, &unfiltered).await {
+                Ok(targets) => targets,
+                Err(error) if error.class == ErrorClass::NotFound => Vec::new(),
+                Err(error) => return (Vec::new(), vec![error]),
+            };
 
         let mut by_workload_uid = HashMap::new();
         for target in &targets {
@@ -226,20 +227,23 @@ impl Cluster {
                 let kind = &workload.kind.kind;
                 let error =
                     not_found(format!("the target of the {kind} {name} is called {target}"));
-                return Some(error.hint(format!("kubectl release status {target} -n {namespace}")));
+                return Some(
+                    error.with_hint(format!("kubectl release status {target} -n {namespace}")),
+                );
             }
-            let UnfollowedWorkload { message, fix, .. } = workload.into_unsupported(prefix);
-            return Some(not_found(message).hint(fix));
+            let UnfollowedWorkload { message, fix, .. } = workload.into_unfollowed(prefix);
+            return Some(not_found(message).with_hint(fix));
         }
 
         let not_followed = not_found(format!("Belay does not follow {name}"));
-        if let Some(workload) = self.misplaced(Some(namespace), Some(name), prefix).await.pop() {
-            return Some(not_followed.cause(workload.message).hint(workload.fix));
+        if let Some(workload) = self.find_misplaced(Some(namespace), Some(name), prefix).await.pop()
+        {
+            return Some(not_followed.with_cause(workload.message).with_hint(workload.fix));
         }
 
-        let left_behind = self.left_behind(namespace, prefix).await;
+        let left_behind = self.find_left_behind(namespace, prefix).await;
         let workload = left_behind.iter().find(|workload| workload.name == name)?;
-        Some(not_followed.cause(workload.to_string()))
+        Some(not_followed.with_cause(workload.to_string()))
     }
 }
 
@@ -252,5 +256,5 @@ fn without_kind(target: &str) -> &str {
 }
 
 fn not_found(message: String) -> Error {
-    Error::new(ErrorClass::NotFound, message).reason("NotFound")
+    Error::new(ErrorClass::NotFound, message).with_reason("NotFound")
 }

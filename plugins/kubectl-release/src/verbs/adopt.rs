@@ -22,13 +22,13 @@ use crate::{
         summary::TargetSummary,
     },
     print::Line,
-    read::{Object, SnapshotParts, api::kind_of},
+    read::{Object, SnapshotParts, api::api_resource},
 };
 
 const REFUSAL: &str = "refusing to adopt without confirmation; pass --yes";
 
 /// The manager name in the annotation if the image has no owner.
-const NO_OWNER: &str = "unknown";
+const UNKNOWN_MANAGER: &str = "unknown";
 
 #[derive(Debug, Clone, Args)]
 pub struct AdoptArgs {
@@ -42,13 +42,15 @@ pub struct AdoptArgs {
 }
 
 pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = SnapshotParts { helm: true, lease: true, ..SnapshotParts::default() };
-    let target = Target::read(&args.name, None, parts, session).await?;
+    let parts = SnapshotParts { helm_records: true, lease: true, ..SnapshotParts::default() };
+    let target = Target::read(&args.name, parts, session).await?;
     target.warn_of_outage(session)?;
 
     let Some(adoption) = find_adoption(&target)? else {
-        let operator = &target.live.operator;
-        session.out.note(format!("unchanged: {operator} owns the image of {} alone", args.name))?;
+        let operator = &target.live.operator_manager;
+        session
+            .out
+            .print_note(format!("unchanged: {operator} owns the image of {} alone", args.name))?;
         print_result(&target.workload, "unchanged", &args.change, session)?;
         return Ok(Exit::Done);
     };
@@ -66,7 +68,7 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
     }
 
     print_result(&object, "adopted", &args.change, session)?;
-    session.out.note(format!("hint: {}", target.watch_command()))?;
+    session.out.print_note(format!("hint: {}", target.watch_command()))?;
     Ok(Exit::Done)
 }
 
@@ -92,18 +94,18 @@ pub(super) fn find_adoption(target: &Target) -> Result<Option<Adoption>, Error> 
     let containers = followed_containers(&target.snapshot, &target.live, &target.prefix);
     if containers.is_empty() {
         return Err(Error::other(format!("{} has no followed container", target.snapshot.name))
-            .hint(target.why_command()));
+            .with_hint(target.why_command()));
     }
 
-    let other_owners = other_owners(&containers, &target.live.operator);
+    let other_owners = other_owners(&containers, &target.live.operator_manager);
     if let Some(owner) = other_owners.iter().find(|owner| is_gitops(owner.manager)) {
         let message = format!(
             "{} owns the image of {}, and puts its own back",
             owner.manager, owner.container.name
         );
         return Err(Error::other(message)
-            .cause("Belay does not fight a GitOps controller")
-            .hint("take the workload out of the GitOps controller"));
+            .with_cause("Belay does not fight a GitOps controller")
+            .with_hint("take the workload out of the GitOps controller"));
     }
 
     // Prefer another owner to Helm, from which the operator takes the image anyway.
@@ -111,12 +113,13 @@ pub(super) fn find_adoption(target: &Target) -> Result<Option<Adoption>, Error> 
     let unowned = containers.iter().find(|container| container.owners.is_empty());
     let (container, manager) = match (preferred, unowned) {
         (Some(owner), _) => (owner.container, owner.manager),
-        (None, Some(container)) => (*container, NO_OWNER),
+        (None, Some(container)) => (*container, UNKNOWN_MANAGER),
         (None, None) => return Ok(None),
     };
 
-    let of_container = other_owners.iter().filter(|owner| owner.container.name == container.name);
-    let managers: Vec<_> = of_container.map(|owner| owner.manager).collect();
+    let container_owners =
+        other_owners.iter().filter(|owner| owner.container.name == container.name);
+    let managers: Vec<_> = container_owners.map(|owner| owner.manager).collect();
     Ok(Some(Adoption {
         manager: manager.to_owned(),
         owners: if managers.is_empty() { "nobody".to_owned() } else { managers.join(", ") },
@@ -145,9 +148,12 @@ fn other_owners<'a>(containers: &[&'a LiveContainer], operator: &str) -> Vec<Ima
 }
 
 async fn await_end_of_stall(target: &Target) -> Result<(), Error> {
-    let Some(before) = TargetSummary::of(target.snapshot.status()).stalled else { return Ok(()) };
+    let Some(stall) = TargetSummary::from_status(target.snapshot.status()).stalled else {
+        return Ok(());
+    };
 
-    let api = target.cluster.api(&kind_of::<ReleaseTarget>(), Some(&target.snapshot.namespace));
+    let api =
+        target.cluster.api(&api_resource::<ReleaseTarget>(), Some(&target.snapshot.namespace));
     let stall_ends = await_condition(api, &target.snapshot.name, has_stall_ended);
 
     let error = match tokio::time::timeout(OPERATOR_TIMEOUT, stall_ends).await {
@@ -159,18 +165,18 @@ async fn await_end_of_stall(target: &Target) -> Result<(), Error> {
             ErrorClass::Timeout,
             format!(
                 "the annotation is written, but the target is still Stalled (it was {})",
-                before.word
+                stall.reason_text
             ),
         ),
     };
-    Err(error.hint(target.why_command()))
+    Err(error.with_hint(target.why_command()))
 }
 
-/// A ReleaseTarget that has been deleted is not stalled any more.
+/// Whether the ReleaseTarget is no longer stalled. That includes one that has been deleted.
 fn has_stall_ended(object: Option<&DynamicObject>) -> bool {
     let Some(object) = object else { return true };
-    let Ok(target) = Object::<ReleaseTarget>::read(object.clone()) else { return false };
-    TargetSummary::of(target.value.status.as_ref()).stalled.is_none()
+    let Ok(target) = Object::<ReleaseTarget>::parse(object.clone()) else { return false };
+    TargetSummary::from_status(target.value.status.as_ref()).stalled.is_none()
 }
 
 fn plan_lines(target: &Target, adoption: &Adoption) -> Vec<Line> {
@@ -182,13 +188,19 @@ fn plan_lines(target: &Target, adoption: &Adoption) -> Vec<Line> {
         row("once", "Belay's next update takes the image over, unless it changes before then"),
     ];
 
-    let source = HelmRelease::of(&target.live, &target.snapshot.helm);
-    let owners = [Identity::applier(&target.live.operator)];
+    let helm_release = HelmRelease::from_records(&target.live, &target.snapshot.helm_records);
+    let owners = [Identity::applier(&target.live.operator_manager)];
     for container in followed_containers(&target.snapshot, &target.live, &target.prefix) {
         let image = &container.image;
-        let after =
-            Forecast::after(&source, &target.live, container, image, &owners, &target.prefix);
-        for line in after.map(|forecast| forecast.lines()).unwrap_or_default() {
+        let forecast = Forecast::assuming(
+            &helm_release,
+            &target.live,
+            container,
+            image,
+            &owners,
+            &target.prefix,
+        );
+        for line in forecast.map(|forecast| forecast.lines()).unwrap_or_default() {
             lines.push(row("helm, then", line));
         }
     }

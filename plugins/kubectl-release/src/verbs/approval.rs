@@ -19,32 +19,35 @@ use crate::{
 /// How often a patch is tried. Somebody else may write a Release between its read and its patch.
 const MAX_ATTEMPTS: usize = 5;
 
-pub(super) fn parts() -> SnapshotParts {
-    SnapshotParts { releases: true, members: true, ..SnapshotParts::default() }
+/// Returns the parts of a snapshot that both verbs need.
+pub(super) fn snapshot_parts() -> SnapshotParts {
+    SnapshotParts { releases: true, member_snapshots: true, ..SnapshotParts::default() }
 }
 
 impl Target {
     /// Returns the candidate that the user means by `text`. An exact match of the tag is preferred.
     pub(super) fn resolve_candidate(&self, text: &str) -> Result<&CandidateStatus, Error> {
         let version = self.resolve_version(text)?;
-        let all: Vec<_> = candidates(&self.snapshot).collect();
-        let exact = all.iter().find(|candidate| candidate.tag == version);
-        let similar = all.iter().find(|candidate| is_same_tag(&candidate.tag, &version));
+        let known: Vec<_> = candidates(&self.snapshot).collect();
+        let exact = known.iter().find(|candidate| candidate.tag == version);
+        let similar = known.iter().find(|candidate| is_same_tag(&candidate.tag, &version));
         if let Some(candidate) = exact.or(similar) {
             return Ok(candidate);
         }
 
-        let tags: Vec<_> = all.iter().map(|candidate| candidate.tag.as_str()).collect();
+        let tags: Vec<_> = known.iter().map(|candidate| candidate.tag.as_str()).collect();
         let tags = if tags.is_empty() { "none".to_owned() } else { tags.join(", ") };
         Err(Error::usage(format!("{text} is no candidate of {}", self.snapshot.name))
-            .cause(format!("Belay sees: {tags}"))
-            .hint(self.why_command()))
+            .with_cause(format!("Belay sees: {tags}"))
+            .with_hint(self.why_command()))
     }
 
     /// Returns who has rejected `version` on this member of the group.
     pub(super) fn rejected_by<'s>(&self, member: &'s Snapshot, version: &str) -> Option<&'s str> {
-        let mut rejections =
-            member.releases.values().flat_map(|release| Rejected::all(release, &self.prefix));
+        let mut rejections = member
+            .releases
+            .values()
+            .flat_map(|release| Rejected::all_from_release(release, &self.prefix));
         rejections
             .find(|rejection| is_same_tag(rejection.tag, version))
             .map(|rejection| rejection.by)
@@ -54,15 +57,15 @@ impl Target {
     pub(super) async fn undo_rejection(&self, version: &str, dry_run: DryRun) -> Result<(), Error> {
         // The target itself comes last. If a write fails, the target still has its rejection, so
         // running the command again finishes the group.
-        let members = self.snapshot.members()?.iter().rev();
+        let members = self.snapshot.require_members()?.iter().rev();
         for release in members.flat_map(|member| member.releases.values()) {
-            let mut rejections = Rejected::all(release, &self.prefix);
+            let mut rejections = Rejected::all_from_release(release, &self.prefix);
             if !rejections.any(|rejection| is_same_tag(rejection.tag, version)) {
                 continue;
             }
 
             self.annotate_release(release, AnnotationKey::Rejected, dry_run, |stored| {
-                let rejections = Rejected::all(stored, &self.prefix);
+                let rejections = Rejected::all_from_release(stored, &self.prefix);
                 let others = rejections.filter(|rejection| !is_same_tag(rejection.tag, version));
                 Rejected::to_annotation(others)
             })
@@ -71,14 +74,14 @@ impl Target {
         Ok(())
     }
 
-    /// Sets or removes an annotation of a Release. `value` computes it from the Release as it is
-    /// stored now, so that a concurrent change is not overwritten.
+    /// Sets or removes an annotation of a Release. `compute_value` gets the Release as it is stored
+    /// now, so that a concurrent change is not overwritten.
     pub(super) async fn annotate_release(
         &self,
         release: &Release,
         key: AnnotationKey,
         dry_run: DryRun,
-        value: impl Fn(&Release) -> Option<String>,
+        compute_value: impl Fn(&Release) -> Option<String>,
     ) -> Result<Release, Error> {
         if dry_run == DryRun::Client {
             return Ok(release.clone());
@@ -92,7 +95,7 @@ impl Target {
         let mut attempts_left = MAX_ATTEMPTS;
         loop {
             let stored = self.cluster.request(&attempt, api.get(name)).await?;
-            let annotations = json!({ self.prefix.key(key): value(&stored) });
+            let annotations = json!({ self.prefix.key(key): compute_value(&stored) });
             let metadata =
                 json!({ "resourceVersion": stored.resource_version(), "annotations": annotations });
             let patch = Patch::Merge(json!({ "metadata": metadata }));
@@ -106,7 +109,7 @@ impl Target {
     }
 }
 
-/// The member's candidate for the version, if it waits at a gate.
+/// Returns the member's candidate for the version, if it waits at a gate.
 pub(super) fn gated_candidate<'s>(
     member: &'s Snapshot,
     version: &str,

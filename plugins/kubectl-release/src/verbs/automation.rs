@@ -5,7 +5,7 @@ use belay_engine::advice::plugin_verb;
 use super::display::VALUE_COLUMN;
 use crate::{
     Error, Session,
-    facts::{automation::Row, explanation::names_in},
+    facts::{automation::Row, explanation::collect_placeholders},
     print::Line,
     read::Snapshot,
 };
@@ -17,7 +17,7 @@ pub(super) fn next_steps(rows: &[Row], snapshot: &Snapshot, session: &Session<'_
 
     let mut commands = Vec::new();
     for explanation in rows.iter().filter_map(|row| row.explanation) {
-        let names = names_in(snapshot, &prefix, namespace, session.out.now());
+        let names = collect_placeholders(snapshot, &prefix, namespace, session.out.now());
         commands.extend(explanation.commands_for(&names));
     }
     commands.retain(|command| {
@@ -36,22 +36,25 @@ pub(super) fn print(
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     for row in rows {
-        session.out.line(label(row.label).icon(row.icon, "").plain(format!(" {}", row.text)))?;
+        session.out.print_line(
+            format_label(row.label).icon(row.icon, "").plain(format!(" {}", row.text)),
+        )?;
     }
     for command in next_steps(rows, snapshot, session) {
-        session.out.line(label("Next").plain(command))?;
+        session.out.print_line(format_label("Next").plain(command))?;
     }
 
-    for (kind, why) in
-        [("policies", snapshot.policies.why()), ("Rollbacks", snapshot.rollbacks.why())]
-    {
+    for (kind, why) in [
+        ("policies", snapshot.policies.unknown_reason()),
+        ("Rollbacks", snapshot.rollbacks.unknown_reason()),
+    ] {
         if let Some(why) = why.filter(|why| why.should_report()) {
-            session.out.note(format!("note: {kind} are unknown: {}", why.describe()))?;
+            session.out.print_note(format!("note: {kind} are unknown: {}", why.describe()))?;
         }
     }
     Ok(())
 }
 
-fn label(text: &str) -> Line {
-    Line::from(format!("{:<VALUE_COLUMN$}", format!("{text}:"))).hanging(VALUE_COLUMN)
+fn format_label(text: &str) -> Line {
+    Line::from(format!("{:<VALUE_COLUMN$}", format!("{text}:"))).with_hanging_indent(VALUE_COLUMN)
 }

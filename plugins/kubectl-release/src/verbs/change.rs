@@ -19,7 +19,7 @@ use crate::{
 /// How long to wait for the operator to act.
 pub(super) const OPERATOR_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// In a client-side dry run, the caller must not send the patch at all.
+/// Returns the parameters of a patch. In a client-side dry run, the caller must not send it at all.
 pub(super) fn patch_params(dry_run: DryRun) -> PatchParams {
     PatchParams {
         field_manager: Some(FIELD_MANAGER.to_owned()),
@@ -28,7 +28,8 @@ pub(super) fn patch_params(dry_run: DryRun) -> PatchParams {
     }
 }
 
-/// In a client-side dry run, the caller must not send the object at all.
+/// Returns the parameters for creating an object. In a client-side dry run, the caller must not
+/// send it at all.
 pub(super) fn post_params(dry_run: DryRun) -> PostParams {
     PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), dry_run: dry_run == DryRun::Server }
 }
@@ -37,30 +38,34 @@ pub(super) fn warn_of_outages<'o>(
     outages: impl IntoIterator<Item = &'o Outage>,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    for Outage { fact, command } in outages {
+    for Outage { description, command } in outages {
         let warning = Line::styled(Paint::Warn, "warning: ");
-        session.out.note(warning.plain(format!("{fact}: this waits until an operator runs")))?;
-        session.out.note(format!("hint: {command}"))?;
+        session.out.print_note(
+            warning.plain(format!("{description}: this waits until an operator runs")),
+        )?;
+        session.out.print_note(format!("hint: {command}"))?;
     }
     Ok(())
 }
 
 /// Returns the names of the targets that the label selector matches.
-pub(super) async fn selected_targets(
+pub(super) async fn list_selected_targets(
     selector: Option<&str>,
     session: &mut Session<'_>,
 ) -> Result<Vec<String>, Error> {
     let cluster = session.cluster()?;
-    let targets =
-        cluster.targets(Some(&cluster.namespace), selector).await.map_err(explain_not_installed)?;
+    let targets = cluster
+        .list_targets(Some(&cluster.namespace), selector)
+        .await
+        .map_err(explain_not_installed)?;
     if targets.is_empty() {
-        session.out.note("No targets found.")?;
+        session.out.print_note("No targets found.")?;
     }
     Ok(targets.iter().map(ResourceExt::name_any).collect())
 }
 
-/// Takes the result for one of several targets. An error is only printed, so that it does not stop
-/// the rest. `exit` keeps the code of the last target that did not succeed.
+/// Records the result for one of several targets. An error is only printed, so that it does not
+/// stop the rest. `exit` keeps the code of the last target that did not succeed.
 pub(super) fn record_result(
     result: Result<Exit, Error>,
     exit: &mut Exit,
@@ -70,7 +75,7 @@ pub(super) fn record_result(
         Ok(Exit::Done) => {}
         Ok(code) => *exit = code,
         Err(error) => {
-            session.out.notes(error.lines(session.global.verbosity()))?;
+            session.out.print_notes(error.lines(session.global.verbosity()))?;
             *exit = error.exit();
         }
     }
@@ -99,5 +104,5 @@ pub(super) fn print_result(
     }
 
     let name = object::name_of(&object);
-    Ok(session.out.line(format!("{name} {verb}{}", dry_run_suffix(change.dry_run)))?)
+    Ok(session.out.print_line(format!("{name} {verb}{}", dry_run_suffix(change.dry_run)))?)
 }

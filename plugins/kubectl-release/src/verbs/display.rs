@@ -20,15 +20,15 @@ const MIN_DETAIL_GAP: usize = 3;
 #[derive(Debug, Clone)]
 pub(crate) struct DisplayOptions {
     pub(crate) now: Timestamp,
-    /// Show timestamps instead of ages.
-    pub(crate) absolute_time: bool,
-    pub(crate) all_revisions: bool,
-    /// Do not shorten anything.
-    pub(crate) wide: bool,
-    /// Set if suggested commands need `-n`.
-    pub(crate) namespace: Option<String>,
+    /// Whether timestamps are shown instead of ages.
+    pub(crate) uses_absolute_time: bool,
+    pub(crate) shows_all_revisions: bool,
+    /// Whether values are shown in full, as with `-o wide`.
+    pub(crate) is_wide: bool,
+    /// The value of `-n`, if suggested commands need it.
+    pub(crate) namespace_flag: Option<String>,
     /// The value of `--annotation-prefix`.
-    pub(crate) prefix: Option<AnnotationPrefix>,
+    pub(crate) prefix_flag: Option<AnnotationPrefix>,
     pub(crate) style: Style,
     /// The terminal's width, if the output goes to one.
     pub(crate) columns: Option<usize>,
@@ -39,27 +39,35 @@ impl DisplayOptions {
     pub(super) fn new(global: &GlobalArgs, now: Timestamp) -> Self {
         Self {
             now,
-            absolute_time: global.style.absolute_time,
-            all_revisions: false,
-            wide: false,
-            namespace: None,
-            prefix: global.annotation_prefix.clone(),
+            uses_absolute_time: global.style.absolute_time,
+            shows_all_revisions: false,
+            is_wide: false,
+            namespace_flag: None,
+            prefix_flag: global.annotation_prefix.clone(),
             style: Style::default(),
             columns: None,
         }
     }
 
     /// Formats a time as an age or a timestamp.
-    pub(super) fn age(&self, time: Timestamp) -> String {
-        if self.absolute_time { rfc3339(time) } else { age::between(time, self.now) }
+    pub(super) fn format_age(&self, time: Timestamp) -> String {
+        if self.uses_absolute_time {
+            format_rfc3339(time)
+        } else {
+            age::format_between(time, self.now)
+        }
     }
 
-    /// Like `age`, for use in a sentence: `3d ago`.
-    pub(super) fn ago(&self, time: Timestamp) -> String {
-        if self.absolute_time { rfc3339(time) } else { format!("{} ago", self.age(time)) }
+    /// Formats a time for use in a sentence: `3d ago`, or a timestamp.
+    pub(super) fn format_ago(&self, time: Timestamp) -> String {
+        if self.uses_absolute_time {
+            format_rfc3339(time)
+        } else {
+            format!("{} ago", self.format_age(time))
+        }
     }
 
-    /// Like [`field`], with a detail in a column of its own.
+    /// Formats a line like [`field`], with a detail in a column of its own.
     pub(super) fn field_with_detail(
         &self,
         label: &str,
@@ -81,32 +89,38 @@ impl DisplayOptions {
 pub(super) fn field(label: &str, value: impl Into<Line>) -> Line {
     let label = if label.is_empty() { String::new() } else { format!("{label}:") };
     let gap = VALUE_COLUMN.saturating_sub(width(&label)).max(1);
-    Line::new().dim(label).plain(" ".repeat(gap)).append(value.into()).hanging(VALUE_COLUMN)
+    Line::new()
+        .dim(label)
+        .plain(" ".repeat(gap))
+        .append(value.into())
+        .with_hanging_indent(VALUE_COLUMN)
 }
 
-/// The lines about operators that do not run.
+/// Returns the lines about operators that do not run.
 pub(super) fn outage_lines(operators: &Operators) -> Vec<Line> {
     let mut lines = Vec::new();
     for outage in operators.outages() {
-        lines.push(field("Operator", Line::styled(Paint::Warn, &*outage.fact)));
+        lines.push(field("Operator", Line::styled(Paint::Warn, &*outage.description)));
         lines.push(field("See", outage.command.clone()));
     }
     lines
 }
 
-pub(super) fn unknown(why: &str) -> Line {
+pub(super) fn unknown_value(why: &str) -> Line {
     Line::styled(Paint::Warn, format!("unknown: {why}"))
 }
 
 /// Formats a time in UTC, with whole seconds.
-pub(super) fn rfc3339(time: Timestamp) -> String {
+pub(super) fn format_rfc3339(time: Timestamp) -> String {
     Timestamp::from_second(time.as_second()).unwrap_or(time).to_string()
 }
 
 /// Prints a note for each object that this version of the plugin cannot parse.
 pub(super) fn note_unparsed(errors: &[String], session: &mut Session<'_>) -> Result<(), Error> {
     for error in errors {
-        session.out.note(format!("note: skipped an object that cannot be parsed: {error}"))?;
+        session
+            .out
+            .print_note(format!("note: skipped an object that cannot be parsed: {error}"))?;
     }
     Ok(())
 }

@@ -19,7 +19,7 @@ use crate::{
     cli::change::{ChangeArgs, DryRun},
     error::Verbosity,
     read::{
-        api::kind_of,
+        api::api_resource,
         fleet::{Depth, Fleet, ListedTarget, prefix_of},
         snapshot::explain_not_installed,
     },
@@ -51,30 +51,31 @@ pub(super) async fn run(
     let cluster = session.cluster()?;
     let prefix_flag = session.global.annotation_prefix.clone();
     let is_freeze = action != FreezeAction::Resume;
+    // A resume needs the workloads, to name the targets that keep a hold of their own.
     let depth = if is_freeze { Depth::Target } else { Depth::Workload };
     let scope = cluster.scope(all_namespaces);
     let fleet = cluster
-        .fleet(scope, None, depth, prefix_flag.as_ref())
+        .read_fleet(scope, None, depth, prefix_flag.as_ref())
         .await
         .map_err(explain_not_installed)?;
-    let prefixes = prefixes(&fleet, prefix_flag.as_ref());
+    let prefixes = prefixes_in_use(&fleet, prefix_flag.as_ref());
 
-    let targets = fleet.members.iter().map(|member| &member.target.value);
+    let targets = fleet.targets.iter().map(|listed| &listed.target.value);
     let mut namespaces: BTreeSet<_> =
         targets.map(|target| target.namespace().unwrap_or_default()).collect();
     namespaces.extend(scope.map(str::to_owned));
     if all_namespaces && !is_freeze {
         // A namespace may have lost its last target during the freeze.
-        namespaces.extend(frozen_namespaces(&cluster, &prefixes).await);
+        namespaces.extend(list_frozen_namespaces(&cluster, &prefixes).await);
     }
 
     let record = match action {
         FreezeAction::Freeze { reason } => {
-            Some(identity::hold_record(FROZEN, reason, &cluster, session).await)
+            Some(identity::build_hold_record(FROZEN, reason, &cluster, session).await)
         }
         FreezeAction::Resume => {
             let operators =
-                cluster.operators_of(fleet.members.iter().filter_map(ListedTarget::status)).await;
+                cluster.read_leases(fleet.targets.iter().filter_map(ListedTarget::status)).await;
             warn_of_outages(operators.outages(), session)?;
             None
         }
@@ -84,9 +85,15 @@ pub(super) async fn run(
     let mut exit = Exit::Done;
     let mut any_succeeded = false;
     for namespace in &namespaces {
-        let result =
-            annotate(&cluster, namespace, &prefixes, action, record.as_deref(), change.dry_run)
-                .await;
+        let result = annotate_namespace(
+            &cluster,
+            namespace,
+            &prefixes,
+            action,
+            record.as_deref(),
+            change.dry_run,
+        )
+        .await;
         match result {
             Ok(write) => {
                 let (object, verb) = match write {
@@ -97,35 +104,37 @@ pub(super) async fn run(
                 any_succeeded = true;
             }
             Err(error) => {
-                session.out.notes(error.lines(Verbosity::Normal))?;
+                session.out.print_notes(error.lines(Verbosity::Normal))?;
                 exit = error.exit();
             }
         }
     }
 
-    if fleet.members.is_empty() {
-        session.out.note("No targets found.")?;
+    if fleet.targets.is_empty() {
+        session.out.print_note("No targets found.")?;
     }
     let still_held = held_targets(&fleet, prefix_flag.as_ref());
     if !still_held.is_empty() {
-        session.out.note(format!("note: these keep their own hold: {}", still_held.join(", ")))?;
+        session
+            .out
+            .print_note(format!("note: these keep their own hold: {}", still_held.join(", ")))?;
     }
     if is_freeze && any_succeeded {
         let scope_flag = match scope {
             Some(namespace) => format!("-n {namespace}"),
             None => "-A".to_owned(),
         };
-        session.out.note(format!("hint: kubectl release resume --all {scope_flag}"))?;
+        session.out.print_note(format!("hint: kubectl release resume --all {scope_flag}"))?;
     }
     Ok(exit)
 }
 
 /// Returns each annotation prefix that the targets use, because two operators may read different
 /// ones. There is always at least one.
-fn prefixes(fleet: &Fleet, prefix_flag: Option<&AnnotationPrefix>) -> Vec<AnnotationPrefix> {
+fn prefixes_in_use(fleet: &Fleet, prefix_flag: Option<&AnnotationPrefix>) -> Vec<AnnotationPrefix> {
     let mut prefixes = Vec::new();
-    for member in &fleet.members {
-        let prefix = prefix_of(&member.target.value, prefix_flag);
+    for listed in &fleet.targets {
+        let prefix = prefix_of(&listed.target.value, prefix_flag);
         if !prefixes.contains(&prefix) {
             prefixes.push(prefix);
         }
@@ -139,9 +148,9 @@ fn prefixes(fleet: &Fleet, prefix_flag: Option<&AnnotationPrefix>) -> Vec<Annota
 /// Returns the targets that have a hold of their own, as `NAMESPACE/NAME`.
 fn held_targets(fleet: &Fleet, prefix_flag: Option<&AnnotationPrefix>) -> Vec<String> {
     let mut held = Vec::new();
-    for member in &fleet.members {
-        let target = &member.target.value;
-        if member.live().is_some_and(|live| live.is_held(&prefix_of(target, prefix_flag))) {
+    for listed in &fleet.targets {
+        let target = &listed.target.value;
+        if listed.live().is_some_and(|live| live.is_held(&prefix_of(target, prefix_flag))) {
             held.push(format!("{}/{}", target.namespace().unwrap_or_default(), target.name_any()));
         }
     }
@@ -149,8 +158,8 @@ fn held_targets(fleet: &Fleet, prefix_flag: Option<&AnnotationPrefix>) -> Vec<St
 }
 
 /// Returns the namespaces that have the annotation `hold`, or none if they cannot be listed.
-async fn frozen_namespaces(cluster: &Cluster, prefixes: &[AnnotationPrefix]) -> Vec<String> {
-    let listed = cluster.list(&kind_of::<Namespace>(), None, &ListParams::default()).await;
+async fn list_frozen_namespaces(cluster: &Cluster, prefixes: &[AnnotationPrefix]) -> Vec<String> {
+    let listed = cluster.list(&api_resource::<Namespace>(), None, &ListParams::default()).await;
 
     let mut names = Vec::new();
     for namespace in listed.unwrap_or_default() {
@@ -164,7 +173,7 @@ async fn frozen_namespaces(cluster: &Cluster, prefixes: &[AnnotationPrefix]) -> 
 
 /// Sets or removes a namespace's hold. An existing freeze keeps its record of who set it, unless
 /// there is a new reason.
-async fn annotate(
+async fn annotate_namespace(
     cluster: &Cluster,
     name: &str,
     prefixes: &[AnnotationPrefix],
@@ -172,7 +181,7 @@ async fn annotate(
     record: Option<&str>,
     dry_run: DryRun,
 ) -> Result<NamespaceWrite, Error> {
-    let api = cluster.api(&kind_of::<Namespace>(), None);
+    let api = cluster.api(&api_resource::<Namespace>(), None);
     let attempt = format!("annotate namespace {name}");
     let before = cluster.request(&attempt, api.get(name)).await?;
 

@@ -4,7 +4,7 @@ use belay_api::{annotations::AnnotationKey, shell::quote};
 use clap::Args;
 
 use super::{
-    change::{print_result, record_result, selected_targets},
+    change::{list_selected_targets, print_result, record_result},
     freeze::{self, FreezeAction},
     plan::{preview_plan, row},
     target::Target,
@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The annotation's value for a hold without a tag.
-const NO_TAG: &str = "true";
+const HOLD_WITHOUT_TAG: &str = "true";
 
 #[derive(Debug, Clone, Args)]
 pub struct HoldArgs {
@@ -54,19 +54,23 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
     }
 
     if let Some(name) = &args.name {
-        return hold(name, args, session).await;
+        return hold_target(name, args, session).await;
     }
 
     let mut exit = Exit::Done;
-    for name in selected_targets(args.selector.as_deref(), session).await? {
-        let result = hold(&name, args, session).await;
+    for name in list_selected_targets(args.selector.as_deref(), session).await? {
+        let result = hold_target(&name, args, session).await;
         record_result(result, &mut exit, session)?;
     }
     Ok(exit)
 }
 
-async fn hold(name: &str, args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let given = args.tag.as_deref().unwrap_or(NO_TAG);
+async fn hold_target(
+    name: &str,
+    args: &HoldArgs,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
+    let given = args.tag.as_deref().unwrap_or(HOLD_WITHOUT_TAG);
     if given.trim().is_empty() || given.chars().any(char::is_control) {
         return Err(Error::usage("the tag to hold is empty, or has control characters"));
     }
@@ -75,15 +79,20 @@ async fn hold(name: &str, args: &HoldArgs, session: &mut Session<'_>) -> Result<
     let parts = SnapshotParts {
         group: true,
         releases: has_tag,
-        members: has_tag,
+        member_snapshots: has_tag,
         ..SnapshotParts::default()
     };
-    let target = Target::read(name, None, parts, session).await?;
-    let value = if given == NO_TAG { NO_TAG.to_owned() } else { target.resolve_version(given)? };
+    let target = Target::read(name, parts, session).await?;
+    let value = if given == HOLD_WITHOUT_TAG {
+        HOLD_WITHOUT_TAG.to_owned()
+    } else {
+        target.resolve_version(given)?
+    };
 
     if target.annotation(AnnotationKey::Hold) == Some(&value) && args.reason.is_none() {
-        let state = if value == NO_TAG { "held".to_owned() } else { format!("held at {value}") };
-        session.out.note(format!("unchanged: {name} is {state}"))?;
+        let state =
+            if value == HOLD_WITHOUT_TAG { "held".to_owned() } else { format!("held at {value}") };
+        session.out.print_note(format!("unchanged: {name} is {state}"))?;
         print_result(&target.workload, "unchanged", &args.change, session)?;
         return Ok(Exit::Done);
     }
@@ -94,7 +103,8 @@ async fn hold(name: &str, args: &HoldArgs, session: &mut Session<'_>) -> Result<
         return Ok(Exit::Done);
     }
 
-    let object = target.hold(&value, args.reason.as_deref(), args.change.dry_run, session).await?;
+    let object =
+        target.set_hold(&value, args.reason.as_deref(), args.change.dry_run, session).await?;
     print_result(&object, "held", &args.change, session)?;
     print_notes(name, &target, &value, &running, session)?;
     Ok(Exit::Done)
@@ -108,24 +118,26 @@ fn print_notes(
     running: &str,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    if let Some(others) = target.other_members() {
-        session.out.note(format!("note: this also stops updates of {others}"))?;
+    if let Some(others) = target.describe_other_members() {
+        session.out.print_note(format!("note: this also stops updates of {others}"))?;
     }
 
     let target_args = target.command_args();
     let mut hint = format!("kubectl release resume {target_args}");
-    if value != NO_TAG && !is_same_tag(running, value) {
-        session.out.note(format!("note: {name} runs {running}; a hold moves nothing by itself"))?;
+    if value != HOLD_WITHOUT_TAG && !is_same_tag(running, value) {
+        session
+            .out
+            .print_note(format!("note: {name} runs {running}; a hold moves nothing by itself"))?;
         let destination = Destination::Named(value.to_owned());
         if can_roll_back(&target.snapshot, &target.prefix, &destination, session.out.now()) {
             hint = format!("kubectl release rollback {target_args} --to {}", quote(value));
         } else {
-            session.out.note(format!(
+            session.out.print_note(format!(
                 "note: no rollback can go to {value}; to run it, set the image yourself"
             ))?;
         }
     }
-    Ok(session.out.note(format!("hint: {hint}"))?)
+    Ok(session.out.print_note(format!("hint: {hint}"))?)
 }
 
 fn plan_lines(target: &Target, running: &str) -> Vec<Line> {
@@ -135,7 +147,7 @@ fn plan_lines(target: &Target, running: &str) -> Vec<Line> {
         row("runs", running),
         row("stops", "every update, until somebody resumes the target"),
     ];
-    if let Some(others) = target.other_members() {
+    if let Some(others) = target.describe_other_members() {
         lines.push(row("also", format!("stops updates of {others}")));
     }
     lines.push(row("goes on", "a rollout in progress finishes, and rollbacks still work"));

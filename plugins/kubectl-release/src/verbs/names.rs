@@ -13,7 +13,7 @@ use crate::{
     cli::Verb,
     error::ErrorClass,
     read::{
-        api::{kind_of, workload_resource},
+        api::{api_resource, workload_resource},
         fleet::workload_of,
     },
 };
@@ -30,19 +30,18 @@ enum NamedKind {
 /// kind that Belay knows, because a tag may have slashes too.
 fn split_kind(text: &str) -> Option<(NamedKind, &str)> {
     let (resource, name) = text.split_once('/')?;
-    let word = resource.split('.').next()?.to_ascii_lowercase();
-    let kind = match word.as_str() {
+    let resource_type = resource.split('.').next()?.to_ascii_lowercase();
+    let kind = match resource_type.as_str() {
         "releasetarget" | "releasetargets" | "rt" => NamedKind::Target,
         // `release/1.2` is a common tag.
         "release" | "releases" if resource.contains('.') => NamedKind::Release,
         "deploy" => NamedKind::Workload(WorkloadKind::Deployment),
         "sts" => NamedKind::Workload(WorkloadKind::StatefulSet),
         "cj" => NamedKind::Workload(WorkloadKind::CronJob),
-        word => {
+        other => {
             let mut kinds = WorkloadKind::ALL.into_iter();
-            NamedKind::Workload(
-                kinds.find(|kind| word == kind.singular() || word == kind.plural())?,
-            )
+            let kind = kinds.find(|kind| other == kind.singular() || other == kind.plural())?;
+            NamedKind::Workload(kind)
         }
     };
     Some((kind, name))
@@ -103,7 +102,7 @@ fn release_name(text: &str) -> &str {
 async fn require_tag(text: &str, session: &mut Session<'_>) -> Result<(), Error> {
     if is_workload(text, session).await? {
         return Err(Error::usage(format!("{text} names a workload, but a tag is expected there"))
-            .hint("run the command once for each target, or with --all for the namespace"));
+            .with_hint("run the command once for each target, or with --all for the namespace"));
     }
     Ok(())
 }
@@ -116,7 +115,7 @@ async fn resolve_target(text: &str, session: &mut Session<'_>) -> Result<String,
         Some((NamedKind::Workload(kind), name)) => (kind.as_str(), name),
         _ => {
             return Err(Error::usage(format!("{text:?} names no target or workload"))
-                .hint("write NAME or deployment/NAME, and give the namespace with -n"));
+                .with_hint("write NAME or deployment/NAME, and give the namespace with -n"));
         }
     };
 
@@ -124,7 +123,7 @@ async fn resolve_target(text: &str, session: &mut Session<'_>) -> Result<String,
     let default_name = TargetName::default_for(kind, name)
         .map_or(name.to_owned(), |target_name| target_name.to_string());
     // Without the permission to list targets, only the default name can be tried.
-    let targets = cluster.targets(Some(&cluster.namespace), None).await.unwrap_or_default();
+    let targets = cluster.list_targets(Some(&cluster.namespace), None).await.unwrap_or_default();
     if let Some(target) = targets.iter().find(|target| workload_of(target) == Some((kind, name))) {
         return Ok(target.name_any());
     }
@@ -136,7 +135,7 @@ async fn resolve_target(text: &str, session: &mut Session<'_>) -> Result<String,
         let message = format!(
             "Belay does not follow {text}; the target {default_name} is another workload's"
         );
-        return Err(Error::new(ErrorClass::NotFound, message).reason("NotFound"));
+        return Err(Error::new(ErrorClass::NotFound, message).with_reason("NotFound"));
     }
     Ok(default_name)
 }
@@ -149,7 +148,7 @@ async fn is_workload(text: &str, session: &mut Session<'_>) -> Result<bool, Erro
 
     let cluster = session.cluster()?;
     let kinds = WorkloadKind::FOLLOWABLE.map(workload_resource);
-    let kinds = kinds.into_iter().chain([kind_of::<ReleaseTarget>()]);
+    let kinds = kinds.into_iter().chain([api_resource::<ReleaseTarget>()]);
     let reads = kinds.map(async |kind| cluster.get(&kind, Some(&cluster.namespace), text).await);
     Ok(futures::future::join_all(reads).await.iter().any(|read| matches!(read, Ok(Some(_)))))
 }

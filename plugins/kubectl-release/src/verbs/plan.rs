@@ -13,7 +13,7 @@ const LABEL_WIDTH: usize = 14;
 #[derive(Clone, Copy)]
 pub(super) enum Prompt {
     Skip,
-    /// `refusal` is the error if there is no terminal to ask on.
+    /// Ask the user. `refusal` is the error if there is no terminal to ask on.
     Ask {
         refusal: &'static str,
     },
@@ -32,7 +32,7 @@ pub(super) fn label(text: &str) -> Line {
 
 /// Formats a labelled line of a plan.
 pub(super) fn row(name: &str, text: impl Into<String>) -> Line {
-    label(name).plain(text).hanging(INDENT.len() + LABEL_WIDTH)
+    label(name).plain(text).with_hanging_indent(INDENT.len() + LABEL_WIDTH)
 }
 
 /// Prints the plan, and returns whether the verb may go on. A dry run never asks. With
@@ -51,21 +51,21 @@ pub(super) fn confirm_plan(
 
     let prompt = if change.dry_run == DryRun::None { prompt } else { Prompt::Skip };
     if change.output.machine_format().is_none() {
-        session.out.lines(plan)?;
+        session.out.print_lines(plan)?;
     } else if matches!(prompt, Prompt::Ask { .. }) {
-        session.out.notes(plan)?;
+        session.out.print_notes(plan)?;
     }
 
     let Prompt::Ask { refusal } = prompt else { return Ok(true) };
     let is_agreed = session.confirm("Proceed?", refusal)?;
     if !is_agreed {
-        session.out.note("nothing was changed")?;
+        session.out.print_note("nothing was changed")?;
     }
     Ok(is_agreed)
 }
 
-/// Like [`confirm_plan`], for a verb that never asks. On the command line, only a dry run shows its
-/// plan.
+/// Works like [`confirm_plan`], for a verb that never asks. On the command line, only a dry run
+/// shows its plan.
 pub(super) fn preview_plan(
     plan: Vec<Line>,
     change: &ChangeArgs,

@@ -20,7 +20,7 @@ use super::change::{patch_params, post_params, print_result, warn_of_outages};
 use crate::{
     Cluster, Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun, parse_pair},
-    read::{api::kind_of, snapshot::explain_not_installed},
+    read::{api::api_resource, snapshot::explain_not_installed},
 };
 
 #[derive(Debug, Clone, Args)]
@@ -82,7 +82,7 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
     refuse_followed_target(&cluster, args.name.as_str()).await?;
     let written = create_or_patch(&cluster, &release, args.change.dry_run).await?;
     print_result(&written, "recorded", &args.change, session)?;
-    warn_of_outages(&cluster.outage_of_all().await, session)?;
+    warn_of_outages(&cluster.find_outage_by_pods().await, session)?;
 
     let name = release.name_any();
     let stored: Release = written
@@ -91,14 +91,16 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
     let chooses_templates =
         !args.label.is_empty() || args.analysis_selector.is_some() || args.no_global_analysis;
     if chooses_templates && has_begun_analysis(&stored) {
-        session.out.note(format!(
+        session.out.print_note(format!(
             "note: the analysis of {name} has begun; labels and analysis options apply to its next \
              activation"
         ))?;
     }
 
     // Check only after the write, so that the active Release is the running one even on an error.
-    if let Some(revision) = revisions(args)?.iter().find(|asked| has_other_source(&stored, asked)) {
+    if let Some(revision) =
+        build_revisions(args)?.iter().find(|asked| has_other_source(&stored, asked))
+    {
         let message = format!(
             "record the source {} of the revision {}: {name} exists with another source or none, \
              which cannot change",
@@ -109,13 +111,13 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
         let hint = format!(
             "kubectl delete releases.belay.dev {name} -n {namespace}, then record it again"
         );
-        return Err(Error::other(message).hint(hint));
+        return Err(Error::other(message).with_hint(hint));
     }
     Ok(Exit::Done)
 }
 
 async fn refuse_followed_target(cluster: &Cluster, target: &str) -> Result<(), Error> {
-    let kind = kind_of::<ReleaseTarget>();
+    let kind = api_resource::<ReleaseTarget>();
     let existing = cluster
         .get(&kind, Some(&cluster.namespace), target)
         .await
@@ -126,7 +128,7 @@ async fn refuse_followed_target(cluster: &Cluster, target: &str) -> Result<(), E
 
     let message =
         format!("record {target}: Belay follows its workload, and records its Releases itself");
-    Err(Error::other(message).hint(format!("kubectl release leave {target}")))
+    Err(Error::other(message).with_hint(format!("kubectl release leave {target}")))
 }
 
 /// Creates the Release, or patches its labels and annotations if it already exists.
@@ -135,7 +137,7 @@ async fn create_or_patch(
     release: &DynamicObject,
     dry_run: DryRun,
 ) -> Result<DynamicObject, Error> {
-    let api = cluster.api(&kind_of::<Release>(), Some(&cluster.namespace));
+    let api = cluster.api(&api_resource::<Release>(), Some(&cluster.namespace));
     let name = release.name_any();
     let attempt = format!("record releases.belay.dev \"{name}\"");
 
@@ -167,7 +169,7 @@ fn has_other_source(stored: &Release, asked: &Revision) -> bool {
     })
 }
 
-fn revisions(args: &RecordArgs) -> Result<Vec<Revision>, Error> {
+fn build_revisions(args: &RecordArgs) -> Result<Vec<Revision>, Error> {
     let mut revisions = vec![Revision {
         name: "application".to_owned(),
         id: args.id.clone(),
@@ -204,12 +206,12 @@ fn build_release(args: &RecordArgs, session: &Session<'_>) -> Result<DynamicObje
         Active, AnalysisSelector, DeploymentEndTime, DeploymentStartTime, NoGlobalAnalysis,
     };
 
-    let revisions = revisions(args)?;
+    let revisions = build_revisions(args)?;
     let config =
         ReleaseConfig { target_name: args.name.to_string(), revisions, workload_ref: None };
     let name = release_name(&args.name, &config.signature());
     let mut release =
-        DynamicObject::new(&name, &kind_of::<Release>()).data(json!({ "config": config }));
+        DynamicObject::new(&name, &api_resource::<Release>()).data(json!({ "config": config }));
 
     let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
     release.labels_mut().insert(prefix.key(AnnotationKey::Target), target_label(&args.name));

@@ -21,7 +21,7 @@ use crate::{
     facts::{
         chain::is_same_tag,
         explanation::{NO_DESTINATION, can_roll_back},
-        plan::{Destination, active, running},
+        plan::{Destination, running_release, running_version},
     },
     print::Line,
     read::Snapshot,
@@ -41,35 +41,35 @@ pub struct RejectArgs {
 }
 
 pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let target = Target::read(&args.name, None, approval::parts(), session).await?;
+    let target = Target::read(&args.name, approval::snapshot_parts(), session).await?;
     let version = &target.resolve_candidate(&args.tag)?.tag;
     let releases = releases_to_annotate(&target, version, session.out.now())?;
     if !preview_plan(plan_lines(&target, version), &args.change, session)? {
         return Ok(Exit::Done);
     }
 
-    let by = identity::principal(&target.cluster, session).await;
+    let rejecter = identity::look_up_principal(&target.cluster, session).await;
     let target_args = target.command_args();
     let quoted = quote(version);
     for release in releases {
         target
             .annotate_release(release, AnnotationKey::Rejected, args.change.dry_run, |stored| {
-                let rejections = Rejected::all(stored, &target.prefix);
+                let rejections = Rejected::all_from_release(stored, &target.prefix);
                 let others = rejections.filter(|rejection| rejection.tag != version);
-                Rejected::to_annotation(others.chain([Rejected { tag: version, by: &by }]))
+                Rejected::to_annotation(others.chain([Rejected { tag: version, by: &rejecter }]))
             })
             .await
             .map_err(|error| {
-                error.hint(format!("kubectl release reject {target_args} {quoted}"))
+                error.with_hint(format!("kubectl release reject {target_args} {quoted}"))
             })?;
     }
 
     print_result(&target.workload, &format!("will not take {version}"), &args.change, session)?;
-    if let Some(others) = target.other_members() {
-        session.out.note(format!("note: this also holds for {others}"))?;
+    if let Some(others) = target.describe_other_members() {
+        session.out.print_note(format!("note: this also holds for {others}"))?;
     }
     let undo = format!("kubectl release resume {target_args} --allow {quoted}");
-    session.out.note(format!("hint: to undo it: {undo}"))?;
+    session.out.print_note(format!("hint: to undo it: {undo}"))?;
     Ok(Exit::Done)
 }
 
@@ -80,26 +80,28 @@ fn releases_to_annotate<'t>(
     version: &str,
     now: Timestamp,
 ) -> Result<Vec<&'t Release>, Error> {
-    let members = target.snapshot.members()?;
+    let members = target.snapshot.require_members()?;
     let mut releases = Vec::new();
     for member in members {
         let name = &member.name;
-        if is_same_tag(running(member), version) {
+        if is_same_tag(running_version(member), version) {
+            // A rollback depends on the whole group, which a member's own snapshot lacks.
             let member = &Snapshot { members: members.to_vec(), ..member.clone() };
-            let hint = if can_roll_back(member, &target.prefix, &Destination::Latest, now) {
+            let hint = if can_roll_back(member, &target.prefix, &Destination::LastHealthy, now) {
                 format!("kubectl release rollback {name} -n {}", member.namespace)
             } else {
                 NO_DESTINATION.to_owned()
             };
             return Err(
-                Error::other(format!("reject {version}: {name} runs it already")).hint(hint)
+                Error::other(format!("reject {version}: {name} runs it already")).with_hint(hint)
             );
         }
 
-        let Some(release) = active(member).or_else(|| member.releases.values().next()) else {
+        let Some(release) = running_release(member).or_else(|| member.releases.values().next())
+        else {
             let message = format!("reject {version}: {name} has no Release to record that in");
             let hint = format!("kubectl release hold {}", target.command_args());
-            return Err(Error::other(message).hint(hint));
+            return Err(Error::other(message).with_hint(hint));
         };
         if target.rejected_by(member, version).is_none() {
             releases.push(release);
@@ -113,9 +115,9 @@ fn plan_lines(target: &Target, version: &str) -> Vec<Line> {
         target.heading("Reject"),
         Line::new(),
         row("blocks", format!("{version}, until somebody allows it again")),
-        row("runs", running(&target.snapshot)),
+        row("runs", running_version(&target.snapshot)),
     ];
-    if let Some(others) = target.other_members() {
+    if let Some(others) = target.describe_other_members() {
         lines.push(row("also", format!("blocks it for {others}")));
     }
     lines.push(Line::new());

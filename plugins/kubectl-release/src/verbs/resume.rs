@@ -19,7 +19,7 @@ use kube::{
 
 use super::{
     adopt::{Adoption, find_adoption},
-    change::{OPERATOR_TIMEOUT, print_result, record_result, selected_targets},
+    change::{OPERATOR_TIMEOUT, list_selected_targets, print_result, record_result},
     freeze::{self, FreezeAction},
     plan::{Prompt, confirm_plan, row},
     target::Target,
@@ -30,7 +30,7 @@ use crate::{
     error::ErrorClass,
     facts::{chain::is_same_tag, summary::TargetSummary},
     print::Line,
-    read::{SnapshotParts, api::kind_of},
+    read::{SnapshotParts, api::api_resource},
 };
 
 const REFUSAL: &str = "refusing to take the image over without confirmation; pass --yes";
@@ -63,32 +63,38 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     if args.all {
         return freeze::run(FreezeAction::Resume, args.all_namespaces, &args.change, session).await;
     }
+
+    // The future for one target is boxed because it is large.
     if let Some(name) = &args.name {
-        return Box::pin(resume(name, args, session)).await;
+        return Box::pin(resume_target(name, args, session)).await;
     }
 
     let mut exit = Exit::Done;
-    for name in selected_targets(args.selector.as_deref(), session).await? {
-        let result = Box::pin(resume(&name, args, session)).await;
+    for name in list_selected_targets(args.selector.as_deref(), session).await? {
+        let result = Box::pin(resume_target(&name, args, session)).await;
         record_result(result, &mut exit, session)?;
     }
     Ok(exit)
 }
 
-async fn resume(name: &str, args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+async fn resume_target(
+    name: &str,
+    args: &ResumeArgs,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
     let parts = SnapshotParts {
         releases: true,
-        members: args.allow.is_some(),
+        member_snapshots: args.allow.is_some(),
         surroundings: true,
         lease: true,
         ..SnapshotParts::default()
     };
-    let target = Target::read(name, None, parts, session).await?;
+    let target = Target::read(name, parts, session).await?;
     target.warn_of_outage(session)?;
 
     let allow = args.allow.as_deref().map(|text| target.resolve_version(text)).transpose()?;
     let allow = allow.as_deref();
-    let summary = TargetSummary::of(target.snapshot.status());
+    let summary = TargetSummary::from_status(target.snapshot.status());
     let adoption = match summary.stalled.as_ref().and_then(|cause| cause.reason) {
         Some(StalledReason::ChangedByPerson) => find_adoption(&target)?,
         _ => None,
@@ -121,8 +127,9 @@ async fn resume(name: &str, args: &ResumeArgs, session: &mut Session<'_>) -> Res
     let object = target.annotate(&changes, dry_run).await?;
 
     print_result(&object, "resumed", &args.change, session)?;
-    let hint = if target.snapshot.is_frozen { thaw_hint(&target) } else { target.watch_command() };
-    session.out.note(format!("hint: {hint}"))?;
+    let hint =
+        if target.snapshot.is_frozen { end_freeze_hint(&target) } else { target.watch_command() };
+    session.out.print_note(format!("hint: {hint}"))?;
     Ok(Exit::Done)
 }
 
@@ -137,13 +144,16 @@ fn report_unchanged(
     if target.snapshot.is_frozen {
         let message =
             format!("resume {name}: it has no hold of its own, but its namespace is frozen");
-        return Err(Error::other(message).hint(thaw_hint(target)));
+        return Err(Error::other(message).with_hint(end_freeze_hint(target)));
     }
 
-    session.out.note(format!("unchanged: {name} is not held"))?;
+    session.out.print_note(format!("unchanged: {name} is not held"))?;
     if let Some(cause) = &summary.stalled {
-        session.out.note(format!("note: it is Stalled ({}): {}", cause.word, cause.message))?;
-        session.out.note(format!("hint: {}", target.why_command()))?;
+        session.out.print_note(format!(
+            "note: it is Stalled ({}): {}",
+            cause.reason_text, cause.message
+        ))?;
+        session.out.print_note(format!("hint: {}", target.why_command()))?;
     }
     print_result(&target.workload, "unchanged", change, session)?;
     Ok(Exit::Done)
@@ -165,7 +175,7 @@ fn plan_lines(target: &Target, adoption: Option<&Adoption>, allow: Option<&str>)
             rejected_in_group_by(target, tag).map(|by| format!(", although {by} rejected it"));
         lines.push(row("allows", format!("{tag} once more{}", rejection.unwrap_or_default())));
     }
-    lines.push(row("next", next_update(target, allow)));
+    lines.push(row("next", describe_next_update(target, allow)));
     lines.push(Line::new());
     lines
 }
@@ -173,11 +183,12 @@ fn plan_lines(target: &Target, adoption: Option<&Adoption>, allow: Option<&str>)
 /// Returns who has rejected `tag`. It asks the whole group, because a member that joined later has
 /// no copy of the rejection.
 fn rejected_in_group_by<'t>(target: &'t Target, tag: &str) -> Option<&'t str> {
-    let members = target.snapshot.members().unwrap_or(std::slice::from_ref(&target.snapshot));
+    let members =
+        target.snapshot.require_members().unwrap_or(std::slice::from_ref(&target.snapshot));
     members.iter().find_map(|member| target.rejected_by(member, tag))
 }
 
-fn thaw_hint(target: &Target) -> String {
+fn end_freeze_hint(target: &Target) -> String {
     format!(
         "to end the freeze for all its targets: kubectl release resume --all -n {}",
         target.snapshot.namespace
@@ -185,7 +196,7 @@ fn thaw_hint(target: &Target) -> String {
 }
 
 /// Describes the update that follows the resume.
-fn next_update(target: &Target, allow: Option<&str>) -> String {
+fn describe_next_update(target: &Target, allow: Option<&str>) -> String {
     if target.snapshot.is_frozen {
         return format!("nothing, while the namespace {} is frozen", target.snapshot.namespace);
     }
@@ -254,20 +265,20 @@ async fn reset_allow(
         return Ok(());
     }
 
-    session.out.note(format!(
+    session.out.print_note(format!(
         "{tag} was allowed and used up before; asking the operator to forget that"
     ))?;
     target.annotate(&[(AnnotationKey::Allow, None)], dry_run).await?;
 
-    let api = target.cluster.api(&kind_of::<Release>(), Some(&target.snapshot.namespace));
+    let api = target.cluster.api(&api_resource::<Release>(), Some(&target.snapshot.namespace));
     let reset = await_reset(api, &used, &target.prefix, tag);
     let Ok(result) = tokio::time::timeout(OPERATOR_TIMEOUT, reset).await else {
         let message = format!("the operator has not cleared the used `allow: {tag}` within 30s");
         let again =
             format!("kubectl release resume {} --allow {}", target.command_args(), quote(tag));
         return Err(Error::new(ErrorClass::Timeout, message)
-            .hint("kubectl release doctor")
-            .hint(format!("then again: {again}")));
+            .with_hint("kubectl release doctor")
+            .with_hint(format!("then again: {again}")));
     };
     result.map_err(|error| Error::other(format!("watch the blocked Releases: {error}")))
 }

@@ -29,17 +29,26 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Reads a target, by default in the session's namespace. It fails if the target is missing or
-    /// its workload is unreadable.
+    /// Reads a target in the session's namespace. It fails if the target is missing or its workload
+    /// is unreadable.
     pub(super) async fn read(
         name: &str,
-        namespace: Option<&str>,
+        parts: SnapshotParts,
+        session: &mut Session<'_>,
+    ) -> Result<Self, Error> {
+        let namespace = session.cluster()?.namespace;
+        Self::read_in(&namespace, name, parts, session).await
+    }
+
+    /// Reads a target in any namespace.
+    pub(super) async fn read_in(
+        namespace: &str,
+        name: &str,
         parts: SnapshotParts,
         session: &mut Session<'_>,
     ) -> Result<Self, Error> {
         let cluster = session.cluster()?;
-        let namespace = namespace.unwrap_or(&cluster.namespace);
-        let snapshot = cluster.snapshot(namespace, name, parts).await;
+        let snapshot = cluster.read_snapshot(namespace, name, parts).await;
         snapshot.required_target()?;
         Self::from_snapshot(cluster, snapshot, session).await
     }
@@ -67,7 +76,7 @@ impl Target {
         let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
         let kind_name = workload.types.as_ref().map(|types| types.kind.to_ascii_lowercase());
         let kind = discover(&cluster, &kind_name.unwrap_or_default()).await?;
-        let live = LiveWorkload::of(&workload, &prefix);
+        let live = LiveWorkload::from_object(&workload, &prefix);
         Ok(Self { cluster, snapshot, prefix, workload, live, kind })
     }
 
@@ -75,11 +84,12 @@ impl Target {
     /// of a fixed tag can also be named by its start or by its label.
     pub(super) fn resolve_version(&self, text: &str) -> Result<String, Error> {
         let source = self.live.source(&self.prefix);
-        let Some(fixed) = source.as_ref().and_then(Source::fixed_tag) else {
+        let Some(fixed_tag) = source.as_ref().and_then(Source::fixed_tag) else {
             return Ok(text.to_owned());
         };
 
-        let release = find_digest(self.snapshot.releases.values(), text).map_err(Error::usage)?;
+        let release = find_digest(self.snapshot.releases.values(), text)
+            .map_err(|error| Error::usage(error.to_string()))?;
         if let Some(release) = release {
             return Ok(belay_engine::history::tag(release).to_owned());
         }
@@ -90,9 +100,10 @@ impl Target {
         }
 
         let name = &self.snapshot.name;
-        let message = format!("{name} follows the tag {fixed}, and {text} is none of its digests");
+        let message =
+            format!("{name} follows the tag {fixed_tag}, and {text} is none of its digests");
         let hint = format!("kubectl release history {}", self.command_args());
-        Err(Error::usage(message).hint(hint))
+        Err(Error::usage(message).with_hint(hint))
     }
 
     pub(super) fn to_ref(&self) -> TargetRef<'_> {
@@ -116,8 +127,8 @@ impl Target {
     }
 
     /// Names the other members of its group, if there are any.
-    pub(super) fn other_members(&self) -> Option<String> {
-        self.snapshot.group.as_ref()?.others(&self.snapshot.name)
+    pub(super) fn describe_other_members(&self) -> Option<String> {
+        self.snapshot.group.as_ref()?.describe_others(&self.snapshot.name)
     }
 
     pub(super) fn annotation(&self, annotation: AnnotationKey) -> Option<&str> {
@@ -138,14 +149,14 @@ impl Target {
     }
 
     /// Sets `hold`, and records the user and the reason beside it.
-    pub(super) async fn hold(
+    pub(super) async fn set_hold(
         &self,
         value: &str,
         reason: Option<&str>,
         dry_run: DryRun,
         session: &Session<'_>,
     ) -> Result<DynamicObject, Error> {
-        let record = identity::hold_record(value, reason, &self.cluster, session).await;
+        let record = identity::build_hold_record(value, reason, &self.cluster, session).await;
         let changes = [(AnnotationKey::Hold, Some(value)), (AnnotationKey::HeldBy, Some(&*record))];
         self.annotate(&changes, dry_run).await
     }
@@ -191,8 +202,8 @@ impl TargetRef<'_> {
         format!("kubectl release status {} -w", self.command_args())
     }
 
-    /// The next steps of a reason, as commands for this target.
-    pub(super) fn commands(self, explanation: Explanation) -> Vec<String> {
+    /// Returns the next steps of a reason, as commands for this target.
+    pub(super) fn suggested_commands(self, explanation: Explanation) -> Vec<String> {
         explanation.commands(&self.snapshot.name, self.namespace_flag())
     }
 
@@ -208,6 +219,6 @@ impl TargetRef<'_> {
     }
 }
 
-pub(super) fn candidates(member: &Snapshot) -> impl Iterator<Item = &CandidateStatus> {
-    member.status().into_iter().flat_map(|status| &status.candidates)
+pub(super) fn candidates(snapshot: &Snapshot) -> impl Iterator<Item = &CandidateStatus> {
+    snapshot.status().into_iter().flat_map(|status| &status.candidates)
 }

@@ -12,7 +12,7 @@ use crate::{
     read::{Fact, slim::Deployment},
 };
 
-pub const PLUGIN: &str = env!("CARGO_PKG_VERSION");
+pub const PLUGIN_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 #[derive(Debug, Clone, Args)]
 pub struct VersionArgs {
@@ -23,26 +23,33 @@ pub struct VersionArgs {
     pub output: OutputArgs,
 }
 
-/// A version that cannot be read is printed as unknown, and is not an error.
+/// A Deployment of the operator, and its build if that is known.
+struct InstalledOperator<'a> {
+    deployment: &'a Deployment,
+    build: Option<Build>,
+}
+
+/// Prints the versions. One that cannot be read is printed as unknown, and is not an error.
 pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let (operators, server) = if args.client {
         (Fact::default(), Fact::default())
     } else {
         let cluster = session.cluster()?;
-        futures::join!(cluster.operators(), cluster.server_version())
+        futures::join!(cluster.list_operators(), cluster.read_server_version())
     };
-    let mut builds = Vec::new();
-    for operator in operators.items() {
-        builds.push((operator, operator_build(&session.cluster()?, operator).await));
+    let mut installed = Vec::new();
+    for deployment in operators.items() {
+        let build = read_operator_build(&session.cluster()?, deployment).await;
+        installed.push(InstalledOperator { deployment, build });
     }
 
     if let Some(format) = args.output.machine_format() {
-        let report = report(operators.value().map(|_| builds.as_slice()), &server);
-        object::print(&report, &[format!("version/{PLUGIN}")], format, session.out)?;
+        let report = build_report(operators.value().map(|_| installed.as_slice()), &server);
+        object::print(&report, &[format!("version/{PLUGIN_VERSION}")], format, session.out)?;
         return Ok(Exit::Done);
     }
 
-    session.out.line(format!("Plugin:      v{PLUGIN}"))?;
+    session.out.print_line(format!("Plugin:      v{PLUGIN_VERSION}"))?;
     print_commit(&plugin_build(), session)?;
     if args.client {
         return Ok(Exit::Done);
@@ -50,42 +57,42 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
 
     match &operators {
         Fact::Known(deployments) if deployments.is_empty() => {
-            session.out.line("Operator:    not found")?;
+            session.out.print_line("Operator:    not found")?;
         }
         Fact::Known(_) => {
-            for (operator, build) in &builds {
-                print_operator(operator, build.as_ref(), session)?;
+            for InstalledOperator { deployment, build } in &installed {
+                print_operator(deployment, build.as_ref(), session)?;
             }
         }
         Fact::Unknown(why) => {
-            session.out.line(format!("Operator:    unknown: {}", why.describe()))?;
+            session.out.print_line(format!("Operator:    unknown: {}", why.describe()))?;
         }
     }
     let server = match &server {
         Fact::Known(version) => version.clone(),
         Fact::Unknown(why) => format!("unknown: {}", why.describe()),
     };
-    session.out.line(format!("Kubernetes:  {server}"))?;
+    session.out.print_line(format!("Kubernetes:  {server}"))?;
     Ok(Exit::Done)
 }
 
-/// Builds the JSON and YAML output. `builds` is `None` if the operators could not be listed.
-fn report(builds: Option<&[(&Deployment, Option<Build>)]>, server: &Fact<String>) -> Value {
+/// Builds the JSON and YAML output. `installed` is `None` if the operators could not be listed.
+fn build_report(installed: Option<&[InstalledOperator<'_>]>, server: &Fact<String>) -> Value {
     let mut operators = Vec::new();
-    for (operator, build) in builds.unwrap_or_default() {
+    for InstalledOperator { deployment, build } in installed.unwrap_or_default() {
         operators.push(json!({
-            "namespace": operator.namespace(),
-            "name": operator.name_any(),
+            "namespace": deployment.namespace(),
+            "name": deployment.name_any(),
             "version": build.as_ref().map(|build| &build.version),
             "commit": build.as_ref().and_then(|build| build.commit.as_ref()),
         }));
     }
-    let operators = if builds.is_some() { Some(operators) } else { None };
+    let operators = if installed.is_some() { Some(operators) } else { None };
 
     json!({
         "apiVersion": REPORT_VERSION,
         "kind": "Version",
-        "plugin": PLUGIN,
+        "plugin": PLUGIN_VERSION,
         "pluginCommit": plugin_build().commit,
         "operators": operators,
         "kubernetes": server.value(),
@@ -93,18 +100,21 @@ fn report(builds: Option<&[(&Deployment, Option<Build>)]>, server: &Fact<String>
 }
 
 pub(crate) fn plugin_build() -> Build {
-    Build { version: PLUGIN.to_owned(), commit: belay_connect::build::commit().map(str::to_owned) }
+    Build {
+        version: PLUGIN_VERSION.to_owned(),
+        commit: belay_connect::build::commit().map(str::to_owned),
+    }
 }
 
-pub(crate) async fn operator_build(cluster: &Cluster, operator: &Deployment) -> Option<Build> {
+pub(crate) async fn read_operator_build(cluster: &Cluster, operator: &Deployment) -> Option<Build> {
     let version = operator_version(operator)?;
-    Some(Build::of_operator(version, cluster.build_of(operator).await.as_deref()))
+    Some(Build::for_operator(version, cluster.read_build(operator).await.as_deref()))
 }
 
 /// Prints the commit on a line of its own, because scripts parse the line with the version.
 fn print_commit(build: &Build, session: &mut Session<'_>) -> Result<(), Error> {
     if let Some(commit) = &build.commit {
-        session.out.line(format!("  commit:    {commit}"))?;
+        session.out.print_line(format!("  commit:    {commit}"))?;
     }
     Ok(())
 }
@@ -116,14 +126,16 @@ fn print_operator(
 ) -> Result<(), Error> {
     let name = format!("{}/{}", operator.namespace().unwrap_or_default(), operator.name_any());
     let Some(build) = build else {
-        return Ok(session.out.line(format!("Operator:    of an unknown version ({name})"))?);
+        return Ok(session
+            .out
+            .print_line(format!("Operator:    of an unknown version ({name})"))?);
     };
-    session.out.line(format!("Operator:    v{} ({name})", build.version))?;
+    session.out.print_line(format!("Operator:    v{} ({name})", build.version))?;
     print_commit(build, session)?;
 
     let plugin = plugin_build();
-    if skew(PLUGIN, &build.version) == Skew::None && plugin.differs_from(build) {
-        session.out.note(format!(
+    if skew(PLUGIN_VERSION, &build.version) == Skew::None && plugin.differs_from(build) {
+        session.out.print_note(format!(
             "warning: the plugin ({plugin}) and the operator ({build}) are different builds; \
              upgrade the older one"
         ))?;
@@ -133,13 +145,13 @@ fn print_operator(
 
 /// Warns on standard error if the plugin and the operator have different minor versions.
 pub(super) fn warn_of_skew(operator: &str, session: &mut Session<'_>) -> Result<(), Error> {
-    let comparison = match skew(PLUGIN, operator) {
+    let comparison = match skew(PLUGIN_VERSION, operator) {
         Skew::None => return Ok(()),
         Skew::PluginIsOlder => "older: it may not understand all that the operator writes",
         Skew::PluginIsNewer => "newer: it may ask for what the operator does not know yet",
     };
-    session.out.note(format!(
-        "warning: the plugin (v{PLUGIN}) has a different minor version than the operator \
+    session.out.print_note(format!(
+        "warning: the plugin (v{PLUGIN_VERSION}) has a different minor version than the operator \
          (v{operator}), and {comparison}"
     ))?;
     Ok(())

@@ -24,9 +24,10 @@ use crate::{
     read::{Snapshot, SnapshotParts},
 };
 
-const OUTAGE: &str = "no operator runs, so nothing moves and these steps may be out of date";
-/// The columns at which the text of a row begins, and that of a cause or a next step.
+const OUTAGE_CAUSE: &str = "no operator runs, so nothing moves and these steps may be out of date";
+/// The column at which the text of a row begins.
 const ROW_COLUMN: usize = 12;
+/// The column at which a cause or a next step begins.
 const ADVICE_COLUMN: usize = 8;
 
 #[derive(Debug, Clone, Args)]
@@ -45,7 +46,7 @@ struct WhyReport {
     cause: Option<String>,
     /// What Belay will do by itself, and when.
     wait: Option<String>,
-    next: Vec<String>,
+    next_steps: Vec<String>,
     retry: Option<Retry>,
 }
 
@@ -64,14 +65,14 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
         replica_sets: true,
         pods: true,
         policies: true,
-        helm: true,
-        members: true,
+        helm_records: true,
+        member_snapshots: true,
         surroundings: true,
         lease: true,
         operator: true,
         ..SnapshotParts::default()
     };
-    let snapshot = cluster.snapshot(&cluster.namespace, &args.name, parts).await;
+    let snapshot = cluster.read_snapshot(&cluster.namespace, &args.name, parts).await;
 
     let prefix_flag = session.global.annotation_prefix.as_ref();
     let report = if snapshot.is_from_pipeline(prefix_flag) {
@@ -80,52 +81,52 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
         report
     } else {
         cluster.require_target(&snapshot, prefix_flag).await?;
-        WhyReport::of_workload(&snapshot, session)
+        WhyReport::from_workload(&snapshot, session)
     };
 
     match args.output.machine_format() {
         Some(format) => {
-            let name = object::name("belay.dev/v1alpha1", "ReleaseTarget", &args.name);
+            let name = object::format_name("belay.dev/v1alpha1", "ReleaseTarget", &args.name);
             object::print(&report.to_json(&snapshot), &[name], format, session.out)?;
         }
         None => report.print(&snapshot, session)?,
     }
-    session.out.notes(snapshot.lease.unchecked())?;
+    session.out.print_notes(snapshot.lease.notes_on_failed_reads())?;
     Ok(Exit::Done)
 }
 
 impl WhyReport {
-    fn of_workload(snapshot: &Snapshot, session: &Session<'_>) -> Self {
+    fn from_workload(snapshot: &Snapshot, session: &Session<'_>) -> Self {
         let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
         let namespace = session.global.namespace_flag();
         let now = session.out.now();
-        let diagnosis = Diagnosis::of(snapshot, &prefix, namespace, now);
-        let chain = Chain::of(snapshot, &prefix, &diagnosis, now);
+        let diagnosis = Diagnosis::new(snapshot, &prefix, namespace, now);
+        let chain = Chain::new(snapshot, &prefix, &diagnosis, now);
 
         let mut report = Self {
             title: chain.title,
-            next: diagnosis.next.clone(),
+            next_steps: diagnosis.next_steps.clone(),
             retry: diagnosis.retry.clone(),
             ..Self::default()
         };
         // Do not suggest the command that the user has just run.
-        report.next.retain(|step| plugin_verb(step) != Some("why"));
+        report.next_steps.retain(|step| plugin_verb(step) != Some("why"));
         if snapshot.outage().is_some() {
-            report.cause = Some(OUTAGE.to_owned());
+            report.cause = Some(OUTAGE_CAUSE.to_owned());
         } else if let Some(cause) = &diagnosis.cause {
             report.cause = Some(cause.text());
-            report.wait.clone_from(&cause.wait);
+            report.wait.clone_from(&cause.upcoming_action);
         }
 
         for link in chain.links {
-            report.add(&link.step.to_string(), link.icon, link.text);
+            report.add_row(&link.step.to_string(), link.icon, link.text);
         }
         report.add_automation(&automation::rows(snapshot), snapshot, session);
         report.add_warnings(snapshot, &prefix, &diagnosis);
         report
     }
 
-    fn add(&mut self, name: &str, icon: Icon, text: String) {
+    fn add_row(&mut self, name: &str, icon: Icon, text: String) {
         self.rows.push(ReportRow { name: name.to_owned(), icon, text });
     }
 
@@ -137,13 +138,13 @@ impl WhyReport {
         for row in rows {
             // The name `policy` is taken by the selection step.
             let name = if row.label == "Policy" { "trigger" } else { row.label };
-            self.add(&name.to_lowercase(), row.icon, row.text.clone());
+            self.add_row(&name.to_lowercase(), row.icon, row.text.clone());
             if row.icon == Icon::Bad && self.cause.is_none() {
                 self.cause = Some(row.text.clone());
             }
         }
         if snapshot.outage().is_none() {
-            self.next.extend(next_steps(rows, snapshot, session));
+            self.next_steps.extend(next_steps(rows, snapshot, session));
         }
     }
 
@@ -153,65 +154,71 @@ impl WhyReport {
         prefix: &AnnotationPrefix,
         diagnosis: &Diagnosis,
     ) {
-        if let Some(live) = snapshot.workload().map(|workload| LiveWorkload::of(workload, prefix))
-            && let Some(hook) =
-                review::skipped_hook(&HelmRelease::of(&live, &snapshot.helm), &live, prefix)
+        if let Some(live) =
+            snapshot.workload().map(|workload| LiveWorkload::from_object(workload, prefix))
+            && let Some(hook) = review::skipped_hook(
+                &HelmRelease::from_records(&live, &snapshot.helm_records),
+                &live,
+                prefix,
+            )
         {
-            self.add("hook", Icon::Warn, hook.problem);
+            self.add_row("hook", Icon::Warn, hook.problem);
             // The diagnosis's own steps already take the hook into account.
-            if diagnosis.next.is_empty() {
-                self.next.push(hook.fix);
+            if diagnosis.next_steps.is_empty() {
+                self.next_steps.push(hook.fix);
             }
         }
         for problem in diagnosis.setup_faults() {
-            self.add("setup", Icon::Warn, problem.message.clone());
+            self.add_row("setup", Icon::Warn, problem.message.clone());
         }
         for remark in diagnosis.remarks.iter().filter(|remark| remark.is_warning) {
             if remark.note == Some(Note::NewerSchema) {
-                self.add("schema", Icon::Warn, remark.message.clone());
+                self.add_row("schema", Icon::Warn, remark.message.clone());
             } else if !self.mentions(&remark.message) {
-                self.add("note", Icon::Warn, remark.sentence());
+                self.add_row("note", Icon::Warn, remark.sentence());
             }
         }
         for workload in &snapshot.left_behind {
-            self.add("behind", Icon::Warn, workload.to_string());
+            self.add_row("behind", Icon::Warn, workload.to_string());
         }
     }
 
     fn print(&self, snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Error> {
         let out = &mut *session.out;
-        out.line(Line::styled(Paint::Bold, self.title.as_str()).hanging(0))?;
+        out.print_line(Line::styled(Paint::Bold, self.title.as_str()).with_hanging_indent(0))?;
         for ReportRow { name, icon, text } in &self.rows {
             let start = Line::new().plain(" ").icon(*icon, "").plain(format!(" {name:<8} "));
             let paint = if *icon == Icon::None { Paint::Dim } else { Paint::Plain };
-            out.line(start.with(paint, text.as_str()).hanging(ROW_COLUMN))?;
+            out.print_line(start.with(paint, text.as_str()).with_hanging_indent(ROW_COLUMN))?;
         }
 
         if let Some(cause) = &self.cause
             && !self.mentions(cause)
         {
-            out.line(advice_line("Cause:", cause))?;
+            out.print_line(advice_line("Cause:", cause))?;
         }
         if let Some(wait) = &self.wait {
-            out.line(Line::from(wait.as_str()).hanging(ADVICE_COLUMN))?;
+            out.print_line(Line::from(wait.as_str()).with_hanging_indent(ADVICE_COLUMN))?;
         }
-        for (index, step) in self.next.iter().enumerate() {
-            out.line(advice_line(if index == 0 { "Next:" } else { "" }, step))?;
+        for (index, step) in self.next_steps.iter().enumerate() {
+            out.print_line(advice_line(if index == 0 { "Next:" } else { "" }, step))?;
         }
         if let Some(Retry { tag, command }) = &self.retry {
-            out.line(format!("Only if the blocked {tag} was not at fault, deploy it again:"))?;
-            out.line(advice_line("", command))?;
+            out.print_line(format!(
+                "Only if the blocked {tag} was not at fault, deploy it again:"
+            ))?;
+            out.print_line(advice_line("", command))?;
         }
 
-        let pods = if snapshot.target().is_some() { snapshot.pods.why() } else { None };
+        let pods = if snapshot.target().is_some() { snapshot.pods.unknown_reason() } else { None };
         for (part, why) in [
-            ("the workload", snapshot.workload.why()),
-            ("its Releases", snapshot.releases.why()),
+            ("the workload", snapshot.workload.unknown_reason()),
+            ("its Releases", snapshot.releases.unknown_reason()),
             ("its pods", pods),
-            ("its policies", snapshot.policies.why()),
+            ("its policies", snapshot.policies.unknown_reason()),
         ] {
             if let Some(why) = why {
-                out.note(format!("note: {part} could not be read: {}", why.describe()))?;
+                out.print_note(format!("note: {part} could not be read: {}", why.describe()))?;
             }
         }
         Ok(())
@@ -230,7 +237,7 @@ impl WhyReport {
             "title": self.title,
             "links": self.rows.iter().map(ReportRow::to_json).collect::<Vec<_>>(),
             "cause": cause,
-            "next": self.next,
+            "next": self.next_steps,
             "retry": self.retry.as_ref().map(|retry| &retry.command),
         })
     }
@@ -251,5 +258,5 @@ impl ReportRow {
 }
 
 fn advice_line(label: &str, text: &str) -> Line {
-    Line::from(format!("{label:<ADVICE_COLUMN$}{text}")).hanging(ADVICE_COLUMN)
+    Line::from(format!("{label:<ADVICE_COLUMN$}{text}")).with_hanging_indent(ADVICE_COLUMN)
 }

@@ -1,4 +1,4 @@
-//! Extracts the targets from a tree.
+//! Extracts the workloads from a tree.
 //!
 //! Any part of a workload may come from an alias (`*name`) or a merge key (`<<`). Lookups follow
 //! both without expanding them, and remember that they did: such a node is shared, so editing it
@@ -17,7 +17,7 @@ use crate::scan::{
 };
 
 /// How deeply merge keys and Lists may be nested. Through an alias, either can contain itself.
-const MAX_FOLLOWED: usize = 32;
+const MAX_DEPTH: usize = 32;
 
 /// How many node visits any document may cost, and how many more for each node that it has.
 const BASE_BUDGET: usize = 1_000_000;
@@ -29,7 +29,14 @@ struct ResolvedNode {
     node: NodeId,
     /// Set if editing the node would also change another place. It is the offset of the alias or
     /// merge key that shares the node.
-    shared: Option<usize>,
+    shared_at: Option<usize>,
+}
+
+/// The last node on a path that a document has.
+pub(crate) struct PathEnd {
+    pub(crate) node: NodeId,
+    /// How many elements of the path lead there.
+    pub(crate) depth: usize,
 }
 
 /// The `apiVersion` and `kind` that a List gives to items without their own.
@@ -39,6 +46,7 @@ struct Inherited<'s> {
     kind: &'s str,
 }
 
+/// Looks up values in the tree of one document.
 pub(crate) struct Extractor<'t, 'a> {
     tree: &'t Tree<'a>,
     document: usize,
@@ -54,9 +62,9 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Self { tree, document, prefix, budget }
     }
 
-    /// Whether a partly parsed document looks like a target. `None` if parsing stopped before its
+    /// Whether a partly parsed document looks like a workload. `None` if parsing stopped before its
     /// `kind`.
-    pub(crate) fn is_target_so_far(&self) -> Option<bool> {
+    pub(crate) fn is_workload_so_far(&self) -> Option<bool> {
         let root = self.resolve(self.tree.root?);
         let kind = self.text(root, "kind").ok()??;
         let api_version = self.text(root, "apiVersion").ok()?;
@@ -68,22 +76,22 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Some(api_version.is_none_or(|version| version == kind.api_version()))
     }
 
-    pub(crate) fn targets(&self) -> Result<Vec<ScannedWorkload>, ParseError> {
-        let mut targets = Vec::new();
+    pub(crate) fn workloads(&self) -> Result<Vec<ScannedWorkload>, ParseError> {
+        let mut workloads = Vec::new();
         if let Some(root) = self.tree.root {
-            self.collect_targets(self.resolve(root), None, &mut Vec::new(), &mut targets)?;
+            self.collect_workloads(self.resolve(root), None, &mut Vec::new(), &mut workloads)?;
         }
-        Ok(targets)
+        Ok(workloads)
     }
 
-    /// Adds `object` to `targets` if it is a workload, and searches its items if it is a List.
+    /// Adds `object` to `workloads` if it is a workload, and searches its items if it is a List.
     /// `items` holds the object's index in each enclosing List.
-    fn collect_targets(
+    fn collect_workloads(
         &self,
         object: ResolvedNode,
         inherited: Option<Inherited<'_>>,
         items: &mut Vec<usize>,
-        targets: &mut Vec<ScannedWorkload>,
+        workloads: &mut Vec<ScannedWorkload>,
     ) -> Result<(), ParseError> {
         self.spend(1, object.node)?;
         let own_api_version = self.text(object, "apiVersion")?;
@@ -94,14 +102,14 @@ impl<'t, 'a> Extractor<'t, 'a> {
             _ => return Ok(()),
         };
 
-        if let Some(kind) = WorkloadKind::of(api_version, kind) {
-            targets.push(self.target(object, kind, items)?);
+        if let Some(kind) = WorkloadKind::from_type_meta(api_version, kind) {
+            workloads.push(self.workload(object, kind, items)?);
             return Ok(());
         }
 
         let Some(item_kind) = kind.strip_suffix("List") else { return Ok(()) };
         let Some(list) = self.lookup(object, "items")? else { return Ok(()) };
-        if items.len() >= MAX_FOLLOWED {
+        if items.len() >= MAX_DEPTH {
             return Err(self.parse_error(list.node, "Lists are nested too deeply"));
         }
 
@@ -113,13 +121,13 @@ impl<'t, 'a> Extractor<'t, 'a> {
         };
         for (index, item) in self.items(list).enumerate() {
             items.push(index);
-            self.collect_targets(item, for_items, items, targets)?;
+            self.collect_workloads(item, for_items, items, workloads)?;
             items.pop();
         }
         Ok(())
     }
 
-    fn target(
+    fn workload(
         &self,
         object: ResolvedNode,
         kind: WorkloadKind,
@@ -135,44 +143,44 @@ impl<'t, 'a> Extractor<'t, 'a> {
             .lookup_path(object, &["spec", "replicas"])?
             .map(|value| text_of(&self.tree.nodes[value.node]).unwrap_or_default().to_owned());
 
-        let mut target = ScannedWorkload {
+        let mut workload = ScannedWorkload {
             document: self.document,
             kind,
             name,
             namespace,
-            hook: false,
+            is_hook: false,
             filename: None,
             annotations: BTreeMap::new(),
             has_annotations: false,
             pod_annotations: BTreeMap::new(),
             replicas,
             containers: Vec::new(),
-            items: items.to_vec(),
+            list_indices: items.to_vec(),
         };
-        self.read_annotations(object, &mut target)?;
-        target.pod_annotations = self.pod_annotations(object, kind)?;
-        target.containers = self.containers(object, kind)?;
-        Ok(target)
+        self.read_annotations(object, &mut workload)?;
+        workload.pod_annotations = self.pod_annotations(object, kind)?;
+        workload.containers = self.containers(object, kind)?;
+        Ok(workload)
     }
 
-    /// Fills in the fields of `target` that come from the workload's own annotations.
+    /// Fills in the fields of `workload` that come from its own annotations.
     fn read_annotations(
         &self,
         object: ResolvedNode,
-        target: &mut ScannedWorkload,
+        workload: &mut ScannedWorkload,
     ) -> Result<(), ParseError> {
         let Some(annotations) = self.lookup_path(object, &["metadata", "annotations"])? else {
             return Ok(());
         };
 
-        target.has_annotations = matches!(
+        workload.has_annotations = matches!(
             &self.tree.nodes[annotations.node].kind,
             NodeKind::Mapping { entries, .. } if !entries.is_empty()
         );
         self.visit_annotations(annotations, 0, &mut |key, value| match key {
-            HOOK_ANNOTATION => target.hook = true,
-            FILENAME_ANNOTATION => target.filename = Some(value.to_owned()),
-            _ => self.insert_if_prefixed(&mut target.annotations, key, value),
+            HOOK_ANNOTATION => workload.is_hook = true,
+            FILENAME_ANNOTATION => workload.filename = Some(value.to_owned()),
+            _ => self.insert_if_prefixed(&mut workload.annotations, key, value),
         })
     }
 
@@ -220,7 +228,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
 
         // Read merge keys first, so that explicit keys override them.
         for &(key, value) in entries {
-            if self.is_merge(key) && depth < MAX_FOLLOWED {
+            if self.is_merge(key) && depth < MAX_DEPTH {
                 for source in self.merged_mappings(value) {
                     self.visit_annotations(source, depth + 1, visit)?;
                 }
@@ -279,7 +287,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
     }
 
     /// Returns the layout of the field at a path of keys and indices.
-    pub(crate) fn field(&self, path: &FieldPath) -> Option<Layout> {
+    pub(crate) fn find_layout(&self, path: &FieldPath) -> Option<Layout> {
         let (Element::Field(key), parents) = path.elements().split_last()? else {
             return None;
         };
@@ -290,18 +298,20 @@ impl<'t, 'a> Extractor<'t, 'a> {
         self.layout(map, key).ok()?
     }
 
-    /// Follows a path as far as it leads. Returns the node there, and the number of steps taken.
-    pub(crate) fn deepest(
+    /// Follows a path as far as it leads.
+    pub(crate) fn follow_path(
         &self,
         root: NodeId,
         path: &FieldPath,
-    ) -> Result<(NodeId, usize), ParseError> {
+    ) -> Result<PathEnd, ParseError> {
         let mut current = self.resolve(root);
-        for (depth, element) in path.elements().iter().enumerate() {
-            let Some(next) = self.step(current, element)? else { return Ok((current.node, depth)) };
+        let mut depth = 0;
+        for element in path.elements() {
+            let Some(next) = self.step(current, element)? else { break };
             current = next;
+            depth += 1;
         }
-        Ok((current.node, path.elements().len()))
+        Ok(PathEnd { node: current.node, depth })
     }
 
     fn step(
@@ -321,10 +331,10 @@ impl<'t, 'a> Extractor<'t, 'a> {
     /// Returns the layout of the field `name`, or `None` if `map` is not a mapping.
     fn layout(&self, map: ResolvedNode, name: &str) -> Result<Option<Layout>, ParseError> {
         let node = &self.tree.nodes[map.node];
-        let NodeKind::Mapping { entries, flow } = &node.kind else { return Ok(None) };
+        let NodeKind::Mapping { entries, is_flow } = &node.kind else { return Ok(None) };
         self.spend(entries.len(), map.node)?;
 
-        let mut layout = Layout { offset: node.span.start, flow: *flow, ..Layout::default() };
+        let mut layout = Layout { offset: node.span.start, is_flow: *is_flow, ..Layout::default() };
         for (index, &(key, value)) in entries.iter().enumerate() {
             if self.is_merge(key) {
                 for source in self.merged_mappings(value) {
@@ -340,7 +350,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         }
 
         layout.entries = entries_of(self.tree, entries);
-        layout.obstacle = obstacle(map, &layout);
+        layout.obstacle = find_obstacle(map, &layout);
         Ok(Some(layout))
     }
 
@@ -381,7 +391,10 @@ impl<'t, 'a> Extractor<'t, 'a> {
         for &(key, value) in entries.iter().rev() {
             if self.is_key(key, name) {
                 let value = self.resolve(value);
-                return Ok(Some(ResolvedNode { shared: map.shared.or(value.shared), ..value }));
+                return Ok(Some(ResolvedNode {
+                    shared_at: map.shared_at.or(value.shared_at),
+                    ..value
+                }));
             }
         }
 
@@ -389,14 +402,14 @@ impl<'t, 'a> Extractor<'t, 'a> {
             if !self.is_merge(key) {
                 continue;
             }
-            if depth >= MAX_FOLLOWED {
+            if depth >= MAX_DEPTH {
                 return Err(self.parse_error(key, "merge keys are nested too deeply"));
             }
             for source in self.merged_mappings(value) {
                 if let Some(merged) = self.lookup_at_depth(source, name, depth + 1)? {
                     let offset = self.tree.nodes[value].span.start;
                     return Ok(Some(ResolvedNode {
-                        shared: merged.shared.or(Some(offset)),
+                        shared_at: merged.shared_at.or(Some(offset)),
                         ..merged
                     }));
                 }
@@ -409,7 +422,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         matches!(&self.tree.nodes[key].kind, NodeKind::Scalar { text, .. } if text == name)
     }
 
-    /// `<<` is a merge key only if it is unquoted, or has the `!!merge` tag that Helm 4 writes.
+    /// Whether a key is `<<`, either unquoted or with the `!!merge` tag that Helm 4 writes.
     fn is_merge(&self, key: NodeId) -> bool {
         match &self.tree.nodes[key].kind {
             NodeKind::Scalar { text, style, tag } if text == "<<" => match tag {
@@ -439,7 +452,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         };
         items.iter().map(move |&item| {
             let item = self.resolve(item);
-            ResolvedNode { shared: list.shared.or(item.shared), ..item }
+            ResolvedNode { shared_at: list.shared_at.or(item.shared_at), ..item }
         })
     }
 
@@ -449,11 +462,11 @@ impl<'t, 'a> Extractor<'t, 'a> {
         match written.kind {
             NodeKind::Alias(anchor) => ResolvedNode {
                 node: self.tree.anchors.get(&anchor).copied().unwrap_or(node),
-                shared: Some(written.span.start),
+                shared_at: Some(written.span.start),
             },
             _ => ResolvedNode {
                 node,
-                shared: self.tree.uses.get(&written.anchor).map(|uses| uses.first),
+                shared_at: self.tree.alias_uses.get(&written.anchor).map(|uses| uses.first_offset),
             },
         }
     }
@@ -478,8 +491,8 @@ fn non_empty(text: Option<&str>) -> Option<String> {
 }
 
 /// Returns the reason why the field cannot be edited, if there is one.
-fn obstacle(map: ResolvedNode, layout: &Layout) -> Option<Obstacle> {
-    if let Some(offset) = map.shared {
+fn find_obstacle(map: ResolvedNode, layout: &Layout) -> Option<Obstacle> {
+    if let Some(offset) = map.shared_at {
         return Some(Obstacle { offset, reason: "its mapping is read through an alias too" });
     }
 

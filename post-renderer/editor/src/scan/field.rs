@@ -5,7 +5,7 @@ use belay_ownership::{Element, FieldPath};
 
 use crate::scan::{
     Container, Layout, MAX_ALIASED_NODES, Manifest, NOT_STANDARD, Obstacle, ScannedWorkload,
-    TOO_MANY_ALIASES, extract::Extractor, tree, unicode_line_break,
+    TOO_MANY_ALIASES, extract::Extractor, find_unicode_line_break, tree,
 };
 
 /// A mapping entry, which may not exist yet.
@@ -29,8 +29,10 @@ pub(super) fn index_element(index: usize) -> Element {
 impl ScannedWorkload {
     /// Converts a path within the workload to a path from its document's root.
     pub fn in_document(&self, path: &FieldPath) -> FieldPath {
-        let root =
-            self.items.iter().flat_map(|&index| [Element::field("items"), index_element(index)]);
+        let root = self
+            .list_indices
+            .iter()
+            .flat_map(|&index| [Element::field("items"), index_element(index)]);
         FieldPath::new(root.chain(path.elements().iter().cloned()).collect())
     }
 
@@ -42,7 +44,7 @@ impl ScannedWorkload {
     }
 
     /// Returns the image field of a container, using the layout from the scan.
-    pub fn image(&self, container: &Container) -> Field {
+    pub fn image_field(&self, container: &Container) -> Field {
         let namespace = self.namespace.as_deref().map(|namespace| format!("{namespace}/"));
         Field {
             document: self.document,
@@ -62,31 +64,31 @@ impl ScannedWorkload {
 
 impl Manifest<'_> {
     /// Locates any field. This never fails: if the field cannot be edited, an edit reports why.
-    pub fn field(&self, document: usize, path: FieldPath, subject: String) -> Field {
-        let offset = self.documents[document].body;
-        let layout = self.layout(document, &path).unwrap_or_else(|reason| Layout {
-            obstacle: Some(Obstacle { offset, reason }),
-            ..Layout::default()
-        });
+    pub fn locate_field(&self, document: usize, path: FieldPath, subject: String) -> Field {
+        let layout = self
+            .parse_layout(document, &path)
+            .unwrap_or_else(|obstacle| Layout { obstacle: Some(obstacle), ..Layout::default() });
         Field { document, path, subject, is_image: false, layout }
     }
 
     /// Parses the document again, because the scan keeps only the fields of workloads that it
-    /// needs. An error is the text of an [`Obstacle`].
-    fn layout(&self, index: usize, path: &FieldPath) -> Result<Layout, &'static str> {
+    /// needs.
+    fn parse_layout(&self, index: usize, path: &FieldPath) -> Result<Layout, Obstacle> {
         let document = &self.documents[index];
+        let obstacle = |reason| Obstacle { offset: document.body_start, reason };
         let body = document.body(self.input);
-        let text = str::from_utf8(body).map_err(|_| NOT_STANDARD)?;
+        let text = str::from_utf8(body).map_err(|_| obstacle(NOT_STANDARD))?;
         let standard = to_standard_yaml(text, Preserve::Spans);
 
-        let (tree, parsed) = tree::build(&standard, document.body, tree::Retain::Everything);
-        if parsed.is_err() || unicode_line_break(body).is_some() {
-            return Err(NOT_STANDARD);
+        let (tree, parsed) = tree::build(&standard, document.body_start, tree::Retain::Everything);
+        if parsed.is_err() || find_unicode_line_break(body).is_some() {
+            return Err(obstacle(NOT_STANDARD));
         }
-        if tree.aliased > MAX_ALIASED_NODES {
-            return Err(TOO_MANY_ALIASES);
+        if tree.aliased_nodes > MAX_ALIASED_NODES {
+            return Err(obstacle(TOO_MANY_ALIASES));
         }
 
-        Extractor::new(&tree, index, &self.prefix).field(path).ok_or("it is no entry of a mapping")
+        let layout = Extractor::new(&tree, index, &self.prefix).find_layout(path);
+        layout.ok_or_else(|| obstacle("it is no entry of a mapping"))
     }
 }

@@ -9,7 +9,6 @@ use crate::scan::tree::{AnchorId, NO_ANCHOR, Node, NodeId, NodeKind, Tree};
 
 /// How a value is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Form {
     /// `nginx`
     Plain,
@@ -70,7 +69,7 @@ pub(crate) struct Layout {
     /// The offset of the mapping.
     pub(crate) offset: usize,
     /// Whether the mapping is written in braces.
-    pub(crate) flow: bool,
+    pub(crate) is_flow: bool,
     pub(crate) entries: Vec<Entry>,
     /// The indices of the entries with the field's key, in order. Helm accepts repeated keys, so
     /// there may be several.
@@ -157,7 +156,7 @@ fn entry_of(tree: &Tree<'_>, key: NodeId, value: NodeId) -> Entry {
         value: node.span.clone(),
         form: form_of(node),
         anchor,
-        alias_count: tree.uses.get(&anchor).map_or(0, |uses| uses.count),
+        alias_count: tree.alias_uses.get(&anchor).map_or(0, |uses| uses.count),
         text: resolved.and_then(text_of).map(str::to_owned),
     }
 }

@@ -12,7 +12,7 @@ const MAX_BRACKETS: usize = 2048;
 /// Converts the document to JSON, which reveals its workloads but not the offsets of their images.
 /// Returns `None` if the document is invalid or too expensive to parse, or if it has a merge key,
 /// which JSON cannot express.
-pub(super) fn as_json(text: &str) -> Option<String> {
+pub(super) fn to_json(text: &str) -> Option<String> {
     let has_many_aliases = text.contains('&') && text.matches('*').count() > MAX_ALIASES;
     if has_many_aliases || text.matches(['[', '{']).count() > MAX_BRACKETS {
         return None;

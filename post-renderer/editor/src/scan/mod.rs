@@ -27,14 +27,14 @@ pub(crate) use self::layout::{Entry, Layout, Merge};
 pub use self::{
     field::Field,
     layout::{Form, Obstacle},
-    objects::Object,
+    objects::{Object, ParsedObjects},
 };
 use crate::{
     MAX_INPUT,
     parallel::map_chunks,
     scan::{
         extract::Extractor,
-        precheck::{Precheck, looks_like_target},
+        precheck::{Precheck, looks_like_workload},
         tree::ParseError,
     },
     split::{Document, split},
@@ -61,7 +61,7 @@ pub struct Manifest<'a> {
     pub input: &'a [u8],
     pub documents: Vec<Document>,
     /// The workloads, in the order of their documents.
-    pub targets: Vec<ScannedWorkload>,
+    pub workloads: Vec<ScannedWorkload>,
     /// Belay's annotation prefix, without a slash.
     pub prefix: Cow<'a, str>,
 }
@@ -77,7 +77,7 @@ pub struct ScannedWorkload {
     /// `metadata.namespace`, which charts rarely set.
     pub namespace: Option<String>,
     /// Whether it has Helm's hook annotation. Helm 4 passes hooks to the post-renderer.
-    pub hook: bool,
+    pub is_hook: bool,
     /// The template that produced it. Only Helm 4 sets this.
     pub filename: Option<String>,
     /// Belay's annotations, without the prefix: `image`, `repo`, …
@@ -91,7 +91,7 @@ pub struct ScannedWorkload {
     /// The containers, then the init containers.
     pub containers: Vec<Container>,
     /// Its index in the `items` of each enclosing List.
-    pub(crate) items: Vec<usize>,
+    pub(crate) list_indices: Vec<usize>,
 }
 
 /// The container lists of a pod template.
@@ -149,7 +149,7 @@ pub struct Position {
 
 impl Position {
     /// Converts a byte offset into `input`.
-    pub fn of(input: &[u8], offset: usize) -> Self {
+    pub fn from_offset(input: &[u8], offset: usize) -> Self {
         let before = &input[..offset.min(input.len())];
         let line_start = memchr::memrchr(b'\n', before).map_or(0, |newline| newline + 1);
         let line = memchr::memchr_iter(b'\n', before).count() + 1;
@@ -175,7 +175,6 @@ impl fmt::Display for Position {
 pub struct Syntax(String);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ScanError {
     #[error("read a manifest of {0} bytes: more than {MAX_INPUT} are refused")]
     TooLarge(usize),
@@ -185,7 +184,7 @@ pub enum ScanError {
          `iconv -f UTF-16 -t UTF-8`"
     )]
     Utf16,
-    /// A document that is, or looks like, a target cannot be parsed.
+    /// A document that is, or looks like, a workload cannot be parsed.
     #[error("read the workload in document {document} of the manifest, at {position}")]
     Unreadable {
         /// Counted from 1.
@@ -197,11 +196,11 @@ pub enum ScanError {
     },
 }
 
-/// Splits `input` and finds its targets. `prefix` is Belay's annotation prefix, without a slash.
+/// Splits `input` and finds its workloads. `prefix` is Belay's annotation prefix, without a slash.
 ///
 /// # Errors
 ///
-/// Fails if the input is too large or a target cannot be parsed.
+/// Fails if the input is too large or a workload cannot be parsed.
 pub fn read<'a>(
     input: &'a [u8],
     prefix: impl Into<Cow<'a, str>>,
@@ -217,7 +216,7 @@ pub fn read<'a>(
     let documents = split(input);
     let precheck = Precheck::new();
     let candidates: Vec<usize> = (0..documents.len())
-        .filter(|&index| precheck.can_hold_target(documents[index].body(input)))
+        .filter(|&index| precheck.can_hold_workload(documents[index].body(input)))
         .collect();
 
     let prefix = prefix.into();
@@ -227,11 +226,11 @@ pub fn read<'a>(
             .map(|&index| read_document(input, &documents[index], index, &prefix))
             .collect::<Result<Vec<_>, _>>()
     })?;
-    let targets = chunks.into_iter().flatten().flatten().collect();
-    Ok(Manifest { input, documents, targets, prefix })
+    let workloads = chunks.into_iter().flatten().flatten().collect();
+    Ok(Manifest { input, documents, workloads, prefix })
 }
 
-/// Finds the targets in one document. `index` is only used in errors and
+/// Finds the workloads in one document. `index` is only used in errors and
 /// [`ScannedWorkload::document`].
 ///
 /// Helm accepts more than standard YAML, so this makes up to three attempts: the text as it is, the
@@ -245,51 +244,51 @@ pub(crate) fn read_document(
     let body = document.body(input);
     let unreadable = |parse_error: ParseError| ScanError::Unreadable {
         document: index + 1,
-        position: Position::of(input, parse_error.offset),
+        position: Position::from_offset(input, parse_error.offset),
         cause: Syntax(parse_error.reason),
     };
 
     let text = match std::str::from_utf8(body) {
         Ok(text) => text,
-        Err(error) if looks_like_target(body) => {
-            let offset = document.body + error.valid_up_to();
+        Err(error) if looks_like_workload(body) => {
+            let offset = document.body_start + error.valid_up_to();
             return Err(unreadable(ParseError { offset, reason: "not UTF-8".to_owned() }));
         }
         Err(_) => return Ok(Vec::new()),
     };
 
-    let line_break = unicode_line_break(body);
-    let first_attempt = match targets_in(text, document.body, index, prefix) {
-        Ok(Some(targets)) if line_break.is_none() => return Ok(targets),
+    let line_break = find_unicode_line_break(body);
+    let first_attempt = match workloads_in(text, document.body_start, index, prefix) {
+        Ok(Some(workloads)) if line_break.is_none() => return Ok(workloads),
         result => result,
     };
 
     let standard = to_standard_yaml(text, Preserve::Spans);
     let second_attempt = match &standard {
         Cow::Borrowed(_) => first_attempt,
-        Cow::Owned(converted) => targets_in(converted, document.body, index, prefix),
+        Cow::Owned(converted) => workloads_in(converted, document.body_start, index, prefix),
     };
 
     match second_attempt {
-        Ok(targets) => {
+        Ok(workloads) => {
             // A Unicode line break can hide a workload from every parser but libyaml and Helm's.
             if let Some(offset) = line_break
-                && let Some(targets) =
-                    targets_by_libyaml(&standard, document.body + offset, index, prefix)
+                && let Some(workloads) =
+                    workloads_by_libyaml(&standard, document.body_start + offset, index, prefix)
             {
-                return Ok(targets);
+                return Ok(workloads);
             }
-            Ok(targets.unwrap_or_default())
+            Ok(workloads.unwrap_or_default())
         }
         Err(parse_error) if parse_error.is_too_deep() => Err(unreadable(parse_error)),
-        Err(parse_error) => targets_by_libyaml(&standard, parse_error.offset, index, prefix)
+        Err(parse_error) => workloads_by_libyaml(&standard, parse_error.offset, index, prefix)
             .ok_or_else(|| unreadable(parse_error)),
     }
 }
 
-/// Finds the targets in `text`, which starts at offset `base` of the input. Returns `None` for an
+/// Finds the workloads in `text`, which starts at offset `base` of the input. Returns `None` for an
 /// invalid document that is not a workload.
-fn targets_in(
+fn workloads_in(
     text: &str,
     base: usize,
     index: usize,
@@ -298,47 +297,47 @@ fn targets_in(
     let (tree, result) = tree::build(text, base, tree::Retain::Workloads);
     let extractor = Extractor::new(&tree, index, prefix);
     if let Err(parse_error) = result {
-        let is_target =
-            extractor.is_target_so_far().unwrap_or_else(|| looks_like_target(text.as_bytes()));
-        return if is_target { Err(parse_error) } else { Ok(None) };
+        let is_workload =
+            extractor.is_workload_so_far().unwrap_or_else(|| looks_like_workload(text.as_bytes()));
+        return if is_workload { Err(parse_error) } else { Ok(None) };
     }
 
-    let mut targets = extractor.targets()?;
-    if !targets.is_empty()
-        && let Some(offset) = unicode_line_break(text.as_bytes())
+    let mut workloads = extractor.workloads()?;
+    if !workloads.is_empty()
+        && let Some(offset) = find_unicode_line_break(text.as_bytes())
     {
         let reason = "U+0085, U+2028 or U+2029, which some YAML readers take for the end of a line";
         return Err(ParseError { offset: base + offset, reason: reason.to_owned() });
     }
 
-    if tree.aliased > MAX_ALIASED_NODES {
-        mark_uneditable(&mut targets, base, TOO_MANY_ALIASES);
+    if tree.aliased_nodes > MAX_ALIASED_NODES {
+        mark_uneditable(&mut workloads, base, TOO_MANY_ALIASES);
     }
-    Ok(Some(targets))
+    Ok(Some(workloads))
 }
 
-/// Finds the targets in a document that only libyaml and Helm accept. libyaml gives no offsets, so
-/// their images can be read but not edited. An attempt to edit one reports the offset `offset`.
-fn targets_by_libyaml(
+/// Finds the workloads in a document that only libyaml and Helm accept. libyaml gives no offsets,
+/// so their images can be read but not edited. An attempt to edit one reports `offset`.
+fn workloads_by_libyaml(
     text: &str,
     offset: usize,
     index: usize,
     prefix: &str,
 ) -> Option<Vec<ScannedWorkload>> {
-    let json = libyaml::as_json(text)?.replace(UNICODE_LINE_BREAKS, " ");
-    let mut targets = targets_in(&json, 0, index, prefix).ok()??;
-    mark_uneditable(&mut targets, offset, NOT_STANDARD);
-    Some(targets)
+    let json = libyaml::to_json(text)?.replace(UNICODE_LINE_BREAKS, " ");
+    let mut workloads = workloads_in(&json, 0, index, prefix).ok()??;
+    mark_uneditable(&mut workloads, offset, NOT_STANDARD);
+    Some(workloads)
 }
 
-fn mark_uneditable(targets: &mut [ScannedWorkload], offset: usize, reason: &'static str) {
-    for container in targets.iter_mut().flat_map(|target| &mut target.containers) {
+fn mark_uneditable(workloads: &mut [ScannedWorkload], offset: usize, reason: &'static str) {
+    for container in workloads.iter_mut().flat_map(|workload| &mut workload.containers) {
         container.layout.obstacle = Some(Obstacle { offset, reason });
     }
 }
 
 /// Finds one of the [`UNICODE_LINE_BREAKS`], which make a document ambiguous.
-fn unicode_line_break(body: &[u8]) -> Option<usize> {
+fn find_unicode_line_break(body: &[u8]) -> Option<usize> {
     if body.is_ascii() {
         return None;
     }

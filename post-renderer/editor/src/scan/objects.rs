@@ -43,10 +43,17 @@ impl Object {
     }
 }
 
+/// The objects in some documents of a manifest.
+#[derive(Debug)]
+pub struct ParsedObjects {
+    pub objects: Vec<Object>,
+    /// One message for each document that cannot be parsed.
+    pub unreadable: Vec<String>,
+}
+
 impl Manifest<'_> {
-    /// Parses the documents whose bytes `wanted` accepts. Returns their objects, and an error for
-    /// each unreadable document.
-    pub fn objects(&self, wanted: impl Fn(&[u8]) -> bool) -> (Vec<Object>, Vec<String>) {
+    /// Parses the documents whose bytes `wanted` accepts.
+    pub fn parse_objects(&self, wanted: impl Fn(&[u8]) -> bool) -> ParsedObjects {
         let mut objects = Vec::new();
         let mut unreadable = Vec::new();
         for (index, document) in self.documents.iter().enumerate() {
@@ -56,9 +63,9 @@ impl Manifest<'_> {
             }
 
             let text = String::from_utf8_lossy(body);
-            let parsed = file::documents(&text).or_else(|error| {
-                let json = libyaml::as_json(&to_standard_yaml(&text, Preserve::Values));
-                json.and_then(|json| file::documents(&json).ok()).ok_or(error)
+            let parsed = file::parse_documents(&text).or_else(|error| {
+                let json = libyaml::to_json(&to_standard_yaml(&text, Preserve::Values));
+                json.and_then(|json| file::parse_documents(&json).ok()).ok_or(error)
             });
             match parsed.map(|values| values.into_iter().next().unwrap_or_default()) {
                 Ok(value) => flatten(index, value, FieldPath::root(), &mut objects),
@@ -67,7 +74,7 @@ impl Manifest<'_> {
                 }
             }
         }
-        (objects, unreadable)
+        ParsedObjects { objects, unreadable }
     }
 }
 
@@ -77,7 +84,7 @@ fn flatten(document: usize, mut value: Value, root: FieldPath, objects: &mut Vec
         return;
     }
 
-    if let Some(defaults) = ItemDefaults::of_list(&value)
+    if let Some(defaults) = ItemDefaults::from_list(&value)
         && let Some(Value::Array(items)) = value.get_mut("items")
     {
         for (index, mut item) in items.drain(..).enumerate() {
@@ -104,8 +111,8 @@ struct ItemDefaults {
 }
 
 impl ItemDefaults {
-    /// Returns `None` if `object` is not a List.
-    fn of_list(object: &Value) -> Option<Self> {
+    /// Reads the defaults from `object`, if that is a List.
+    fn from_list(object: &Value) -> Option<Self> {
         let kind = object["kind"].as_str()?.strip_suffix("List")?;
         Some(Self {
             api_version: object["apiVersion"].clone(),

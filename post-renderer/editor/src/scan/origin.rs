@@ -9,10 +9,10 @@ use granit_parser::ScalarStyle;
 
 use crate::scan::{
     Entry, Form, Layout, NOT_STANDARD, Obstacle,
-    extract::Extractor,
+    extract::{Extractor, PathEnd},
+    find_unicode_line_break,
     layout::entries_of,
     tree::{self, NodeId, NodeKind, Tree},
-    unicode_line_break,
 };
 
 /// The deepest part of a path that a document has.
@@ -41,8 +41,8 @@ pub(crate) enum Reached {
 }
 
 /// Follows `path` in the first document of `text` as far as it leads.
-pub(crate) fn origin(text: &str, path: &FieldPath) -> Result<Origin, Obstacle> {
-    if let Some(offset) = unicode_line_break(text.as_bytes()) {
+pub(crate) fn find_origin(text: &str, path: &FieldPath) -> Result<Origin, Obstacle> {
+    if let Some(offset) = find_unicode_line_break(text.as_bytes()) {
         return Err(Obstacle { offset, reason: NOT_STANDARD });
     }
     let standard = to_standard_yaml(text, Preserve::Spans);
@@ -57,8 +57,11 @@ pub(crate) fn origin(text: &str, path: &FieldPath) -> Result<Origin, Obstacle> {
             ends_in_block: false,
         });
     };
-    let (node, depth) = Extractor::new(&tree, 0, "").deepest(root, path).map_err(|error| {
-        Obstacle { offset: error.offset, reason: "its merge keys are too many to follow" }
+    // A values file has no annotations, so the prefix does not matter.
+    let extractor = Extractor::new(&tree, 0, "");
+    let PathEnd { node, depth } = extractor.follow_path(root, path).map_err(|error| Obstacle {
+        offset: error.offset,
+        reason: "its merge keys are too many to follow",
     })?;
 
     let mut reached = match layout_of(&tree, node) {
@@ -74,14 +77,19 @@ pub(crate) fn origin(text: &str, path: &FieldPath) -> Result<Origin, Obstacle> {
         tree.nodes.last().map(|last| &last.kind),
         Some(NodeKind::Scalar { style: ScalarStyle::Literal | ScalarStyle::Folded, .. })
     );
-    Ok(Origin { reached, depth, indent: indent(text, &tree, root), ends_in_block })
+    Ok(Origin { reached, depth, indent: measure_indent(text, &tree, root), ends_in_block })
 }
 
-/// Returns `None` if the node is not a mapping.
+/// Describes a node, if it is a mapping.
 fn layout_of(tree: &Tree<'_>, node: NodeId) -> Option<Layout> {
-    let NodeKind::Mapping { entries, flow } = &tree.nodes[node].kind else { return None };
+    let NodeKind::Mapping { entries, is_flow } = &tree.nodes[node].kind else { return None };
     let offset = tree.nodes[node].span.start;
-    Some(Layout { offset, flow: *flow, entries: entries_of(tree, entries), ..Layout::default() })
+    Some(Layout {
+        offset,
+        is_flow: *is_flow,
+        entries: entries_of(tree, entries),
+        ..Layout::default()
+    })
 }
 
 fn value_at(tree: &Tree<'_>, node: NodeId) -> Reached {
@@ -100,14 +108,14 @@ fn value_at(tree: &Tree<'_>, node: NodeId) -> Reached {
 }
 
 /// Measures the indentation of the first block mapping that is nested directly in the root.
-fn indent(text: &str, tree: &Tree<'_>, root: NodeId) -> Option<usize> {
+fn measure_indent(text: &str, tree: &Tree<'_>, root: NodeId) -> Option<usize> {
     let column = |node: NodeId| {
         let before = text.get(..tree.nodes[node].span.start)?;
         Some(before.len() - before.rfind('\n').map_or(0, |newline| newline + 1))
     };
-    let NodeKind::Mapping { entries, flow: false } = &tree.nodes[root].kind else { return None };
+    let NodeKind::Mapping { entries, is_flow: false } = &tree.nodes[root].kind else { return None };
     entries.iter().find_map(|&(key, value)| {
-        let NodeKind::Mapping { entries, flow: false } = &tree.nodes[value].kind else {
+        let NodeKind::Mapping { entries, is_flow: false } = &tree.nodes[value].kind else {
             return None;
         };
         let &(first_key, _) = entries.first()?;

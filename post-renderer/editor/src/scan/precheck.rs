@@ -20,9 +20,9 @@ impl Precheck {
         Self { containers: Finder::new("ontainers"), kinds }
     }
 
-    /// Whether `body` may contain a target. There are no false negatives: only escapes in double
+    /// Whether `body` may contain a workload. There are no false negatives: only escapes in double
     /// quotes can disguise a word, and a document with such escapes is always parsed.
-    pub(crate) fn can_hold_target(&self, body: &[u8]) -> bool {
+    pub(crate) fn can_hold_workload(&self, body: &[u8]) -> bool {
         if self.containers.find(body).is_some()
             && self.kinds.iter().any(|kind| kind.find(body).is_some())
         {
@@ -50,9 +50,9 @@ fn has_escaped_letters(body: &[u8]) -> bool {
     })
 }
 
-/// Whether an unparsable document looks like a target: it has a workload's `kind` at column 0, or
+/// Whether an unparsable document looks like a workload: it has a workload's `kind` at column 0, or
 /// anywhere if it is in flow style.
-pub(crate) fn looks_like_target(body: &[u8]) -> bool {
+pub(crate) fn looks_like_workload(body: &[u8]) -> bool {
     let is_flow = body.trim_ascii_start().first() == Some(&b'{');
     Finder::new("kind").find_iter(body).any(|offset| {
         let is_quoted = offset > 0 && matches!(body[offset - 1], b'"' | b'\'');
@@ -98,7 +98,7 @@ mod tests {
         #[case] body: &str,
         #[case] expected: bool,
     ) {
-        assert_eq!(Precheck::new().can_hold_target(body.as_bytes()), expected);
+        assert_eq!(Precheck::new().can_hold_workload(body.as_bytes()), expected);
     }
 
     #[rstest]
@@ -109,6 +109,6 @@ mod tests {
     #[case("kind: ConfigMap\ndata:\n  x: |\n    kind: Deployment\n", false)]
     #[case("mankind: Deployment\n", false)]
     fn an_invalid_workload_is_recognized_by_its_kind(#[case] body: &str, #[case] expected: bool) {
-        assert_eq!(looks_like_target(body.as_bytes()), expected);
+        assert_eq!(looks_like_workload(body.as_bytes()), expected);
     }
 }

@@ -30,8 +30,8 @@ spec:
         name: init
 ";
 
-fn targets(input: &str) -> Vec<ScannedWorkload> {
-    read(input.as_bytes(), "belay.dev").unwrap().targets
+fn workloads(input: &str) -> Vec<ScannedWorkload> {
+    read(input.as_bytes(), "belay.dev").unwrap().workloads
 }
 
 fn error(input: &[u8]) -> String {
@@ -49,19 +49,19 @@ fn with_container(text: &str) -> String {
 }
 
 #[test]
-fn a_target_is_read_with_its_metadata() {
-    let target = &targets(WEB)[0];
-    assert_eq!(target.kind, WorkloadKind::Deployment);
-    assert_eq!(target.name.as_deref(), Some("web"));
-    assert_eq!(target.namespace.as_deref(), Some("shop"));
-    assert_eq!(target.filename.as_deref(), Some("web/templates/web.yaml"));
-    assert!(!target.hook);
+fn a_workload_is_read_with_its_metadata() {
+    let workload = &workloads(WEB)[0];
+    assert_eq!(workload.kind, WorkloadKind::Deployment);
+    assert_eq!(workload.name.as_deref(), Some("web"));
+    assert_eq!(workload.namespace.as_deref(), Some("shop"));
+    assert_eq!(workload.filename.as_deref(), Some("web/templates/web.yaml"));
+    assert!(!workload.is_hook);
 
     let annotations: Vec<_> =
-        target.annotations.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+        workload.annotations.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
     assert_eq!(annotations, [("image", "ghcr.io/acme/web"), ("repo", "acme/web")]);
 
-    let containers: Vec<_> = target
+    let containers: Vec<_> = workload
         .containers
         .iter()
         .map(|container| {
@@ -88,7 +88,7 @@ fn a_target_is_read_with_its_metadata() {
 #[case::the_longer_one("belay.devil", &["image"])]
 fn only_annotations_of_the_prefix_are_read(#[case] prefix: &str, #[case] expected: &[&str]) {
     let manifest = read(WEB.as_bytes(), prefix).unwrap();
-    let names: Vec<_> = manifest.targets[0].annotations.keys().map(String::as_str).collect();
+    let names: Vec<_> = manifest.workloads[0].annotations.keys().map(String::as_str).collect();
     assert_eq!(names, expected);
 }
 
@@ -105,7 +105,7 @@ fn only_the_workloads_own_annotation_makes_it_a_hook(
          template:\n    metadata:\n      annotations: {{helm.sh/hook: no}}\n    spec: {{containers: \
          []}}\n"
     );
-    assert_eq!(targets(&input)[0].hook, expected);
+    assert_eq!(workloads(&input)[0].is_hook, expected);
 }
 
 #[rstest]
@@ -127,8 +127,8 @@ fn containers_are_read_as_helm_reads_them(
     #[case] image: Option<&str>,
     #[case] has_image: bool,
 ) {
-    let target = &targets(&with_container(text))[0];
-    let container = &target.containers[0];
+    let workload = &workloads(&with_container(text))[0];
+    let container = &workload.containers[0];
     assert_eq!(container.name.as_deref(), name);
     assert_eq!(container.image.as_deref(), image);
     assert_eq!(container.has_image, has_image);
@@ -145,12 +145,12 @@ fn containers_are_read_as_helm_reads_them(
     "spec: {template: {spec: {containers: &c [{name: a, image: b}], initContainers: *c}}}"
 )]
 fn containers_behind_aliases_are_seen_but_not_edited(#[case] spec: &str) {
-    let target = &targets(&format!("apiVersion: apps/v1\nkind: Deployment\n{spec}\n"))[0];
-    for container in &target.containers {
+    let workload = &workloads(&format!("apiVersion: apps/v1\nkind: Deployment\n{spec}\n"))[0];
+    for container in &workload.containers {
         assert_eq!(container.image.as_deref(), Some("b"));
         assert!(container.layout.obstacle.is_some());
     }
-    assert!(!target.containers.is_empty());
+    assert!(!workload.containers.is_empty());
 }
 
 #[rstest]
@@ -165,7 +165,7 @@ fn containers_behind_aliases_are_seen_but_not_edited(#[case] spec: &str) {
     "line 3, column 13"
 )]
 #[case::before_its_kind("containers: [\nkind: Deployment\n", "document 1")]
-#[case::a_list_with_a_target(
+#[case::a_list_with_a_workload(
     "kind: List\nitems:\n- kind: Deployment\n  containers: [\n",
     "document 1"
 )]
@@ -180,11 +180,11 @@ fn an_invalid_workload_fails_with_its_position(#[case] input: &str, #[case] plac
 #[case::no_kind("Deployment: containers: [\n")]
 #[case::nothing_yaml("@Deployment `containers\n")]
 fn an_invalid_document_that_is_not_a_workload_is_ignored(#[case] input: &str) {
-    assert_eq!(targets(input).len(), 0);
+    assert_eq!(workloads(input).len(), 0);
 }
 
 #[test]
-fn a_target_that_is_not_utf_8_fails() {
+fn a_workload_that_is_not_utf_8_fails() {
     let error = error(b"apiVersion: apps/v1\nkind: Deployment\n# containers \xff\n");
     assert!(error.contains("line 3, column 14: not UTF-8"), "{error}");
 }
@@ -192,8 +192,8 @@ fn a_target_that_is_not_utf_8_fails() {
 #[test]
 fn columns_count_characters() {
     let input = "a: \u{e9}\u{65e5}x\n";
-    assert_eq!(Position::of(input.as_bytes(), 8), Position { line: 1, column: 6 });
-    assert_eq!(Position::of(input.as_bytes(), 99), Position { line: 2, column: 1 });
+    assert_eq!(Position::from_offset(input.as_bytes(), 8), Position { line: 1, column: 6 });
+    assert_eq!(Position::from_offset(input.as_bytes(), 99), Position { line: 2, column: 1 });
 }
 
 #[rstest]
@@ -232,5 +232,5 @@ fn a_list_that_contains_itself_is_refused() {
 
 #[test]
 fn a_document_that_names_no_workload_is_not_parsed() {
-    assert_eq!(targets("{{ not YAML at all: [\n---\n").len(), 0);
+    assert_eq!(workloads("{{ not YAML at all: [\n---\n").len(), 0);
 }

@@ -81,7 +81,7 @@ pub(crate) enum NodeKind<'a> {
     },
     Mapping {
         entries: Vec<(NodeId, NodeId)>,
-        flow: bool,
+        is_flow: bool,
     },
     Sequence {
         items: Vec<NodeId>,
@@ -104,7 +104,7 @@ pub(crate) struct Node<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AliasUses {
     pub(crate) count: usize,
-    pub(crate) first: usize,
+    pub(crate) first_offset: usize,
 }
 
 #[derive(Debug)]
@@ -130,9 +130,9 @@ pub(crate) struct Tree<'a> {
     pub(crate) nodes: Vec<Node<'a>>,
     pub(crate) root: Option<NodeId>,
     pub(crate) anchors: HashMap<AnchorId, NodeId>,
-    pub(crate) uses: HashMap<AnchorId, AliasUses>,
+    pub(crate) alias_uses: HashMap<AnchorId, AliasUses>,
     /// How many nodes the aliases would expand to.
-    pub(crate) aliased: usize,
+    pub(crate) aliased_nodes: usize,
 }
 
 /// A mapping or sequence whose end the parser has not reached yet.
@@ -224,8 +224,8 @@ impl<'a> Builder<'a> {
             }
             Event::Alias(anchor) => self.add_alias(anchor, span),
             Event::MappingStart(style, anchor, _) => {
-                let flow = style == StructureStyle::Flow;
-                self.open(NodeKind::Mapping { entries: Vec::new(), flow }, span, anchor)?;
+                let is_flow = style == StructureStyle::Flow;
+                self.open(NodeKind::Mapping { entries: Vec::new(), is_flow }, span, anchor)?;
             }
             Event::SequenceStart(_, anchor, _) => {
                 self.open(NodeKind::Sequence { items: Vec::new() }, span, anchor)?;
@@ -239,10 +239,13 @@ impl<'a> Builder<'a> {
     fn add_alias(&mut self, anchor: AnchorId, span: Range<usize>) {
         let size = self.sizes.get(&anchor).copied().unwrap_or_default();
         self.expanded = self.expanded.saturating_add(size);
-        self.tree.aliased = self.tree.aliased.saturating_add(size);
+        self.tree.aliased_nodes = self.tree.aliased_nodes.saturating_add(size);
 
-        let uses =
-            self.tree.uses.entry(anchor).or_insert(AliasUses { count: 0, first: span.start });
+        let uses = self
+            .tree
+            .alias_uses
+            .entry(anchor)
+            .or_insert(AliasUses { count: 0, first_offset: span.start });
         uses.count += 1;
 
         let node = self.store(NodeKind::Alias(anchor), span, NO_ANCHOR);

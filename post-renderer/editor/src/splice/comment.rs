@@ -29,7 +29,7 @@ fn insert_line(input: &[u8], document: &Document, line: &str) -> Replacement {
 
 /// Skips the blank lines and comments at the start of a document, but never its last line.
 fn content_start(input: &[u8], document: &Document) -> usize {
-    let mut offset = document.body;
+    let mut offset = document.body_start;
     loop {
         let end = text::line_end(input, offset);
         if end >= document.range.end
@@ -56,6 +56,6 @@ mod tests {
     fn a_comment_gets_its_own_line_above_the_content(#[case] input: &str, #[case] output: &str) {
         let commented = add_comments(input.as_bytes(), &[(0, "# x".to_owned())]);
         assert_eq!(str::from_utf8(&commented), Ok(output));
-        crate::verify::same_values(input.as_bytes(), &commented).unwrap();
+        crate::verify::check_same_values(input.as_bytes(), &commented).unwrap();
     }
 }

@@ -46,19 +46,19 @@ pub struct Edit {
 }
 
 impl Edit {
-    /// Builds an image edit. `target` is an index into [`Manifest::targets`].
+    /// Builds an image edit. `workload` is an index into [`Manifest::workloads`].
     pub fn image(
         manifest: &Manifest<'_>,
-        target: usize,
+        workload: usize,
         container: usize,
         action: Action<&str>,
     ) -> Self {
-        let target = &manifest.targets[target];
+        let workload = &manifest.workloads[workload];
         let action = match action {
             Action::Preserve(image) => Action::Preserve(image.into()),
             Action::Strip(image) => Action::Strip(image.into()),
         };
-        Self { field: target.image(&target.containers[container]), action }
+        Self { field: workload.image_field(&workload.containers[container]), action }
     }
 
     fn is_strip(&self) -> bool {
@@ -92,7 +92,6 @@ pub struct Spliced<'a> {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum SpliceError {
     /// The manifest is written in a way that prevents the edit.
     #[error("edit {subject} at {position}: {reason}")]
@@ -140,7 +139,7 @@ struct ReplacedAliases {
 }
 
 impl ReplacedAliases {
-    fn of(edits: &[Edit]) -> Self {
+    fn count(edits: &[Edit]) -> Self {
         let mut counts = BTreeMap::new();
         for edit in edits {
             let Field { document, layout, .. } = &edit.field;
@@ -194,7 +193,7 @@ pub fn apply<'a>(manifest: &Manifest<'a>, edits: &[Edit]) -> Result<Spliced<'a>,
 
     let mut splicer = Splicer {
         input: manifest.input,
-        aliases: ReplacedAliases::of(edits),
+        aliases: ReplacedAliases::count(edits),
         writes: Vec::new(),
         removals: BTreeMap::new(),
     };
@@ -203,7 +202,7 @@ pub fn apply<'a>(manifest: &Manifest<'a>, edits: &[Edit]) -> Result<Spliced<'a>,
         refuse_unwritable_image(edit)?;
         let outcome = splicer.add(edit).map_err(|obstacle| SpliceError::Impossible {
             subject: edit.field.subject.clone(),
-            position: Position::of(manifest.input, obstacle.offset),
+            position: Position::from_offset(manifest.input, obstacle.offset),
             reason: obstacle.reason,
         })?;
         outcomes.push(outcome);

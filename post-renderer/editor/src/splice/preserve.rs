@@ -42,7 +42,7 @@ pub(super) fn preserve(
         Form::SingleQuoted => Style::Single,
         Form::DoubleQuoted => Style::Double,
         // A flow mapping may be JSON.
-        _ if layout.flow && is_null => Style::Double,
+        _ if layout.is_flow && is_null => Style::Double,
         _ => Style::Plain,
     };
     overwrite(input, layout, entry, to_yaml(value, style)).map(Some)
@@ -135,7 +135,7 @@ fn add_first_entry(
 ) -> Result<Replacement, Obstacle> {
     let format_entry =
         |style| format!("{}: {}", to_yaml(&key.into(), style), to_yaml(value, style));
-    if layout.flow {
+    if layout.is_flow {
         let after_brace = layout.offset + 1;
         let comma = if layout.entries.is_empty() { "" } else { ", " };
         // A flow mapping may be JSON, which needs double quotes.
@@ -178,7 +178,7 @@ fn fill_empty(
 ) -> Result<Replacement, Obstacle> {
     match text::colon_after(input, entry.key.end) {
         Some(colon) => Ok(Replacement::insert(colon + 1, format!(" {value}"))),
-        None if layout.flow => Ok(Replacement::insert(entry.key.end, format!(": {value}"))),
+        None if layout.is_flow => Ok(Replacement::insert(entry.key.end, format!(": {value}"))),
         None => Err(Obstacle { offset: entry.key.start, reason: "it has no colon" }),
     }
 }
@@ -211,7 +211,7 @@ fn override_merged(
 
     let key = to_yaml(&key.into(), Style::Plain);
     let value = to_yaml(value, Style::Plain);
-    if layout.flow {
+    if layout.is_flow {
         return Ok(Some(vec![Replacement::insert(end, format!(", {key}: {value}"))]));
     }
 

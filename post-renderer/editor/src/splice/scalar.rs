@@ -29,8 +29,8 @@ pub(crate) fn to_yaml(value: &Value, style: Style) -> String {
     }
 }
 
-/// JSON's escapes are valid YAML, and keep a JSON document valid. YAML needs more characters
-/// escaped than JSON does.
+/// Formats a value as JSON, whose escapes are valid YAML and keep a JSON document valid. YAML needs
+/// more characters escaped than JSON does.
 fn to_json(value: &Value) -> String {
     let mut json = String::new();
     for character in value.to_string().chars() {

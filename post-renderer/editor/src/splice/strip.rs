@@ -35,7 +35,7 @@ pub(super) fn strip(
         check_anchor_is_unused(entry, &remaining_aliases)?;
     }
 
-    if layout.flow { strip_from_flow(input, layout) } else { strip_from_block(input, layout) }
+    if layout.is_flow { strip_from_flow(input, layout) } else { strip_from_block(input, layout) }
 }
 
 fn is_removed(layout: &Layout, index: usize) -> bool {
@@ -43,10 +43,10 @@ fn is_removed(layout: &Layout, index: usize) -> bool {
 }
 
 /// Returns the end of an entry's value.
-fn entry_end(input: &[u8], entry: &Entry, flow: bool) -> Option<usize> {
+fn entry_end(input: &[u8], entry: &Entry, is_flow: bool) -> Option<usize> {
     match entry.form {
         Form::Block => block_end(input, entry),
-        Form::Collection if !flow => Some(collection_end(input, entry)),
+        Form::Collection if !is_flow => Some(collection_end(input, entry)),
         _ if entry.value.is_empty() => {
             let after_colon = text::colon_after(input, entry.key.end).map(|colon| colon + 1);
             Some(after_colon.unwrap_or(entry.key.end).max(entry.value.end))
@@ -64,7 +64,7 @@ struct LinePrefix {
     has_dash: bool,
 }
 
-/// Returns `None` if anything but indentation, dashes and a `?` precedes the key.
+/// Measures the text before a key, unless it has anything but indentation, dashes and a `?`.
 fn line_prefix(input: &[u8], entry: &Entry) -> Option<LinePrefix> {
     let line_start = text::line_start(input, entry.key.start);
     let before = &input[line_start..entry.key.start];
@@ -92,7 +92,7 @@ fn strip_from_block(input: &[u8], layout: &Layout) -> Result<Vec<Replacement>, O
         let entry = &layout.entries[index];
         let obstacle = Obstacle { offset: entry.key.start, reason: "it shares its line" };
         let prefix = line_prefix(input, entry).ok_or(obstacle)?;
-        let value_end = entry_end(input, entry, layout.flow).ok_or(obstacle)?;
+        let value_end = entry_end(input, entry, layout.is_flow).ok_or(obstacle)?;
         let line_end = text::line_end_after_trivia(input, value_end).ok_or(obstacle)?;
         let entry_start = prefix.line_start + prefix.column;
 
@@ -149,7 +149,7 @@ fn strip_from_flow(input: &[u8], layout: &Layout) -> Result<Vec<Replacement>, Ob
     for (index, entry) in layout.entries.iter().enumerate() {
         let obstacle =
             Obstacle { offset: entry.key.start, reason: "the flow mapping is written oddly" };
-        let end = entry_end(input, entry, layout.flow).ok_or(obstacle)?;
+        let end = entry_end(input, entry, layout.is_flow).ok_or(obstacle)?;
         let after = text::skip_trivia(input, end);
         let comma = if input.get(after) == Some(&b',') { Some(after) } else { None };
         let is_last = index + 1 == layout.entries.len();

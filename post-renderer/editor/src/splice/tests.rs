@@ -14,7 +14,7 @@ use crate::{scan, verify};
 fn edited(input: &str, keys: &str, action: &Action) -> Result<String, SpliceError> {
     let manifest = scan::read(input.as_bytes(), "belay.dev").unwrap();
     let edit = |key| {
-        let field = manifest.field(0, FieldPath::of_fields(["m", key]), String::new());
+        let field = manifest.locate_field(0, FieldPath::of_fields(["m", key]), String::new());
         Edit { field, action: action.clone() }
     };
     let edits: Vec<_> = keys.split(' ').map(edit).collect();

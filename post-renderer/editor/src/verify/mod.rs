@@ -7,7 +7,7 @@
 
 mod node;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use belay_ownership::FieldPath;
 use serde::Deserialize as _;
@@ -23,7 +23,6 @@ use crate::{
 
 /// Why the output must not be written. Documents are counted from 1.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum VerifyError {
     #[error("compare the output with the input: bytes differ outside of the edits")]
     OtherBytes,
@@ -39,8 +38,7 @@ pub enum VerifyError {
     #[error("read document {document} of the manifest with the second reader, {when} its edit")]
     Unreadable {
         document: usize,
-        /// `before` or `after`.
-        when: &'static str,
+        when: Stage,
         #[source]
         cause: serde_yaml::Error,
     },
@@ -49,6 +47,22 @@ pub enum VerifyError {
     /// An edited document differs in more than the intended fields.
     #[error("compare document {document} of the manifest: more than the edits differs ({reader})")]
     ExtraChange { document: usize, reader: &'static str },
+}
+
+/// Whether a document is read before or after its edit.
+#[derive(Debug, Clone, Copy)]
+pub enum Stage {
+    Before,
+    After,
+}
+
+impl fmt::Display for Stage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Before => "before",
+            Self::After => "after",
+        })
+    }
 }
 
 /// What an edited field must look like in the output.
@@ -95,7 +109,7 @@ pub fn check(
 }
 
 /// Checks that adding comments changed no value.
-pub fn same_values(input: &[u8], output: &[u8]) -> Result<(), VerifyError> {
+pub fn check_same_values(input: &[u8], output: &[u8]) -> Result<(), VerifyError> {
     let before = split::split(input);
     let after = split::split(output);
     if before.len() != after.len() {
@@ -116,7 +130,7 @@ pub fn same_values(input: &[u8], output: &[u8]) -> Result<(), VerifyError> {
 
 /// Whether the second parser can read the first document of a text.
 pub(crate) fn is_readable(text: &str) -> bool {
-    TypedNode::read(text).is_ok()
+    TypedNode::parse(text).is_ok()
 }
 
 /// Groups the edits that changed something by the index of their document.
@@ -166,12 +180,12 @@ fn check_edited_document(
     after: &Document,
     output: &[u8],
 ) -> Result<(), VerifyError> {
-    let has_targets =
-        manifest.targets.binary_search_by_key(&index, |target| target.document).is_ok();
-    if has_targets {
+    let has_workloads =
+        manifest.workloads.binary_search_by_key(&index, |workload| workload.document).is_ok();
+    if has_workloads {
         let rescanned = scan::read_document(output, after, index, &manifest.prefix)
             .map_err(|cause| VerifyError::Scan { document: index + 1, cause })?;
-        check_targets(manifest, index, fields, &rescanned)?;
+        check_workloads(manifest, index, fields, &rescanned)?;
     }
 
     let before = manifest.documents[index].body(manifest.input);
@@ -179,7 +193,7 @@ fn check_edited_document(
 }
 
 /// Checks that the scanner finds the same containers again, with the intended images.
-fn check_targets(
+fn check_workloads(
     manifest: &Manifest<'_>,
     document: usize,
     fields: &ExpectedValues<'_>,
@@ -187,48 +201,48 @@ fn check_targets(
 ) -> Result<(), VerifyError> {
     let extra_change = || VerifyError::ExtraChange { document: document + 1, reader: "scan" };
 
-    // Targets are sorted by document.
-    let first = manifest.targets.partition_point(|target| target.document < document);
-    let old_targets =
-        manifest.targets[first..].iter().take_while(|target| target.document == document);
-    let mut new_targets = rescanned.iter();
+    // Workloads are sorted by document.
+    let first = manifest.workloads.partition_point(|workload| workload.document < document);
+    let old_workloads =
+        manifest.workloads[first..].iter().take_while(|workload| workload.document == document);
+    let mut new_workloads = rescanned.iter();
 
-    for old_target in old_targets {
-        let new_target = new_targets.next().ok_or_else(extra_change)?;
-        if !same_target(old_target, new_target) {
+    for old_workload in old_workloads {
+        let new_workload = new_workloads.next().ok_or_else(extra_change)?;
+        if !is_same_workload(old_workload, new_workload) {
             return Err(extra_change());
         }
 
-        for (old, new) in old_target.containers.iter().zip(&new_target.containers) {
+        for (old, new) in old_workload.containers.iter().zip(&new_workload.containers) {
             if old.list != new.list || old.name != new.name {
                 return Err(extra_change());
             }
 
-            let expected_image = match fields.get(&old_target.image_path(old)) {
+            let expected_image = match fields.get(&old_workload.image_path(old)) {
                 Some(expected) => expected.value.and_then(Value::as_str),
                 None => old.image.as_deref(),
             };
             // Check the image here too, because the second parser ignores tags such as `!!binary`.
             let became_unusable = new.form() == Some(Form::Unusable) && new.form() != old.form();
             if new.image.as_deref() != expected_image || became_unusable {
-                let subject = old_target.image(old).subject;
+                let subject = old_workload.image_field(old).subject;
                 return Err(VerifyError::Value { subject, reader: "scan" });
             }
         }
     }
 
-    if new_targets.next().is_some() {
+    if new_workloads.next().is_some() {
         return Err(extra_change());
     }
     Ok(())
 }
 
-fn same_target(old: &ScannedWorkload, new: &ScannedWorkload) -> bool {
+fn is_same_workload(old: &ScannedWorkload, new: &ScannedWorkload) -> bool {
     old.kind == new.kind
         && old.name == new.name
         && old.namespace == new.namespace
-        && old.items == new.items
-        && old.hook == new.hook
+        && old.list_indices == new.list_indices
+        && old.is_hook == new.is_hook
         && old.containers.len() == new.containers.len()
 }
 
@@ -241,8 +255,8 @@ fn check_values(
 ) -> Result<(), VerifyError> {
     let document = index + 1;
     let reader = "second";
-    let mut before = parse(before, document, "before")?;
-    let mut after = parse(after, document, "after")?;
+    let mut before = parse(before, document, Stage::Before)?;
+    let mut after = parse(after, document, Stage::After)?;
 
     // Take the edited fields out of both documents. What remains must then be equal.
     for (path, &Expected { subject, value }) in fields {
@@ -268,9 +282,9 @@ fn check_values(
     Ok(())
 }
 
-fn parse(body: &[u8], document: usize, when: &'static str) -> Result<TypedNode, VerifyError> {
+fn parse(body: &[u8], document: usize, when: Stage) -> Result<TypedNode, VerifyError> {
     let text = String::from_utf8_lossy(body);
-    TypedNode::read(&text).map_err(|cause| VerifyError::Unreadable { document, when, cause })
+    TypedNode::parse(&text).map_err(|cause| VerifyError::Unreadable { document, when, cause })
 }
 
 #[cfg(test)]

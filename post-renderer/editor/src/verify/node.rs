@@ -26,7 +26,7 @@ pub(super) enum TypedNode {
 impl TypedNode {
     /// Parses the first document in `text`. If libyaml rejects it, tries again with the text
     /// converted to standard YAML.
-    pub(super) fn read(text: &str) -> Result<Self, serde_yaml::Error> {
+    pub(super) fn parse(text: &str) -> Result<Self, serde_yaml::Error> {
         // In concatenated files, a byte order mark may follow a separator.
         let text = text.trim_start_matches(['\r', '\n']).strip_prefix('\u{feff}').unwrap_or(text);
         Self::first_document(text)
@@ -67,7 +67,7 @@ impl TypedNode {
             || name.parse().is_ok_and(|number: u64| *self == Self::scalar(number))
     }
 
-    /// If a key is repeated, the last entry wins.
+    /// Looks up a key. If it is repeated, the last entry wins.
     fn value_of(&mut self, name: &str) -> Option<&mut Self> {
         let Self::Mapping(entries) = self.untagged() else { return None };
         entries.iter_mut().rfind(|(key, _)| key.is_key(name)).map(|(_, value)| value)

@@ -55,7 +55,8 @@ fn many_edited_documents_are_all_checked() {
     let input: String = (0..40).map(renamed).collect();
     let manifest = scan::read(input.as_bytes(), "belay.dev").unwrap();
     let action = Action::Preserve("web:2");
-    let edits: Vec<_> = (0..40).map(|target| Edit::image(&manifest, target, 0, action)).collect();
+    let edits: Vec<_> =
+        (0..40).map(|workload| Edit::image(&manifest, workload, 0, action)).collect();
     let good = splice::apply(&manifest, &edits).unwrap();
     check(&manifest, &edits, &good).unwrap();
 

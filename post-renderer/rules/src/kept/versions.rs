@@ -25,6 +25,11 @@ pub fn compare(left: &str, right: &str) -> Option<Ordering> {
     }
 }
 
+/// Whether `image` is known to have a higher version than `other`.
+pub fn is_higher(image: &str, other: &str) -> bool {
+    compare(image, other) == Some(Ordering::Greater)
+}
+
 /// Parses the version in an image's tag, where `_` stands for the `+` before build metadata.
 pub(super) fn version_of(image: &str) -> Option<Version> {
     let tag = tag_of(image)?;

@@ -12,7 +12,7 @@ use belay_workload::{
     LiveContainer, WorkloadKind, annotations::Source, image::ImageRef, version::Version,
 };
 
-use super::{Hint, Topic, followed_image, kind_limit};
+use super::{Hint, Topic, describe_kind_limit, followed_image};
 use crate::{
     chart::{Chart, ChartWorkload, Runs},
     kept::KeptImage,
@@ -63,8 +63,8 @@ struct Addition<'a> {
 impl<'a> Application<'a> {
     /// Divides a chart into applications. `leaders` are the followed workloads whose settings fit
     /// their image.
-    pub(crate) fn all(chart: Chart<'a>, mut leaders: Vec<&'a ChartWorkload>) -> Vec<Self> {
-        sort(&mut leaders);
+    pub(crate) fn find_all(chart: Chart<'a>, mut leaders: Vec<&'a ChartWorkload>) -> Vec<Self> {
+        sort_workloads(&mut leaders);
         let followed: BTreeSet<_> = leaders
             .iter()
             .flat_map(|leader| leader.followed())
@@ -81,9 +81,9 @@ impl<'a> Application<'a> {
             let Some(product) = Product::new(leader, &followed) else { continue };
 
             unassigned.remove(position);
-            let mut parts = Vec::from_iter(product.part(leader));
+            let mut parts = Vec::from_iter(product.find_part(leader));
             unassigned.retain(|workload| {
-                let Some(part) = product.part(workload) else { return true };
+                let Some(part) = product.find_part(workload) else { return true };
                 // An argument does not tie the workload's own image to this application.
                 let stays_unassigned = part.containers.is_empty();
                 parts.push(part);
@@ -102,15 +102,15 @@ impl<'a> Application<'a> {
     }
 
     /// Returns the hints for everything that the application needs.
-    pub(crate) fn hints(&self) -> Vec<Hint> {
-        let mut hints = Vec::from_iter(self.ungrouped().or_else(|| self.left_out()));
+    pub(crate) fn find_hints(&self) -> Vec<Hint> {
+        let mut hints = Vec::from_iter(self.ungrouped_hint().or_else(|| self.left_out_hint()));
         if hints.iter().all(|hint| hint.topic != Topic::Ungrouped) {
             hints.extend(self.kinds_hint());
         }
-        hints.extend(self.out_of_reach());
+        hints.extend(self.out_of_reach_hint());
 
         let mut members = self.updatable_parts().map(|part| part.workload);
-        let hook = members.find_map(|member| self.chart.skipped_hook(member));
+        let hook = members.find_map(|member| self.chart.skipped_hook_hint(member));
         hints.extend(hook.map(|hint| Hint { workload: self.leader.to_string(), ..hint }));
         hints
     }
@@ -140,7 +140,7 @@ impl<'a> Application<'a> {
 
     /// The part that has a kept image.
     pub(crate) fn workload_of(&self, image: &KeptImage) -> Option<&'a ChartWorkload> {
-        self.parts.iter().map(|part| part.workload).find(|workload| workload.keeps(image))
+        self.parts.iter().map(|part| part.workload).find(|workload| workload.has_kept_image(image))
     }
 
     /// Whether only its folder and its tag say that an image belongs to the application.
@@ -155,7 +155,7 @@ impl<'a> Application<'a> {
         part.containers.iter().all(|container| self.is_guess(part.workload, &container.image))
     }
 
-    fn ungrouped(&self) -> Option<Hint> {
+    fn ungrouped_hint(&self) -> Option<Hint> {
         let outsiders = self.outsiders();
         if outsiders.is_empty() {
             return None;
@@ -174,7 +174,7 @@ impl<'a> Application<'a> {
     }
 
     /// The containers of followed workloads that Belay would leave behind.
-    fn left_out(&self) -> Option<Hint> {
+    fn left_out_hint(&self) -> Option<Hint> {
         let mut names = Vec::new();
         for ApplicationPart { workload, containers, .. } in self.updatable_parts() {
             let followed = workload.followed();
@@ -200,7 +200,7 @@ impl<'a> Application<'a> {
     fn kind_limits(&self) -> Vec<String> {
         let kinds: BTreeSet<_> =
             self.updatable_parts().map(|part| part.workload.kind.as_str()).collect();
-        kinds.into_iter().filter_map(kind_limit).collect()
+        kinds.into_iter().filter_map(describe_kind_limit).collect()
     }
 
     fn kinds_hint(&self) -> Option<Hint> {
@@ -214,7 +214,7 @@ impl<'a> Application<'a> {
     }
 
     /// The images that only Helm can change.
-    fn out_of_reach(&self) -> Option<Hint> {
+    fn out_of_reach_hint(&self) -> Option<Hint> {
         let mut names = Vec::new();
         for ApplicationPart { workload, containers, arguments } in &self.parts {
             if !self.can_update(workload) && !containers.is_empty() {
@@ -322,13 +322,13 @@ fn possible_parts(chart: Chart<'_>) -> Vec<&ChartWorkload> {
         .filter(|workload| workload.runs != Runs::Once)
         .filter(|workload| !(is_cron_job(workload) && migrations.contains(&*workload.name)))
         .collect();
-    sort(&mut workloads);
+    sort_workloads(&mut workloads);
     workloads
 }
 
 /// Sorts by name, with CronJobs last. Helm 3 and Helm 4 order a chart's documents differently, and
 /// the messages must not depend on that.
-fn sort(workloads: &mut [&ChartWorkload]) {
+fn sort_workloads(workloads: &mut [&ChartWorkload]) {
     workloads.sort_by_key(|&workload| (is_cron_job(workload), &workload.name, &workload.kind));
 }
 
@@ -361,14 +361,14 @@ impl<'a, 'f> Product<'a, 'f> {
     }
 
     /// Returns the images of a workload that belong to this product, if there are any.
-    fn part(&self, workload: &'a ChartWorkload) -> Option<ApplicationPart<'a>> {
+    fn find_part(&self, workload: &'a ChartWorkload) -> Option<ApplicationPart<'a>> {
         if self.differs_in(workload, AnnotationKey::TagPattern) {
             return None;
         }
 
         let containers = self.containers_of(workload);
         let arguments: Vec<_> = workload
-            .arguments
+            .argument_images
             .iter()
             .map(String::as_str)
             .filter(|image| self.has_siblings && self.includes(workload, image))
@@ -434,13 +434,14 @@ impl<'a, 'f> Product<'a, 'f> {
 pub(super) fn are_siblings(left: &str, right: &str) -> bool {
     let Some(left) = parse_image(left) else { return false };
     let Some(right) = parse_image(right) else { return false };
-    left.tag() == right.tag() && folder(&left).is_some() && folder(&left) == folder(&right)
+    // Docker Hub's official images share the folder `library`, but no publisher.
+    left.tag() == right.tag()
+        && left.repository().host() == right.repository().host()
+        && folder(&left) == folder(&right)
+        && folder(&left) != "library"
 }
 
-/// The registry, and the path without its last name. Docker Hub's official images share a folder,
-/// but no publisher.
-fn folder(image: &ImageRef) -> Option<(&str, &str)> {
-    let repository = image.repository();
-    let folder = repository.path().rsplit_once('/').map_or("", |(folder, _)| folder);
-    if folder == "library" { None } else { Some((repository.host(), folder)) }
+/// The path of an image's repository, without its last name.
+fn folder(image: &ImageRef) -> &str {
+    image.repository().path().rsplit_once('/').map_or("", |(folder, _)| folder)
 }

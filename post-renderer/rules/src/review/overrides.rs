@@ -22,7 +22,7 @@ pub struct Override<'k> {
 impl Chart<'_> {
     /// Returns one warning for each step that the user has to take. `unapproved` returns the
     /// versions of an image's target that wait for an approval.
-    pub fn overrides<'k, 'u>(
+    pub fn find_overrides<'k, 'u>(
         self,
         kept: &'k [KeptImage],
         unapproved: impl Fn(&KeptImage) -> &'u [String],
@@ -81,17 +81,17 @@ impl Chart<'_> {
         settings: &Settings,
     ) -> Option<String> {
         if unapproved.is_empty() || !image.is_behind_chart() || !self.approval_skips_a_hook(image) {
-            return image.warning(unapproved, settings);
+            return image.describe_override(unapproved, settings);
         }
-        let warning = image.warning(&[], settings)?;
+        let warning = image.describe_override(&[], settings)?;
         Some(format!(
             "{warning}. Do not approve that version instead, which skips the chart's hooks"
         ))
     }
 
     fn approval_skips_a_hook(self, image: &KeptImage) -> bool {
-        let workload = self.workloads.iter().find(|workload| workload.keeps(image));
-        workload.is_some_and(|workload| self.skipped_hook(workload).is_some())
+        let workload = self.workloads.iter().find(|workload| workload.has_kept_image(image));
+        workload.is_some_and(|workload| self.skipped_hook_hint(workload).is_some())
     }
 }
 
@@ -156,10 +156,12 @@ mod tests {
         let waiting = ["4.5".to_owned()];
         let kept: Vec<_> = kept.collect();
 
-        let overrides = chart.overrides(&kept, |_| &waiting, &settings);
-        let advice = chart.advice(&kept, overrides, || workloads.clone());
+        let overrides = chart.find_overrides(&kept, |_| &waiting, &settings);
+        let advice = chart.build_advice(&kept, overrides, || workloads.clone());
 
-        let [Advice { sentence: line, is_harm: true }] = &advice[..] else { panic!("{advice:#?}") };
+        let [Advice { sentence: line, is_harmful: true }] = &advice[..] else {
+            panic!("{advice:#?}")
+        };
         assert!(line.contains(words), "{line}");
         assert_ne!(line.contains("release approve"), line.contains("--accept-image"), "{line}");
     }

@@ -3,15 +3,15 @@
 //! For example, `web` keeps 4.2, while a worker that Belay does not follow gets the chart's 4.0.
 //! The Jobs and CronJobs of the followed image are left to [`jobs`](crate::jobs).
 
-use std::cmp::Ordering;
-
 use belay_workload::WorkloadKind;
 
 use super::application::Application;
 use crate::{
     chart::ChartWorkload,
     history::ChartChange,
-    kept::{ACCEPT_ADVICE, KeptImage, compare, is_same_version, leader, without_needless_digest},
+    kept::{
+        ACCEPT_ADVICE, KeptImage, find_leader, is_higher, is_same_version, without_needless_digest,
+    },
     parse_image,
 };
 
@@ -19,7 +19,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advice {
     /// Whether this upgrade takes a part of the application ahead of the followed workload.
-    pub is_harm: bool,
+    pub is_harmful: bool,
     pub sentence: String,
 }
 
@@ -45,7 +45,7 @@ impl ImageUse<'_> {
         self.kept.is_none()
             && self.chart == running.chart
             && !self.is_argument
-            && compare(self.chart, &running.live) == Some(Ordering::Greater)
+            && is_higher(self.chart, &running.live)
     }
 }
 
@@ -55,9 +55,10 @@ pub(super) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Opt
         .iter()
         .filter(|image| image.target.is_some() && application.workload_of(image).is_some())
         .collect();
-    let leaders_image = followed.iter().find(|image| application.leader.keeps(image));
+    let leaders_image = followed.iter().find(|image| application.leader.has_kept_image(image));
     let chart_image = &leaders_image.or(followed.first())?.chart;
-    let running = leader(chart_image, &application.leader.namespace, followed.iter().copied())?;
+    let running =
+        find_leader(chart_image, &application.leader.namespace, followed.iter().copied())?;
     let leading = application.workload_of(running)?;
     let may_have_changed = running.change != ChartChange::No;
 
@@ -79,7 +80,7 @@ pub(super) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Opt
         .collect();
     let version = without_repository(without_needless_digest(&running.live, &running.chart));
     Some(Advice {
-        is_harm: may_have_changed && uses.iter().any(|other| other.goes_ahead_of(running)),
+        is_harmful: may_have_changed && uses.iter().any(|other| other.goes_ahead_of(running)),
         sentence: format!("{leading}: it runs {version}, but {}", others.join(", and ")),
     })
 }
@@ -96,9 +97,9 @@ fn unfollowed_uses<'a>(
         let workload = part.workload;
         let followed = workload.followed();
         for container in &part.containers {
-            let kept_image = kept
-                .iter()
-                .find(|image| workload.keeps(image) && image.container == container.name.name);
+            let kept_image = kept.iter().find(|image| {
+                workload.has_kept_image(image) && image.container == container.name.name
+            });
             // For any kind but a Deployment, only an update proves that the operator follows it.
             let is_updated = kept_image.is_some_and(|kept_image| kept_image.target.is_some());
             let is_watched = is_updated
@@ -140,7 +141,7 @@ fn has_same_version(left: &str, right: &str) -> bool {
     // Images from unrelated repositories can only be compared by their tags.
     if let Some(left) = parse_image(left)
         && let Some(right) = parse_image(right)
-        && !left.repository().is_copy_of(right.repository())
+        && !left.repository().is_mirror_ignoring_prefix(right.repository())
     {
         return left.tag() == right.tag();
     }
@@ -157,10 +158,11 @@ fn without_repository(image: &str) -> &str {
 /// image instead of a kept one. `hook` comes from the deployed revision, so it may have an earlier
 /// version.
 ///
-/// If this very upgrade raises the chart's version, [`Chart::overrides`] names the hook instead.
+/// If this very upgrade raises the chart's version, [`Chart::find_overrides`] names the hook
+/// instead.
 ///
-/// [`Chart::overrides`]: crate::chart::Chart::overrides
-pub fn hidden_hook(hook: &ChartWorkload, kept: &[KeptImage]) -> Option<Advice> {
+/// [`Chart::find_overrides`]: crate::chart::Chart::find_overrides
+pub fn describe_hidden_hook(hook: &ChartWorkload, kept: &[KeptImage]) -> Option<Advice> {
     let kept = kept.iter().find(|kept| {
         kept.target.is_some()
             && !is_same_version(&kept.chart, &kept.live)
@@ -173,7 +175,7 @@ pub fn hidden_hook(hook: &ChartWorkload, kept: &[KeptImage]) -> Option<Advice> {
     let accept =
         if kept.is_behind_chart() { format!(", or {ACCEPT_ADVICE}") } else { String::new() };
     Some(Advice {
-        is_harm: kept.is_behind_chart(),
+        is_harmful: kept.is_behind_chart(),
         sentence: format!(
             "the hook {} {} runs {} and {} runs {}, because Helm 3 hides hooks from \
              post-renderers. To run one version, use Helm 4, or set the chart's tag to the running \
@@ -181,7 +183,7 @@ pub fn hidden_hook(hook: &ChartWorkload, kept: &[KeptImage]) -> Option<Advice> {
             hook.kind,
             hook.name,
             kept.chart,
-            kept.workload(),
+            kept.workload_name(),
             without_needless_digest(&kept.live, &kept.chart),
         ),
     })
@@ -241,13 +243,16 @@ mod tests {
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };
 
-        let mut skews = chart.advice(&kept, Vec::new(), || workloads.clone());
+        let mut skews = chart.build_advice(&kept, Vec::new(), || workloads.clone());
         let hooks = workloads.iter().filter(|hook| hook.runs == Runs::AtUpgrades);
-        skews.extend(hooks.filter_map(|hook| hidden_hook(hook, &kept)));
+        skews.extend(hooks.filter_map(|hook| describe_hidden_hook(hook, &kept)));
 
         assert_eq!(skews.len(), usize::from(expected.is_some()), "{skews:?}");
         if let Some((words, is_harm)) = expected {
-            assert!(skews[0].sentence.contains(words) && skews[0].is_harm == is_harm, "{skews:?}");
+            assert!(
+                skews[0].sentence.contains(words) && skews[0].is_harmful == is_harm,
+                "{skews:?}"
+            );
         }
     }
 }

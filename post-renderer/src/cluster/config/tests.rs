@@ -39,7 +39,7 @@ fn location(access: Access) -> Location {
 }
 
 fn ours(value: &str) -> Sourced<String> {
-    Sourced::new(value.to_owned(), Source::Belay("kube-context"))
+    Sourced::new(value.to_owned(), Source::BelayOption("kube-context"))
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn a_namespace_in_place_of_helms_default_must_be_that_default(
     #[case] fits: bool,
 ) {
     let fixture = fixture();
-    let namespace = Some(Sourced::new(namespace.to_owned(), Source::Belay("namespace")));
+    let namespace = Some(Sourced::new(namespace.to_owned(), Source::BelayOption("namespace")));
     let location =
         Location { namespace, namespace_must_be_default: true, ..location(fixture.access) };
     assert_eq!(resolve(&location, None).is_ok(), fits);

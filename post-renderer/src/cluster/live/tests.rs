@@ -45,7 +45,7 @@ fn state_of(workload: &LiveWorkload, list: ContainerList, container: &str) -> Li
     } else {
         AfterUpgrade::LeftOut
     };
-    match workload.state_of(&name, after_upgrade, |_| false) {
+    match workload.to_live_state(&name, after_upgrade, |_| false) {
         LiveState::Found(object) => object,
         other => panic!("{other:?}"),
     }
@@ -109,7 +109,7 @@ fn a_response_that_is_not_the_wanted_workload_is_an_error(
     let mut body = deployment(&json!({}));
     merge(&mut body, &patch);
     let error = parse(&key(), body.to_string().as_bytes(), &AnnotationPrefix::default());
-    let error = error.unwrap_err();
+    let error = error.unwrap_err().to_string();
     assert!(error.contains(words), "{error}");
 }
 

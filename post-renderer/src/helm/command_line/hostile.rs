@@ -50,7 +50,7 @@ fn argument() -> impl Strategy<Value = String> {
 fn spelled(scope: Scope) -> impl Strategy<Value = Vec<String>> {
     let rows: Vec<&Flag> = FLAGS
         .iter()
-        .filter(|flag| flag.on.contains(&scope) || flag.on.contains(&Scope::Root))
+        .filter(|flag| flag.scopes.contains(&scope) || flag.scopes.contains(&Scope::Root))
         // These two replace the release name.
         .filter(|flag| !matches!(flag.meaning, Meaning::GenerateName | Meaning::NameTemplate))
         .collect();
@@ -80,7 +80,7 @@ proptest! {
     #[test]
     fn random_arguments_never_cause_a_panic(args in vec(argument(), 0..12)) {
         let invocation = parse(&args);
-        prop_assert!(invocation.accidental.iter().all(|flag| invocation.given.contains(flag)));
+        prop_assert!(invocation.accidental_flags.iter().all(|flag| invocation.given_flags.contains(flag)));
     }
 
     #[test]
@@ -111,7 +111,7 @@ proptest! {
         spelling in 0..3_u8,
     ) {
         let flag = FLAGS[row];
-        prop_assume!(flag.on.contains(&Scope::Root));
+        prop_assume!(flag.scopes.contains(&Scope::Root));
         let mut args = match (flag.arity, flag.short, spelling) {
             (Arity::Value, Some(short), 0) => vec![format!("-{short}"), value],
             (Arity::Value, None, 0) | (Arity::Value, _, 1) => vec![format!("--{}", flag.name), value],

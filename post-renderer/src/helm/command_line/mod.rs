@@ -24,11 +24,18 @@ use super::{
 ///
 /// Relative paths are left for [`Invocation::resolve`].
 pub fn parse(args: &[String]) -> Invocation {
-    parse_with(args, &LearnedFlags::new()).0
+    parse_with(args, &LearnedFlags::new()).invocation
 }
 
-/// Like [`parse`], with more flags known. Also returns the first flag that is still unknown.
-pub(super) fn parse_with(args: &[String], learned: &LearnedFlags) -> (Invocation, Option<String>) {
+/// A command line, as far as the known flags explain it.
+pub(super) struct Reading {
+    pub(super) invocation: Invocation,
+    /// The first flag that is not known, with its dashes.
+    pub(super) unknown_flag: Option<String>,
+}
+
+/// Parses the arguments like [`parse`], but also knows the `learned` flags.
+pub(super) fn parse_with(args: &[String], learned: &LearnedFlags) -> Reading {
     let command_index = find_command(args, learned);
     let command = command_index.map_or(Command::Foreign, |index| parse_command(&args[index]));
     let scope = match command {
@@ -41,21 +48,22 @@ pub(super) fn parse_with(args: &[String], learned: &LearnedFlags) -> (Invocation
     // Helm's first pass knows only the global flags.
     let mut builder = InvocationBuilder::default();
     builder.invocation.command = command;
-    pflag::read(args, None, Scope::Root, learned, &mut |flag, value| builder.set(flag, value));
+    pflag::parse(args, None, Scope::Root, learned, &mut |flag, value| builder.set(flag, value));
     let Some(scope) = scope else {
         // An unknown flag may have taken the command for its value.
         let before = &args[..command_index.unwrap_or(args.len())];
-        let unknown = pflag::read(before, None, Scope::Root, learned, &mut |_, _| Ok(())).unknown;
-        return (builder.finish().with_problem(ParseProblem::Command), unknown);
+        let parsed = pflag::parse(before, None, Scope::Root, learned, &mut |_, _| Ok(()));
+        let invocation = builder.finish().with_problem(ParseProblem::Command);
+        return Reading { invocation, unknown_flag: parsed.unknown_flag };
     };
 
     // Its last pass knows the command's flags too.
-    builder.first_pass = mem::take(&mut builder.invocation.given);
-    let ParsedArguments { names, problem, unknown } =
-        pflag::read(args, command_index, scope, learned, &mut |flag, value| {
+    builder.first_pass = mem::take(&mut builder.invocation.given_flags);
+    let ParsedArguments { positional, problem, unknown_flag } =
+        pflag::parse(args, command_index, scope, learned, &mut |flag, value| {
             builder.set(flag, value)
         });
-    let (release, release_problem) = match builder.release(&names, scope) {
+    let (release, release_problem) = match builder.release(&positional, scope) {
         Ok(release) => (release, None),
         Err(problem) => (None, Some(problem)),
     };
@@ -66,7 +74,7 @@ pub(super) fn parse_with(args: &[String], learned: &LearnedFlags) -> (Invocation
     for problem in [problem, release_problem, malformed].into_iter().flatten() {
         invocation = invocation.with_problem(problem);
     }
-    (invocation, unknown)
+    Reading { invocation, unknown_flag }
 }
 
 /// Returns the index of the command. Like cobra, it takes the first argument that is neither a flag
@@ -93,11 +101,11 @@ fn takes_next_argument(word: &str, learned: &LearnedFlags) -> bool {
     }
 
     let known = match (word.strip_prefix("--"), word.as_bytes()) {
-        (Some(name), _) => flags::long(name, Scope::Root),
-        (None, [b'-', letter]) => flags::short(*letter, Scope::Root),
+        (Some(name), _) => flags::find_long(name, Scope::Root),
+        (None, [b'-', letter]) => flags::find_short(*letter, Scope::Root),
         _ => return false,
     };
-    let learned = learned.get(word).copied().filter(|flag| flag.known_to(Scope::Root));
+    let learned = learned.get(word).copied().filter(|flag| flag.is_known_to(Scope::Root));
     known.or(learned).is_none_or(|flag| flag.arity == Arity::Value)
 }
 
@@ -175,30 +183,31 @@ impl<'a> InvocationBuilder<'a> {
             Meaning::NameTemplate => self.name_template = !text.is_empty(),
         }
 
-        let is_setting = flag.on == [Scope::Root]
+        let is_setting = flag.scopes == [Scope::Root]
             && !matches!(flag.meaning, Meaning::Nothing | Meaning::Integer);
-        if is_setting && !invocation.given.contains(&flag.name) {
-            invocation.given.push(flag.name);
+        if is_setting && !invocation.given_flags.contains(&flag.name) {
+            invocation.given_flags.push(flag.name);
         }
         Ok(())
     }
 
     /// Picks the release name from the positional arguments.
-    fn release(&self, names: &[&str], scope: Scope) -> Result<Option<String>, ParseProblem> {
+    fn release(&self, positional: &[&str], scope: Scope) -> Result<Option<String>, ParseProblem> {
         let is_generated = self.generate_name || self.name_template;
-        match names {
+        match positional {
             [_, _] if is_generated => Err(ParseProblem::NamedTwice),
             [release, _] => Ok(Some((*release).to_owned())),
             [_] if scope == Scope::Template || (scope == Scope::Install && is_generated) => {
                 Ok(None)
             }
-            _ => Err(ParseProblem::Names { count: names.len() }),
+            _ => Err(ParseProblem::Names { count: positional.len() }),
         }
     }
 
     fn server_side(&self) -> Result<Option<ServerSide>, ParseProblem> {
         let Some(text) = self.server_side else { return Ok(None) };
-        match ServerSide::from_str(text, false) {
+        let ignore_case = false;
+        match ServerSide::from_str(text, ignore_case) {
             Ok(server_side) => Ok(Some(server_side)),
             Err(_) => Err(ParseProblem::Value { flag: "server-side" }),
         }
@@ -225,10 +234,10 @@ impl<'a> InvocationBuilder<'a> {
         let dry_run = self.dry_run().unwrap_or_default();
         let mut invocation = Invocation { server_side, dry_run, ..self.invocation };
 
-        let last_pass = mem::take(&mut invocation.given);
-        invocation.accidental =
+        let last_pass = mem::take(&mut invocation.given_flags);
+        invocation.accidental_flags =
             self.first_pass.iter().copied().filter(|flag| !last_pass.contains(flag)).collect();
-        invocation.given =
+        invocation.given_flags =
             without_duplicates(self.first_pass.into_iter().chain(last_pass).collect());
 
         // Each pass appends the groups again.

@@ -52,7 +52,7 @@ fn every_flag_sets_its_own_field() {
             kube_tls_server_name: Some("kube.example.com".to_owned()),
             kube_insecure_skip_tls_verify: true,
         },
-        given: vec![
+        given_flags: vec![
             "namespace",
             "kube-context",
             "kubeconfig",
@@ -64,7 +64,7 @@ fn every_flag_sets_its_own_field() {
             "kube-tls-server-name",
             "kube-insecure-skip-tls-verify",
         ],
-        accidental: vec![],
+        accidental_flags: vec![],
         server_side: Some(ServerSide::False),
         dry_run: Some(DryRun::Server),
         force_replace: true,
@@ -75,7 +75,7 @@ fn every_flag_sets_its_own_field() {
         post_renderer: Some("belay".to_owned()),
         no_hooks: false,
         timeout: Some(belay_api::Duration::from_secs(600)),
-        behind_script: false,
+        is_behind_script: false,
         process_id: None,
         executable: None,
     };
@@ -145,7 +145,7 @@ fn an_empty_value_is_none_but_was_given() {
     let invocation = parse_all(&args);
     assert_eq!((invocation.kube.namespace, invocation.kube.kube_context), (None, None));
     assert_eq!(invocation.kube.kube_token, None);
-    assert_eq!(invocation.given, ["namespace", "kube-context", "kube-token"]);
+    assert_eq!(invocation.given_flags, ["namespace", "kube-context", "kube-token"]);
     assert_eq!(invocation.release.as_deref(), Some("web"));
     assert!(invocation.problem.is_none());
 }
@@ -346,8 +346,8 @@ fn helm_takes_its_own_flags_out_of_other_arguments(
 ) {
     let invocation = line(&format!("upgrade web ./c {args}"));
     assert_eq!(invocation.kube.namespace.as_deref(), namespace);
-    assert_eq!(invocation.accidental == ["namespace"], namespace.is_some());
-    assert_eq!(invocation.given, invocation.accidental);
+    assert_eq!(invocation.accidental_flags == ["namespace"], namespace.is_some());
+    assert_eq!(invocation.given_flags, invocation.accidental_flags);
     assert_eq!(invocation.release.as_deref(), Some("web"));
     assert!(invocation.problem.is_none());
 }
@@ -356,7 +356,7 @@ fn helm_takes_its_own_flags_out_of_other_arguments(
 fn a_real_flag_wins_over_one_found_inside_another_argument() {
     let invocation = line("upgrade web ./c -n shop --description -note");
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
-    assert_eq!(invocation.accidental, [""; 0]);
+    assert_eq!(invocation.accidental_flags, [""; 0]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ mod procfs;
 #[cfg(test)]
 mod tests;
 
-use std::{ffi::OsString, path::PathBuf};
+use std::{ffi::OsString, io, path::PathBuf};
 
 #[cfg(not(target_os = "linux"))]
 use portable as platform;
@@ -35,7 +35,7 @@ pub enum Parent {
     /// The process tree cannot be read.
     Hidden {
         /// The reason, as part of a sentence.
-        why: String,
+        reason: String,
     },
 }
 
@@ -64,26 +64,26 @@ pub fn id() -> Option<u32> {
 pub fn detect() -> Parent {
     let parent_id = id();
     let parent = match parent_id.or_else(parent_id_in_process_table) {
-        None => Parent::Hidden { why: "this platform does not show it".to_owned() },
-        Some(0) => Parent::Hidden { why: "it runs in another PID namespace".to_owned() },
-        Some(parent) => search(parent, platform::process),
+        None => Parent::Hidden { reason: "this platform does not show it".to_owned() },
+        Some(0) => Parent::Hidden { reason: "it runs in another PID namespace".to_owned() },
+        Some(parent) => search(parent, platform::read_process),
     };
 
     // If the parent exited meanwhile, another process may have reused its ID.
-    if id() == parent_id { parent } else { Parent::Hidden { why: "it has ended".to_owned() } }
+    if id() == parent_id { parent } else { Parent::Hidden { reason: "it has ended".to_owned() } }
 }
 
 fn parent_id_in_process_table() -> Option<u32> {
-    platform::process(std::process::id()).ok()?.parent
+    platform::read_process(std::process::id()).ok()?.parent
 }
 
 /// Whether OpenTofu or Terraform runs above this process, and only makes a plan. Its Helm provider
 /// calls a post-renderer for a plan too, and only the command line of OpenTofu itself shows that.
 pub fn is_planning() -> bool {
-    is_planning_above(std::process::id(), platform::process)
+    is_planning_above(std::process::id(), platform::read_process)
 }
 
-fn is_planning_above(id: u32, read: impl Fn(u32) -> Result<Process, String>) -> bool {
+fn is_planning_above(id: u32, read: impl Fn(u32) -> io::Result<Process>) -> bool {
     let terraform = ancestors(id, &read)
         .map(|(_, process)| process)
         .find(|process| matches!(&*process.program(), "tofu" | "terraform"));
@@ -119,7 +119,7 @@ impl Process {
 /// The process `id` and those above it, each with its ID.
 fn ancestors(
     id: u32,
-    read: &impl Fn(u32) -> Result<Process, String>,
+    read: &impl Fn(u32) -> io::Result<Process>,
 ) -> impl Iterator<Item = (u32, Process)> {
     let read_with_id = |id| Some((id, read(id).ok()?));
     std::iter::successors(read_with_id(id), move |(_, child)| read_with_id(child.parent?))
@@ -127,10 +127,10 @@ fn ancestors(
 }
 
 /// Finds the nearest Helm, starting at the parent. Without one, describes the parent itself.
-fn search(parent: u32, read: impl Fn(u32) -> Result<Process, String>) -> Parent {
+fn search(parent: u32, read: impl Fn(u32) -> io::Result<Process>) -> Parent {
     let process = match read(parent) {
         Ok(process) => process,
-        Err(why) => return Parent::Hidden { why },
+        Err(error) => return Parent::Hidden { reason: error.to_string() },
     };
     let direct = match identify(&process) {
         Parent::Helm(helm) => return Parent::Helm(Invocation { process_id: Some(parent), ..helm }),
@@ -141,7 +141,11 @@ fn search(parent: u32, read: impl Fn(u32) -> Result<Process, String>) -> Parent 
         if let Parent::Helm(helm) = identify(&ancestor)
             && helm.post_renderer.is_some()
         {
-            return Parent::Helm(Invocation { process_id: Some(id), behind_script: true, ..helm });
+            return Parent::Helm(Invocation {
+                process_id: Some(id),
+                is_behind_script: true,
+                ..helm
+            });
         }
     }
     direct
@@ -151,13 +155,13 @@ fn identify(process: &Process) -> Parent {
     let Process { arguments, executable, folder, .. } = process;
     let program = process.program();
     if program.is_empty() {
-        return Parent::Hidden { why: "neither its executable nor its name shows".to_owned() };
+        return Parent::Hidden { reason: "neither its executable nor its name shows".to_owned() };
     }
     if !name::is_helm(&program) {
         return Parent::Other { program };
     }
     let Some((_, arguments)) = arguments.split_first() else {
-        return Parent::Hidden { why: format!("the arguments of {program} do not show") };
+        return Parent::Hidden { reason: format!("the arguments of {program} do not show") };
     };
 
     let words: Vec<_> =

@@ -1,13 +1,14 @@
 //! Reads a process from Linux's `/proc`. `sysinfo` would drop empty arguments, as in `helm -n ""`.
 
-use std::{ffi::OsStr, fs, os::unix::ffi::OsStrExt as _};
+use std::{ffi::OsStr, fs, io, os::unix::ffi::OsStrExt as _};
 
 use super::Process;
 
-pub(super) fn process(id: u32) -> Result<Process, String> {
+pub(super) fn read_process(id: u32) -> io::Result<Process> {
     let read = |file| {
-        fs::read(format!("/proc/{id}/{file}"))
-            .map_err(|cause| format!("/proc/{id}/{file} could not be read: {cause}"))
+        fs::read(format!("/proc/{id}/{file}")).map_err(|cause| {
+            io::Error::other(format!("/proc/{id}/{file} could not be read: {cause}"))
+        })
     };
     let link = |name| fs::read_link(format!("/proc/{id}/{name}")).ok();
     let stat = read("stat")?;
@@ -15,7 +16,7 @@ pub(super) fn process(id: u32) -> Result<Process, String> {
 
     let arguments = cmdline.split_inclusive(|byte| *byte == 0);
     Ok(Process {
-        parent: parent(&String::from_utf8_lossy(&stat)),
+        parent: parse_parent_id(&String::from_utf8_lossy(&stat)),
         executable: link("exe")
             .map(|path| without_suffix(path.as_os_str().as_bytes(), b" (deleted)").into()),
         arguments: arguments.map(|argument| without_suffix(argument, b"\0").into()).collect(),
@@ -23,9 +24,9 @@ pub(super) fn process(id: u32) -> Result<Process, String> {
     })
 }
 
-/// `stat` has the form `PID (NAME) STATE PARENT …`, and the name may contain spaces and
+/// Parses `stat`, which has the form `PID (NAME) STATE PARENT …`. The name may contain spaces and
 /// parentheses.
-fn parent(stat: &str) -> Option<u32> {
+fn parse_parent_id(stat: &str) -> Option<u32> {
     let (_, after_name) = stat.rsplit_once(") ")?;
     after_name.split(' ').nth(1)?.parse().ok()
 }

@@ -85,7 +85,8 @@ fn a_plan_is_recognised_by_the_command_line_of_opentofu(
 ) {
     let lines = ["belay", "terraform-provider-helm_v3.1.2", line, "bash"];
     let read = |id: u32| {
-        let words: Vec<_> = lines.get(id as usize).ok_or("refused")?.split(' ').collect();
+        let words: Vec<_> =
+            lines.get(id as usize).ok_or(io::Error::other("refused"))?.split(' ').collect();
         Ok(Process { parent: Some(id + 1), ..process(None, &words) })
     };
     assert_eq!(is_planning_above(0, read), expected);
@@ -111,7 +112,7 @@ fn kind(parent: &Parent) -> String {
     match parent {
         Parent::Helm(invocation) => format!("helm {:?}", invocation.command),
         Parent::Other { program } => format!("other {program}"),
-        Parent::Hidden { why } => format!("hidden {why}"),
+        Parent::Hidden { reason } => format!("hidden {reason}"),
     }
 }
 
@@ -165,11 +166,14 @@ fn the_nearest_helm_that_runs_a_post_renderer_counts(
     #[case] expected: &str,
 ) {
     let parent = search(0, |id| {
-        let line = lines.get(id as usize).filter(|line| **line != "?").ok_or("refused")?;
+        let line = lines
+            .get(id as usize)
+            .filter(|line| **line != "?")
+            .ok_or(io::Error::other("refused"))?;
         Ok(Process { parent: Some(id + 1), ..process(None, &line.split(' ').collect::<Vec<_>>()) })
     });
     let release = parent.helm().map(|helm| {
-        helm.release.clone().unwrap() + if helm.behind_script { " behind a script" } else { "" }
+        helm.release.clone().unwrap() + if helm.is_behind_script { " behind a script" } else { "" }
     });
     assert_eq!(release.unwrap_or_else(|| kind(&parent)), expected);
 }
@@ -193,10 +197,10 @@ fn an_argument_that_is_not_text_is_a_problem_but_the_rest_is_read() {
 
 #[cfg(target_os = "linux")]
 #[rstest]
-#[case(procfs::process, &["-", "", "é", "a\nb 'c'", ""])]
-#[case(portable::process, &["-", "é", "a\nb 'c'"])]
+#[case(procfs::read_process, &["-", "", "é", "a\nb 'c'", ""])]
+#[case(portable::read_process, &["-", "é", "a\nb 'c'"])]
 fn a_running_process_is_read_exactly(
-    #[case] read: fn(u32) -> Result<Process, String>,
+    #[case] read: fn(u32) -> io::Result<Process>,
     #[case] arguments: &[&str],
 ) {
     let folder = std::fs::canonicalize(std::env::temp_dir()).unwrap();
@@ -223,7 +227,7 @@ fn a_running_process_is_read_exactly(
     assert_eq!((seen.parent, seen.folder), (Some(std::process::id()), Some(folder)));
     assert!(seen.executable.unwrap().is_file());
     // Larger than any Linux process ID.
-    assert!(read(1 << 30).unwrap_err().contains("could not be read"));
+    assert!(read(1 << 30).unwrap_err().to_string().contains("could not be read"));
 }
 
 #[test]

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Runs the checks that need the edited manifests. Most of them only warn.
-pub(super) fn output(
+pub(super) fn check_output(
     run: &Run<'_>,
     reader: &Reader,
     related: &RelatedObjects<'_>,
@@ -27,11 +27,11 @@ pub(super) fn output(
     report: &mut Report,
 ) -> Result<(), RunError> {
     rollback::RollbackCheck { run, reader, decisions }.check(output, report)?;
-    report.warn(record_size::warning(run.observed, &decisions.fields, output));
+    report.warn(record_size::find_warning(run.observed, &decisions.fields, output));
     if run.is_helm_4 {
-        report.warn(newline::warnings(run));
+        report.warn(newline::find_warnings(run));
     }
-    report.warn(replacement::warnings(run));
-    review::chart(run, related, decisions, report);
+    report.warn(replacement::find_warnings(run));
+    review::review_chart(run, related, decisions, report);
     Ok(())
 }

@@ -6,9 +6,11 @@
 use std::cell::LazyCell;
 
 use belay_ownership::{Element, FieldPath};
+use belay_render_rules::ObjectName;
 use serde_json::Value;
 
 use crate::{
+    cluster::ObjectRef,
     helm::Invocation,
     program::read::Run,
     scan::{FILENAME_ANNOTATION, Manifest},
@@ -18,14 +20,15 @@ use crate::{
 /// file that does not end with a newline.
 const CUTTING_VERSIONS: [&str; 4] = ["v4.2.0", "v4.2.1", "v4.2.2", "v4.2.3"];
 
-pub(super) fn warnings(Run { context, manifest, observed, .. }: &Run<'_>) -> Vec<String> {
-    let (objects, _) = manifest.objects(ends_in_a_cut_block);
+pub(super) fn find_warnings(Run { context, manifest, observed, .. }: &Run<'_>) -> Vec<String> {
+    let objects = manifest.parse_objects(ends_in_a_cut_block).objects;
     if objects.is_empty() {
         return Vec::new();
     }
 
     let names: Vec<_> = objects.iter().map(|object| observed.reference(object).name).collect();
-    let history = observed.history(|document| names.iter().any(|name| document.contains(name)));
+    let history =
+        observed.parse_history(|document| names.iter().any(|name| document.contains(name)));
     let helm_cuts = LazyCell::new(|| {
         let version = context.parent.helm().and_then(Invocation::ask_version).unwrap_or_default();
         CUTTING_VERSIONS.contains(&version.split(['+', '-', '\n']).next().unwrap_or_default())
@@ -35,19 +38,18 @@ pub(super) fn warnings(Run { context, manifest, observed, .. }: &Run<'_>) -> Vec
     for object in &objects {
         let Some((path, text)) = last_text(&object.value) else { continue };
         let previous = history.as_ref().ok().and_then(|history| history.find(&object.value).ok());
-        let verb = match previous.and_then(|previous| previous.text(&path)) {
+        let verb = match previous.and_then(|previous| previous.stored_text(&path)) {
             Some(before) if before.ends_with('\n') && !text.ends_with('\n') => "loses",
             None if template_continues(manifest, object.document) && *helm_cuts => "may lose",
             _ => continue,
         };
 
-        let reference = observed.reference(object);
-        let slash = if reference.namespace.is_empty() { "" } else { "/" };
+        let ObjectRef { kind, namespace, name, .. } = observed.reference(object);
+        let object_name = ObjectName { kind, namespace, name };
         warnings.push(format!(
-            "{path} of {} {}{slash}{} {verb} its last newline. Unless the chart says `|-`, Helm \
+            "{path} of {object_name} {verb} its last newline. Unless the chart says `|-`, Helm \
              cut it before belay ran: put a comment line below that text in the template, or use \
-             Helm 4.2.4 or newer and end the file with a newline",
-            reference.kind, reference.namespace, reference.name
+             Helm 4.2.4 or newer and end the file with a newline"
         ));
     }
     warnings
@@ -55,11 +57,11 @@ pub(super) fn warnings(Run { context, manifest, observed, .. }: &Run<'_>) -> Vec
 
 /// Whether the next document comes from the same template file.
 fn template_continues(manifest: &Manifest<'_>, document: usize) -> bool {
-    template(manifest, document) == template(manifest, document + 1)
+    template_name(manifest, document) == template_name(manifest, document + 1)
 }
 
 /// The name of the template that a document comes from, according to Helm 4's annotation.
-fn template<'i>(manifest: &Manifest<'i>, document: usize) -> Option<&'i str> {
+fn template_name<'i>(manifest: &Manifest<'i>, document: usize) -> Option<&'i str> {
     let body = manifest.documents.get(document)?.body(manifest.input);
     let (_, rest) = str::from_utf8(body).ok()?.split_once(FILENAME_ANNOTATION)?;
     let rest = rest.trim_start_matches([':', ' ', '\'', '"']);

@@ -11,7 +11,7 @@ const MIN_GROWTH: usize = 1 << 10;
 /// Helm uses another compressor, so the estimate may be off by this much.
 const MARGIN: usize = MAX_STORED_BYTES / 100;
 
-pub(super) fn warning(
+pub(super) fn find_warning(
     observed: &Observed,
     fields: &[DecidedField],
     output: &[u8],

@@ -11,14 +11,17 @@ use crate::program::read::{Run, Workload};
 const DISPENSABLE: [AnnotationKey; 3] =
     [AnnotationKey::Hold, AnnotationKey::Allow, AnnotationKey::Adopt];
 
-pub(super) fn warnings(run: &Run<'_>) -> Vec<String> {
-    if !run.settings.force || run.settings.apply == ApplyMode::ServerSide {
+pub(super) fn find_warnings(run: &Run<'_>) -> Vec<String> {
+    if !run.settings.force_replace || run.settings.apply == ApplyMode::ServerSide {
         return Vec::new();
     }
-    run.non_hook_workloads().filter_map(|workload| warning(run, workload)).collect()
+    run.non_hook_workloads().filter_map(|workload| describe_lost_settings(run, workload)).collect()
 }
 
-fn warning(Run { context, settings, .. }: &Run<'_>, workload: &Workload<'_>) -> Option<String> {
+fn describe_lost_settings(
+    Run { context, settings, .. }: &Run<'_>,
+    workload: &Workload<'_>,
+) -> Option<String> {
     let lost: Vec<_> = workload.set_by_hand().collect();
     if lost.iter().all(|(key, _)| DISPENSABLE.contains(key)) {
         return None;

@@ -16,13 +16,14 @@ use crate::{
     cluster::ObjectRef,
     program::{
         decide::Decisions,
-        read::{self, RelatedObjects, Run},
+        read::{self, RelatedObjects, Run, TargetKey},
     },
     report::Report,
     scan::HOOK_ANNOTATION,
 };
 
-pub(super) fn chart(
+/// Adds the advice about the whole chart to the report.
+pub(super) fn review_chart(
     run: &Run<'_>,
     related: &RelatedObjects<'_>,
     decisions: &Decisions<'_>,
@@ -49,7 +50,8 @@ pub(super) fn chart(
         for manifest in &record.upgrade_hooks {
             let hooks = parse_hooks(run, manifest);
             if record.hooks.contains(manifest) {
-                advice.extend(hooks.iter().filter_map(|hook| skew::hidden_hook(hook, kept)));
+                advice
+                    .extend(hooks.iter().filter_map(|hook| skew::describe_hidden_hook(hook, kept)));
             }
             workloads.extend(hooks);
         }
@@ -57,24 +59,25 @@ pub(super) fn chart(
 
     let chart = Chart { workloads: &workloads, prefix, release: observed.release.as_deref() };
     let unapproved = |image: &KeptImage| {
-        let target = (image.namespace.clone(), image.target.clone().unwrap_or_default());
+        let name = image.target.clone().unwrap_or_default();
+        let target = TargetKey { namespace: image.namespace.clone(), name };
         related.unapproved.get(&target).map_or(&[][..], Vec::as_slice)
     };
-    let overrides = chart.overrides(kept, unapproved, settings);
+    let overrides = chart.find_overrides(kept, unapproved, settings);
 
     // The operator itself reports on settings that were all made with kubectl. Treating the chart
     // as unchanged suppresses their hints.
     let earlier =
         || if is_mentioned { deployed_workloads(run, &workloads) } else { workloads.clone() };
-    advice.extend(chart.advice(kept, overrides, earlier));
-    for Advice { is_harm, sentence } in advice {
-        if is_harm {
+    advice.extend(chart.build_advice(kept, overrides, earlier));
+    for Advice { is_harmful, sentence } in advice {
+        if is_harmful {
             report.warn([sentence]);
         } else {
             report.hint([sentence]);
         }
     }
-    report.hint(acceptances(run, decisions, chart));
+    report.hint(describe_acceptances(run, decisions, chart));
 }
 
 /// The objects of this run that have a pod template.
@@ -86,14 +89,14 @@ fn rendered_workloads(run: &Run<'_>) -> Vec<ChartWorkload> {
     let containers = Finder::new("containers");
     let words = [HOOK_ANNOTATION, "ScaledJob", "Rollout"].map(Finder::new);
     let definition = Finder::new("CustomResourceDefinition");
-    let (objects, _) = manifest.objects(|body| {
+    let parsed = manifest.parse_objects(|body| {
         containers.find(body).is_some()
             && definition.find(body).is_none()
             && (words.iter().any(|word| word.find(body).is_some()) || may_have_image_argument(body))
     });
 
     let prefix = &context.cli.annotation_prefix;
-    let others = objects.iter().filter_map(|object| {
+    let others = parsed.objects.iter().filter_map(|object| {
         ChartWorkload::from_object(&object.value, &observed.namespace, prefix)
     });
     for other in others {
@@ -102,30 +105,30 @@ fn rendered_workloads(run: &Run<'_>) -> Vec<ChartWorkload> {
         } else if let Some(scanned) =
             workloads.iter_mut().find(|known| known.is_same_object(&other))
         {
-            scanned.arguments = other.arguments;
+            scanned.argument_images = other.argument_images;
         }
     }
     workloads
 }
 
 fn from_scanned(workload: &read::Workload<'_>) -> ChartWorkload {
-    let target = workload.target;
-    let mut settings = target.annotations.clone();
+    let scanned = workload.scanned;
+    let mut settings = scanned.annotations.clone();
     settings.retain(|name, _| is_setting(name));
     settings.append(&mut set_by_hand(workload));
 
-    let containers = target.containers.iter().map(|container| LiveContainer {
+    let containers = scanned.containers.iter().map(|container| LiveContainer {
         name: container.full_name(),
         image: container.image.clone().unwrap_or_default(),
     });
     ChartWorkload {
-        kind: target.kind.to_string(),
+        kind: scanned.kind.to_string(),
         namespace: workload.namespace.to_owned(),
-        name: target.name.clone().unwrap_or_default(),
+        name: scanned.name.clone().unwrap_or_default(),
         runs: Runs::Always,
         settings,
         containers: containers.collect(),
-        arguments: Vec::new(),
+        argument_images: Vec::new(),
     }
 }
 
@@ -143,7 +146,7 @@ fn set_by_hand(workload: &read::Workload<'_>) -> BTreeMap<String, String> {
 }
 
 fn parse_hooks(run: &Run<'_>, manifest: &str) -> Vec<ChartWorkload> {
-    let objects = file::objects(manifest.as_bytes()).unwrap_or_default();
+    let objects = file::parse_objects(manifest.as_bytes()).unwrap_or_default();
     let namespace = &run.observed.namespace;
     let prefix = &run.context.cli.annotation_prefix;
     objects
@@ -165,12 +168,12 @@ fn deployed_workloads(run: &Run<'_>, next: &[ChartWorkload]) -> Vec<ChartWorkloa
         next.iter().map(|workload| ((&*workload.kind, &*workload.name), workload)).collect();
     let rendered: BTreeMap<_, _> = run
         .non_hook_workloads()
-        .map(|workload| ((workload.target.kind.as_str(), workload.name()), workload))
+        .map(|workload| ((workload.scanned.kind.as_str(), workload.name()), workload))
         .collect();
 
     let mut workloads = Vec::new();
-    for previous in history.current() {
-        let ObjectRef { kind, name, .. } = ObjectRef::of(previous.object(), "");
+    for previous in history.current_objects() {
+        let ObjectRef { kind, name, .. } = ObjectRef::from_object(previous.object(), "");
         let key = (kind, name);
         let prefix = &context.cli.annotation_prefix;
         let Some(mut workload) =
@@ -193,7 +196,7 @@ fn deployed_workloads(run: &Run<'_>, next: &[ChartWorkload]) -> Vec<ChartWorkloa
 }
 
 /// Returns one message for each image that the user has accepted.
-fn acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'_>) -> Vec<String> {
+fn describe_acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'_>) -> Vec<String> {
     let mut messages = Vec::new();
     for pod in &decisions.pods {
         for (container, _) in pod.containers().filter(|(_, verdict)| verdict.is_accepted) {

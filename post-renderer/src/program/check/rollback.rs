@@ -11,7 +11,7 @@ use belay_render_rules::{
     hooks::is_hook,
     jobs,
     kept::KeptImage,
-    way_back::{self, Danger, LeftBehind, Upgrade},
+    rollback::{self, Danger, LeftBehind, Upgrade},
 };
 use belay_workload::WorkloadKind;
 use memchr::memmem::Finder;
@@ -26,7 +26,7 @@ use crate::{
         read::{Connection, Reader, Run},
     },
     report::Report,
-    scan::{Manifest, Object},
+    scan::{Manifest, Object, ParsedObjects},
     split::split,
 };
 
@@ -40,7 +40,7 @@ pub(super) struct RollbackCheck<'a> {
 }
 
 impl RollbackCheck<'_> {
-    /// `output` is what Helm is about to apply.
+    /// Checks the upgrade to `output`, which is what Helm is about to apply.
     pub(super) fn check(&self, output: &[u8], report: &mut Report) -> Result<(), RunError> {
         let Run { context, observed, revisions, settings, is_helm_4, .. } = self.run;
         let helm = context.parent.helm();
@@ -69,27 +69,27 @@ impl RollbackCheck<'_> {
         };
 
         let deployed: Vec<_> = history
-            .current()
+            .current_objects()
             .filter(|object| matches!(&*object.record().status, "deployed" | "superseded"))
             .collect();
         let mut stripped = deployed.clone();
-        stripped.retain(|object| !way_back::stripped(*object).is_empty());
+        stripped.retain(|object| !rollback::stripped_fields(*object).is_empty());
 
         if let Some(object) = deployed.first()
             && stripped.is_empty()
             && self.decisions.strips()
         {
             // A failing rollback is only one flag away if the release was applied client-side.
-            if object.record().apply == ApplyMode::ClientSide {
-                report.warn([way_back::FIRST_STRIP.to_owned()]);
+            if object.record().next_apply == ApplyMode::ClientSide {
+                report.warn([rollback::FIRST_STRIP_WARNING.to_owned()]);
             } else {
-                report.notes.push(way_back::FIRST_STRIP.to_owned());
+                report.notes.push(rollback::FIRST_STRIP_WARNING.to_owned());
             }
         }
 
         self.check_stripped(history, &stripped, output, report)?;
         if is_automatic {
-            report.warn(deployed.iter().filter_map(|object| self.outdated_image(*object)));
+            report.warn(deployed.iter().filter_map(|object| self.describe_outdated_image(*object)));
         }
         Ok(())
     }
@@ -110,7 +110,7 @@ impl RollbackCheck<'_> {
         let Run { observed, settings, is_helm_4, .. } = self.run;
         let references: Vec<_> = stripped
             .iter()
-            .map(|previous| ObjectRef::of(previous.object(), &observed.namespace))
+            .map(|previous| ObjectRef::from_object(previous.object(), &observed.namespace))
             .collect();
         let next = objects_in_output(output, &references);
         let chart_values: Vec<_> =
@@ -118,26 +118,28 @@ impl RollbackCheck<'_> {
         let is_automatic = self.is_automatic();
 
         let mut dangers = Vec::new();
-        for (&previous, live) in stripped.iter().zip(self.reader.objects(observed, &references)) {
+        for (&previous, live) in
+            stripped.iter().zip(self.reader.read_objects(observed, &references))
+        {
             let upgrade = Upgrade {
                 previous,
                 live: live.as_ref().map(|live| live.as_ref().map(|live| &live.value)),
                 next: next
                     .iter()
                     .map(|object| &object.value)
-                    .find(|object| history.is_same(object, previous.object())),
+                    .find(|object| history.is_same_object(object, previous.object())),
                 rolls_back_client_side: settings.apply == ApplyMode::ClientSide
-                    && (is_automatic || settings.force || !is_helm_4),
+                    && (is_automatic || settings.force_replace || !is_helm_4),
             };
 
-            if let Some(left_behind) = upgrade.left_behind(&chart_values, settings)
+            if let Some(left_behind) = upgrade.find_left_behind(&chart_values, settings)
                 && let Ok(Some(FetchedObject { path: Some(path), .. })) = &live
                 && self.makes_upgrade_fail(path, &left_behind)
             {
                 report.warn([left_behind.sentence]);
             }
 
-            match upgrade.danger(settings) {
+            match upgrade.find_danger(settings) {
                 Some(danger) if danger.is_certain && is_automatic => dangers.push(danger.sentence),
                 Some(danger) => self.report_danger(&danger, previous, report),
                 None => {}
@@ -147,7 +149,7 @@ impl RollbackCheck<'_> {
         if let Some(first) = stripped.first()
             && !dangers.is_empty()
         {
-            let advice = way_back::advice(first.record());
+            let advice = rollback::how_to_go_back(first.record());
             return Err(RunError::RollbackWouldFail { dangers, advice });
         }
         Ok(())
@@ -155,7 +157,7 @@ impl RollbackCheck<'_> {
 
     fn report_danger(&self, danger: &Danger, previous: PreviousObject<'_>, report: &mut Report) {
         let record = previous.record();
-        let advice = way_back::advice(record);
+        let advice = rollback::how_to_go_back(record);
 
         // There is no safer way to apply an accepted image, so `--strict` must not refuse it.
         let mut verdicts = self.decisions.pods.iter().flat_map(|pod| &pod.verdicts);
@@ -171,14 +173,15 @@ impl RollbackCheck<'_> {
         let Some(Connection { cluster, runtime }) = &self.reader.connection else { return false };
         let accepts =
             |object| runtime.block_on(cluster.accepts(path, object, &left_behind.manager));
-        accepts(&left_behind.with) == Some(false) && accepts(&left_behind.without) == Some(true)
+        accepts(&left_behind.with_fields) == Some(false)
+            && accepts(&left_behind.without_fields) == Some(true)
     }
 
     /// Whether admission refuses a dry run of the image that the revision has in place of a kept
     /// one.
     fn is_refused(&self, previous: PreviousObject<'_>, kept: &KeptImage) -> bool {
-        let reference = ObjectRef::of(previous.object(), &self.run.observed.namespace);
-        let live = self.reader.objects(self.run.observed, &[reference]).pop();
+        let reference = ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
+        let live = self.reader.read_objects(self.run.observed, &[reference]).pop();
         let Some(Ok(Some(FetchedObject { path: Some(path), .. }))) = live else { return false };
         let Some(Connection { cluster, runtime }) = &self.reader.connection else { return false };
         let Ok(kind) = reference.kind.parse::<WorkloadKind>() else { return false };
@@ -197,13 +200,13 @@ impl RollbackCheck<'_> {
 
     /// Returns a warning if the revision has an image that is no longer the live one, unless
     /// Helm can write it and the operator then repairs that.
-    fn outdated_image(&self, previous: PreviousObject<'_>) -> Option<String> {
+    fn describe_outdated_image(&self, previous: PreviousObject<'_>) -> Option<String> {
         let ObjectRef { kind, namespace, name, .. } =
-            ObjectRef::of(previous.object(), &self.run.observed.namespace);
+            ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
         let workload = format!("{kind} {namespace}/{name}");
         let images = jobs::images(previous.object());
         let outdated = self.decisions.kept.iter().find(|kept| {
-            kept.workload() == workload
+            kept.workload_name() == workload
                 && images
                     .iter()
                     .any(|stored| stored.container == kept.container && stored.image != kept.live)
@@ -215,20 +218,17 @@ impl RollbackCheck<'_> {
         let repo = self.run.context.cli.annotation_prefix.key(AnnotationKey::Repo);
         let is_repaired = outdated.target.is_some() || annotations.get(repo).is_some();
 
-        let harm = match (is_repaired, conflicts) {
-            (true, false) if self.is_refused(previous, outdated) => {
-                "be refused by an admission policy, such as helmGuard=deny, and leave the new \
-                 values live. Install Belay's chart with helmGuard=keep, or make this upgrade \
-                 without --rollback-on-failure (--atomic)"
-            }
-            (true, false) => return None,
-            (true, true) => {
-                "conflict and leave the new values live. Add --force-conflicts: the rollback then \
-                 works, and the operator puts the image right"
-            }
-            (false, _) => {
-                "conflict or reset it. Make this upgrade without --rollback-on-failure (--atomic)"
-            }
+        let harm = if !is_repaired {
+            "conflict or reset it. Make this upgrade without --rollback-on-failure (--atomic)"
+        } else if conflicts {
+            "conflict and leave the new values live. Add --force-conflicts: the rollback then \
+             works, and the operator puts the image right"
+        } else if self.is_refused(previous, outdated) {
+            "be refused by an admission policy, such as helmGuard=deny, and leave the new values \
+             live. Install Belay's chart with helmGuard=keep, or make this upgrade without \
+             --rollback-on-failure (--atomic)"
+        } else {
+            return None;
         };
         Some(format!(
             "Helm rolls back on failure, without belay: revision {} has another image for \
@@ -242,13 +242,14 @@ impl RollbackCheck<'_> {
 fn objects_in_output(output: &[u8], wanted: &[ObjectRef<'_>]) -> Vec<Object> {
     let finders: Vec<_> =
         wanted.iter().map(|reference| [reference.kind, reference.name].map(Finder::new)).collect();
+    // Only the documents are needed, so the output is not scanned for workloads.
     let manifest = Manifest {
         input: output,
         documents: split(output),
-        targets: Vec::new(),
+        workloads: Vec::new(),
         prefix: "".into(),
     };
-    let (mut objects, _) = manifest.objects(|body| {
+    let ParsedObjects { mut objects, .. } = manifest.parse_objects(|body| {
         finders.iter().any(|[kind, name]| kind.find(body).is_some() && name.find(body).is_some())
     });
 

@@ -22,18 +22,19 @@ pub(crate) fn give_up_invalid_values(
     fields: &mut [DecidedField],
 ) {
     let Some(Connection { cluster, runtime }) = &reader.connection else { return };
-    let dry_runs = related.shared.iter().map(|shared| refused_values(run, cluster, shared, fields));
+    let dry_runs =
+        related.shared.iter().map(|shared| find_refused_values(run, cluster, shared, fields));
     let results = runtime.block_on(concurrently(dry_runs));
 
     let refused: Vec<_> = results.into_iter().flatten().flatten().collect();
     for field in fields.iter_mut().filter(|field| refused.contains(&field.location)) {
-        field.change(FieldVerdict::refused);
+        field.change(FieldVerdict::into_refused);
     }
 }
 
 /// Returns the locations of the kept values that the API server refuses in one object. Returns
 /// `None` if it refuses none, or if that cannot be found out.
-async fn refused_values(
+async fn find_refused_values(
     run: &Run<'_>,
     cluster: &Cluster,
     SharedObject { object, path, comparison, fields, .. }: &SharedObject<'_>,
@@ -52,7 +53,7 @@ async fn refused_values(
     }
 
     let whole = comparison.with_kept_values(fields, &kept);
-    let previous = run.revisions.previous(&object.value);
+    let previous = run.revisions.find(&object.value);
     if previous.is_ok_and(|previous| comparison.stays_as_it_is(&whole, previous)) {
         return None;
     }

@@ -14,7 +14,7 @@ use crate::{
 pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report: &mut Report) {
     let prefix = &run.context.cli.annotation_prefix;
     for workload in run.non_hook_workloads() {
-        let target = workload.target;
+        let scanned = workload.scanned;
         let mut annotations = Map::new();
 
         for setting in AnnotationKey::of_workloads().filter_map(|key| workload.setting(key)) {
@@ -29,8 +29,8 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
                 let path = workload.annotation_path(setting.key);
                 let chart = setting.chart.into();
                 let chart_value =
-                    ChartValue::new(target.kind.as_str(), workload.name(), &path, &chart);
-                decisions.chart_values.push((target.document, chart_value));
+                    ChartValue::new(scanned.kind.as_str(), workload.name(), &path, &chart);
+                decisions.chart_values.push((scanned.document, chart_value));
                 annotations.insert(name, setting.live.into());
             }
         }
@@ -39,7 +39,7 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
             annotations.insert(prefix.key(AnnotationKey::HelmUpgrade), mark);
         }
         if !annotations.is_empty() {
-            decisions.annotations.push((target, annotations));
+            decisions.annotations.push((scanned, annotations));
         }
     }
 }
@@ -59,10 +59,10 @@ fn mark_for_manifest(
         return previous.stored(&path).as_str().map(Value::from);
     }
     if let Some(image) = decisions.pods.iter().find_map(|pod| pod.ran_before(workload)) {
-        let mark = mark::of_recreated(image, run.observed.time?);
+        let mark = mark::for_recreated(image, run.observed.time?);
         return Some(mark.to_annotation().into());
     }
-    if !run.settings.force {
+    if !run.settings.force_replace {
         return None;
     }
 

@@ -3,7 +3,7 @@
 use belay_api::annotations::AnnotationKey;
 use belay_ownership::FieldPath;
 use belay_render_rules::{
-    FieldDecision, FieldVerdict, Settings,
+    FieldDecision, FieldVerdict, ObjectName, Settings,
     hooks::is_hook,
     is_secret,
     jobs::{self, Follower},
@@ -20,7 +20,7 @@ use crate::{
         read::{RelatedObjects, Run, ScaledWorkload, SharedObject, may_be_a_job},
     },
     report::{FieldLine, Report},
-    scan::{HOOK_ANNOTATION, Object, ScannedWorkload},
+    scan::{HOOK_ANNOTATION, Object, ParsedObjects, ScannedWorkload},
 };
 
 /// Where a field is in the manifests.
@@ -37,8 +37,8 @@ impl FieldLocation {
         Self { document: object.document, path: object.in_document(path) }
     }
 
-    fn in_target(target: &ScannedWorkload, path: &FieldPath) -> Self {
-        Self { document: target.document, path: target.in_document(path) }
+    fn in_workload(workload: &ScannedWorkload, path: &FieldPath) -> Self {
+        Self { document: workload.document, path: workload.in_document(path) }
     }
 }
 
@@ -51,8 +51,8 @@ pub(crate) struct DecidedField {
 }
 
 impl DecidedField {
-    fn new(object: ObjectRef<'_>, location: FieldLocation, verdict: FieldVerdict) -> Self {
-        let ObjectRef { kind, namespace, name, .. } = object;
+    fn new(object: ObjectName<'_>, location: FieldLocation, verdict: FieldVerdict) -> Self {
+        let ObjectName { kind, namespace, name } = object;
         let reportable = |value: &Value| {
             if is_secret(kind) || value.is_null() { None } else { Some(value.clone()) }
         };
@@ -65,20 +65,25 @@ impl DecidedField {
             chart_value: reportable(&verdict.chart),
             live_value: reportable(&verdict.live),
             reason: verdict.reason.clone(),
-            sentence: verdict.sentence(kind, namespace, name),
+            sentence: verdict.to_sentence(object),
         };
         Self { location, verdict, line }
     }
 
     fn in_object(object: &Object, reference: ObjectRef<'_>, verdict: FieldVerdict) -> Self {
-        Self::new(reference, FieldLocation::in_object(object, &verdict.path), verdict)
+        let ObjectRef { kind, namespace, name, .. } = reference;
+        let location = FieldLocation::in_object(object, &verdict.path);
+        Self::new(ObjectName { kind, namespace, name }, location, verdict)
+    }
+
+    fn object_name(&self) -> ObjectName<'_> {
+        let FieldLine { kind, namespace, name, .. } = &self.line;
+        ObjectName { kind, namespace, name }
     }
 
     /// Changes the verdict, and its line in the report with it.
     pub(crate) fn change(&mut self, change: fn(FieldVerdict) -> FieldVerdict) {
-        let FieldLine { kind, namespace, name, .. } = &self.line;
-        let object = ObjectRef { api_version: "", kind, namespace, name };
-        *self = Self::new(object, self.location.clone(), change(self.verdict.clone()));
+        *self = Self::new(self.object_name(), self.location.clone(), change(self.verdict.clone()));
     }
 
     /// Whether this keeps a live value that differs from the chart's.
@@ -96,8 +101,7 @@ impl DecidedField {
     }
 
     pub(super) fn warnings(&self, settings: &Settings) -> Vec<String> {
-        let FieldLine { kind, namespace, name, .. } = &self.line;
-        self.verdict.warnings((kind, namespace, name), settings)
+        self.verdict.format_warnings(self.object_name(), settings)
     }
 }
 
@@ -112,37 +116,40 @@ pub(super) fn decide(
     if run.context.cli.keeps(Fields::Jobs) {
         decided = decide_jobs(run, related, kept, report);
     }
-
-    // These fields have a rule of their own, so the rule of `--fields all` must leave them alone.
-    let mut settled = if related.shared.is_empty() { Vec::new() } else { own_annotations(run) };
-
-    for ScaledWorkload { workload, replicas, autoscaler } in &related.scaled {
-        let target = workload.target;
-        let location = FieldLocation::in_target(target, &replicas::path());
-        if matches!(autoscaler, Ok(Some(_))) || replicas::is_left_over(&replicas.owners, autoscaler)
-        {
-            settled.push(location.clone());
-        }
-
-        let kind = target.kind.as_str();
-        let namespace = workload.namespace;
-        let name = workload.name();
-        let previous = || workload.previous.clone().map(|_| workload.revisions.clone());
-        let verdict = replicas::decide(
-            (kind, namespace, name),
-            replicas,
-            autoscaler,
-            previous,
-            &run.settings,
-        );
-        let reference = ObjectRef { api_version: "apps/v1", kind, namespace, name };
-        decided.extend(verdict.map(|verdict| DecidedField::new(reference, location, verdict)));
+    decided.extend(related.scaled.iter().filter_map(|scaled| decide_replicas(run, scaled)));
+    if !related.shared.is_empty() {
+        decide_shared_fields(run, related, &mut decided);
     }
+    decided
+}
 
+fn decide_replicas(run: &Run<'_>, scaled: &ScaledWorkload<'_>) -> Option<DecidedField> {
+    let ScaledWorkload { workload, replicas, autoscaler } = scaled;
+    let kind = workload.scanned.kind.as_str();
+    let object = ObjectName { kind, namespace: workload.namespace, name: workload.name() };
+    let previous = workload.previous.as_ref().map(|_| workload.revisions.as_slice());
+
+    let verdict = replicas::decide(object, replicas, autoscaler, previous, &run.settings)?;
+    let location = FieldLocation::in_workload(workload.scanned, &replicas::path());
+    Some(DecidedField::new(object, location, verdict))
+}
+
+/// Applies the rule of `--fields all`. Its verdict replaces an earlier one that keeps nothing.
+fn decide_shared_fields(
+    run: &Run<'_>,
+    related: &RelatedObjects<'_>,
+    decided: &mut Vec<DecidedField>,
+) {
+    let settled = fields_with_own_rule(run, related);
     for SharedObject { object, comparison, fields, conflicts, .. } in &related.shared {
-        let previous = || run.revisions.previous(&object.value);
+        let previous = || run.revisions.find(&object.value);
         for verdict in comparison.decide(fields, conflicts.as_deref(), previous, &run.settings) {
-            let new = DecidedField::in_object(object, ObjectRef::of(&comparison.live, ""), verdict);
+            // A live object lacks a namespace only if its kind is cluster-scoped.
+            let new = DecidedField::in_object(
+                object,
+                ObjectRef::from_object(&comparison.live, ""),
+                verdict,
+            );
             if settled.contains(&new.location) {
                 continue;
             }
@@ -153,18 +160,25 @@ pub(super) fn decide(
             }
         }
     }
-    decided
 }
 
-/// The locations of those of Belay's annotations that [`annotations`](super::annotations) decides.
-fn own_annotations(run: &Run<'_>) -> Vec<FieldLocation> {
+/// The locations that the rule of `--fields all` must leave alone: replicas that an autoscaler has
+/// set, and the annotations that [`annotations`](super::annotations) decides.
+fn fields_with_own_rule(run: &Run<'_>, related: &RelatedObjects<'_>) -> Vec<FieldLocation> {
     let mut locations = Vec::new();
+    for ScaledWorkload { workload, replicas, autoscaler } in &related.scaled {
+        let has_autoscaler = matches!(autoscaler, Ok(Some(_)));
+        if has_autoscaler || replicas::is_left_over(&replicas.owners, autoscaler) {
+            locations.push(FieldLocation::in_workload(workload.scanned, &replicas::path()));
+        }
+    }
+
     for workload in run.non_hook_workloads() {
         let settings = AnnotationKey::of_workloads()
             .filter(|key| workload.setting(*key).is_some_and(|setting| setting.effect().is_some()));
         for key in settings.chain([AnnotationKey::HelmUpgrade]) {
             let path = workload.annotation_path(key);
-            locations.push(FieldLocation::in_target(workload.target, &path));
+            locations.push(FieldLocation::in_workload(workload.scanned, &path));
         }
     }
     locations
@@ -179,7 +193,7 @@ fn decide_jobs(
 ) -> Vec<DecidedField> {
     let words = ["batch/v1", HOOK_ANNOTATION].map(Finder::new);
     let images: Vec<_> = kept.iter().map(|image| Finder::new(&image.chart)).collect();
-    let (objects, unreadable) = run.manifest.objects(|body| {
+    let ParsedObjects { objects, unreadable } = run.manifest.parse_objects(|body| {
         words.iter().any(|word| word.find(body).is_some())
             && (images.iter().any(|image| image.find(body).is_some()) || may_be_a_job(body))
     });
@@ -191,7 +205,7 @@ fn decide_jobs(
     for object in objects.iter().filter(|object| jobs::takes_image_from_workload(&object.value)) {
         let reference = run.observed.reference(object);
         let revisions =
-            if is_hook(&object.value) { Vec::new() } else { run.revisions.each(&object.value) };
+            if is_hook(&object.value) { Vec::new() } else { run.revisions.find_all(&object.value) };
         let namespace = reference.namespace;
         let follower = Follower { object: &object.value, namespace, revisions: &revisions, kept };
         if !follower.needs_decision() {

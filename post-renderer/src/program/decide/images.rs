@@ -1,7 +1,5 @@
 //! Asks the rules about the image of each container, and collects the images that are kept.
 
-use std::cmp::Ordering;
-
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
     Followed, ImageDecision, ImageVerdict, LiveState,
@@ -32,11 +30,11 @@ pub(crate) struct PodVerdicts<'a> {
 
 impl<'a> PodVerdicts<'a> {
     pub(crate) fn containers(&self) -> impl Iterator<Item = (&'a Container, &ImageVerdict)> {
-        self.workload.target.containers.iter().zip(&self.verdicts)
+        self.workload.scanned.containers.iter().zip(&self.verdicts)
     }
 
     fn containers_mut(&mut self) -> impl Iterator<Item = (&'a Container, &mut ImageVerdict)> {
-        self.workload.target.containers.iter().zip(&mut self.verdicts)
+        self.workload.scanned.containers.iter().zip(&mut self.verdicts)
     }
 
     /// If this is the pod of `workload` and it is recreated, returns the image that it ran before.
@@ -49,13 +47,13 @@ impl<'a> PodVerdicts<'a> {
 
     /// The verdict about the image at this location, if that is in this pod.
     pub(super) fn verdict_at(&mut self, location: &FieldLocation) -> Option<&mut ImageVerdict> {
-        let target = self.workload.target;
-        if target.document != location.document {
+        let scanned = self.workload.scanned;
+        if scanned.document != location.document {
             return None;
         }
-        let mut containers = target.containers.iter();
+        let mut containers = scanned.containers.iter();
         let index =
-            containers.position(|container| target.image_path(container) == location.path)?;
+            containers.position(|container| scanned.image_path(container) == location.path)?;
         self.verdicts.get_mut(index)
     }
 }
@@ -67,8 +65,8 @@ pub(super) fn decide<'a>(
 ) -> Result<Vec<PodVerdicts<'a>>, RunError> {
     let mut pods = Vec::new();
     for workload in &run.workloads {
-        if is_always_read(workload.target) || workload.fetched.is_some() {
-            let verdicts = workload.target.containers.iter().map(|container| {
+        if is_always_read(workload.scanned) || workload.fetched.is_some() {
+            let verdicts = workload.scanned.containers.iter().map(|container| {
                 belay_render_rules::decide(&workload.question(container), &run.settings)
             });
             let mut pod =
@@ -107,18 +105,16 @@ fn restore_deleted_version(
     if !workload.is_missing() {
         return;
     }
-    let Some(target) = workload.target_name() else { return };
-    let Some(releases) = related.releases.get(&(workload.namespace.to_owned(), target)) else {
-        return;
-    };
+    let Some(target) = workload.target_key() else { return };
+    let Some(releases) = related.releases.get(&target) else { return };
 
     let is_held_at_a_tag =
-        workload.upcoming(AnnotationKey::Hold).is_some_and(|hold| hold != "true");
+        workload.upcoming_annotation(AnnotationKey::Hold).is_some_and(|hold| hold != "true");
     if is_held_at_a_tag || workload.is_only_observed() {
         return;
     }
 
-    for (container, verdict) in workload.target.containers.iter().zip(&mut pod.verdicts) {
+    for (container, verdict) in workload.scanned.containers.iter().zip(&mut pod.verdicts) {
         let question = workload.question(container);
         if workload.following(container) != Following::No
             && let Some(restored) =
@@ -140,16 +136,16 @@ fn restore_deleted_version(
 fn join_group(pod: &mut PodVerdicts<'_>, kept: &[KeptImage]) {
     let workload = pod.workload;
     for (container, verdict) in pod.containers_mut() {
-        let Some(leader) = leader(workload, container, kept) else { continue };
+        let Some(leader) = find_group_leader(workload, container, kept) else { continue };
         let is_new = workload.live().is_none_or(|live| {
             live.annotation(AnnotationKey::Repo).is_none()
-                || live.annotation(AnnotationKey::Group) != group(workload, container)
+                || live.annotation(AnnotationKey::Group) != upcoming_group(workload, container)
         });
         if verdict.decision == ImageDecision::PASS
-            && let Some(joining) =
+            && let Some(member_verdict) =
                 kept::decide_group_member(&workload.question(container), is_new, leader)
         {
-            *verdict = joining;
+            *verdict = member_verdict;
         }
     }
 }
@@ -176,8 +172,9 @@ fn align_containers(pod: &mut PodVerdicts<'_>) {
         let question = workload.question(container);
         let following = workload.following(container);
         let is_init = container.full_name().is_init;
-        if let Some(beside) = kept::decide_like_rest_of_pod(&question, following, is_init, leader) {
-            *verdict = beside;
+        if let Some(aligned) = kept::decide_like_rest_of_pod(&question, following, is_init, leader)
+        {
+            *verdict = aligned;
         }
     }
 }
@@ -185,10 +182,10 @@ fn align_containers(pod: &mut PodVerdicts<'_>) {
 /// Fails if `--accept-image` names a workload that the chart lacks. With a misspelt name, Helm
 /// would apply the new settings without the version that needs them.
 fn check_accepted_names(run: &Run<'_>) -> Result<(), RunError> {
-    let AcceptImage::Of(values) = &run.settings.accept_image else { return Ok(()) };
+    let AcceptImage::Named(values) = &run.settings.accept_image else { return Ok(()) };
     for value in values {
         let is_in_chart = run.non_hook_workloads().any(|workload| {
-            accept::names_workload(value, workload.target.kind.as_str(), workload.name())
+            accept::names_workload(value, workload.scanned.kind.as_str(), workload.name())
         });
         if !is_in_chart {
             let workloads =
@@ -204,39 +201,40 @@ fn accept(run: &Run<'_>, pod: &mut PodVerdicts<'_>, report: &mut Report) {
     for (container, verdict) in pod.containers_mut() {
         let question = workload.question(container);
         let following = workload.following(container);
+        // Any change of the chart counts here, so there is no live image to compare with.
         let change = change_in_chart(run, workload, container, "");
         report.hint(accept::decide(&question, verdict, following, &change, &run.settings));
     }
 }
 
 /// The group in which Belay follows this container after the upgrade.
-fn group<'a>(workload: &Workload<'a>, container: &Container) -> Option<&'a str> {
+fn upcoming_group<'a>(workload: &Workload<'a>, container: &Container) -> Option<&'a str> {
     if workload.following(container) == Following::No || workload.is_only_observed() {
         return None;
     }
-    workload.upcoming(AnnotationKey::Group)
+    workload.upcoming_annotation(AnnotationKey::Group)
 }
 
 /// A followed member of the container's group that has the same image in the chart.
-fn leader<'k>(
+fn find_group_leader<'k>(
     workload: &Workload<'_>,
     container: &Container,
     kept: &'k [KeptImage],
 ) -> Option<&'k KeptImage> {
-    let group = group(workload, container)?;
+    let group = upcoming_group(workload, container)?;
     let members = kept.iter().filter(|member| {
         member.target.is_some()
             && member.namespace == workload.namespace
             && member.group.as_deref() == Some(group)
     });
-    kept::leader(container.image.as_deref()?, workload.namespace, members)
+    kept::find_leader(container.image.as_deref()?, workload.namespace, members)
 }
 
 /// Collects the live images that the verdicts keep.
 pub(super) fn kept_images(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<KeptImage> {
     let mut kept = Vec::new();
     let mut containers = Vec::new();
-    for pod in pods.iter().filter(|pod| !pod.workload.target.hook) {
+    for pod in pods.iter().filter(|pod| !pod.workload.scanned.is_hook) {
         for (container, verdict) in pod.containers() {
             if let Some(image) = kept_image(run, pod.workload, container, verdict) {
                 kept.push(image);
@@ -248,7 +246,7 @@ pub(super) fn kept_images(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<KeptIm
     // A new member has no earlier image. It counts as changed if its group's leader does.
     for (index, (workload, container)) in containers.into_iter().enumerate() {
         if workload.live().is_none() {
-            let leader = leader(workload, container, &kept);
+            let leader = find_group_leader(workload, container, &kept);
             kept[index].change = leader.map(|leader| leader.change.clone()).unwrap_or_default();
         }
     }
@@ -267,14 +265,14 @@ fn kept_image<'a>(
         LiveState::Found(object) if object.followed == Followed::Yes
     );
     Some(KeptImage {
-        kind: workload.target.kind.to_string(),
+        kind: workload.scanned.kind.to_string(),
         namespace: workload.namespace.to_owned(),
-        name: workload.target.name.clone()?,
+        name: workload.scanned.name.clone()?,
         container: container.name.clone()?,
         chart: container.image.clone()?,
         live: live.to_owned(),
         target: if is_followed { workload.target_name() } else { None },
-        group: group(workload, container).map(str::to_owned),
+        group: upcoming_group(workload, container).map(str::to_owned),
         change: change_in_chart(run, workload, container, live),
     })
 }
@@ -294,15 +292,14 @@ fn change_in_chart(
     if !run.context.is_deploying() && run.observed.newest_record().is_err() {
         // Without Helm, there may never be a revision to compare with. Only a higher version is
         // certainly a change.
-        let is_higher = kept::compare(chart, live) == Some(Ordering::Greater);
-        return if is_higher { ChartChange::Yes } else { ChartChange::No };
+        return if kept::is_higher(chart, live) { ChartChange::Yes } else { ChartChange::No };
     }
 
     let previous = match &workload.previous {
         Ok(previous) => previous,
         Err(why) => return ChartChange::Unknown(why.to_string()),
     };
-    let change_of = |name| previous.change_of(&workload.target.kind.image_path(name), chart);
+    let change_of = |name| previous.change_of(&workload.scanned.kind.image_path(name), chart);
 
     // A new container has no earlier image. It counts as unchanged if another one in its pod is.
     let is_new = workload.live_image(container).is_none();
@@ -319,20 +316,20 @@ pub(super) fn chart_values(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<(usiz
     }
 
     let mut chart_values = Vec::new();
-    for pod in pods.iter().filter(|pod| !pod.workload.target.hook) {
-        let target = pod.workload.target;
+    for pod in pods.iter().filter(|pod| !pod.workload.scanned.is_hook) {
+        let scanned = pod.workload.scanned;
         for (container, verdict) in pod.containers() {
             let Some(chart) = container.image.as_deref() else { continue };
             let Some(live) = verdict.decision.image() else { continue };
             if live != chart || matches!(verdict.decision, ImageDecision::Strip { .. }) {
-                let path = target.kind.image_path(&container.full_name());
+                let path = scanned.kind.image_path(&container.full_name());
                 let chart_value = ChartValue::new(
-                    target.kind.as_str(),
+                    scanned.kind.as_str(),
                     pod.workload.name(),
                     &path,
                     &chart.into(),
                 );
-                chart_values.push((target.document, chart_value));
+                chart_values.push((scanned.document, chart_value));
             }
         }
     }

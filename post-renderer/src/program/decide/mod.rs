@@ -70,7 +70,7 @@ impl<'a> Decisions<'a> {
         // Helm prints the manifests of a dry run, so they must not get the live values of Secrets.
         if run.context.parent.helm().is_some_and(Invocation::is_dry_run) {
             for field in self.fields.iter_mut().filter(|field| field.keeps_a_secret()) {
-                field.change(FieldVerdict::concealed);
+                field.change(FieldVerdict::into_concealed);
             }
         }
         report.warn(self.fields.iter().flat_map(|field| field.warnings(&run.settings)));
@@ -134,7 +134,7 @@ impl<'a> Decisions<'a> {
     /// one message.
     fn failures(&self) -> Vec<String> {
         struct Failure<'v> {
-            why: &'v str,
+            cause: &'v str,
             sentence: &'v str,
             /// How many more containers fail for this cause.
             others: usize,
@@ -142,17 +142,23 @@ impl<'a> Decisions<'a> {
 
         let mut failures: Vec<Failure<'_>> = Vec::new();
         for verdict in self.pods.iter().flat_map(|pod| &pod.verdicts) {
-            let ImageDecision::Fail { why } = &verdict.decision else { continue };
-            match failures.iter_mut().find(|failure| failure.why == why) {
+            let ImageDecision::Fail { reason } = &verdict.decision else { continue };
+            match failures.iter_mut().find(|failure| failure.cause == reason) {
                 Some(failure) => failure.others += 1,
-                None => failures.push(Failure { why, sentence: &verdict.sentence, others: 0 }),
+                None => {
+                    failures.push(Failure {
+                        cause: reason,
+                        sentence: &verdict.sentence,
+                        others: 0,
+                    });
+                }
             }
         }
 
         let images = failures.iter().map(|Failure { sentence, others, .. }| match others {
             0 => (*sentence).to_owned(),
             1 => format!("{sentence} and 1 more container"),
-            more => format!("{sentence} and {more} more containers"),
+            count => format!("{sentence} and {count} more containers"),
         });
         let fields =
             self.fields.iter().filter(|field| field.verdict.decision == FieldDecision::Fail);

@@ -31,7 +31,7 @@ impl Decisions<'_> {
             report.apply = word.map(|word| Fact::new(word, source));
         }
 
-        if let Some(hook) = &run.hooks.first {
+        if let Some(hook) = &run.hooks.before_apply {
             let note = format!("nothing is stripped, because {hook} may run before Helm applies");
             report.notes.push(note);
         }
@@ -59,9 +59,9 @@ impl Decisions<'_> {
                 }
                 report.decisions.push(Line {
                     decision: (&verdict.decision).into(),
-                    kind: workload.target.kind.to_string(),
+                    kind: workload.scanned.kind.to_string(),
                     namespace: workload.namespace.to_owned(),
-                    name: workload.target.name.clone().unwrap_or_default(),
+                    name: workload.scanned.name.clone().unwrap_or_default(),
                     container: container.name.clone().unwrap_or_default(),
                     list: container.list.as_str(),
                     chart_image: container.image.clone(),
@@ -86,14 +86,14 @@ fn warn_about_options(run: &Run<'_>, report: &mut Report) {
     }
 
     if let Some(helm) = context.parent.helm() {
-        report.warn(helm.accidental.iter().map(|flag| {
+        report.warn(helm.accidental_flags.iter().map(|flag| {
             format!(
                 "Helm takes --{flag} out of another argument of its command line; write that \
                  argument with `=`, as in --post-renderer-args=-n"
             )
         }));
         if has_read_objects {
-            report.warn(helm.problem.map(ParseProblem::explained));
+            report.warn(helm.problem.map(ParseProblem::explain));
         }
     } else if let Some(missing) = run.non_hook_workloads().find(|workload| workload.is_missing())
         && context.cli.live.is_none()

@@ -1,6 +1,9 @@
 //! Decides what `belay` itself writes to each live workload, before Helm does.
 
-use belay_api::annotations::AnnotationKey;
+use belay_api::{
+    NamedValue as _,
+    annotations::{AnnotationKey, Mode},
+};
 use belay_render_rules::{
     ApplyMode, ImageDecision, Owner,
     by_hand::Effect,
@@ -35,11 +38,11 @@ pub(super) fn decide<'a>(
     report: &mut Report,
 ) -> Vec<WorkloadPatches<'a>> {
     let mut writes = Vec::new();
-    for pod in pods.iter().filter(|pod| !pod.workload.target.hook) {
+    for pod in pods.iter().filter(|pod| !pod.workload.scanned.is_hook) {
         let Some(key) = &pod.workload.key else { continue };
         let Some(live) = pod.workload.live() else { continue };
 
-        let mark = if run.context.is_writing() { mark(run, pod, live) } else { None };
+        let mark = if run.context.is_writing() { build_mark(run, pod, live) } else { None };
         let mut parts = parts_for_helm(run, pod, live, report);
         if run.settings.apply == ApplyMode::ClientSide {
             parts.clear();
@@ -53,11 +56,11 @@ pub(super) fn decide<'a>(
     writes
 }
 
-fn mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Option<UpgradeMark> {
+fn build_mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Option<UpgradeMark> {
     let workload = pod.workload;
     let has = |key| live.annotation(key).is_some();
     let is_followed = has(AnnotationKey::Repo) || has(AnnotationKey::Release);
-    if !is_followed || live.annotation(AnnotationKey::Mode) == Some("observe") {
+    if !is_followed || live.annotation(AnnotationKey::Mode) == Some(Mode::Observe.as_str()) {
         return None;
     }
 
@@ -69,7 +72,7 @@ fn mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Option<Upg
         let owners = live.image_owners(&container.full_name());
         containers.push(FollowedImage {
             live: workload.live_image(container).or_else(|| workload.predecessor(container)),
-            is_helms: !owners.is_empty()
+            is_owned_by_helm: !owners.is_empty()
                 && owners.iter().all(|owner| run.settings.is_helm_manager(&owner.manager)),
             output: match &verdict.decision {
                 ImageDecision::Strip { .. } => None,
@@ -85,22 +88,25 @@ fn mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Option<Upg
     let helm = run.context.parent.helm();
     let upgrade = WorkloadUpgrade {
         is_guarded: has(AnnotationKey::Release)
-            || containers.iter().any(|container| !container.is_helms),
+            || containers.iter().any(|container| !container.is_owned_by_helm),
         containers,
-        restorable: if run.observed.records.is_ok() {
+        restorable_images: if run.observed.records.is_ok() {
             Some(restorable_images(workload))
         } else {
             None
         },
-        is_first: run.observed.newest_record().is_ok_and(|newest| newest.record.revision == 1),
-        earlier: live.annotation(AnnotationKey::HelmUpgrade).and_then(UpgradeMark::parse),
+        is_first_upgrade: run
+            .observed
+            .newest_record()
+            .is_ok_and(|newest| newest.record.revision == 1),
+        earlier_mark: live.annotation(AnnotationKey::HelmUpgrade).and_then(UpgradeMark::parse),
         // A program that embeds Helm does not show whether it rolls back by itself.
         is_atomic: helm.is_none_or(|helm| helm.rollback_on_failure),
-        helm_wrote: last_write_by_helm(&live.ownership),
+        last_helm_write: last_write_by_helm(&live.ownership),
         helm_timeout: helm.and_then(|helm| helm.timeout),
         now: run.observed.time?,
     };
-    upgrade.mark()
+    upgrade.build_mark()
 }
 
 /// The followed images of each revision that undoing this upgrade may return to. `helm rollback`
@@ -115,7 +121,9 @@ fn restorable_images<'a>(workload: &Workload<'a>) -> Vec<&'a str> {
         .chain(&workload.restored)
         .flat_map(|revision| jobs::images(revision.object()))
         .filter(|image| {
-            followed.iter().any(|name| name.name == image.container && name.list() == image.list)
+            followed
+                .iter()
+                .any(|name| name.name == image.container && name.list_field() == image.list)
         })
         .map(|image| image.image)
         .collect()
@@ -168,8 +176,8 @@ fn leftover_hint(
     workload: &Workload<'_>,
     container: &ContainerName,
 ) -> Option<String> {
-    let pod = json!({ container.list(): [{ "name": container.name, "$patch": "delete" }] });
-    let patch = workload.target.kind.with_pod_spec(pod);
+    let pod = json!({ container.list_field(): [{ "name": container.name, "$patch": "delete" }] });
+    let patch = workload.scanned.kind.with_pod_spec(pod);
     let command = workload.key.as_ref()?.patch_command("strategic", &patch, &run.settings);
     Some(format!(
         "{workload}: the container {container} is not in the chart, and only the operator keeps \

@@ -21,17 +21,17 @@ pub(crate) fn copy_from_pods<'i>(
     report: &mut Report,
 ) -> Result<Cow<'i, [u8]>, RunError> {
     let mut all_edits = Vec::new();
-    for target in manifest.targets.iter().filter(|target| !target.hook) {
-        let copies: Map<_, _> = target
+    for scanned in manifest.workloads.iter().filter(|scanned| !scanned.is_hook) {
+        let copies: Map<_, _> = scanned
             .pod_annotations
             .iter()
-            .filter(|(name, _)| is_setting(name) && !target.annotations.contains_key(*name))
+            .filter(|(name, _)| is_setting(name) && !scanned.annotations.contains_key(*name))
             .map(|(name, value)| (format!("{}/{name}", manifest.prefix), value.as_str().into()))
             .collect();
         if !copies.is_empty() {
             let keys = copies.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-            report.notes.push(format!("{} gets {keys} from its pod template", short_name(target)));
-            all_edits.extend(edits(manifest, target, copies));
+            report.notes.push(format!("{} gets {keys} from its pod template", short_name(scanned)));
+            all_edits.extend(build_edits(manifest, scanned, copies));
         }
     }
     if all_edits.is_empty() {
@@ -42,23 +42,27 @@ pub(crate) fn copy_from_pods<'i>(
     Ok(apply_and_verify(manifest, &all_edits, advice)?.bytes)
 }
 
-fn short_name(target: &ScannedWorkload) -> String {
-    format!("{} {}", target.kind, target.name.as_deref().unwrap_or("(no name)"))
+fn short_name(scanned: &ScannedWorkload) -> String {
+    format!("{} {}", scanned.kind, scanned.name.as_deref().unwrap_or("(no name)"))
 }
 
 /// Returns the edits that set these annotations on a workload.
-pub(super) fn edits(
+pub(super) fn build_edits(
     manifest: &Manifest<'_>,
-    target: &ScannedWorkload,
+    scanned: &ScannedWorkload,
     annotations: Map<String, Value>,
 ) -> Vec<Edit> {
-    let workload = short_name(target);
-    let map = target.in_document(&FieldPath::of_fields(["metadata", "annotations"]));
+    let workload = short_name(scanned);
+    let map = scanned.in_document(&FieldPath::of_fields(["metadata", "annotations"]));
     let edit = |path, value| Edit {
-        field: manifest.field(target.document, path, format!("the annotations of {workload}")),
+        field: manifest.locate_field(
+            scanned.document,
+            path,
+            format!("the annotations of {workload}"),
+        ),
         action: Action::Preserve(value),
     };
-    if !target.has_annotations {
+    if !scanned.has_annotations {
         return vec![edit(map, annotations.into())];
     }
     annotations
@@ -99,7 +103,7 @@ mod tests {
         let manifest = scan::read(input.as_bytes(), "belay.dev").unwrap();
 
         let output =
-            file::objects(&copy_from_pods(&manifest, &mut Report::new()).unwrap()).unwrap();
+            file::parse_objects(&copy_from_pods(&manifest, &mut Report::new()).unwrap()).unwrap();
 
         let expected: Map<_, _> =
             [copies, own].iter().filter_map(Value::as_object).flat_map(Map::clone).collect();

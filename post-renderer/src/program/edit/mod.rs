@@ -30,8 +30,8 @@ pub(super) fn apply<'i>(
     let (mut edits, sentences) = image_edits(decisions);
     let fields: Vec<_> = decisions.fields.iter().filter(|field| field.is_edit()).collect();
     edits.extend(fields.iter().map(|field| field_edit(manifest, field)));
-    for (target, annotations) in &decisions.annotations {
-        edits.extend(annotations::edits(manifest, target, annotations.clone()));
+    for (scanned, annotations) in &decisions.annotations {
+        edits.extend(annotations::build_edits(manifest, scanned, annotations.clone()));
     }
 
     let advice =
@@ -58,11 +58,11 @@ pub(super) fn apply<'i>(
     let comments: Vec<_> = decisions
         .chart_values
         .iter()
-        .map(|(document, chart_value)| (*document, chart_value.comment()))
+        .map(|(document, chart_value)| (*document, chart_value.to_comment()))
         .collect();
     if !comments.is_empty() {
         let commented = splice::add_comments(&output, &comments);
-        verify::same_values(&output, &commented)
+        verify::check_same_values(&output, &commented)
             .map_err(|error| RunError::Edit { cause: error.into(), advice })?;
         output = commented.into();
     }
@@ -117,7 +117,7 @@ fn image_edits<'d>(decisions: &'d Decisions<'_>) -> (Vec<Edit>, Vec<&'d str>) {
                 ImageDecision::Strip { image } => Action::Strip(image.as_str().into()),
                 ImageDecision::Pass { .. } | ImageDecision::Fail { .. } => continue,
             };
-            let field = pod.workload.target.image(container);
+            let field = pod.workload.scanned.image_field(container);
             edits.push(Edit { field, action });
             sentences.push(verdict.sentence.as_str());
         }
@@ -132,7 +132,7 @@ fn field_edit(manifest: &Manifest<'_>, field: &DecidedField) -> Edit {
         _ => Action::Preserve(verdict.live.clone()),
     };
     let subject = format!("{} of {} {}", line.path, line.kind, line.name);
-    Edit { field: manifest.field(location.document, location.path.clone(), subject), action }
+    Edit { field: manifest.locate_field(location.document, location.path.clone(), subject), action }
 }
 
 /// Checks the number of documents. `verify` already has, but losing all documents deletes the

@@ -17,8 +17,8 @@ pub(super) fn sign(output: &[u8]) -> Option<Vec<u8>> {
         .filter(|(_, document)| document.has_content && is_stored_object(document.body(output)))
         .min_by_key(|(_, document)| document.body(output).len())?;
 
-    let signed = splice::add_comments(output, &[(index, ChartValue::signature().comment())]);
-    verify::same_values(output, &signed).ok()?;
+    let signed = splice::add_comments(output, &[(index, ChartValue::signature().to_comment())]);
+    verify::check_same_values(output, &signed).ok()?;
     Some(signed)
 }
 

@@ -30,6 +30,7 @@ pub(crate) fn show(helm: Option<u32>, alerts: &[String]) -> bool {
         if !has_arrived {
             let device = if cfg!(windows) { "CONOUT$" } else { "/dev/tty" };
             let terminal = File::options().write(true).open(device);
+            // Without a terminal, the report is the only place left, and it has these lines.
             let _ = terminal.and_then(|terminal| write(terminal, &lines));
         }
         has_arrived

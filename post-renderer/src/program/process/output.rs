@@ -16,7 +16,7 @@ pub const FAILURE_LINE: &str =
     "@belay failed. This line is not YAML, so that Helm stops. The report of belay says why.\n";
 
 /// At most this many more bytes of the manifests are written after a failure.
-const CHUNK: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// How long to wait for a stalled reader to accept the failure line.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -28,7 +28,7 @@ static IN_A_LINE: AtomicBool = AtomicBool::new(false);
 
 /// Writes the manifests, unless another thread reports a failure meanwhile.
 pub(crate) fn write(manifests: &[u8]) -> io::Result<()> {
-    for chunk in manifests.chunks(CHUNK) {
+    for chunk in manifests.chunks(CHUNK_BYTES) {
         let mut stdout = io::stdout().lock();
         if FAILED.load(SeqCst) {
             return Err(io::ErrorKind::Interrupted.into());
@@ -65,8 +65,9 @@ fn write_failure_line() {
 #[cfg(target_os = "linux")]
 fn grow_pipe() {
     use rustix::pipe::{fcntl_getpipe_size, fcntl_setpipe_size};
+    // If the output is not a pipe, or cannot grow, the line is written all the same.
     let _ = fcntl_getpipe_size(io::stdout())
-        .and_then(|size| fcntl_setpipe_size(io::stdout(), size + 2 * CHUNK));
+        .and_then(|size| fcntl_setpipe_size(io::stdout(), size + 2 * CHUNK_BYTES));
 }
 
 #[cfg(not(target_os = "linux"))]

@@ -26,13 +26,20 @@ pub(crate) struct Reporter {
     /// False only for `--explain` outside Helm, where nothing treats the output as manifests.
     writes_manifests: bool,
     quiet: bool,
-    /// Helm's process ID.
-    helm: Option<u32>,
+    helm_id: Option<u32>,
     progress: Arc<Mutex<Report>>,
 }
 
+/// A failure that has been reported everywhere but on this process's standard error.
+pub(crate) struct ReportedFailure {
+    /// The error, followed by the path of the report.
+    error: String,
+    /// Whether the error is on Helm's standard error.
+    pub(crate) has_reached_helm: bool,
+}
+
 impl Reporter {
-    pub(crate) fn new(options: Reporting, under_helm: bool, helm: Option<u32>) -> Self {
+    pub(crate) fn new(options: Reporting, under_helm: bool, helm_id: Option<u32>) -> Self {
         let given = options.log_file.filter(|path| !path.as_os_str().is_empty());
         Self {
             log_file: given
@@ -40,7 +47,7 @@ impl Reporter {
             format: options.format,
             writes_manifests: under_helm || !options.explain,
             quiet: options.quiet,
-            helm,
+            helm_id,
             progress: Arc::default(),
         }
     }
@@ -77,22 +84,22 @@ impl Reporter {
     /// Reports a failure on all outputs. The error comes last, because Helm 3 shows the end most
     /// visibly.
     pub(crate) fn fail(&self, report: Report, why: String) {
-        let (error, is_shown) = self.fail_without_stderr(&report, why);
+        let ReportedFailure { error, has_reached_helm } = self.fail_without_stderr(&report, why);
         let text = match self.format {
             // Helm 3 prints our standard error too, and would repeat the error.
-            Format::Text if is_shown => report.text_of_settings(),
+            Format::Text if has_reached_helm => report.into_settings_text(),
             Format::Text => {
                 let report = Report { succeeded: false, ..report };
-                format!("{}belay: {}\n", report.text(), one_line(&error))
+                format!("{}belay: {}\n", report.to_text(), one_line(&error))
             }
-            Format::Json => Report { succeeded: false, error: Some(error), ..report }.json(),
+            Format::Json => Report { succeeded: false, error: Some(error), ..report }.to_json(),
         };
+        // There is nowhere left to report that this failed.
         let _ = io::stderr().write_all(text.as_bytes());
     }
 
-    /// Reports a failure everywhere but on this process's standard error. Returns the error with
-    /// the report's path appended, and whether it has reached Helm's standard error.
-    pub(crate) fn fail_without_stderr(&self, report: &Report, why: String) -> (String, bool) {
+    /// Reports a failure everywhere but on this process's standard error.
+    pub(crate) fn fail_without_stderr(&self, report: &Report, why: String) -> ReportedFailure {
         if self.writes_manifests {
             output::write_failure();
         }
@@ -102,8 +109,8 @@ impl Reporter {
             Some(path) => why + &format!("; report: {}", path.display()),
             None => why + "; no report could be kept",
         };
-        let is_shown = self.alert(std::slice::from_ref(&error));
-        (error, is_shown)
+        let has_reached_helm = self.alert(std::slice::from_ref(&error));
+        ReportedFailure { error, has_reached_helm }
     }
 
     /// Writes the report file, and returns its path if that worked.
@@ -115,13 +122,13 @@ impl Reporter {
 
     fn format(&self, report: &Report) -> String {
         match self.format {
-            Format::Text => report.text(),
-            Format::Json => report.json(),
+            Format::Text => report.to_text(),
+            Format::Json => report.to_json(),
         }
     }
 
     fn alert(&self, lines: &[String]) -> bool {
-        !self.quiet && alert::show(self.helm, lines)
+        !self.quiet && alert::show(self.helm_id, lines)
     }
 }
 

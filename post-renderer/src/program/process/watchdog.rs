@@ -98,6 +98,7 @@ impl Watchdog {
     /// one thread reports the outcome.
     pub(crate) fn stop(self) {
         drop(self.running);
+        // If the thread has panicked, the panic hook has reported that.
         let _ = self.thread.join();
     }
 }
@@ -120,6 +121,7 @@ fn abort(reporter: &Reporter, why: &str, signal: Option<c_int>) -> ! {
     reporter.fail(progress, format!("{why}; {written}"));
 
     if let Some(signal) = signal.filter(|signal| FATAL_SIGNALS.contains(signal)) {
+        // This ends the process. If it cannot, the exit below does.
         let _ = low_level::emulate_default_handler(signal);
     }
     std::process::exit(Exit::Failed.code().into())

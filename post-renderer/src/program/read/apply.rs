@@ -11,12 +11,12 @@ use crate::{
     scan::{FILENAME_ANNOTATION, Manifest},
 };
 
-/// Helm 4 annotates each document with its template's name, so input without that annotation is
-/// from Helm 3, which has no server-side apply.
+/// Whether the input comes from Helm 4, which annotates each document with its template's name.
+/// Other input is from Helm 3, which has no server-side apply.
 pub(crate) fn is_from_helm_4(manifest: &Manifest<'_>) -> bool {
-    match &manifest.targets[..] {
+    match &manifest.workloads[..] {
         [] => memchr::memmem::find(manifest.input, FILENAME_ANNOTATION.as_bytes()).is_some(),
-        targets => targets.iter().any(|target| target.filename.is_some()),
+        workloads => workloads.iter().any(|workload| workload.filename.is_some()),
     }
 }
 
@@ -65,8 +65,8 @@ fn method_of(server_side: ServerSide) -> Option<ApplyMode> {
 pub(super) fn recorded_method(observed: &Observed) -> DetectedApply {
     match observed.newest_record() {
         Ok(NamedRecord { name, record }) => {
-            DetectedApply { method: record.apply, source: format!("the record {name}") }
+            DetectedApply { method: record.next_apply, source: format!("the record {name}") }
         }
-        Err(why) => DetectedApply { method: ApplyMode::Unknown, source: why },
+        Err(why) => DetectedApply { method: ApplyMode::Unknown, source: why.to_string() },
     }
 }

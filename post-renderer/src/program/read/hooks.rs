@@ -6,13 +6,14 @@ use memchr::memmem::Finder;
 use crate::{
     helm::Command,
     program::{Context, read::Observed},
-    scan::{HOOK_ANNOTATION, Manifest, Object},
+    scan::{HOOK_ANNOTATION, Manifest, Object, ParsedObjects},
 };
 
+/// The hooks that make it unsafe to strip a field.
 #[derive(Debug, Default)]
 pub(crate) struct Hooks {
     /// A hook that may run before Helm applies these manifests, such as `the hook Job migrate`.
-    pub(crate) first: Option<String>,
+    pub(crate) before_apply: Option<String>,
     /// A hook that runs before Helm rolls back to them.
     pub(crate) before_rollback: Option<String>,
 }
@@ -21,7 +22,8 @@ impl Hooks {
     pub(super) fn find(context: &Context, manifest: &Manifest<'_>, observed: &Observed) -> Self {
         let helm = context.parent.helm();
         let word = Finder::new(HOOK_ANNOTATION);
-        let (objects, unreadable) = manifest.objects(|body| word.find(body).is_some());
+        let ParsedObjects { objects, unreadable } =
+            manifest.parse_objects(|body| word.find(body).is_some());
         if objects.is_empty() && unreadable.is_empty() {
             return Self::default();
         }
@@ -33,17 +35,17 @@ impl Hooks {
             observed.newest_record().ok().map(|newest| newest.record.status != "uninstalled")
         };
 
-        let mut first = None;
+        let mut before_apply = None;
         if !helm.is_some_and(|helm| helm.no_hooks) {
             let hook = objects.iter().find(|hook| hooks::runs_first(&hook.value, is_upgrade));
-            first = hook.map(|hook| describe(hook, observed));
-            if first.is_none() && !unreadable.is_empty() {
-                first = Some("a hook that cannot be read".to_owned());
+            before_apply = hook.map(|hook| describe(hook, observed));
+            if before_apply.is_none() && !unreadable.is_empty() {
+                before_apply = Some("a hook that cannot be read".to_owned());
             }
         }
 
         let before_rollback = objects.iter().find(|hook| hooks::runs_before_rollback(&hook.value));
-        Self { first, before_rollback: before_rollback.map(|hook| describe(hook, observed)) }
+        Self { before_apply, before_rollback: before_rollback.map(|hook| describe(hook, observed)) }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Step 1: reads everything that the decisions need.
 //!
-//! [`release`] reads the workloads and Helm's records. [`Run`] joins them with the manifest, and
-//! [`RelatedObjects`] adds the objects that only some workloads need, such as autoscalers.
+//! [`read_release`] reads the workloads and Helm's records. [`Run`] joins them with the manifest,
+//! and [`RelatedObjects`] adds the objects that only some workloads need, such as autoscalers.
 
 mod apply;
 mod hooks;
@@ -11,11 +11,12 @@ mod related;
 mod run;
 mod workload;
 
+use self::observed::RecordsError;
 pub(super) use self::{
     apply::is_from_helm_4,
     observed::{DetectedApply, Observed, is_always_read},
     reader::{Connection, Reader, observe},
-    related::{RelatedObjects, ScaledWorkload, SharedObject, may_be_a_job},
+    related::{RelatedObjects, ScaledWorkload, SharedObject, TargetKey, may_be_a_job},
     run::{Revisions, Run},
     workload::Workload,
 };
@@ -28,31 +29,33 @@ use crate::{
 
 /// Reads the live workloads and Helm's records. It contacts no cluster if the chart has nothing
 /// that `belay` could keep or warn of.
-pub(super) fn release(
+pub(super) fn read_release(
     context: &Context,
     manifest: &Manifest<'_>,
     report: &mut Report,
 ) -> Result<(Reader, Observed), RunError> {
     let cli = &context.cli;
     if cli.offline {
-        return Ok(Default::default());
+        return Ok((Reader::default(), Observed::default()));
     }
 
-    let targets: Vec<_> = manifest
-        .targets
+    let workloads: Vec<_> = manifest
+        .workloads
         .iter()
-        .filter(|target| !target.hook && !target.containers.is_empty() && target.name.is_some())
+        .filter(|workload| {
+            !workload.is_hook && !workload.containers.is_empty() && workload.name.is_some()
+        })
         .collect();
     let reads_all = cli.keeps(Fields::All) && report.input.documents > 0;
-    if reads_all || targets.iter().any(|target| is_always_read(target)) {
+    if reads_all || workloads.iter().any(|workload| is_always_read(workload)) {
         let known = apply::known_method(context, manifest)?;
-        let (reader, mut observed) = observe(context, manifest, &targets, report)?;
+        let (reader, mut observed) = observe(context, manifest, &workloads, report)?;
         observed.apply = known.or_else(|| Some(apply::recorded_method(&observed)));
         return Ok((reader, observed));
     }
 
     if cli.live.is_some() || !context.is_deploying() {
-        return Ok(Default::default());
+        return Ok((Reader::default(), Observed::default()));
     }
     if cli.expect_server.is_some() {
         return observe(context, manifest, &[], report);
@@ -64,11 +67,12 @@ pub(super) fn release(
     });
     let mut bodies = manifest.documents.iter().map(|document| document.body(manifest.input));
     if !may_break_a_rollback && !bodies.any(may_be_a_job) {
-        return Ok(Default::default());
+        return Ok((Reader::default(), Observed::default()));
     }
 
     // Here a cluster that cannot be reached is no reason to fail.
     Ok(observe(context, manifest, &[], report).unwrap_or_else(|error| {
-        (Reader::default(), Observed { records: Err(error.to_string()), ..Observed::default() })
+        let records = Err(RecordsError::NoCluster(error.to_string()));
+        (Reader::default(), Observed { records, ..Observed::default() })
     }))
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use belay_api::{NamedValue as _, annotations::AnnotationKey};
-use belay_connect::file;
-use belay_render_rules::{ApplyMode, history::History, record::Record};
+use belay_connect::{file, helm_record::UnsupportedDriver};
+use belay_render_rules::{ApplyMode, FetchError, history::History, record::Record};
 use jiff::Timestamp;
 
 use crate::{
@@ -16,9 +16,9 @@ use crate::{
 
 /// Whether a workload is read in every run. Belay follows a CronJob only as a member of a group, so
 /// charts without groups need no request, and no permission, for their CronJobs.
-pub(crate) fn is_always_read(target: &ScannedWorkload) -> bool {
-    target.kind != WorkloadKind::CronJob
-        || target.annotations.contains_key(AnnotationKey::Group.as_str())
+pub(crate) fn is_always_read(workload: &ScannedWorkload) -> bool {
+    workload.kind != WorkloadKind::CronJob
+        || workload.annotations.contains_key(AnnotationKey::Group.as_str())
 }
 
 /// How Helm will apply the manifests.
@@ -28,6 +28,26 @@ pub(crate) struct DetectedApply {
     pub(crate) source: String,
 }
 
+/// Why Helm's records of the release are unknown, as part of a sentence.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(crate) enum RecordsError {
+    #[error("--live has no release record")]
+    NotRequested,
+    #[error("{0}")]
+    NoCluster(String),
+    #[error("the release is unknown")]
+    UnknownRelease,
+    #[error("a workload could not be read")]
+    UnreadableWorkload,
+    #[error("{0}")]
+    UnsupportedDriver(UnsupportedDriver),
+    #[error("its record could not be read: {0}")]
+    Fetch(FetchError),
+    #[error("the release {0} has no record")]
+    NoRecord(String),
+}
+
+/// What a run has read from the cluster or the `--live` file.
 pub(crate) struct Observed {
     /// The namespace for documents that do not set one.
     pub(crate) namespace: String,
@@ -40,9 +60,9 @@ pub(crate) struct Observed {
     pub(crate) apply: Option<DetectedApply>,
     pub(crate) workloads: BTreeMap<WorkloadKey, WorkloadRead>,
     /// With `--fields all`, every rendered object except hooks, paired with its live object.
-    pub(crate) all: Vec<(Object, Option<FetchedObject>)>,
-    /// Helm's records of the release, or the reason why they are unknown.
-    pub(crate) records: Result<Records, String>,
+    pub(crate) all_objects: Vec<(Object, Option<FetchedObject>)>,
+    /// Helm's records of the release.
+    pub(crate) records: Result<Records, RecordsError>,
 }
 
 impl Default for Observed {
@@ -54,27 +74,24 @@ impl Default for Observed {
             time: None,
             apply: None,
             workloads: BTreeMap::new(),
-            all: Vec::new(),
-            records: Err("--live has no release record".to_owned()),
+            all_objects: Vec::new(),
+            records: Err(RecordsError::NotRequested),
         }
     }
 }
 
 impl Observed {
-    pub(crate) fn namespace_of<'a>(&'a self, target: &'a ScannedWorkload) -> &'a str {
-        match target.namespace.as_deref() {
-            None | Some("") => &self.namespace,
-            Some(namespace) => namespace,
-        }
+    pub(crate) fn namespace_of<'a>(&'a self, workload: &'a ScannedWorkload) -> &'a str {
+        workload.namespace.as_deref().unwrap_or(&self.namespace)
     }
 
-    pub(crate) fn key(&self, target: &ScannedWorkload) -> Option<WorkloadKey> {
-        let name = target.name.as_deref()?;
-        Some(WorkloadKey::new(target.kind, self.namespace_of(target), name))
+    pub(crate) fn key(&self, workload: &ScannedWorkload) -> Option<WorkloadKey> {
+        let name = workload.name.as_deref()?;
+        Some(WorkloadKey::new(workload.kind, self.namespace_of(workload), name))
     }
 
     pub(crate) fn reference<'a>(&'a self, object: &'a Object) -> ObjectRef<'a> {
-        ObjectRef::of(&object.value, &self.namespace)
+        ObjectRef::from_object(&object.value, &self.namespace)
     }
 
     /// The workloads that exist.
@@ -90,7 +107,7 @@ impl Observed {
 
     /// Whether a live object is about to disappear.
     pub(crate) fn is_any_being_deleted(&self) -> bool {
-        let mut others = self.all.iter().filter_map(|(_, live)| live.as_ref());
+        let mut others = self.all_objects.iter().filter_map(|(_, live)| live.as_ref());
         self.live_workloads().any(|workload| workload.is_being_deleted)
             || others.any(|live| !live.value["metadata"]["deletionTimestamp"].is_null())
     }
@@ -100,11 +117,9 @@ impl Observed {
         self.records.as_ref().is_ok_and(|records| records.current.is_empty())
     }
 
-    /// Returns the newest record, or the reason why it is unknown.
-    pub(crate) fn newest_record(&self) -> Result<&NamedRecord, String> {
-        let release = self.release.as_deref().unwrap_or_default();
-        let newest = self.records.as_ref()?.current.first();
-        newest.ok_or_else(|| format!("the release {release} has no record"))
+    pub(crate) fn newest_record(&self) -> Result<&NamedRecord, RecordsError> {
+        let newest = self.records.as_ref().map_err(RecordsError::clone)?.current.first();
+        newest.ok_or_else(|| RecordsError::NoRecord(self.release.clone().unwrap_or_default()))
     }
 
     /// Returns the record that Helm diffs against.
@@ -115,13 +130,17 @@ impl Observed {
 
     /// Parses the documents that `wanted` accepts, in the revision that Helm diffs against and then
     /// in a failed one after it.
-    pub(crate) fn history(&self, wanted: impl Fn(&str) -> bool) -> Result<History, String> {
+    pub(crate) fn parse_history(
+        &self,
+        wanted: impl Fn(&str) -> bool,
+    ) -> Result<History, RecordsError> {
+        // A release without any record has no history.
         self.newest_record()?;
-        let records = self.records.as_ref()?.current.iter().rev();
-        Ok(self.parse(records.map(|named| &named.record), wanted))
+        let records = self.records.iter().flat_map(|records| records.current.iter().rev());
+        Ok(self.parse_records(records.map(|named| &named.record), wanted))
     }
 
-    pub(crate) fn parse<'r>(
+    pub(crate) fn parse_records<'r>(
         &self,
         records: impl IntoIterator<Item = &'r Record>,
         wanted: impl Fn(&str) -> bool,
@@ -130,7 +149,7 @@ impl Observed {
             if !wanted(document) {
                 return Vec::new();
             }
-            file::objects(document.as_bytes()).unwrap_or_default()
+            file::parse_objects(document.as_bytes()).unwrap_or_default()
         })
     }
 }

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use super::{Observed, is_always_read};
+use super::{Observed, RecordsError, is_always_read};
 use crate::{
     cluster::{
         self, Cluster, FetchedObject, LiveWorkload, ObjectRef, Records, SavedObjects, WorkloadKey,
@@ -17,7 +17,7 @@ use crate::{
     locate::{self, Access, Source, Sourced},
     program::{Context, cli::Fields, process::error::RunError},
     report::{Fact, Report},
-    scan::{Manifest, ScannedWorkload, WorkloadKind},
+    scan::{Manifest, ParsedObjects, ScannedWorkload, WorkloadKind},
 };
 
 /// A client for the cluster, and the runtime on which its requests run.
@@ -39,7 +39,11 @@ pub(crate) type ObjectRead = Result<Option<FetchedObject>, FetchError>;
 
 impl Reader {
     /// Reads objects of any kind, reusing those already read.
-    pub(crate) fn objects(&self, observed: &Observed, wanted: &[ObjectRef<'_>]) -> Vec<ObjectRead> {
+    pub(crate) fn read_objects(
+        &self,
+        observed: &Observed,
+        wanted: &[ObjectRef<'_>],
+    ) -> Vec<ObjectRead> {
         let Some(Connection { cluster, runtime }) = &self.connection else {
             return wanted.iter().map(|wanted| Ok(self.saved_object(*wanted))).collect();
         };
@@ -47,13 +51,15 @@ impl Reader {
         let known: Vec<_> = wanted.iter().map(|wanted| already_read(observed, *wanted)).collect();
         let unknown = wanted.iter().zip(&known).filter(|(_, known)| known.is_none());
         let unknown: Vec<_> = unknown.map(|(wanted, _)| *wanted).collect();
-        let mut read = runtime.block_on(cluster.objects(&unknown)).into_iter();
+        let mut read = runtime.block_on(cluster.read_objects(&unknown)).into_iter();
         known.into_iter().filter_map(|known| known.or_else(|| read.next())).collect()
     }
 
     fn saved_object(&self, wanted: ObjectRef<'_>) -> Option<FetchedObject> {
-        let value =
-            self.saved.iter().find(|saved| ObjectRef::of(saved, wanted.namespace) == wanted)?;
+        let value = self
+            .saved
+            .iter()
+            .find(|saved| ObjectRef::from_object(saved, wanted.namespace) == wanted)?;
         Some(FetchedObject { value: value.clone(), path: None })
     }
 
@@ -78,11 +84,11 @@ impl Reader {
 }
 
 fn already_read(observed: &Observed, wanted: ObjectRef<'_>) -> Option<ObjectRead> {
-    let mut all = observed.all.iter();
+    let mut all = observed.all_objects.iter();
     if let Some((_, live)) = all.find(|(object, _)| observed.reference(object) == wanted) {
         return Some(Ok(live.clone()));
     }
-    let kind = WorkloadKind::of(wanted.api_version, wanted.kind)?;
+    let kind = WorkloadKind::from_type_meta(wanted.api_version, wanted.kind)?;
     match observed.workloads.get(&WorkloadKey::new(kind, wanted.namespace, wanted.name))? {
         Ok(Some(workload)) => workload.whole_object().map(|object| Ok(Some(object))),
         Ok(None) => Some(Ok(None)),
@@ -94,13 +100,13 @@ fn already_read(observed: &Observed, wanted: ObjectRef<'_>) -> Option<ObjectRead
 pub(crate) fn observe(
     context: &Context,
     manifest: &Manifest<'_>,
-    targets: &[&ScannedWorkload],
+    scanned: &[&ScannedWorkload],
     report: &mut Report,
 ) -> Result<(Reader, Observed), RunError> {
-    let configured = locate::release(context.cli.location(), &context.parent)?;
+    let configured = locate::resolve_release(context.cli.location(), &context.parent)?;
     let (reader, mut observed) = match &context.cli.live {
-        Some(path) => from_file(context, path, targets, report)?,
-        None => from_cluster(context, targets, report)?,
+        Some(path) => observe_file(context, path, scanned, report)?,
+        None => observe_cluster(context, scanned, report)?,
     };
     if context.cli.keeps(Fields::All) {
         read_all(&reader, &mut observed, manifest)?;
@@ -120,34 +126,37 @@ fn read_records(
     context: &Context,
     Connection { cluster, runtime }: &Connection,
     observed: &Observed,
-) -> Result<Records, String> {
-    let release = observed.release.as_ref().ok_or("the release is unknown")?;
+) -> Result<Records, RecordsError> {
+    let release = observed.release.as_ref().ok_or(RecordsError::UnknownRelease)?;
     if observed.has_failed_read() {
-        return Err("a workload could not be read".to_owned());
+        return Err(RecordsError::UnreadableWorkload);
     }
-    let read = cluster.records(context.environment.driver?, &observed.namespace, release);
-    runtime.block_on(read).map_err(|error| format!("its record could not be read: {error}"))
+
+    let driver = context.environment.driver.map_err(RecordsError::UnsupportedDriver)?;
+    let read = cluster.read_records(driver, &observed.namespace, release);
+    runtime.block_on(read).map_err(RecordsError::Fetch)
 }
 
 /// Reads the workloads that are [always read](is_always_read). The remaining CronJobs follow only
 /// if a live workload is in a group, because their annotation may have been set with kubectl.
 fn read_workloads(
     observed: &mut Observed,
-    targets: &[&ScannedWorkload],
+    scanned: &[&ScannedWorkload],
     mut read: impl FnMut(&[WorkloadKey]) -> Vec<WorkloadRead>,
 ) {
-    let mut read_new = |observed: &mut Observed, targets: &[&ScannedWorkload]| {
-        let keys: BTreeSet<_> = targets.iter().filter_map(|target| observed.key(target)).collect();
+    let mut read_new = |observed: &mut Observed, scanned: &[&ScannedWorkload]| {
+        let keys: BTreeSet<_> =
+            scanned.iter().filter_map(|workload| observed.key(workload)).collect();
         let keys: Vec<_> =
             keys.into_iter().filter(|key| !observed.workloads.contains_key(key)).collect();
         observed.workloads.extend(keys.iter().cloned().zip(read(&keys)));
     };
 
     let always_read: Vec<_> =
-        targets.iter().copied().filter(|target| is_always_read(target)).collect();
+        scanned.iter().copied().filter(|workload| is_always_read(workload)).collect();
     read_new(observed, &always_read);
     if observed.live_workloads().any(LiveWorkload::is_in_group) {
-        read_new(observed, targets);
+        read_new(observed, scanned);
     }
 }
 
@@ -156,7 +165,7 @@ fn read_all(
     observed: &mut Observed,
     manifest: &Manifest<'_>,
 ) -> Result<(), RunError> {
-    let (mut objects, unreadable) = manifest.objects(|_| true);
+    let ParsedObjects { mut objects, unreadable } = manifest.parse_objects(|_| true);
     if let Some(why) = unreadable.first() {
         return Err(RunError::UnreadableDocument(why.clone()));
     }
@@ -164,32 +173,32 @@ fn read_all(
 
     let references: Vec<_> = objects.iter().map(|object| observed.reference(object)).collect();
     let mut live = Vec::new();
-    for (read, wanted) in reader.objects(observed, &references).into_iter().zip(references) {
+    for (read, wanted) in reader.read_objects(observed, &references).into_iter().zip(references) {
         live.push(read.map_err(|error| RunError::UnreadableObject {
             kind: wanted.kind.to_owned(),
             name: wanted.name.to_owned(),
             why: error.to_string(),
         })?);
     }
-    observed.all = objects.into_iter().zip(live).collect();
+    observed.all_objects = objects.into_iter().zip(live).collect();
     Ok(())
 }
 
-fn all_name_their_namespace(context: &Context, targets: &[&ScannedWorkload]) -> bool {
+fn all_name_their_namespace(context: &Context, scanned: &[&ScannedWorkload]) -> bool {
     !context.cli.keeps(Fields::All)
-        && targets
+        && scanned
             .iter()
-            .filter(|target| is_always_read(target))
-            .all(|target| target.namespace.as_ref().is_some_and(|namespace| !namespace.is_empty()))
+            .filter(|workload| is_always_read(workload))
+            .all(|workload| workload.namespace.is_some())
 }
 
-fn from_cluster(
+fn observe_cluster(
     context: &Context,
-    targets: &[&ScannedWorkload],
+    scanned: &[&ScannedWorkload],
     report: &mut Report,
 ) -> Result<(Reader, Observed), RunError> {
     let Context { cli, environment, parent, reporter, .. } = context;
-    let needs_no_namespace = all_name_their_namespace(context, targets);
+    let needs_no_namespace = all_name_their_namespace(context, scanned);
     let location = locate::locate(cli.location(), environment, parent, needs_no_namespace)?;
     let expected = cli.expect_server.as_deref().filter(|url| !url.is_empty());
     let destination = cluster::resolve(&location, expected)?;
@@ -209,8 +218,8 @@ fn from_cluster(
         cluster_flags: kubectl_flags(location.access),
         ..Observed::default()
     };
-    read_workloads(&mut observed, targets, |keys| {
-        runtime.block_on(cluster.workloads(keys, &cli.annotation_prefix))
+    read_workloads(&mut observed, scanned, |keys| {
+        runtime.block_on(cluster.read_workloads(keys, &cli.annotation_prefix))
     });
     Ok((Reader { connection: Some(Connection { cluster, runtime }), saved: Vec::new() }, observed))
 }
@@ -224,10 +233,10 @@ fn kubectl_flags(Access { kubeconfig, context, .. }: Access) -> String {
     flags.iter().flatten().flat_map(|flag| [" ".into(), quote(flag)]).collect()
 }
 
-fn from_file(
+fn observe_file(
     context: &Context,
     path: &Path,
-    targets: &[&ScannedWorkload],
+    scanned: &[&ScannedWorkload],
     report: &mut Report,
 ) -> Result<(Reader, Observed), RunError> {
     let Context { cli, environment, parent, .. } = context;
@@ -239,7 +248,7 @@ fn from_file(
         return Err(RunError::NoManagedFields(path.to_owned()));
     }
 
-    let configured = locate::namespace(cli.location(), environment, parent)?;
+    let configured = locate::resolve_namespace(cli.location(), environment, parent)?;
     let mut namespaces: BTreeSet<_> = workloads.keys().map(|key| key.namespace.clone()).collect();
     if cli.keeps(Fields::All) && namespaces.is_empty() {
         let named = saved.iter().filter_map(|object| object["metadata"]["namespace"].as_str());
@@ -248,7 +257,7 @@ fn from_file(
     let namespace = match (configured, &Vec::from_iter(namespaces)[..]) {
         (Some(configured), _) => configured,
         (None, [only]) => Sourced::new(only.clone(), Source::LiveObjects),
-        (None, several @ [_, _, ..]) if !all_name_their_namespace(context, targets) => {
+        (None, several @ [_, _, ..]) if !all_name_their_namespace(context, scanned) => {
             let namespaces = several.to_vec();
             return Err(RunError::SeveralNamespaces { file: path.to_owned(), namespaces });
         }
@@ -261,7 +270,7 @@ fn from_file(
     ));
 
     let mut observed = Observed { namespace: namespace.value, ..Observed::default() };
-    read_workloads(&mut observed, targets, |keys| {
+    read_workloads(&mut observed, scanned, |keys| {
         keys.iter().map(|key| Ok(workloads.remove(key))).collect()
     });
     Ok((Reader { connection: None, saved }, observed))
@@ -272,7 +281,7 @@ fn release_of_objects(observed: &Observed) -> Result<Option<Sourced<String>>, Ru
     let mut names: BTreeSet<&str> =
         observed.live_workloads().filter_map(LiveWorkload::release_name).collect();
     if names.is_empty() {
-        let others = observed.all.iter().filter_map(|(_, live)| live.as_ref());
+        let others = observed.all_objects.iter().filter_map(|(_, live)| live.as_ref());
         let name = "/metadata/annotations/meta.helm.sh~1release-name";
         names.extend(others.filter_map(|live| live.value.pointer(name)?.as_str()));
     }

@@ -1,6 +1,6 @@
 //! Reads the objects that only some workloads need: Jobs, autoscalers, and the operator's records.
 
-use std::{cmp::Ordering, collections::BTreeMap};
+use std::collections::BTreeMap;
 
 use belay_api::{
     NamedValue as _, Release, ReleaseTarget, annotations::AnnotationKey, target::Gate,
@@ -10,7 +10,7 @@ use belay_render_rules::{
     Comparison, FetchError, SharedFields,
     hooks::is_hook,
     jobs,
-    kept::compare,
+    kept::is_higher,
     replicas::{self, AUTOSCALERS, ApiKind, AutoscalerSearch, Replicas},
 };
 use kube::Resource as _;
@@ -22,7 +22,7 @@ use crate::{
     cluster::{ObjectRef, concurrently},
     program::{cli::Fields, process::error::RunError},
     report::Report,
-    scan::{HOOK_ANNOTATION, Object},
+    scan::{HOOK_ANNOTATION, Object, ParsedObjects},
 };
 
 /// A workload whose rendered and live replicas differ.
@@ -43,8 +43,12 @@ pub(crate) struct SharedObject<'a> {
     pub(crate) conflicts: Option<Vec<ReportedConflict>>,
 }
 
-/// A target's namespace and name.
-type TargetKey = (String, String);
+/// Identifies a target of the operator.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TargetKey {
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+}
 
 /// The live autoscalers by their kind and namespace, so that each list is requested only once.
 type AutoscalerLists<'a> = BTreeMap<(&'a str, &'a str), Result<Vec<Value>, FetchError>>;
@@ -98,16 +102,16 @@ impl<'a> RelatedObjects<'a> {
             plural: &Release::plural(&()),
         };
         for workload in run.non_hook_workloads().filter(|workload| workload.is_missing()) {
-            let Some(target) = workload.target_name() else { continue };
-            let selector = format!("config.targetName={target}");
+            let Some(target) = workload.target_key() else { continue };
+            let selector = format!("config.targetName={}", target.name);
             match reader.list(kind, workload.namespace, Some(&selector)) {
                 Ok(listed) => {
                     let releases = listed
                         .into_iter()
-                        .filter(|release| release["config"]["targetName"] == target)
+                        .filter(|release| release["config"]["targetName"] == target.name)
                         .filter_map(|release| serde_json::from_value(release).ok())
                         .collect();
-                    self.releases.insert((workload.namespace.to_owned(), target), releases);
+                    self.releases.insert(target, releases);
                 }
                 Err(why) => {
                     report.notes.push(format!(
@@ -120,22 +124,23 @@ impl<'a> RelatedObjects<'a> {
         }
     }
 
-    /// The answer only refines a warning, so a target that cannot be read is no failure.
+    /// Reads which versions wait for an approval. The answer only refines a warning, so a target
+    /// that cannot be read is no failure.
     fn read_unapproved(&mut self, run: &Run<'_>, reader: &Reader) {
         let targets: Vec<_> = run
             .non_hook_workloads()
             .filter(|workload| is_behind_chart(workload))
-            .filter_map(|workload| Some((workload.namespace.to_owned(), workload.target_name()?)))
+            .filter_map(Workload::target_key)
             .collect();
 
         let api_version = &ReleaseTarget::api_version(&());
         let kind = &ReleaseTarget::kind(&());
         let references: Vec<_> = targets
             .iter()
-            .map(|(namespace, name)| ObjectRef { api_version, kind, namespace, name })
+            .map(|TargetKey { namespace, name }| ObjectRef { api_version, kind, namespace, name })
             .collect();
 
-        for (target, read) in targets.iter().zip(reader.objects(run.observed, &references)) {
+        for (target, read) in targets.iter().zip(reader.read_objects(run.observed, &references)) {
             let Ok(Some(live)) = read else { continue };
             let candidates = live.value["status"]["candidates"].as_array().into_iter().flatten();
             let tags = candidates
@@ -146,14 +151,14 @@ impl<'a> RelatedObjects<'a> {
     }
 
     fn read_jobs(&mut self, run: &Run<'_>, reader: &Reader) {
-        let (mut objects, _) = run.manifest.objects(mentions_a_job);
+        let mut objects = run.manifest.parse_objects(mentions_a_job).objects;
         objects.retain(|object| {
             jobs::takes_image_from_workload(&object.value) && jobs::is_immutable(&object.value)
         });
 
         let references: Vec<_> =
             objects.iter().map(|object| run.observed.reference(object)).collect();
-        let live = reader.objects(run.observed, &references);
+        let live = reader.read_objects(run.observed, &references);
         self.jobs = objects.into_iter().zip(live).collect();
     }
 
@@ -168,7 +173,7 @@ impl<'a> RelatedObjects<'a> {
         for workload in run.non_hook_workloads() {
             let Some(replicas) = changed_replicas(run, workload)? else { continue };
             let rendered = rendered.get_or_insert_with(|| rendered_autoscalers(run, report));
-            let autoscaler = find_autoscaler(run, reader, workload, rendered, &mut lists);
+            let autoscaler = search_autoscalers(run, reader, workload, rendered, &mut lists);
             self.scaled.push(ScaledWorkload { workload, replicas, autoscaler });
         }
 
@@ -188,13 +193,15 @@ impl<'a> RelatedObjects<'a> {
         report: &mut Report,
     ) -> Result<(), RunError> {
         let Run { observed, settings, .. } = run;
-        for (object, live) in &observed.all {
+        for (object, live) in &observed.all_objects {
             let Some(live) = live else { continue };
             let ObjectRef { kind, name, .. } = observed.reference(object);
-            let comparison = Comparison::new(&object.value, live.value.clone()).map_err(|why| {
-                RunError::UnreadableObject { kind: kind.to_owned(), name: name.to_owned(), why }
-            })?;
-            let fields = comparison.shared(settings);
+            let comparison =
+                Comparison::new(&object.value, live.value.clone()).map_err(|error| {
+                    let why = error.to_string();
+                    RunError::UnreadableObject { kind: kind.to_owned(), name: name.to_owned(), why }
+                })?;
+            let fields = comparison.find_shared_fields(settings);
             if !fields.is_empty() {
                 let path = if fields.may_conflict() { live.path.as_deref() } else { None };
                 self.shared.push(SharedObject {
@@ -234,7 +241,7 @@ fn is_behind_chart(workload: &Workload<'_>) -> bool {
         && workload.followed_containers().any(|container| {
             let Some(chart) = &container.image else { return false };
             let Some(live) = workload.live_image(container) else { return false };
-            compare(chart, live) == Some(Ordering::Greater)
+            is_higher(chart, live)
         })
 }
 
@@ -246,7 +253,7 @@ fn changed_replicas(run: &Run<'_>, workload: &Workload<'_>) -> Result<Option<Rep
     }
 
     let Some(live) = workload.live() else { return Ok(None) };
-    let Some(count) = live.replicas(workload.target.replicas.as_deref()) else { return Ok(None) };
+    let Some(count) = live.replicas(workload.scanned.replicas.as_deref()) else { return Ok(None) };
     let had_none =
         || workload.previous.as_ref().is_ok_and(|old| old.stored(&replicas::path()).is_null());
     let is_changed = count.differ() && !count.is_untouched(&run.settings, had_none);
@@ -255,14 +262,14 @@ fn changed_replicas(run: &Run<'_>, workload: &Workload<'_>) -> Result<Option<Rep
 
 /// Looks for a workload's autoscaler in the chart, and then among the live ones that outlast the
 /// upgrade. An autoscaler in the chart saves the requests.
-fn find_autoscaler<'a>(
+fn search_autoscalers<'a>(
     run: &Run<'_>,
     reader: &Reader,
     workload: &Workload<'a>,
     rendered: &[Object],
     lists: &mut AutoscalerLists<'a>,
 ) -> AutoscalerSearch {
-    let kind = workload.target.kind.as_str();
+    let kind = workload.scanned.kind.as_str();
     let namespace = workload.namespace;
     let name = workload.name();
     let rendered: Vec<_> = rendered
@@ -272,7 +279,7 @@ fn find_autoscaler<'a>(
         .collect();
     let history = || run.revisions.history.as_ref().ok();
 
-    let mut search = Ok(replicas::autoscaler(rendered.iter().copied(), kind, name));
+    let mut search = Ok(replicas::find_autoscaler(rendered.iter().copied(), kind, name));
     for resource @ ApiKind { kind: autoscaler_kind, .. } in AUTOSCALERS {
         if matches!(search, Ok(Some(_))) {
             break;
@@ -283,10 +290,10 @@ fn find_autoscaler<'a>(
             .or_insert_with(|| reader.list(resource, namespace, None));
         let listed = list.as_ref().map_err(FetchError::clone).map(|list| {
             let staying = list.iter().filter(|live| {
-                replicas::autoscaler([*live], kind, name).is_some()
+                replicas::find_autoscaler([*live], kind, name).is_some()
                     && !replicas::is_outgoing(live, &rendered, history, &run.settings)
             });
-            replicas::autoscaler(staying, kind, name)
+            replicas::find_autoscaler(staying, kind, name)
         });
         search = replicas::combine_searches(search, listed);
     }
@@ -295,7 +302,8 @@ fn find_autoscaler<'a>(
 
 fn rendered_autoscalers(run: &Run<'_>, report: &mut Report) -> Vec<Object> {
     let word = Finder::new("scaleTargetRef");
-    let (mut objects, unreadable) = run.manifest.objects(|body| word.find(body).is_some());
+    let ParsedObjects { mut objects, unreadable } =
+        run.manifest.parse_objects(|body| word.find(body).is_some());
     report.warn(unreadable.iter().map(|why| format!("{why}; it scales nothing")));
     // Helm deletes an autoscaler that has become a hook.
     objects.retain(|object| !is_hook(&object.value));

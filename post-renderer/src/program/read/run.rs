@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use belay_render_rules::{
     ApplyMode, Settings,
-    chart_value::MARK,
+    chart_value::COMMENT_PREFIX,
     history::{History, PreviousObject, UnknownPrevious},
 };
 use serde_json::Value;
 
-use super::{Observed, Workload, hooks::Hooks, is_from_helm_4};
+use super::{Observed, RecordsError, Workload, hooks::Hooks, is_from_helm_4};
 use crate::{
     helm::Parent,
     program::{Context, cli::Fields},
@@ -19,7 +19,7 @@ use crate::{
 /// The objects in Helm's records that a rule may ask about.
 pub(crate) struct Revisions {
     /// The revision that Helm diffs against, and then a failed one after it.
-    pub(crate) history: Result<History, String>,
+    pub(crate) history: Result<History, RecordsError>,
     /// The revision that an automatic rollback restores, if that is another one.
     pub(crate) restored: Option<History>,
 }
@@ -29,26 +29,29 @@ impl Revisions {
         let is_needed = |document: &str| context.cli.keeps(Fields::All) || may_matter(document);
         let restored = observed.records.as_ref().ok().and_then(|records| records.restored.as_ref());
         Self {
-            history: observed.history(is_needed),
-            restored: restored.map(|record| observed.parse([record], is_needed)),
+            history: observed.parse_history(is_needed),
+            restored: restored.map(|record| observed.parse_records([record], is_needed)),
         }
     }
 
     /// Looks up a rendered object in the revision that Helm diffs against. An object that only a
     /// failed upgrade created is taken from the newest revision.
-    pub(crate) fn previous(&self, object: &Value) -> Result<PreviousObject<'_>, UnknownPrevious> {
-        self.history.as_ref().map_err(|why| UnknownPrevious::NoRecord(why.clone()))?.find(object)
+    pub(crate) fn find(&self, object: &Value) -> Result<PreviousObject<'_>, UnknownPrevious> {
+        match &self.history {
+            Ok(history) => history.find(object),
+            Err(why) => Err(UnknownPrevious::NoRecord(why.to_string())),
+        }
     }
 
     /// Returns a rendered object as the deployed revision has it, and then a failed one after it.
-    pub(crate) fn each(&self, object: &Value) -> Vec<PreviousObject<'_>> {
+    pub(crate) fn find_all(&self, object: &Value) -> Vec<PreviousObject<'_>> {
         self.history.iter().flat_map(|history| history.find_all(object)).collect()
     }
 }
 
 /// Whether a stored document may hold a workload, a Job or an autoscaler, or has been edited.
 fn may_matter(document: &str) -> bool {
-    if document.contains(MARK) {
+    if document.contains(COMMENT_PREFIX) {
         return true;
     }
 
@@ -64,7 +67,7 @@ pub(crate) struct Run<'a> {
     pub(crate) manifest: &'a Manifest<'a>,
     pub(crate) observed: &'a Observed,
     pub(crate) revisions: &'a Revisions,
-    /// One for each target of the manifest.
+    /// All workloads of the manifest, including hooks.
     pub(crate) workloads: Vec<Workload<'a>>,
     pub(crate) hooks: Hooks,
     pub(crate) settings: Settings,
@@ -88,22 +91,24 @@ impl<'a> Run<'a> {
             Hooks::default()
         };
 
-        let targets = manifest.targets.iter();
-        let workloads: Vec<_> =
-            targets.map(|target| Workload::join(context, observed, revisions, target)).collect();
+        let workloads: Vec<_> = manifest
+            .workloads
+            .iter()
+            .map(|scanned| Workload::join(context, observed, revisions, scanned))
+            .collect();
         let followed = workloads.iter().flat_map(Workload::followed_containers);
         let images: BTreeSet<_> = followed.map(|container| &container.image).collect();
 
         let settings = Settings {
             mode: cli.mode.into(),
             apply,
-            force: helm.is_some_and(|helm| helm.force_replace),
+            force_replace: helm.is_some_and(|helm| helm.force_replace),
             force_conflicts: helm.is_some_and(|helm| helm.force_conflicts),
-            may_vanish: hooks.first.is_some() || observed.is_any_being_deleted(),
+            may_vanish: hooks.before_apply.is_some() || observed.is_any_being_deleted(),
             owners: cli.owner.clone(),
             keep_owners: cli.keep_owner.clone(),
             keep_fields: cli.keep_field.clone(),
-            helm: match &context.parent {
+            helm_manager: match &context.parent {
                 Parent::Other { program } => program.clone(),
                 _ => "helm".to_owned(),
             },
@@ -129,6 +134,6 @@ impl<'a> Run<'a> {
 
     /// The workloads that are part of the release, and not hooks.
     pub(crate) fn non_hook_workloads(&self) -> impl Iterator<Item = &Workload<'a>> {
-        self.workloads.iter().filter(|workload| !workload.target.hook)
+        self.workloads.iter().filter(|workload| !workload.scanned.is_hook)
     }
 }

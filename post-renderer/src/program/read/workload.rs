@@ -2,7 +2,10 @@
 
 use std::fmt;
 
-use belay_api::{NamedValue as _, TargetName, annotations::AnnotationKey};
+use belay_api::{
+    NamedValue as _, TargetName,
+    annotations::{AnnotationKey, Mode},
+};
 use belay_ownership::{FieldPath, Operation};
 use belay_render_rules::{
     ImageQuestion, LiveState, Role,
@@ -15,7 +18,7 @@ use belay_workload::{
 };
 use serde_json::json;
 
-use super::{Observed, Revisions};
+use super::{Observed, Revisions, TargetKey};
 use crate::{
     cluster::{AfterUpgrade, LiveWorkload, WorkloadKey, WorkloadRead},
     program::Context,
@@ -25,7 +28,7 @@ use crate::{
 /// A workload in the manifest, together with its live and earlier states.
 pub(crate) struct Workload<'a> {
     context: &'a Context,
-    pub(crate) target: &'a ScannedWorkload,
+    pub(crate) scanned: &'a ScannedWorkload,
     pub(crate) namespace: &'a str,
     /// Absent if the manifest gives it no name.
     pub(crate) key: Option<WorkloadKey>,
@@ -48,30 +51,30 @@ impl<'a> Workload<'a> {
         context: &'a Context,
         observed: &'a Observed,
         revisions: &'a Revisions,
-        target: &'a ScannedWorkload,
+        scanned: &'a ScannedWorkload,
     ) -> Self {
-        let namespace = observed.namespace_of(target);
-        let key = observed.key(target);
+        let namespace = observed.namespace_of(scanned);
+        let key = observed.key(scanned);
         let object = json!({
-            "apiVersion": target.kind.api_version(),
-            "kind": target.kind.as_str(),
-            "metadata": { "namespace": namespace, "name": target.name },
+            "apiVersion": scanned.kind.api_version(),
+            "kind": scanned.kind.as_str(),
+            "metadata": { "namespace": namespace, "name": scanned.name },
         });
 
         let mut workload = Self {
             context,
-            target,
+            scanned,
             namespace,
             fetched: key.as_ref().and_then(|key| observed.workloads.get(key)),
             key,
-            previous: revisions.previous(&object),
-            revisions: revisions.each(&object),
+            previous: revisions.find(&object),
+            revisions: revisions.find_all(&object),
             restored: revisions.restored.as_ref().and_then(|history| history.find(&object).ok()),
             followed_now: Vec::new(),
             followed_next: Vec::new(),
         };
         workload.followed_now = workload.live().map(LiveWorkload::followed).unwrap_or_default();
-        if !target.hook && workload.upcoming(AnnotationKey::Repo).is_some() {
+        if !scanned.is_hook && workload.upcoming_annotation(AnnotationKey::Repo).is_some() {
             workload.followed_next = workload.choose_containers();
         }
         workload
@@ -81,7 +84,7 @@ impl<'a> Workload<'a> {
     fn choose_containers(&self) -> Vec<ContainerName> {
         // A chart may leave the image to the operator, or have a placeholder for it.
         let mut pod = Vec::new();
-        for container in &self.target.containers {
+        for container in &self.scanned.containers {
             let image = match container.image.as_deref().map(str::trim) {
                 Some(chart) if chart.parse::<ImageRef>().is_ok() => chart,
                 _ => self.live_image(container).unwrap_or_default(),
@@ -92,11 +95,12 @@ impl<'a> Workload<'a> {
         // `edited` stays empty, because a person's edit of an image is not in the chart.
         let owned = self.live().map(|live| live.applied().owned).unwrap_or_default();
         let applied = AppliedContainers { owned, edited: Vec::new() };
-        ContainerChoice::of(|key| self.upcoming(key)).possibly_followed(&pod, &applied)
+        ContainerChoice::from_annotations(|key| self.upcoming_annotation(key))
+            .possibly_followed(&pod, &applied)
     }
 
     pub(crate) fn name(&self) -> &'a str {
-        self.target.name.as_deref().unwrap_or("(no name)")
+        self.scanned.name.as_deref().unwrap_or("(no name)")
     }
 
     /// The live workload, if it was read and exists.
@@ -115,12 +119,17 @@ impl<'a> Workload<'a> {
 
     /// The name of its target, if Belay follows it after the upgrade.
     pub(crate) fn target_name(&self) -> Option<String> {
-        self.upcoming(AnnotationKey::Repo)?;
-        if let Some(given) = self.upcoming(AnnotationKey::Target) {
+        self.upcoming_annotation(AnnotationKey::Repo)?;
+        if let Some(given) = self.upcoming_annotation(AnnotationKey::Target) {
             return Some(given.to_owned());
         }
-        let name = TargetName::default_for(self.target.kind.as_str(), self.target.name.as_ref()?);
+        let name = TargetName::default_for(self.scanned.kind.as_str(), self.scanned.name.as_ref()?);
         Some(name.ok()?.to_string())
+    }
+
+    /// The namespace and name of its target, if Belay follows it after the upgrade.
+    pub(crate) fn target_key(&self) -> Option<TargetKey> {
+        Some(TargetKey { name: self.target_name()?, namespace: self.namespace.to_owned() })
     }
 
     pub(crate) fn annotation_path(&self, key: AnnotationKey) -> FieldPath {
@@ -128,10 +137,14 @@ impl<'a> Workload<'a> {
         FieldPath::of_fields(["metadata", "annotations", &name])
     }
 
+    fn chart_annotation(&self, key: AnnotationKey) -> Option<&'a str> {
+        self.scanned.annotations.get(key.as_str()).map(String::as_str)
+    }
+
     /// Compares one of Belay's annotations in the chart with the live one, if the two differ.
     pub(crate) fn setting(&self, key: AnnotationKey) -> Option<Setting<'a>> {
         let workload = self.live()?;
-        let chart = self.target.annotations.get(key.as_str()).map(String::as_str);
+        let chart = self.chart_annotation(key);
         let live = workload.annotation(key);
         if chart == live {
             return None;
@@ -160,8 +173,8 @@ impl<'a> Workload<'a> {
     }
 
     /// Returns one of Belay's annotations as it is after this upgrade.
-    pub(crate) fn upcoming(&self, key: AnnotationKey) -> Option<&'a str> {
-        let chart = self.target.annotations.get(key.as_str()).map(String::as_str);
+    pub(crate) fn upcoming_annotation(&self, key: AnnotationKey) -> Option<&'a str> {
+        let chart = self.chart_annotation(key);
         let Some(setting) = self.setting(key) else { return chart };
         if setting.effect() == Some(Effect::Keeps) {
             return setting.live;
@@ -177,20 +190,20 @@ impl<'a> Workload<'a> {
 
     /// Whether the operator will only report versions after this upgrade, and deploy none.
     pub(crate) fn is_only_observed(&self) -> bool {
-        self.upcoming(AnnotationKey::Mode) == Some("observe")
+        self.upcoming_annotation(AnnotationKey::Mode) == Some(Mode::Observe.as_str())
     }
 
     /// The settings of the live workload that the manifest lacks, and that outlast the upgrade.
     pub(crate) fn set_by_hand(&self) -> impl Iterator<Item = (AnnotationKey, &'a str)> {
         AnnotationKey::of_workloads()
-            .filter(|key| !self.target.annotations.contains_key(key.as_str()))
-            .filter_map(|key| Some((key, self.upcoming(key)?)))
+            .filter(|key| !self.scanned.annotations.contains_key(key.as_str()))
+            .filter_map(|key| Some((key, self.upcoming_annotation(key)?)))
     }
 
     pub(crate) fn following(&self, container: &Container) -> Following {
         if !self.followed_next.contains(&container.full_name()) {
             Following::No
-        } else if self.upcoming(AnnotationKey::Container).is_some() {
+        } else if self.upcoming_annotation(AnnotationKey::Container).is_some() {
             Following::ByName
         } else {
             Following::ByImage
@@ -199,12 +212,15 @@ impl<'a> Workload<'a> {
 
     /// The rendered containers that Belay follows after the upgrade.
     pub(crate) fn followed_containers(&self) -> impl Iterator<Item = &'a Container> {
-        self.target.containers.iter().filter(|container| self.following(container) != Following::No)
+        self.scanned
+            .containers
+            .iter()
+            .filter(|container| self.following(container) != Following::No)
     }
 
     /// The live containers that the chart does not have.
     pub(crate) fn dropped_containers(&self) -> impl Iterator<Item = &'a LiveContainer> {
-        let rendered: Vec<_> = self.target.containers.iter().map(Container::full_name).collect();
+        let rendered: Vec<_> = self.scanned.containers.iter().map(Container::full_name).collect();
         let live = self.live().into_iter().flat_map(LiveWorkload::containers);
         live.filter(move |live| !rendered.contains(&live.name))
     }
@@ -221,7 +237,7 @@ impl<'a> Workload<'a> {
         let renamed = self.dropped_containers().find(|live| {
             let Ok(image) = live.image.parse::<ImageRef>() else { return false };
             self.followed_now.contains(&live.name)
-                && image.repository().is_copy_of(chart.repository())
+                && image.repository().is_mirror_ignoring_prefix(chart.repository())
                 && !image.is_other_variant(&chart)
         })?;
         if self.following(container) == Following::No { None } else { Some(&renamed.image) }
@@ -230,28 +246,28 @@ impl<'a> Workload<'a> {
     /// Collects what the rules need to know about a container's image.
     pub(crate) fn question(&self, container: &'a Container) -> ImageQuestion<'a> {
         ImageQuestion {
-            kind: self.target.kind.as_str(),
+            kind: self.scanned.kind.as_str(),
             namespace: self.namespace,
             name: self.name(),
             container: container.name.as_deref().unwrap_or("(no name)"),
-            role: if self.target.hook { Role::Hook } else { Role::Workload },
+            role: if self.scanned.is_hook { Role::Hook } else { Role::Workload },
             chart_image: container.image.as_deref(),
             has_image: container.has_image,
-            chart_annotation: self.target.annotations.get("image").map(String::as_str),
+            chart_annotation: self.chart_annotation(AnnotationKey::Image),
             live: self.live_state(container),
         }
     }
 
     fn live_state(&self, container: &Container) -> LiveState {
-        if self.target.hook || self.context.cli.offline {
+        if self.scanned.is_hook || self.context.cli.offline {
             return LiveState::NotFound;
         }
         if self.key.is_none() {
             return LiveState::Unnamed;
         }
         let workload = match self.fetched {
-            None => return LiveState::Unknown { why: "it was not asked for".to_owned() },
-            Some(Err(error)) => return LiveState::Unknown { why: error.to_string() },
+            None => return LiveState::Unknown { reason: "it was not asked for".to_owned() },
+            Some(Err(error)) => return LiveState::Unknown { reason: error.to_string() },
             Some(Ok(None)) => return LiveState::NotFound,
             Some(Ok(Some(workload))) => workload,
         };
@@ -259,13 +275,13 @@ impl<'a> Workload<'a> {
         let name = container.full_name();
         let after_upgrade = if self.following(container) != Following::No {
             AfterUpgrade::Followed { is_followed_now: self.followed_now.contains(&name) }
-        } else if self.upcoming(AnnotationKey::Repo).is_some() {
+        } else if self.upcoming_annotation(AnnotationKey::Repo).is_some() {
             AfterUpgrade::LeftOut
         } else {
             AfterUpgrade::NoRepo
         };
-        let path = self.target.kind.image_path(&name);
-        workload.state_of(&name, after_upgrade, |image| {
+        let path = self.scanned.kind.image_path(&name);
+        workload.to_live_state(&name, after_upgrade, |image| {
             container.image.as_deref() != Some(image)
                 && self.previous.as_ref().is_ok_and(|previous| {
                     previous.chart_values().contains_key(&path) && previous.stored(&path) == image
@@ -276,6 +292,6 @@ impl<'a> Workload<'a> {
 
 impl fmt::Display for Workload<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}/{}", self.target.kind, self.namespace, self.name())
+        write!(f, "{} {}/{}", self.scanned.kind, self.namespace, self.name())
     }
 }

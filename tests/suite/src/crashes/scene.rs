@@ -165,7 +165,7 @@ impl Scene {
     /// Starts an operator, which the fault plan counts as a new process.
     fn operator(&self) -> Result<Running> {
         let clock = ServerClock::new();
-        let service = self.plan.kubernetes().layer(cluster::transport(&self.config)?);
+        let service = self.plan.kubernetes().layer(cluster::build_transport(&self.config)?);
         // A rewritten image is on a registry that no workload uses.
         let allow = match self.admission {
             Some(_) => AllowRules::new(false, Vec::new(), vec![self.registry.host().parse()?]),
@@ -179,7 +179,7 @@ impl Scene {
         // timeout.
         let service = service
             .map_future(move |answer| async move { tokio::time::timeout(timeout, answer).await? });
-        let client = cluster::client_with_transport(&self.config, &clock, service);
+        let client = cluster::build_client_with_transport(&self.config, &clock, service);
 
         Running::start(
             &self.bed,

@@ -59,12 +59,12 @@ impl Default for Wiring {
         let seconds = belay_api::Duration::from_secs;
         Self {
             settings: Settings {
-                windows: Timings {
-                    fast_failure: seconds(1),
-                    reassert: seconds(1),
-                    attempt: seconds(1),
-                    image: seconds(1),
-                    running_tag: None,
+                timings: Timings {
+                    early_failure_after: seconds(1),
+                    reapply_delay: seconds(1),
+                    attempt_delay: seconds(1),
+                    missing_image_delay: seconds(1),
+                    image_recheck_interval: None,
                     ..Timings::default()
                 },
                 ..Settings::default()
@@ -110,7 +110,7 @@ impl Running {
 
     /// Waits until the operator is ready.
     pub async fn ready(&self) -> Result<()> {
-        wait::until("the operator to be ready", wait::SOON, || async { self.handle.ready() })
+        wait::until("the operator to be ready", wait::SOON, || async { self.handle.check_ready() })
             .await?;
         Ok(())
     }
@@ -169,7 +169,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<OperatorParts> {
         client
     } else {
         let config = belay_testkit::cluster::config(&bed.world.operator)?;
-        cluster::client(&config, &clock)?
+        cluster::build_client(&config, &clock)?
     };
 
     let base = github.unwrap_or_else(|| bed.github.base_url().to_owned());
@@ -192,14 +192,14 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<OperatorParts> {
         client,
         clock,
         forge: Forge::new(forge),
-        poll: PollerSettings { interval, ..PollerSettings::default() },
+        poller_settings: PollerSettings { interval, ..PollerSettings::default() },
         registry: Registry::new(RegistrySettings {
             timeout: registry_timeout,
             ..RegistrySettings::new(hosts.clone())
         })?,
         settings,
         options: OperatorOptions {
-            only: only.unwrap_or_else(|| Some(bed.namespace.clone())),
+            namespace: only.unwrap_or_else(|| Some(bed.namespace.clone())),
             registry: RegistryConfig {
                 read_pull_secrets: true,
                 check_platforms: true,
@@ -210,9 +210,9 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<OperatorParts> {
             analysis,
             argocd,
             notify,
-            holder: "belay-operator-test".to_owned(),
-            lease,
-            absence: Duration::ZERO,
+            lease_holder: "belay-operator-test".to_owned(),
+            lease_duration: lease,
+            takeover_delay: Duration::ZERO,
             concurrency,
         },
         metrics,

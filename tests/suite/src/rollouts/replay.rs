@@ -246,7 +246,7 @@ impl ClusterState {
                 deployment.metadata.clone(),
                 &serde_json::json!(deployment),
             )
-            .rollout()
+            .rollout_facts()
         };
         let is_write = matches!(moment.what, What::Deployment(_));
         let deployment = deployment.clone();

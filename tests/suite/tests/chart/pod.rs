@@ -281,7 +281,8 @@ async fn the_program_understands_the_arguments(#[case] values: Value) -> Result<
     let belay_operator::cli::Command::ReleasePauses(read) = read.command else {
         bail!("the Job does something else");
     };
-    assert_eq!(read.stop, Some((NAMESPACE.to_owned(), OPERATOR.to_owned())));
+    let stop = read.stop.context("the Job stops no operator")?;
+    assert_eq!((stop.namespace.as_str(), stop.name.as_str()), (NAMESPACE, OPERATOR));
     let of_one = values["scope"] == "namespace";
     assert_eq!(read.namespace.as_deref(), of_one.then_some(NAMESPACE));
     let marks = values["migrateFrom"]["pauseMarks"].as_array().map_or(0, Vec::len);

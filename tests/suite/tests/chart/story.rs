@@ -82,7 +82,7 @@ impl Story {
     pub(crate) fn start_operator(&mut self) -> Result<()> {
         // A repair that waits for the clock must not pass for one that knew the cause.
         let wiring = wired(|settings| {
-            settings.windows.reassert = belay_api::Duration::from_secs(3600);
+            settings.timings.reapply_delay = belay_api::Duration::from_secs(3600);
             settings.kinds = WorkloadKind::FOLLOWABLE.into();
         });
         self.operator = Some(Running::start(&self.bed, wiring)?);

@@ -105,13 +105,13 @@ async fn exhaustive_every_bad_set_of_annotations_is_named_and_no_good_one() -> R
         .await?;
     for (name, ..) in &sets {
         bed.wait(&format!("{name} to be forgotten"), || async {
-            let known = (targets.of(name), operator.handle.debug(&bed.namespace, name));
+            let known = (targets.of(name), operator.handle.debug_page(&bed.namespace, name));
             ensure!(matches!(known, (None, None)), "{known:?}");
             Ok(())
         })
         .await?;
     }
-    let text = metrics.text();
+    let text = metrics.encode();
     let counts = text.lines().filter(|line| line.starts_with("belay_reconcile_total{"));
     let passes: usize =
         counts.filter_map(|line| line.rsplit(' ').next()?.parse::<usize>().ok()).sum();
@@ -119,7 +119,7 @@ async fn exhaustive_every_bad_set_of_annotations_is_named_and_no_good_one() -> R
         (sets.len()..=sets.len() * RECONCILES_PER_SET).contains(&passes),
         "{passes} reconciles"
     );
-    operator.handle.ready().map_err(anyhow::Error::msg)?;
+    operator.handle.check_ready().map_err(anyhow::Error::msg)?;
     operator.stop().await?;
     panics::none()
 }

@@ -33,14 +33,14 @@ async fn no_verdict_comes_early_or_stays_away(
     let config = belay_testkit::cluster::config(&bed.world.operator)?;
     let minutes = Arc::new(AtomicI64::new(before));
     let shift = minutes.clone();
-    let shifted = cluster::transport(&config)?.map_response(move |mut answer| {
+    let shifted = cluster::build_transport(&config)?.map_response(move |mut answer| {
         let date = Timestamp::now() + SignedDuration::from_mins(shift.load(Relaxed));
         answer
             .headers_mut()
             .insert("date", date.strftime("%a, %d %b %Y %T GMT").to_string().parse().unwrap());
         answer
     });
-    let client = Some(cluster::client_with_transport(&config, &clock, shifted));
+    let client = Some(cluster::build_client_with_transport(&config, &clock, shifted));
     // Each renewal of the Lease brings the server's time.
     let operator = bed
         .following(Wiring { client, clock, lease: Duration::from_secs(6), ..Wiring::default() })

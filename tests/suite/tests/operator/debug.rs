@@ -15,7 +15,7 @@ use crate::support::{following_to, gated, kubectl, stalled, wait_for_activation}
 
 /// The page as it is served.
 fn page(operator: &Running, bed: &Bed) -> Result<String> {
-    let page = operator.handle.debug(&bed.namespace, "web").context("no page of web")?;
+    let page = operator.handle.debug_page(&bed.namespace, "web").context("no page of web")?;
     Ok(serde_json::to_string_pretty(&page)?)
 }
 
@@ -82,7 +82,7 @@ async fn a_debug_page_replays_to_the_same_plan(
     assert_eq!(file.observed.namespace, bed.namespace);
     if let When::Rolling = when {
         let plan = file.plan.context("no plan")?;
-        assert!(plan.pods, "pods are watched while it rolls");
+        assert!(plan.watches_pods, "pods are watched while it rolls");
         assert!(file.observed.pods.value().is_some(), "{:?}", file.observed.pods);
     }
     operator.stop().await
@@ -110,7 +110,7 @@ async fn a_debug_page_holds_no_secret() -> Result<()> {
 async fn there_is_no_page_of_what_is_not_followed() -> Result<()> {
     let bed = Bed::new("nopage").await?;
     let operator = bed.following(Wiring::default()).await?;
-    assert!(operator.handle.debug(&bed.namespace, "other").is_none());
-    assert!(operator.handle.debug("other", "web").is_none());
+    assert!(operator.handle.debug_page(&bed.namespace, "other").is_none());
+    assert!(operator.handle.debug_page("other", "web").is_none());
     operator.stop().await
 }

@@ -451,7 +451,7 @@ async fn each_rollback_and_release_counts_once_although_answers_are_lost() -> Re
         .await?;
     }
     bed.wait("the counts", || async {
-        let text = metrics.text();
+        let text = metrics.encode();
         let sum = |name| -> u32 {
             let lines = text.lines().filter(|line| line.starts_with(name));
             lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u32>().ok()).sum()

@@ -74,7 +74,7 @@ async fn an_image_is_the_manifests_that_a_node_can_pull() -> Result<()> {
     let (_, first) = bed.push_main("indexes-1").await?;
     bed.create(&following("web", &bed.image("main")), "helm").await?;
     let mut wiring = Wiring::default();
-    wiring.settings.windows.running_tag = Some(belay_api::Duration::from_secs(2));
+    wiring.settings.timings.image_recheck_interval = Some(belay_api::Duration::from_secs(2));
     let operator = Running::start(&bed, wiring)?;
     bed.wait_for_healthy("web", &first).await?;
 
@@ -174,7 +174,7 @@ mod exhaustive {
 
         let webhook = Webhook::start()?;
         let mut wiring = webhook.wiring()?;
-        wiring.settings.windows.running_tag = Some(belay_api::Duration::from_secs(1));
+        wiring.settings.timings.image_recheck_interval = Some(belay_api::Duration::from_secs(1));
         let operator = Running::start(&bed, wiring)?;
         bed.annotate("web", "min-age", json!("2h")).await?;
         wait_for_target(&bed, "web", "waits for two hours", |status| {

@@ -30,7 +30,7 @@ impl Webhook {
     pub(crate) fn wiring(&self) -> Result<Wiring> {
         let hosts = HostPolicy::new([self.receiver.origin().parse()?]);
         let short = Duration::from_millis(100);
-        let timing = Timing { gather: short, interval: short, ..Timing::default() };
+        let timing = Timing { gather_delay: short, min_interval: short, ..Timing::default() };
         let settings = NotifierSettings {
             timing,
             ..NotifierSettings::new(vec![self.secret.path().into()], hosts)
@@ -104,7 +104,7 @@ mod exhaustive {
         for request in webhook.receiver.requests() {
             assert!(!request.body["text"].to_string().contains('<'), "{}", request.body);
         }
-        assert!(metrics.text().contains(r#"outcome="dropped"} 0"#), "{}", metrics.text());
+        assert!(metrics.encode().contains(r#"outcome="dropped"} 0"#), "{}", metrics.encode());
         operator.stop().await
     }
 

@@ -24,7 +24,7 @@ mod exhaustive {
 
     fn wiring(webhook: &Webhook) -> Result<Wiring> {
         let mut wiring = webhook.wiring()?;
-        wiring.settings.windows.source = belay_api::Duration::from_secs(5);
+        wiring.settings.timings.source_timeout = belay_api::Duration::from_secs(5);
         Ok(wiring)
     }
 
@@ -116,7 +116,7 @@ mod exhaustive {
         let host = silent.local_addr()?;
         bed.create(&following("web", &format!("{host}/acme/web"), "1.0.0"), "helm").await?;
         let mut wiring = Wiring { registries: vec![format!("http://{host}")], ..Wiring::default() };
-        wiring.settings.windows.source = belay_api::Duration::from_secs(1);
+        wiring.settings.timings.source_timeout = belay_api::Duration::from_secs(1);
         let operator = Running::start(&bed, wiring)?;
         wait_for_target(&bed, "web", "stalls before the request times out", |status| {
             let stalled = condition(&status.conditions, "Stalled")?;

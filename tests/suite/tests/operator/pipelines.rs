@@ -73,7 +73,7 @@ async fn github_deploys_once_although_its_answer_is_lost_and_the_operator_dies()
     let bed = Bed::new("deployments").await?;
     std::fs::write(&bed.token, bed.github.create_token("deploys", &Rights::write([REPO]))?)?;
     let mut slow = drivers(&bed, bed.github.base_url())?;
-    slow.settings.windows.attempt = belay_api::Duration::from_secs(600);
+    slow.settings.timings.attempt_delay = belay_api::Duration::from_secs(600);
     let first = Running::start(&bed, slow)?;
     deploy(&bed).await?;
     shows(&bed, "rollback web --yes", "pass --driver github").await?;

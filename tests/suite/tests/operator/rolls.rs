@@ -51,7 +51,9 @@ async fn a_release_rolls_past_a_leftover_draft_and_a_moved_tag_is_noted() -> Res
     bed.release("v1.1.0").await?;
     bed.github.publish(REPO, NewRelease::new("v1.1.0").draft())?;
     bed.create(&bed.web("1.0.0").annotation("belay.dev/range", "^1"), "Go-http-client").await?;
-    let wiring = wired(|settings| settings.windows.running_tag = Some(settings.windows.image));
+    let wiring = wired(|settings| {
+        settings.timings.image_recheck_interval = Some(settings.timings.missing_image_delay);
+    });
     let operator = belay_suite::operator::Running::start(&bed, wiring)?;
     bed.wait_for_healthy("web", "v1.1.0").await?;
     retag(&bed, "1.0.0", "1.1.0").await?;

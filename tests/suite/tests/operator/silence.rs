@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use belay_adapters::cluster::{client_with_transport, transport};
+use belay_adapters::cluster::{build_client_with_transport, build_transport};
 use belay_suite::operator::{Bed, Running, Wiring, reason};
 use belay_testkit::{
     cluster,
@@ -43,16 +43,16 @@ impl Relay {
         let server =
             Server::start(move |client| forward(client, upstream.clone(), signal.subscribe()))
                 .await?;
-        let direct = transport(&config)?;
+        let direct = build_transport(&config)?;
         config.cluster_url = format!("https://{}", server.address).parse()?;
-        let relayed = transport(&config)?;
+        let relayed = build_transport(&config)?;
         let send = tower::service_fn(move |request: http::Request<kube::client::Body>| {
             let is_watch = request.uri().query().is_some_and(|query| query.contains("watch=true"));
             let way = if is_watch || through == Through::All { &relayed } else { &direct };
             way.clone().oneshot(request)
         });
         let mut wiring = Wiring::default();
-        wiring.client = Some(client_with_transport(&config, &wiring.clock, send));
+        wiring.client = Some(build_client_with_transport(&config, &wiring.clock, send));
         Ok((Self { silence, _server: server }, wiring))
     }
 

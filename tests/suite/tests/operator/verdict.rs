@@ -174,7 +174,7 @@ mod exhaustive {
     async fn a_release_that_a_quota_refused_is_tried_again_after_a_while() -> Result<()> {
         let bed = Bed::new("quota").await?;
         let window = belay_api::Duration::from_secs(6);
-        let wiring = wired(|settings| settings.windows.temporary_block = window);
+        let wiring = wired(|settings| settings.timings.temporary_block = window);
         let operator = bed.following(wiring).await?;
         bed.annotate("web", "deadline", json!("3s")).await?;
         let quotas: Api<ResourceQuota> = Api::namespaced(bed.client.clone(), &bed.namespace);

@@ -55,14 +55,14 @@ async fn neither_a_new_release_nor_a_rollback_waits_for_the_list() -> Result<()>
     bed.release("v1.1.0").await?;
     let (operator, _gate) = listing(&bed)?;
     bed.wait_for_healthy("web", "v1.1.0").await?;
-    ensure!(operator.handle.ready().is_err(), "the list has ended");
+    ensure!(operator.handle.check_ready().is_err(), "the list has ended");
     operator.stop().await?;
 
     ask_for(&bed, rollback("back", ""), |_| {}).await?;
     let (operator, gate) = listing(&bed)?;
     ended(&bed, "back", "DeploymentSucceeded").await?;
     bed.wait_for_image("web", &bed.image("1.0.0")).await?;
-    ensure!(operator.handle.ready().is_err(), "the list has ended");
+    ensure!(operator.handle.check_ready().is_err(), "the list has ended");
     gate.add_permits(1);
     operator.ready().await?;
     operator.stop().await

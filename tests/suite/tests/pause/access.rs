@@ -107,7 +107,7 @@ pub(crate) async fn without_keda(scene: &Scene, verbs: &[&str]) -> Result<Wiring
         .await?;
     let mut wiring = impatient();
     let config = belay_testkit::cluster::config(&access)?;
-    wiring.client = Some(belay_adapters::cluster::client(&config, &wiring.clock)?);
+    wiring.client = Some(belay_adapters::cluster::build_client(&config, &wiring.clock)?);
     Ok(wiring)
 }
 

@@ -53,7 +53,7 @@ pub(crate) fn wired(change: impl FnOnce(&mut belay_engine::settings::Settings)) 
 
 /// Wiring with a short timeout for the proof of a pause.
 pub(crate) fn impatient() -> Wiring {
-    wired(|settings| settings.windows.pause_proof = belay_api::Duration::from_secs(3))
+    wired(|settings| settings.timings.pause_proof_timeout = belay_api::Duration::from_secs(3))
 }
 
 impl Scene {

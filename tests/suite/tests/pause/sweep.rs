@@ -158,7 +158,7 @@ async fn the_pauses_of_an_earlier_operator_go_with_their_marks() -> Result<()> {
     let mut wiring = wired(|settings| settings.pause_marks = vec![OLD_MARK.to_owned()]);
     let access = migrating(scene.world.cluster, &[OLD_MARK]).await?;
     let config = belay_testkit::cluster::config(&access)?;
-    wiring.client = Some(belay_adapters::cluster::client(&config, &wiring.clock)?);
+    wiring.client = Some(belay_adapters::cluster::build_client(&config, &wiring.clock)?);
     let operator = Running::start(&scene, wiring)?;
     scene
         .wait("the marked pause to go", || async {

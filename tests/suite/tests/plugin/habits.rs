@@ -72,7 +72,12 @@ async fn one_look_shows_what_waits_and_why() -> Result<()> {
     ensure!(!list.stdout.contains("current"), "{list:?}");
     assert_eq!(shell.run("status --behind -o name").await?.stdout.lines().count(), waits.len() + 1);
 
-    let terminal = Terminal { stdout: true, stderr: true, width: Some(70), ..Terminal::default() };
+    let terminal = Terminal {
+        stdout_is_tty: true,
+        stderr_is_tty: true,
+        width: Some(70),
+        ..Terminal::default()
+    };
     let narrow = Shell { terminal, ..shell };
     for words in ["status", "status blocked", "why image", "doctor"] {
         let ran = narrow.run(&format!("{words} --color never")).await?;

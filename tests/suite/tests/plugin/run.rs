@@ -100,7 +100,7 @@ impl Cli {
     /// At a terminal whose user types this.
     pub(crate) fn typing(mut self, text: &str) -> Self {
         text.clone_into(&mut self.stdin);
-        self.terminal = Terminal { stdin: true, stderr: true, ..Terminal::default() };
+        self.terminal = Terminal { stdin_is_tty: true, stderr_is_tty: true, ..Terminal::default() };
         self
     }
 

@@ -146,7 +146,7 @@ async fn helm_reads_the_same_but_for_the_image(
 fn what_cannot_be_edited_stops_only_an_edit(#[case] more: String, #[case] why: &str) {
     let text = format!("{WEB_MANIFEST}{more}");
     assert_eq!(
-        scan::read(text.as_bytes(), "belay.dev").unwrap().targets[0].name.as_deref(),
+        scan::read(text.as_bytes(), "belay.dev").unwrap().workloads[0].name.as_deref(),
         Some("web")
     );
     for action in [Action::Preserve(LIVE), Action::Strip(LIVE)] {

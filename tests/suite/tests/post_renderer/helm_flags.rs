@@ -84,7 +84,8 @@ pub(crate) fn printed(help: &str) -> BTreeSet<Printed> {
 }
 
 fn has(flag: &Flag, major: u8, scope: Scope) -> bool {
-    flag.majors.contains(&major) && (flag.on.contains(&Scope::Root) || flag.on.contains(&scope))
+    flag.majors.contains(&major)
+        && (flag.scopes.contains(&Scope::Root) || flag.scopes.contains(&scope))
 }
 
 #[test]
@@ -97,12 +98,12 @@ fn the_table_holds_exactly_the_flags_that_helm_prints() -> Result<()> {
             assert!(printed.len() > 40, "the help of helm {major} {command} could not be read");
             let table: BTreeSet<Printed> = FLAGS
                 .iter()
-                .filter(|flag| flag.hidden.is_none() && has(flag, major, scope))
+                .filter(|flag| flag.hidden_reason.is_none() && has(flag, major, scope))
                 .map(|flag| Printed {
                     name: flag.name.to_owned(),
                     short: flag.short,
                     arity: arity(flag.arity),
-                    root: flag.on.contains(&Scope::Root),
+                    root: flag.scopes.contains(&Scope::Root),
                 })
                 .collect();
             let missing: Vec<_> = printed.difference(&table).collect();
@@ -135,8 +136,8 @@ fn a_hidden_flag_is_one_that_helm_takes_all_the_same() -> Result<()> {
             assert!(errors("-X")?.contains("unknown shorthand flag"));
             let hidden = FLAGS.iter().filter(|flag| {
                 // Helm's global flags are the same in every command.
-                let again = flag.on.contains(&Scope::Root) && scope != Scope::Install;
-                flag.hidden.is_some() && has(flag, major, scope) && !again
+                let again = flag.scopes.contains(&Scope::Root) && scope != Scope::Install;
+                flag.hidden_reason.is_some() && has(flag, major, scope) && !again
             });
             for flag in hidden {
                 let long = format!("--{}", flag.name);

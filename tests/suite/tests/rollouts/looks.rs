@@ -41,11 +41,11 @@ impl Deadline {
             applied: rollout.applied.time,
             deadline: Duration::from_secs(deadline),
             bake: Duration::from_secs(60),
-            fast: Duration::from_secs(fast),
+            early_failure_after: Duration::from_secs(fast),
             followed: vec![ContainerName { is_init: false, name: "app".to_owned() }],
             fail_fast: self == Self::Long,
             awaits_resume: false,
-            resume: Duration::from_secs(0),
+            resume_timeout: Duration::from_secs(0),
         }
     }
 

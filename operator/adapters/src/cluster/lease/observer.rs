@@ -17,7 +17,7 @@ use crate::{
     cluster::send::{ApiSender, REQUEST_TIMEOUT},
 };
 
-/// Assumed for a Lease without `leaseDurationSeconds`. Kubernetes' own components use the same.
+/// The duration of a Lease without `leaseDurationSeconds`. Kubernetes' own components use the same.
 const DEFAULT_DURATION: Duration = Duration::from_secs(15);
 
 /// The state of another installation's Lease.
@@ -26,14 +26,14 @@ pub enum LeaseState {
     /// The Lease has a holder and changed recently.
     Held {
         /// The time until it expires, unless it is renewed.
-        wait: Duration,
+        expires_in: Duration,
     },
     /// The Lease is missing, has no holder, or was seen unchanged for its whole duration.
     NotHeld,
     /// The Lease could not be read, so it counts as held.
     Unknown {
         /// A message for users.
-        why: String,
+        message: String,
     },
 }
 
@@ -83,7 +83,7 @@ impl LeaseObserver {
     }
 
     /// Reads the Lease of `instance`, which has the form `NAMESPACE/NAME`.
-    pub async fn state(&self, instance: &str) -> LeaseState {
+    pub async fn read_state(&self, instance: &str) -> LeaseState {
         let Some((namespace, name)) = instance.split_once('/') else { return LeaseState::NotHeld };
         // No Lease can have an invalid name.
         if !is_dns1123_subdomain(namespace) || !is_dns1123_subdomain(name) {
@@ -94,7 +94,7 @@ impl LeaseObserver {
             Ok(lease) => self.observe(instance, lease.as_ref(), Instant::now()),
             Err(error) => {
                 let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
-                LeaseState::Unknown { why: format!("{error}{cause}") }
+                LeaseState::Unknown { message: format!("{error}{cause}") }
             }
         }
     }
@@ -116,7 +116,7 @@ impl LeaseObserver {
         let unchanged_for = now.saturating_duration_since(last.since);
         let duration = last.snapshot.duration.max(self.min_duration);
         match duration.checked_sub(unchanged_for) {
-            Some(wait) if !wait.is_zero() => LeaseState::Held { wait },
+            Some(expires_in) if !expires_in.is_zero() => LeaseState::Held { expires_in },
             _ => LeaseState::NotHeld,
         }
     }
@@ -156,7 +156,7 @@ mod tests {
     }
 
     fn wait(seconds: u64) -> LeaseState {
-        LeaseState::Held { wait: Duration::from_secs(seconds) }
+        LeaseState::Held { expires_in: Duration::from_secs(seconds) }
     }
 
     #[tokio::test]
@@ -214,10 +214,10 @@ mod tests {
     async fn a_lease_that_cannot_be_read_counts_as_held() {
         let forbidden = Scripted::refusal(403, "Forbidden", "you may not", json!({ "name": "op" }));
         let server = Server::answering([forbidden]);
-        let state = LeaseObserver::new(server.client()).state("belay/op").await;
+        let state = LeaseObserver::new(server.client()).read_state("belay/op").await;
 
-        let why = "read Lease belay/op: the API server answered 403: you may not".to_owned();
-        assert_eq!(state, LeaseState::Unknown { why });
+        let message = "read Lease belay/op: the API server answered 403: you may not".to_owned();
+        assert_eq!(state, LeaseState::Unknown { message });
         assert!(state.is_held());
 
         let path = "/apis/coordination.k8s.io/v1/namespaces/belay/leases/op";
@@ -232,7 +232,7 @@ mod tests {
     async fn a_missing_lease_is_not_held(#[case] instance: &str, #[case] requests: usize) {
         let missing = Scripted::refusal(404, "NotFound", "", json!({ "name": "op" }));
         let server = Server::answering([missing]);
-        let state = LeaseObserver::new(server.client()).state(instance).await;
+        let state = LeaseObserver::new(server.client()).read_state(instance).await;
         assert_eq!((state.is_held(), server.lines().len()), (false, requests));
     }
 }

@@ -134,10 +134,12 @@ impl Watched for Pod {
         let owner = owners.iter().find(|owner| owner.controller == Some(true))?;
         let labels = self.metadata.labels.as_ref();
         let revision = labels.and_then(|labels| labels.get(REVISION_LABEL)).cloned();
+        // The workload's template may change later, so `PodCache::facts` sets this on each read.
+        let is_new = false;
         Some(CachedPod {
             owner: owner.uid.clone(),
             revision,
-            facts: PodFacts::from_pod(self, false),
+            facts: PodFacts::from_pod(self, is_new),
         })
     }
 
@@ -256,10 +258,10 @@ impl PodCache {
     }
 
     /// Marks the objects of a kind as unknown after a failed list.
-    pub(super) fn mark_unknown<K: Watched>(&self, why: String) {
+    pub(super) fn mark_unknown<K: Watched>(&self, message: String) {
         self.update::<K>(Origin::List, |cached| {
-            let differs = cached.as_ref().err() != Some(&why);
-            *cached = Err(why);
+            let differs = cached.as_ref().err() != Some(&message);
+            *cached = Err(message);
             differs
         });
     }
@@ -287,8 +289,8 @@ impl PodCache {
     }
 
     /// Records why a kind is polled, or `None` once it is watched again.
-    pub(super) fn set_limitation<K: Watched>(&self, why: Option<String>) {
-        K::cached_kind(&mut self.lock()).limitation = why;
+    pub(super) fn set_limitation<K: Watched>(&self, limitation: Option<String>) {
+        K::cached_kind(&mut self.lock()).limitation = limitation;
     }
 
     pub(super) fn is_pending(&self) -> bool {
@@ -306,7 +308,7 @@ impl PodCache {
         let read = contents.pods.read_at.min(contents.replica_sets.read_at);
         let (pods, replica_sets) = match (&contents.pods.objects, &contents.replica_sets.objects) {
             (Ok(pods), Ok(replica_sets)) => (pods, replica_sets),
-            (Err(why), _) | (_, Err(why)) => return Fact::Unknown { why: why.clone(), read },
+            (Err(why), _) | (_, Err(why)) => return Fact::Unknown { reason: why.clone(), read },
         };
 
         let current = replica_sets::current(replica_sets.values(), workload);

@@ -57,7 +57,7 @@ impl PodSelector {
     ///
     /// # Errors
     /// [`NoSelector`], only for an object that the API server would reject too.
-    pub fn of(workload: &WorkloadObject) -> Result<Self, NoSelector> {
+    pub fn from_workload(workload: &WorkloadObject) -> Result<Self, NoSelector> {
         let selector = workload.spec.selector.clone().unwrap_or_default();
         let selector = match Selector::try_from(selector) {
             Ok(selector) => selector.to_string(),

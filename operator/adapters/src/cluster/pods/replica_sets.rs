@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belay_engine::{annotations::ContainerName, observed::WorkloadFacts, slim::ReplicaSet};
 
 /// The annotation in which the Deployment controller numbers its ReplicaSets.
-const REVISION: &str = "deployment.kubernetes.io/revision";
+const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ReplicaSetFacts {
@@ -16,7 +16,7 @@ pub(super) struct ReplicaSetFacts {
 }
 
 impl ReplicaSetFacts {
-    /// Returns `None` if the Deployment does not own the ReplicaSet.
+    /// Returns the facts of a ReplicaSet, or `None` if the Deployment does not own it.
     pub(super) fn owned_by(set: &ReplicaSet, deployment_uid: &str) -> Option<Self> {
         let metadata = &set.metadata;
         let owners = metadata.owner_references.as_deref().unwrap_or_default();
@@ -28,7 +28,7 @@ impl ReplicaSetFacts {
         }
 
         let annotations = metadata.annotations.as_ref();
-        let revision = annotations.and_then(|annotations| annotations.get(REVISION));
+        let revision = annotations.and_then(|annotations| annotations.get(REVISION_ANNOTATION));
         let containers = set.spec.pod()?.containers().into_iter();
         Some(Self {
             uid: metadata.uid.clone()?,

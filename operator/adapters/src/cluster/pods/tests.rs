@@ -198,7 +198,7 @@ fn a_selector_becomes_a_query_or_an_error(#[case] selector: Value, #[case] expec
         "spec": { "selector": selector, "template": {} },
     }))
     .unwrap();
-    let selector = PodSelector::of(&deployment);
+    let selector = PodSelector::from_workload(&deployment);
     assert_eq!(selector.as_ref().ok().map(|selector| selector.labels.as_str()), expected);
     if let Err(error) = selector {
         let text = error.to_string();

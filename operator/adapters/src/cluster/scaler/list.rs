@@ -20,7 +20,7 @@ pub struct ClaimedScaledObject {
     /// Whether our field manager owns any of the pause's annotations.
     pub is_owned: bool,
     /// Annotations that remain from a claim, and that our field manager no longer owns.
-    pub left_over: Vec<String>,
+    pub left_over_keys: Vec<String>,
 }
 
 impl ScalerReader {
@@ -58,14 +58,19 @@ impl PauseKeys {
         let namespace = metadata.namespace.clone().unwrap_or_default();
         let is_owned = self.owns_any(metadata);
         if let Some(claim) = self.claim(metadata) {
-            return Some(ClaimedScaledObject { namespace, claim, is_owned, left_over: Vec::new() });
+            return Some(ClaimedScaledObject {
+                namespace,
+                claim,
+                is_owned,
+                left_over_keys: Vec::new(),
+            });
         }
 
-        let left_over = self.left_over_keys(metadata);
+        let left_over_keys = self.left_over_keys(metadata);
         let claim = self.read_annotations(metadata)?;
-        if left_over.is_empty() {
+        if left_over_keys.is_empty() {
             return None;
         }
-        Some(ClaimedScaledObject { namespace, claim, is_owned: false, left_over })
+        Some(ClaimedScaledObject { namespace, claim, is_owned: false, left_over_keys })
     }
 }

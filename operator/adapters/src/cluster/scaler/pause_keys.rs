@@ -17,7 +17,7 @@ use belay_engine::{
 use belay_ownership::{FieldPath, Identity, Ownership};
 use kube::api::ObjectMeta;
 
-/// Longer annotation values are truncated.
+/// The length to which the value of an annotation is truncated.
 const MAX_VALUE: usize = 100;
 
 const ALL_PAUSES: [PauseKind; 4] =
@@ -31,21 +31,21 @@ pub(crate) const SCALE_IN_PAUSES: [PauseKind; 3] =
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PauseKeys {
     /// The key of the annotation `pause-owner`, with its prefix.
-    pub owner: String,
+    pub owner_key: String,
     /// The key of the annotation `pause-expires`, with its prefix.
-    pub expires: String,
+    pub expires_key: String,
     /// The field manager that writes pauses.
-    pub manager: String,
+    pub field_manager: String,
     /// The annotation keys with which an earlier operator marked its pauses.
     pub marks: Vec<String>,
 }
 
 impl PauseKeys {
-    pub fn of(settings: &Settings) -> Self {
+    pub fn from_settings(settings: &Settings) -> Self {
         Self {
-            owner: settings.prefix.key(AnnotationKey::PauseOwner),
-            expires: settings.prefix.key(AnnotationKey::PauseExpires),
-            manager: settings.pause_field_manager.clone(),
+            owner_key: settings.prefix.key(AnnotationKey::PauseOwner),
+            expires_key: settings.prefix.key(AnnotationKey::PauseExpires),
+            field_manager: settings.pause_field_manager.clone(),
             marks: settings.pause_marks.clone(),
         }
     }
@@ -53,8 +53,8 @@ impl PauseKeys {
     /// Whether `key` is one of KEDA's or Belay's pause annotations.
     pub fn is_pause_key(&self, key: &str) -> bool {
         ALL_PAUSES.iter().any(|kind| kind.key() == key)
-            || key == self.owner
-            || key == self.expires
+            || key == self.owner_key
+            || key == self.expires_key
             || self.marks.iter().any(|mark| mark == key)
     }
 
@@ -77,7 +77,7 @@ impl PauseKeys {
 
         let owned_keys = self.owned_keys(metadata);
         let mode = [PauseMode::Full, PauseMode::ScaleIn].into_iter().find(|mode| {
-            let Some(key) = PauseKind::of(*mode).map(PauseKind::key) else { return false };
+            let Some(key) = PauseKind::from_mode(*mode).map(PauseKind::key) else { return false };
             annotations.contains_key(key) && owned_keys.iter().any(|owned| owned == key)
         });
 
@@ -85,8 +85,8 @@ impl PauseKeys {
             scaled_object: metadata.name.clone().unwrap_or_default(),
             uid: metadata.uid.clone().unwrap_or_default(),
             resource_version: metadata.resource_version.clone().unwrap_or_default(),
-            claim: annotations.get(&self.owner).and_then(|text| PauseClaim::parse(text).ok()),
-            expires: annotations.get(&self.expires).and_then(|text| text.parse().ok()),
+            claim: annotations.get(&self.owner_key).and_then(|text| PauseClaim::parse(text).ok()),
+            expires: annotations.get(&self.expires_key).and_then(|text| text.parse().ok()),
             mode,
             marks,
         })
@@ -102,7 +102,7 @@ impl PauseKeys {
     /// Only in the second case is KEDA's annotation known to have no owner, and included.
     pub(super) fn left_over_keys(&self, metadata: &ObjectMeta) -> Vec<String> {
         let Some(annotations) = &metadata.annotations else { return Vec::new() };
-        let mut keys = vec![self.owner.as_str(), self.expires.as_str()];
+        let mut keys = vec![self.owner_key.as_str(), self.expires_key.as_str()];
         keys.retain(|key| annotations.contains_key(*key));
 
         let has_no_managers = metadata.managed_fields.as_ref().is_none_or(Vec::is_empty);
@@ -122,7 +122,7 @@ impl PauseKeys {
         // Few objects have an entry of our manager, so skip decoding the others.
         let our_entries: Vec<_> = entries
             .iter()
-            .filter(|entry| entry.manager.as_ref() == Some(&self.manager))
+            .filter(|entry| entry.manager.as_ref() == Some(&self.field_manager))
             .cloned()
             .collect();
         if our_entries.is_empty() {
@@ -130,7 +130,7 @@ impl PauseKeys {
         }
 
         let ownership = Ownership::decode(&our_entries);
-        let Some(entry) = ownership.entry(&Identity::applier(&self.manager)) else {
+        let Some(entry) = ownership.entry(&Identity::applier(&self.field_manager)) else {
             return Vec::new();
         };
 
@@ -138,13 +138,15 @@ impl PauseKeys {
         let owner_keys: Vec<_> = annotation_keys
             .filter(|key| is_pause_owner_key(key) && entry.has(&annotation_path(key)))
             .collect();
-        let is_of_another_operator = !owner_keys.is_empty() && !owner_keys.contains(&&self.owner);
+        let is_of_another_operator =
+            !owner_keys.is_empty() && !owner_keys.contains(&&self.owner_key);
         if is_of_another_operator {
             return Vec::new();
         }
 
         let keda_keys = ALL_PAUSES.map(PauseKind::key);
-        let keys = keda_keys.into_iter().chain([self.owner.as_str(), self.expires.as_str()]);
+        let keys =
+            keda_keys.into_iter().chain([self.owner_key.as_str(), self.expires_key.as_str()]);
         keys.filter(|key| entry.has(&annotation_path(key))).map(ToOwned::to_owned).collect()
     }
 
@@ -157,7 +159,7 @@ impl PauseKeys {
 
         let entries = metadata.managed_fields.as_deref().unwrap_or_default();
         let ownership = Ownership::decode(entries);
-        let our_identity = Identity::applier(&self.manager);
+        let our_identity = Identity::applier(&self.field_manager);
         // A manager whose entry cannot be decoded may own any annotation.
         let has_unknown_owners = !ownership.undecodable().is_empty();
 

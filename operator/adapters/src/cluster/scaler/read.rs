@@ -18,7 +18,7 @@ use crate::{
     },
 };
 
-/// Longer names and policies are truncated. No valid one is longer.
+/// The length to which names and policies are truncated. No valid one is longer.
 const MAX_NAME: usize = 253;
 
 /// Reads ScaledObjects and their HPAs.

@@ -26,7 +26,7 @@ const US: &str = "belay-operator-pause";
 
 fn keys() -> PauseKeys {
     let marks = vec!["old.example/paused-by".to_owned()];
-    PauseKeys::of(&Settings { pause_marks: marks, ..Settings::default() })
+    PauseKeys::from_settings(&Settings { pause_marks: marks, ..Settings::default() })
 }
 
 fn entry(manager: &str, operation: &str, keys: &[&str]) -> Value {

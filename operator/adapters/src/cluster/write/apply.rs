@@ -101,8 +101,9 @@ impl Writer {
         match self.sender.send::<WorkloadObject>(&operation, request).await {
             Ok(workload) => {
                 let manager = &self.settings.field_manager;
-                let surprise = unexpected_ownership(&workload, intent, &release_key, manager);
-                Ok(WriteResult::Applied { workload: Box::new(workload), surprise })
+                let unexpected_ownership =
+                    describe_unexpected_ownership(&workload, intent, &release_key, manager);
+                Ok(WriteResult::Applied { workload: Box::new(workload), unexpected_ownership })
             }
             Err(error) if error.is_denied_creation() => Err(error.into_conflict()),
             Err(error) => into_refusal(error).map(WriteResult::Refused),
@@ -139,8 +140,8 @@ fn apply_body(
     body["metadata"] = json!({
         "name": workload.name,
         "namespace": namespace,
-        "uid": intent.from.uid,
-        "resourceVersion": intent.from.resource_version,
+        "uid": intent.precondition.uid,
+        "resourceVersion": intent.precondition.resource_version,
         "annotations": { release_key: intent.release },
     });
     body
@@ -148,7 +149,7 @@ fn apply_body(
 
 /// Describes how our manager's `managedFields` entry differs from the applied fields. Extra fields
 /// would be removed by the next apply, and missing ones are not owned by Belay.
-fn unexpected_ownership(
+fn describe_unexpected_ownership(
     workload: &WorkloadObject,
     intent: &Intent,
     release_key: &str,

@@ -99,7 +99,7 @@ fn build_job(
     });
 
     for LiveContainer { name, image } in images {
-        let list = job.pointer_mut(&format!("/spec/template/spec/{}", name.list()));
+        let list = job.pointer_mut(&format!("/spec/template/spec/{}", name.list_field()));
         let containers = list.and_then(Value::as_array_mut).into_iter().flatten();
         for container in containers.filter(|container| container["name"] == name.name) {
             container["image"] = image.as_str().into();

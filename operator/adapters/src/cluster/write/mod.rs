@@ -47,7 +47,7 @@ impl Default for WriterSettings {
         Self {
             prefix: AnnotationPrefix::default(),
             field_manager: names::IMAGE_FIELD_MANAGER.to_owned(),
-            pause: PauseKeys::of(&Settings::default()),
+            pause: PauseKeys::from_settings(&Settings::default()),
             timeout: Duration::from_secs(40),
         }
     }
@@ -85,7 +85,7 @@ pub enum WriteResult {
         workload: Box<WorkloadObject>,
         /// Describes how the fields that our manager now owns differ from the applied ones, if they
         /// do.
-        surprise: Option<String>,
+        unexpected_ownership: Option<String>,
     },
     /// Annotations of a workload were set or removed.
     Annotated(Box<WorkloadObject>),
@@ -105,7 +105,8 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// `clock` must give the API server's time, from which throttling delays are measured.
+    /// Creates a writer. `clock` must give the API server's time, from which throttling delays are
+    /// measured.
     pub fn new(client: Client, clock: Clock, settings: WriterSettings) -> Self {
         Self { sender: ApiSender::new(client, clock, settings.timeout), settings }
     }
@@ -113,8 +114,8 @@ impl Writer {
     /// Carries out one step with exactly one request, and never retries.
     ///
     /// # Errors
-    /// [`RequestError`], whose [`Class`](super::Class) says whether to retry. After
-    /// [`Class::Transient`](super::Class::Transient), the write may have been committed.
+    /// [`RequestError`], whose [`ErrorClass`](super::ErrorClass) says whether to retry. After
+    /// [`Transient`](super::ErrorClass::Transient), the write may have been committed.
     pub async fn act(
         &self,
         scope: WriteScope<'_>,
@@ -137,39 +138,44 @@ impl Writer {
             }
             Step::WriteJob(write) => self.write_job(namespace, write).await,
 
-            Step::ReleaseStatus { name, from, status } => {
-                self.write_status(namespace, name, from, status).await.map(WriteResult::Release)
-            }
-            Step::RollbackStatus { name, from, status } => {
-                self.write_status(namespace, name, from, status).await.map(WriteResult::Rollback)
-            }
-            Step::PolicyStatus { name, from, status } => {
-                self.write_status(namespace, name, from, status).await.map(WriteResult::Policy)
-            }
+            Step::ReleaseStatus { name, precondition, status } => self
+                .write_status(namespace, name, precondition, status)
+                .await
+                .map(WriteResult::Release),
+            Step::RollbackStatus { name, precondition, status } => self
+                .write_status(namespace, name, precondition, status)
+                .await
+                .map(WriteResult::Rollback),
+            Step::PolicyStatus { name, precondition, status } => self
+                .write_status(namespace, name, precondition, status)
+                .await
+                .map(WriteResult::Policy),
 
-            Step::BlockRelease { name, from, value } => {
+            Step::BlockRelease { name, precondition, value } => {
                 let key = AnnotationKey::Blocked;
-                self.annotate(namespace, name, from, key, Some(value))
+                self.annotate(namespace, name, precondition, key, Some(value))
                     .await
                     .map(WriteResult::Release)
             }
-            Step::RecordMigration { name, from, value } => {
+            Step::RecordMigration { name, precondition, value } => {
                 let key = AnnotationKey::Migration;
-                self.annotate(namespace, name, from, key, Some(value))
+                self.annotate(namespace, name, precondition, key, Some(value))
                     .await
                     .map(WriteResult::Release)
             }
-            Step::MarkActive { name, from, active } => {
+            Step::MarkActive { name, precondition, active } => {
                 let key = AnnotationKey::Active;
                 let value = if *active { Some("true") } else { None };
-                self.annotate(namespace, name, from, key, value).await.map(WriteResult::Release)
+                self.annotate(namespace, name, precondition, key, value)
+                    .await
+                    .map(WriteResult::Release)
             }
-            Step::SaveStatus { kind, name, from, value } => {
+            Step::SaveStatus { kind, name, precondition, value } => {
                 let key = AnnotationKey::SavedStatus;
-                self.annotate_record(*kind, namespace, name, from, key, value).await
+                self.annotate_record(*kind, namespace, name, precondition, key, value).await
             }
-            Step::Annotate { kind, name, from, key, value } => {
-                self.annotate_record(*kind, namespace, name, from, *key, value).await
+            Step::Annotate { kind, name, precondition, key, value } => {
+                self.annotate_record(*kind, namespace, name, precondition, *key, value).await
             }
             Step::RecordSightings { uid, value } => {
                 // Only the leader writes this annotation, so the patch needs no resourceVersion.
@@ -181,25 +187,35 @@ impl Writer {
             }
 
             Step::Apply(intent) => self.apply(scope, intent, ApplyMode::Store).await,
-            Step::AnnotateWorkload { kind, name, from, annotations } => {
-                self.annotate_workload(namespace, kind, name, from, annotations).await
+            Step::AnnotateWorkload { kind, name, precondition, annotations } => {
+                self.annotate_workload(namespace, kind, name, precondition, annotations).await
             }
 
             Step::ClaimPause(intent) => self.claim_pause(namespace, intent).await,
-            Step::DropPause { scaled_object, from } => {
-                self.drop_pause(namespace, scaled_object, from).await
+            Step::DropPause { scaled_object, precondition } => {
+                self.drop_pause(namespace, scaled_object, precondition).await
             }
-            Step::RemovePause { scaled_object, from, marks } => {
-                self.remove_pause(scope, scaled_object, from, marks).await
+            Step::RemovePause { scaled_object, precondition, marks } => {
+                self.remove_pause(scope, scaled_object, precondition, marks).await
             }
 
-            Step::DeleteRelease { name, from } => {
-                self.delete::<Release>(namespace, name, &from.uid, Some(&from.resource_version))
-                    .await
+            Step::DeleteRelease { name, precondition } => {
+                self.delete::<Release>(
+                    namespace,
+                    name,
+                    &precondition.uid,
+                    Some(&precondition.resource_version),
+                )
+                .await
             }
-            Step::DeleteRollback { name, from } => {
-                self.delete::<Rollback>(namespace, name, &from.uid, Some(&from.resource_version))
-                    .await
+            Step::DeleteRollback { name, precondition } => {
+                self.delete::<Rollback>(
+                    namespace,
+                    name,
+                    &precondition.uid,
+                    Some(&precondition.resource_version),
+                )
+                .await
             }
             Step::DeletePod { name, uid } => self.delete::<Pod>(namespace, name, uid, None).await,
             Step::DeleteTarget { uid } => {

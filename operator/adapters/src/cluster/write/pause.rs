@@ -28,17 +28,20 @@ impl Writer {
     ) -> Result<WriteResult, RequestError> {
         let name = &intent.scaled_object;
         let operation = describe_operation::<ScaledObject>("claim the pause of", namespace, name);
-        let Some(key) = PauseKind::of(intent.mode).map(PauseKind::key) else {
+        let Some(key) = PauseKind::from_mode(intent.mode).map(PauseKind::key) else {
             return Err(RequestError::unsendable(&operation, "the mode none pauses nothing"));
         };
 
         let keys = &self.settings.pause;
         let annotations = json!({
             key: "true",
-            keys.owner.as_str(): intent.claim.to_annotation(),
-            keys.expires.as_str(): intent.expires.to_string(),
+            keys.owner_key.as_str(): intent.claim.to_annotation(),
+            keys.expires_key.as_str(): intent.expires.to_string(),
         });
-        match self.apply_pause(&operation, namespace, name, &intent.from, Some(annotations)).await {
+        match self
+            .apply_pause(&operation, namespace, name, &intent.precondition, Some(annotations))
+            .await
+        {
             Err(error) => into_refusal(error).map(WriteResult::Refused),
             paused => paused,
         }
@@ -56,6 +59,7 @@ impl Writer {
         self.apply_pause(&operation, namespace, name, precondition, None).await
     }
 
+    /// Makes `annotations` all that the pause field manager owns. With `None`, it owns nothing.
     async fn apply_pause(
         &self,
         operation: &str,
@@ -69,7 +73,7 @@ impl Writer {
             body["metadata"]["annotations"] = annotations;
         }
 
-        let params = PatchParams::apply(&self.settings.pause.manager).validation_strict();
+        let params = PatchParams::apply(&self.settings.pause.field_manager).validation_strict();
         let request =
             request_builder::<ScaledObject>(namespace).patch(name, &params, &Patch::Apply(&body));
         match self.sender.send(operation, request).await {
@@ -107,7 +111,7 @@ impl Writer {
 
         let removals: Value = keys.iter().map(|key| (key.clone(), Value::Null)).collect();
         let patch = metadata_patch(precondition, "annotations", &removals);
-        let params = merge_params(&self.settings.pause.manager);
+        let params = merge_params(&self.settings.pause.field_manager);
 
         let scaled_objects = request_builder::<ScaledObject>(scope.namespace);
         let request = scaled_objects.patch(name, &params, &Patch::Merge(&patch));

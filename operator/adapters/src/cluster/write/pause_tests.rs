@@ -27,7 +27,7 @@ fn writer(server: &Server) -> Writer {
         pause_field_manager: "pauser".to_owned(),
         ..Settings::default()
     };
-    let pause = PauseKeys::of(&settings);
+    let pause = PauseKeys::from_settings(&settings);
     let settings = WriterSettings { pause, ..WriterSettings::default() };
     Writer::new(server.client(), Clock::system(), settings)
 }
@@ -50,7 +50,7 @@ fn precondition() -> Precondition {
 fn claim(mode: PauseMode) -> Step {
     Step::ClaimPause(PauseIntent {
         scaled_object: "web-scaler".to_owned(),
-        from: precondition(),
+        precondition: precondition(),
         mode,
         claim: PauseClaim {
             instance: "belay/op".to_owned(),
@@ -109,7 +109,8 @@ async fn a_claim_that_pauses_nothing_is_not_sent() {
 
 #[tokio::test]
 async fn dropping_a_pause_applies_only_the_preconditions() {
-    let step = Step::DropPause { scaled_object: "web-scaler".to_owned(), from: precondition() };
+    let step =
+        Step::DropPause { scaled_object: "web-scaler".to_owned(), precondition: precondition() };
     let (result, request) = act(answer(), step).await;
     assert!(matches!(result, Ok(WriteResult::Paused(_))), "{result:?}");
     let request = request.unwrap();
@@ -120,8 +121,11 @@ async fn dropping_a_pause_applies_only_the_preconditions() {
 #[tokio::test]
 async fn removing_an_earlier_operators_pause_removes_its_marks_too() {
     let marks = vec!["old.example/by".to_owned()];
-    let step =
-        Step::RemovePause { scaled_object: "web-scaler".to_owned(), from: precondition(), marks };
+    let step = Step::RemovePause {
+        scaled_object: "web-scaler".to_owned(),
+        precondition: precondition(),
+        marks,
+    };
 
     let (result, request) = act(answer(), step).await;
     assert!(matches!(result, Ok(WriteResult::Paused(_))), "{result:?}");
@@ -182,7 +186,8 @@ async fn a_refused_claim_is_a_refusal_or_a_conflict(
 #[tokio::test]
 async fn a_write_without_keda_is_a_transient_error() {
     let answer = Scripted::Response(404, Vec::new(), "404 page not found".to_owned());
-    let step = Step::DropPause { scaled_object: "web-scaler".to_owned(), from: precondition() };
+    let step =
+        Step::DropPause { scaled_object: "web-scaler".to_owned(), precondition: precondition() };
     let (result, _) = act(answer, step).await;
     assert_eq!(result.unwrap_err().class(), ErrorClass::Transient);
 }

@@ -12,7 +12,7 @@ use kube::core::Status;
 
 use crate::cluster::{ErrorClass, RequestError, send::causes};
 
-/// Longer messages from the API server are truncated.
+/// The length to which a message from the API server is truncated.
 pub(super) const MAX_MESSAGE: usize = 2500;
 
 /// Turns a field conflict or a denial into a [`RefusalCause`]. Other errors stay errors.

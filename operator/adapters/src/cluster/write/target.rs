@@ -21,7 +21,7 @@ impl Writer {
     ///
     /// # Errors
     /// [`RequestError`]. If the object exists although `existing` is `None`, the class is
-    /// [`Conflict`](super::super::Class::Conflict).
+    /// [`Conflict`](crate::cluster::ErrorClass::Conflict).
     pub async fn write_target(
         &self,
         scope: WriteScope<'_>,

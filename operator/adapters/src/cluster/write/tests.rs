@@ -77,7 +77,7 @@ fn intent(force: bool) -> Intent {
         image: image.into(),
     };
     Intent {
-        from: Precondition { uid: "u-1".into(), resource_version: "7".into() },
+        precondition: Precondition { uid: "u-1".into(), resource_version: "7".into() },
         generation: 3,
         images: vec![image(false, "app", "r/web:2"), image(true, "migrate", "r/web:2")],
         release: "web-target-1234567".into(),
@@ -128,7 +128,7 @@ async fn a_status_is_replaced_whole_with_preconditions() {
     let status = ReleaseStatus { repository_id: Some(5), ..ReleaseStatus::default() };
     let expected = serde_json::to_value(&status).unwrap();
     let name = "web-target-1234567".to_owned();
-    let step = Step::ReleaseStatus { name, from: precondition(), status: Box::new(status) };
+    let step = Step::ReleaseStatus { name, precondition: precondition(), status: Box::new(status) };
 
     let (result, request) = act(Scripted::ok(&release_answer()), step).await;
     assert!(matches!(result, Ok(WriteResult::Release(_))), "{result:?}");
@@ -149,7 +149,8 @@ async fn a_status_is_replaced_whole_with_preconditions() {
 #[tokio::test]
 async fn a_stale_status_is_a_conflict_that_names_the_object() {
     let status = Box::new(RollbackStatus::default());
-    let step = Step::RollbackStatus { name: "back".to_owned(), from: precondition(), status };
+    let step =
+        Step::RollbackStatus { name: "back".to_owned(), precondition: precondition(), status };
     let answer = Scripted::refusal(409, "Conflict", "the object has been modified", json!({}));
     let (result, request) = act(answer, step).await;
 
@@ -162,8 +163,11 @@ async fn a_stale_status_is_a_conflict_that_names_the_object() {
 
 #[tokio::test]
 async fn a_block_is_one_annotation_under_the_prefix() {
-    let step =
-        Step::BlockRelease { name: "r".to_owned(), from: precondition(), value: "{}".to_owned() };
+    let step = Step::BlockRelease {
+        name: "r".to_owned(),
+        precondition: precondition(),
+        value: "{}".to_owned(),
+    };
     let (result, request) = act(Scripted::ok(&release_answer()), step).await;
     assert!(matches!(result, Ok(WriteResult::Release(_))), "{result:?}");
     assert_eq!(request.line, format!("PATCH {RELEASES}/r"));
@@ -179,7 +183,7 @@ async fn a_block_is_one_annotation_under_the_prefix() {
 #[case::gone_before(Scripted::refusal(404, "NotFound", "", json!({ "name": "r" })))]
 #[tokio::test]
 async fn a_delete_has_preconditions_and_accepts_a_missing_object(#[case] answer: Scripted) {
-    let step = Step::DeleteRelease { name: "r".to_owned(), from: precondition() };
+    let step = Step::DeleteRelease { name: "r".to_owned(), precondition: precondition() };
     let (result, request) = act(answer, step).await;
     assert_eq!(result.unwrap(), WriteResult::Deleted);
     assert_eq!(request.line, format!("DELETE {RELEASES}/r"));
@@ -262,11 +266,11 @@ fn with_entries(entries: Vec<Value>) -> Value {
 
 async fn surprise_in(answer: &Value) -> Option<String> {
     let (result, _) = act(Scripted::ok(answer), Step::Apply(intent(false))).await;
-    let WriteResult::Applied { workload, surprise } = result.unwrap() else {
+    let WriteResult::Applied { workload, unexpected_ownership } = result.unwrap() else {
         panic!("not applied")
     };
     assert_eq!(workload.metadata.name.as_deref(), Some("web"));
-    surprise
+    unexpected_ownership
 }
 
 #[tokio::test]

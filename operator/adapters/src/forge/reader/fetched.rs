@@ -26,7 +26,7 @@ impl<T> Fetched<T> {
         match self {
             Self::Found(value) => Fetched::Found(convert(value)),
             Self::NotFound => Fetched::NotFound,
-            Self::Unknown(why) => Fetched::Unknown(why),
+            Self::Unknown(failure) => Fetched::Unknown(failure),
         }
     }
 
@@ -37,10 +37,11 @@ impl<T> Fetched<T> {
         identity: &Result<RepoIdentity, ReadFailure>,
     ) -> Result<Option<T>, ReadFailure> {
         match (self, identity) {
+            // Nothing counts that was read from a repository that is now hidden.
             (_, Err(ReadFailure::Hidden)) => Err(ReadFailure::Hidden),
             (Self::Found(value), _) => Ok(Some(value)),
-            (Self::Unknown(why), _) => Err(why),
-            (Self::NotFound, Err(why)) => Err(why.clone()),
+            (Self::Unknown(failure), _) => Err(failure),
+            (Self::NotFound, Err(failure)) => Err(failure.clone()),
             (Self::NotFound, Ok(_)) => Ok(None),
         }
     }

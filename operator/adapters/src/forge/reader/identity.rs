@@ -13,7 +13,7 @@ use crate::{
 
 impl RepoReader<'_> {
     /// Returns the cached identity if nothing has changed, and otherwise looks the name up.
-    pub(super) async fn identity(
+    pub(super) async fn read_identity(
         &mut self,
         now: Timestamp,
     ) -> Result<Result<RepoIdentity, ReadFailure>, Restart> {
@@ -25,7 +25,7 @@ impl RepoReader<'_> {
 
         let identity = match self.look_up_name().await? {
             Ok(identity) => identity,
-            Err(why) => return Ok(Err(why)),
+            Err(failure) => return Ok(Err(failure)),
         };
 
         let previous = self.cache.identity.replace(identity.clone());
@@ -39,9 +39,10 @@ impl RepoReader<'_> {
         Ok(Ok(identity))
     }
 
+    /// Asks GitHub which repository has the name, and follows a rename.
     async fn look_up_name(&mut self) -> Result<Result<RepoIdentity, ReadFailure>, Restart> {
         let path = format!("/repos/{}", self.repo);
-        let response = self.get::<JsonObject<RepositoryBody>>(&path).await;
+        let response = self.get_and_count::<JsonObject<RepositoryBody>>(&path).await;
 
         Ok(match response.into() {
             ForgeResponse::Found { page, .. } => {
@@ -65,25 +66,26 @@ impl RepoReader<'_> {
                 Some(id) => self.look_up_id(id).await,
                 None => Err(ReadFailure::Hidden),
             },
-            ForgeResponse::Unknown { why, .. } => Err(why),
+            ForgeResponse::Unknown { failure, .. } => Err(failure),
         })
     }
 
     /// Looks up a repository that was renamed.
     async fn look_up_id(&mut self, id: u64) -> Result<RepoIdentity, ReadFailure> {
-        let response = self.get::<JsonObject<RepositoryBody>>(&format!("/repositories/{id}")).await;
+        let response =
+            self.get_and_count::<JsonObject<RepositoryBody>>(&format!("/repositories/{id}")).await;
         let page = match response.into() {
             ForgeResponse::Found { page, .. } => page,
             ForgeResponse::Missing => return Err(ReadFailure::Hidden),
             ForgeResponse::Moved(_) => return Err(unfollowed_redirect()),
-            ForgeResponse::Unknown { why, .. } => return Err(why),
+            ForgeResponse::Unknown { failure, .. } => return Err(failure),
         };
 
         let JsonObject(repository) = page.value.as_ref();
         if repository.id != id {
             return Err(ReadFailure::unexpected("GitHub has another repository under the id"));
         }
-        Ok(RepoIdentity { moved: true, ..identity_of(repository) })
+        Ok(RepoIdentity { is_renamed: true, ..identity_of(repository) })
     }
 }
 
@@ -91,7 +93,7 @@ fn identity_of(repository: &RepositoryBody) -> RepoIdentity {
     RepoIdentity {
         id: repository.id,
         full_name: belay_api::limits::clip(&repository.full_name, belay_api::limits::PRINCIPAL),
-        private: repository.private,
-        moved: false,
+        is_private: repository.private,
+        is_renamed: false,
     }
 }

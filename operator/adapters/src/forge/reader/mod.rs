@@ -61,35 +61,36 @@ impl<'a> RepoReader<'a> {
         Self { client, repo, cache, requests: RequestCounts::default() }
     }
 
+    /// Reads the wanted parts of the repository, and then its identity.
     pub(super) async fn read(&mut self, wants: &WantedReleases) -> Result<PollResult, Restart> {
         let now = self.client.now();
         // While the repository stays hidden, one request is enough to show that.
         if self.cache.is_hidden
-            && let Err(why) = self.identity(now).await?
+            && let Err(failure) = self.read_identity(now).await?
         {
-            return Ok(PollResult::unknown(now, wants, &why));
+            return Ok(PollResult::unknown(now, wants, &failure));
         }
 
         let base = match self.cache.renamed_id {
             Some(id) => format!("/repositories/{id}"),
             None => format!("/repos/{}", self.repo),
         };
-        let releases = self.releases(&base, wants, now).await?;
-        let commits = if wants.commits {
+        let releases = self.read_releases(&base, wants, now).await?;
+        let commits = if wants.needs_commits {
             let published = releases.all().filter(|release| !release.draft);
             let tags = published.map(|release| release.tag.to_string()).collect();
-            Some(self.commits(&base, tags).await?)
+            Some(self.read_commits(&base, tags).await?)
         } else {
             None
         };
 
-        let identity = self.identity(now).await?;
+        let identity = self.read_identity(now).await?;
         self.cache.is_hidden = identity == Err(ReadFailure::Hidden);
 
         let FetchedReleases { latest, list, recent, backport, by_tag } = releases;
         let tags = by_tag.into_iter().map(|(tag, release)| (tag, release.into_optional(&identity)));
         Ok(PollResult {
-            at: now,
+            started_at: now,
             latest: latest.map(|latest| latest.into_optional(&identity)),
             list: list.map(|list| list.into_required(&identity)),
             recent: recent.map(|page| page.into_required(&identity)),
@@ -102,26 +103,26 @@ impl<'a> RepoReader<'a> {
     }
 
     /// Reads the wanted releases. `base` is the repository's path in the API.
-    async fn releases(
+    async fn read_releases(
         &mut self,
         base: &str,
         wants: &WantedReleases,
         now: Timestamp,
     ) -> Result<FetchedReleases, Restart> {
         let mut releases = FetchedReleases::default();
-        if wants.latest {
-            releases.latest = Some(self.latest(base).await?);
+        if wants.needs_latest {
+            releases.latest = Some(self.read_latest(base).await?);
         }
-        if wants.list {
-            releases.list = Some(self.list(base, MAX_PAGES).await?);
+        if wants.needs_all_pages {
+            releases.list = Some(self.list_releases(base, MAX_PAGES).await?);
         }
-        if wants.recent {
-            releases.recent = Some(self.first_page(base, releases.latest.as_ref()).await?);
+        if wants.needs_first_page {
+            releases.recent = Some(self.read_first_page(base, releases.latest.as_ref()).await?);
         }
-        if wants.backport {
+        if wants.needs_backport_check {
             releases.backport = Some(match &releases.latest {
                 Some(Fetched::Found(latest)) => {
-                    self.first_page_if_backport(base, latest, releases.recent.clone()).await?
+                    self.read_first_page_if_backport(base, latest, releases.recent.clone()).await?
                 }
                 _ => Fetched::Found(Vec::new()),
             });
@@ -130,27 +131,34 @@ impl<'a> RepoReader<'a> {
         // Pages of releases are large, so they are cached only while somebody needs them.
         let is_backport =
             matches!(&releases.backport, Some(Fetched::Found(page)) if !page.is_empty());
-        let needs_pages = wants.list || wants.recent || is_backport;
+        let needs_pages = wants.needs_all_pages || wants.needs_first_page || is_backport;
         if !needs_pages && self.cache.first_page.take().is_some() {
             self.client.forget_below(&format!("{base}/releases?"));
         }
 
-        releases.by_tag = self.releases_by_tag(base, wants, releases.latest.as_ref(), now).await?;
+        releases.by_tag =
+            self.read_releases_by_tag(base, wants, releases.latest.as_ref(), now).await?;
         Ok(releases)
     }
 
     /// Requests a part of the repository's content.
-    async fn fetch<T>(&mut self, path: &str) -> Result<Fetched<Page<T>>, Restart>
+    async fn read_content<T>(&mut self, path: &str) -> Result<Fetched<Page<T>>, Restart>
     where
         T: DeserializeOwned + Send + Sync + 'static,
     {
-        let response = self.get(path).await;
-        self.content_of(response.into())
+        let response = self.get_and_count(path).await;
+        self.extract_content(response.into())
     }
 
     /// Extracts the content of a response, or restarts the read if the repository was renamed.
-    fn content_of<T>(&mut self, response: ForgeResponse<T>) -> Result<Fetched<Page<T>>, Restart> {
-        if matches!(response, ForgeResponse::Found { fresh: true, .. } | ForgeResponse::Missing) {
+    fn extract_content<T>(
+        &mut self,
+        response: ForgeResponse<T>,
+    ) -> Result<Fetched<Page<T>>, Restart> {
+        if matches!(
+            response,
+            ForgeResponse::Found { is_modified: true, .. } | ForgeResponse::Missing
+        ) {
             // The content may be another repository's. This stays unset until the identity has been
             // looked up again, even if all later responses are 304s.
             self.cache.verified_at = None;
@@ -164,20 +172,21 @@ impl<'a> RepoReader<'a> {
                 Err(Restart)
             }
             ForgeResponse::Moved(_) => Ok(Fetched::Unknown(unfollowed_redirect())),
-            ForgeResponse::Unknown { why, .. } => Ok(Fetched::Unknown(why)),
+            ForgeResponse::Unknown { failure, .. } => Ok(Fetched::Unknown(failure)),
         }
     }
 
     /// Sends a request, and counts it.
-    async fn get<T>(&mut self, path: &str) -> Result<ForgeResponse<T>, ForgeError>
+    async fn get_and_count<T>(&mut self, path: &str) -> Result<ForgeResponse<T>, ForgeError>
     where
         T: DeserializeOwned + Send + Sync + 'static,
     {
         let response = self.client.get(path).await;
 
-        let was_sent = !matches!(response, Ok(ForgeResponse::Unknown { asked: false, .. }));
-        let is_not_modified = matches!(response, Ok(ForgeResponse::Found { fresh: false, .. }));
-        self.requests.all += u32::from(was_sent);
+        let was_sent = !matches!(response, Ok(ForgeResponse::Unknown { was_sent: false, .. }));
+        let is_not_modified =
+            matches!(response, Ok(ForgeResponse::Found { is_modified: false, .. }));
+        self.requests.total += u32::from(was_sent);
         self.requests.not_modified += u32::from(is_not_modified);
         response
     }

@@ -23,12 +23,13 @@ use crate::{
 };
 
 /// The characters to escape in a path segment.
-const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+const ESCAPED_IN_SEGMENT: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 impl RepoReader<'_> {
     /// Reads the release of each wanted tag. A tag that had none is not requested again until the
     /// repository changes or its identity is due for a check.
-    pub(super) async fn releases_by_tag(
+    pub(super) async fn read_releases_by_tag(
         &mut self,
         base: &str,
         wants: &WantedReleases,
@@ -47,8 +48,8 @@ impl RepoReader<'_> {
             } else if self.cache.missing_tags.contains(tag) {
                 Fetched::NotFound
             } else {
-                let segment = utf8_percent_encode(tag, SEGMENT);
-                self.release(&format!("{base}/releases/tags/{segment}")).await?
+                let segment = utf8_percent_encode(tag, ESCAPED_IN_SEGMENT);
+                self.read_release(&format!("{base}/releases/tags/{segment}")).await?
             };
 
             if release == Fetched::NotFound {
@@ -61,40 +62,43 @@ impl RepoReader<'_> {
 
     /// Reads the latest release. After a 404, the list distinguishes "no releases" from "no
     /// permission". Polling the list costs no rate limit while it stays empty.
-    pub(super) async fn latest(&mut self, base: &str) -> Result<Fetched<ListedVersion>, Restart> {
+    pub(super) async fn read_latest(
+        &mut self,
+        base: &str,
+    ) -> Result<Fetched<ListedVersion>, Restart> {
         let list_path = format!("{base}/releases?per_page=1");
         if self.cache.has_no_releases {
-            let page = self.fetch::<Vec<ReleaseBody>>(&list_path).await?;
+            let page = self.read_content::<Vec<ReleaseBody>>(&list_path).await?;
             if page.found().is_some_and(|page| page.value.is_empty()) {
                 return Ok(Fetched::NotFound);
             }
             self.cache.has_no_releases = false;
         }
 
-        let latest = self.release(&format!("{base}/releases/latest")).await?;
+        let latest = self.read_release(&format!("{base}/releases/latest")).await?;
         if latest != Fetched::NotFound {
             return Ok(latest);
         }
 
-        Ok(match self.fetch::<Vec<ReleaseBody>>(&list_path).await? {
+        Ok(match self.read_content::<Vec<ReleaseBody>>(&list_path).await? {
             Fetched::Found(page) => {
                 self.cache.has_no_releases = page.value.is_empty();
                 Fetched::NotFound
             }
             Fetched::NotFound => Fetched::Unknown(no_permission()),
-            Fetched::Unknown(why) => Fetched::Unknown(why),
+            Fetched::Unknown(failure) => Fetched::Unknown(failure),
         })
     }
 
-    async fn release(&mut self, path: &str) -> Result<Fetched<ListedVersion>, Restart> {
-        let page = self.fetch::<ReleaseBody>(path).await?;
+    async fn read_release(&mut self, path: &str) -> Result<Fetched<ListedVersion>, Restart> {
+        let page = self.read_content::<ReleaseBody>(path).await?;
         Ok(page.map(|page| page.value.0.clone()))
     }
 
     /// Reads the first page of releases. Its ETag changes with every asset download, so every poll
     /// can cost a request. A page that behaves like that is read only once an hour, and when the
     /// latest release changes.
-    pub(super) async fn first_page(
+    pub(super) async fn read_first_page(
         &mut self,
         base: &str,
         latest: Option<&Fetched<ListedVersion>>,
@@ -108,7 +112,8 @@ impl RepoReader<'_> {
         }
 
         let not_modified_before = self.requests.not_modified;
-        let page = self.list(base, 1).await?.map(|list| list.items);
+        let max_pages = 1;
+        let page = self.list_releases(base, max_pages).await?.map(|list| list.items);
         if let Fetched::Found(releases) = &page {
             let was_downloaded = self.requests.not_modified == not_modified_before;
             let is_unchanged = cached.is_some_and(|cached| cached.releases == *releases);
@@ -124,7 +129,7 @@ impl RepoReader<'_> {
     /// Returns the first page of releases if `latest` is a backport, and otherwise an empty list.
     /// Once a release is known not to be a backport, it is not checked again, so the check costs no
     /// requests while nothing changes. `first_page` is set if that page has just been read.
-    pub(super) async fn first_page_if_backport(
+    pub(super) async fn read_first_page_if_backport(
         &mut self,
         base: &str,
         latest: &ListedVersion,
@@ -136,7 +141,7 @@ impl RepoReader<'_> {
 
         let page = match first_page {
             Some(page) => page,
-            None => self.first_page(base, Some(&Fetched::Found(latest.clone()))).await?,
+            None => self.read_first_page(base, Some(&Fetched::Found(latest.clone()))).await?,
         };
         if page.found().is_some_and(|releases| !is_backport(latest, releases)) {
             self.cache.non_backport_tag = Some(latest.tag.to_string());
@@ -147,7 +152,7 @@ impl RepoReader<'_> {
 
     /// Reads the commit of each of `tags`. A release names only the branch that its tag was made
     /// from.
-    pub(super) async fn commits(
+    pub(super) async fn read_commits(
         &mut self,
         base: &str,
         tags: BTreeSet<String>,
@@ -155,10 +160,10 @@ impl RepoReader<'_> {
         let mut commits = BTreeMap::new();
         for number in 1..=MAX_PAGES {
             let path = format!("{base}/tags?per_page=100&page={number}");
-            let page = match self.fetch::<Vec<JsonObject<TagBody>>>(&path).await? {
+            let page = match self.read_content::<Vec<JsonObject<TagBody>>>(&path).await? {
                 Fetched::Found(page) => page,
                 Fetched::NotFound => return Ok(Fetched::NotFound),
-                Fetched::Unknown(why) => return Ok(Fetched::Unknown(why)),
+                Fetched::Unknown(failure) => return Ok(Fetched::Unknown(failure)),
             };
 
             for JsonObject(tag) in page.value.iter() {
@@ -168,7 +173,7 @@ impl RepoReader<'_> {
                     commits.insert(tag.name.clone(), commit.to_owned());
                 }
             }
-            if !page.more || commits.len() == tags.len() {
+            if !page.has_next || commits.len() == tags.len() {
                 break;
             }
         }
@@ -177,7 +182,7 @@ impl RepoReader<'_> {
 
     /// Reads up to `max_pages` pages of releases. If a page is too large or too slow, it starts
     /// again with smaller pages.
-    pub(super) async fn list(
+    pub(super) async fn list_releases(
         &mut self,
         base: &str,
         max_pages: u32,
@@ -191,7 +196,7 @@ impl RepoReader<'_> {
         let mut number = 1;
         while number <= max_pages {
             let path = format!("{base}/releases?per_page={}&page={number}", size.releases);
-            let response = self.get::<Vec<ReleaseBody>>(&path).await;
+            let response = self.get_and_count::<Vec<ReleaseBody>>(&path).await;
             if is_too_large_or_slow(&response)
                 && let Some(smaller) = size.smaller()
             {
@@ -201,14 +206,14 @@ impl RepoReader<'_> {
                 continue;
             }
 
-            let page = match self.content_of(response.into())? {
+            let page = match self.extract_content(response.into())? {
                 Fetched::Found(page) => page,
                 Fetched::NotFound => return Ok(Fetched::NotFound),
-                Fetched::Unknown(why) => return Ok(Fetched::Unknown(why)),
+                Fetched::Unknown(failure) => return Ok(Fetched::Unknown(failure)),
             };
             list.items.extend(page.value.iter().map(|ReleaseBody(release)| release.clone()));
-            list.truncated = page.more;
-            if !page.more {
+            list.truncated = page.has_next;
+            if !page.has_next {
                 break;
             }
             number += 1;

@@ -24,11 +24,11 @@ use crate::clock::after;
 const STS: &str = "AWS STS";
 const AGENT: &str = "the EKS Pod Identity agent";
 const ECR: &str = "ECR's API";
-const HEADERS: [(&str, &str); 2] = [
+const ECR_HEADERS: [(&str, &str); 2] = [
     ("content-type", "application/x-amz-json-1.1"),
     ("x-amz-target", "AmazonEC2ContainerRegistry_V20150921.GetAuthorizationToken"),
 ];
-const BODY: &str = "{}";
+const ECR_BODY: &str = "{}";
 
 /// An ECR region. One token is valid for the registries of all accounts in it.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -39,8 +39,8 @@ pub(super) struct Region {
 }
 
 impl Region {
-    /// Returns `None` unless `host` is an ECR registry.
-    pub(super) fn of_registry(host: &str) -> Option<Self> {
+    /// Returns the region of an ECR registry, or `None` for any other host.
+    pub(super) fn from_registry_host(host: &str) -> Option<Self> {
         let labels: Vec<_> = host.split('.').collect();
         let (name, api) = match labels[..] {
             [_, "dkr", service @ ("ecr" | "ecr-fips"), name, "amazonaws", "com"]
@@ -76,15 +76,15 @@ pub(super) async fn fetch_token(
     // A web identity token (IRSA) wins over the agent, as in AWS's SDKs.
     let has_web_identity = client.variable("AWS_WEB_IDENTITY_TOKEN_FILE").is_ok();
     let keys = match client.variable("AWS_CONTAINER_CREDENTIALS_FULL_URI") {
-        Ok(agent) if !has_web_identity => keys_from_agent(client, agent).await?,
-        _ => keys_from_sts(client, region).await?,
+        Ok(agent) if !has_web_identity => fetch_keys_from_agent(client, agent).await?,
+        _ => fetch_keys_from_sts(client, region).await?,
     };
 
     let url = client.variable("AWS_ENDPOINT_URL_ECR").unwrap_or(&region.api);
     let headers = signed_headers(url, &region.name, keys, client.clock.now())
         .map_err(|error| TokenError::Signature { service: ECR, error })?;
     let answer: Value =
-        client.send_for_json(ECR, client.remote.post(url).headers(headers).body(BODY)).await?;
+        client.send_for_json(ECR, client.remote.post(url).headers(headers).body(ECR_BODY)).await?;
     parse_token(&answer["authorizationData"][0]).ok_or_else(|| no_token(ECR))
 }
 
@@ -98,7 +98,10 @@ fn parse_token(data: &Value) -> Option<Token> {
     Some(Token::new(username, password, after(Timestamp::UNIX_EPOCH, since_epoch)))
 }
 
-async fn keys_from_sts(client: &TokenClient, registry: &Region) -> Result<Credentials, TokenError> {
+async fn fetch_keys_from_sts(
+    client: &TokenClient,
+    registry: &Region,
+) -> Result<Credentials, TokenError> {
     // Prefer the cluster's region: an isolated network has a private endpoint only there.
     let region = client.variable("AWS_REGION").unwrap_or(&registry.name);
     let regional = format!("https://sts.{region}.{}", domain(region));
@@ -119,7 +122,7 @@ async fn keys_from_sts(client: &TokenClient, registry: &Region) -> Result<Creden
     validate_keys(STS, field("AccessKeyId"), field("SecretAccessKey"), field("SessionToken"))
 }
 
-async fn keys_from_agent(client: &TokenClient, url: &str) -> Result<Credentials, TokenError> {
+async fn fetch_keys_from_agent(client: &TokenClient, url: &str) -> Result<Credentials, TokenError> {
     let token = client.read_token_file("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").await?;
     let mut token = HeaderValue::try_from(token)
         .map_err(|_| TokenError::MalformedPodToken { service: AGENT })?;
@@ -131,7 +134,8 @@ async fn keys_from_agent(client: &TokenClient, url: &str) -> Result<Credentials,
     validate_keys(AGENT, field("AccessKeyId"), field("SecretAccessKey"), field("Token"))
 }
 
-/// Accepts only visible ASCII, because the signing crate panics on an invalid header value.
+/// Builds the keys from a response's fields. It accepts only visible ASCII, because the signing
+/// crate panics on an invalid header value.
 fn validate_keys(
     service: &'static str,
     id: Option<&str>,
@@ -170,12 +174,12 @@ fn signed_headers(
     let signable = SignableRequest::new(
         "POST",
         url.as_str(),
-        HEADERS.into_iter(),
-        SignableBody::Bytes(BODY.as_bytes()),
+        ECR_HEADERS.into_iter(),
+        SignableBody::Bytes(ECR_BODY.as_bytes()),
     )?;
 
     let mut request = http::Request::builder();
-    for (name, value) in HEADERS {
+    for (name, value) in ECR_HEADERS {
         request = request.header(name, value);
     }
     let mut request = request.body(())?;
@@ -214,7 +218,7 @@ mod tests {
     #[case("dkr-ecr.us-east-1.on.aws", "ecr.us-east-1.api.aws")]
     fn the_api_url_follows_from_the_registrys_host(#[case] registry: &str, #[case] api: &str) {
         assert_eq!(
-            Region::of_registry(&format!("123456789012.{registry}")).unwrap().api,
+            Region::from_registry_host(&format!("123456789012.{registry}")).unwrap().api,
             format!("https://{api}")
         );
     }

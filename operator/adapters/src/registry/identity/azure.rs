@@ -14,7 +14,7 @@ use crate::registry::{Registry, RequestKind};
 
 const ENTRA: &str = "Microsoft Entra ID";
 /// This user name tells the registry that the password is a refresh token.
-const USER: &str = "00000000-0000-0000-0000-000000000000";
+const REFRESH_TOKEN_USER: &str = "00000000-0000-0000-0000-000000000000";
 
 /// Whether `host` is an Azure Container Registry.
 pub(super) fn is_registry(host: &str) -> bool {
@@ -65,5 +65,5 @@ pub(super) async fn fetch_token(
 fn parse_token(token: &str) -> Option<Token> {
     let jwt = insecure_decode::<Value>(token).ok()?;
     let expires = jwt.claims["exp"].as_i64()?;
-    Some(Token::new(USER, token, Timestamp::from_second(expires).ok()?))
+    Some(Token::new(REFRESH_TOKEN_USER, token, Timestamp::from_second(expires).ok()?))
 }

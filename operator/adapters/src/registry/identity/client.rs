@@ -18,10 +18,10 @@ const ERROR_CODE_LIMIT: usize = 50;
 
 /// The HTTP clients and the environment with which tokens are fetched.
 pub(super) struct TokenClient {
-    /// For the node's agent or metadata server, which a proxy cannot reach.
+    /// The client for the node's agent or metadata server, which a proxy cannot reach.
     pub(super) local: Client,
-    /// For the cloud's APIs. It skips the address check, because private endpoints have private
-    /// addresses.
+    /// The client for the cloud's APIs. It skips the address check, because private endpoints have
+    /// private addresses.
     pub(super) remote: Client,
     pub(super) clock: Clock,
     environment: Environment,

@@ -69,11 +69,12 @@ enum Audience {
 }
 
 impl Audience {
-    /// Returns `None` for a registry outside the cloud, which must never receive a token.
+    /// Returns the audience of a registry, or `None` if it is outside the cloud and must therefore
+    /// never receive a token.
     fn for_registry(cloud: Cloud, registry: &str) -> Option<Self> {
         let host = registry.split(':').next()?;
         match cloud {
-            Cloud::Aws => aws::Region::of_registry(host).map(Self::Ecr),
+            Cloud::Aws => aws::Region::from_registry_host(host).map(Self::Ecr),
             Cloud::Google if google::is_registry(host) => Some(Self::Google),
             Cloud::Azure if azure::is_registry(host) => Some(Self::Acr(registry.to_owned())),
             Cloud::Google | Cloud::Azure => None,
@@ -104,7 +105,7 @@ struct CachedToken {
 }
 
 impl CachedToken {
-    /// The token is renewed halfway through its lifetime.
+    /// Caches a token, which is renewed halfway through its lifetime.
     fn new(token: Token, now: Timestamp) -> Self {
         let renew_at = after(now, between(now, token.expires) / 2);
         Self { token: Some(token), renew_at, ..Self::default() }
@@ -139,7 +140,7 @@ impl CloudTokens {
 
     /// Returns the credential for the image's registry. One caller renews the token halfway through
     /// its lifetime. If that fails, the old token is used until it expires.
-    pub(super) async fn credential(
+    pub(super) async fn fetch_credential(
         &self,
         registry: &Registry,
         image: &Image,

@@ -21,7 +21,7 @@ const MAX_SYNC_MESSAGE: usize = 300;
 
 /// An attempt whose journal is stored, with the Application as it was just read.
 pub(super) struct Attempt<'a> {
-    pub(super) deployment: &'a ApplicationSync,
+    pub(super) application_sync: &'a ApplicationSync,
     pub(super) request: &'a DriverRequest,
     pub(super) journal: &'a Journal,
     pub(super) syncs: Syncs<'a>,
@@ -29,8 +29,8 @@ pub(super) struct Attempt<'a> {
 
 impl Attempt<'_> {
     /// Chooses the next step. Once there is a sync, the answer has `id` as the deployment's ID.
-    pub(super) fn next_with_id(&self, id: String) -> SyncAction {
-        match self.next() {
+    pub(super) fn next_action_with_id(&self, id: String) -> SyncAction {
+        match self.next_action() {
             SyncAction::Report(answer) if self.has_begun() => {
                 SyncAction::Report(DriverAnswer { id: Some(id), ..answer })
             }
@@ -41,7 +41,7 @@ impl Attempt<'_> {
         }
     }
 
-    fn next(&self) -> SyncAction {
+    fn next_action(&self) -> SyncAction {
         let is_overwritten = self.is_overwritten();
 
         // Without automated sync, the synced revision keeps running whatever the spec says.
@@ -105,7 +105,7 @@ impl Attempt<'_> {
     }
 
     fn report(&self, state: DeployState, message: &str) -> SyncAction {
-        SyncAction::Report(self.deployment.answer(state, message))
+        SyncAction::Report(self.application_sync.answer(state, message))
     }
 
     fn report_success(&self) -> SyncAction {
@@ -115,7 +115,7 @@ impl Attempt<'_> {
             let current = self.describe_current();
             format!("it is synced, but somebody set targetRevision to {current} for the next sync")
         };
-        let answer = self.deployment.answer(DeployState::Succeeded, &message);
+        let answer = self.application_sync.answer(DeployState::Succeeded, &message);
         SyncAction::Report(DriverAnswer { finished: self.syncs.finished(), ..answer })
     }
 
@@ -137,7 +137,7 @@ impl Attempt<'_> {
             message => format!(" ({})", clip(message, MAX_SYNC_MESSAGE)),
         };
 
-        let ApplicationSync { application, namespace, .. } = self.deployment;
+        let ApplicationSync { application, namespace, .. } = self.application_sync;
         let name = format!("{namespace}/{application}");
         let command = format!("argocd app terminate-op {}", name.trim_start_matches('/'));
 
@@ -155,7 +155,8 @@ impl Attempt<'_> {
             return self.wait_for_sync("Belay waits for somebody else's sync to end");
         }
         if !is_set {
-            let patch = self.deployment.patch(self.syncs.application, self.syncs.wanted);
+            let patch =
+                self.application_sync.build_patch(self.syncs.application, self.syncs.wanted);
             return SyncAction::Patch(patch, self.record_as_set());
         }
         self.start_sync()
@@ -166,7 +167,7 @@ impl Attempt<'_> {
         let journal = self.journal.clone();
         let baseline = SyncBaseline { was_set: true, ..self.syncs.baseline.clone() };
         let message = "targetRevision is set";
-        self.deployment.propose_journal(journal, baseline, self.syncs.wanted, message)
+        self.application_sync.propose_journal(journal, baseline, self.syncs.wanted, message)
     }
 
     fn start_sync(&self) -> SyncAction {
@@ -188,10 +189,10 @@ impl Attempt<'_> {
             return self.report(state, message);
         }
 
-        let namespace = &self.deployment.namespace;
+        let namespace = &self.application_sync.namespace;
         SyncAction::Sync(
             json!({ "appNamespace": namespace, "prune": prune, "infos": [self.syncs.mark] }),
-            self.deployment.answer(DeployState::Pending, "it is being synced"),
+            self.application_sync.answer(DeployState::Pending, "it is being synced"),
         )
     }
 
@@ -210,8 +211,8 @@ impl Attempt<'_> {
         if self.has_begun() && self.automated().is_none() {
             message.push_str("; what the failed sync applied stays until you sync it");
         }
-        let patch = self.deployment.patch(application, &original);
-        SyncAction::Patch(patch, self.deployment.answer(DeployState::Abandoned, &message))
+        let patch = self.application_sync.build_patch(application, &original);
+        SyncAction::Patch(patch, self.application_sync.answer(DeployState::Abandoned, &message))
     }
 }
 

@@ -29,7 +29,7 @@ const REVISION_NAME: &str = "target_revision_name";
 /// The keys that a Rollback's `deploymentOptions` may have.
 pub(super) const OPTIONS: [&str; 3] = [APP_NAME, APP_NAMESPACE, REVISION_NAME];
 /// The name of the entry in an operation's `info` that marks a sync as Belay's.
-const MARK: &str = "belay-rollback";
+const SYNC_MARK: &str = "belay-rollback";
 
 /// A sync to start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,9 +80,10 @@ impl ApplicationSync {
         }
 
         // Without the option, several revisions are no error: each is matched to its own source.
+        let any_type = None;
         let chosen = match resolved.option(REVISION_NAME)? {
-            Some(_) => Some(resolved.revision(REVISION_NAME, None)?),
-            None => resolved.revision(REVISION_NAME, None).ok(),
+            Some(_) => Some(resolved.find_revision(REVISION_NAME, any_type)?),
+            None => resolved.find_revision(REVISION_NAME, any_type).ok(),
         };
 
         let target = &spec.to_release_ref.target;
@@ -99,12 +100,12 @@ impl ApplicationSync {
     }
 
     /// Chooses the next step. `application` is `null` if Argo CD does not show it.
-    pub fn next(&self, application: &Value, request: &DriverRequest) -> SyncAction {
+    pub fn next_action(&self, application: &Value, request: &DriverRequest) -> SyncAction {
         let wanted = match self.revisions_for(application) {
             Ok(wanted) => wanted,
-            Err(why) => {
-                let refusal = self.answer(DeployState::Refused, &why.to_string());
-                return SyncAction::Report(request.read_failed(refusal));
+            Err(problem) => {
+                let refusal = self.answer(DeployState::Refused, &problem.to_string());
+                return SyncAction::Report(request.answer_for_failed_read(refusal));
             }
         };
 
@@ -114,10 +115,10 @@ impl ApplicationSync {
             && (request.withdraw || baseline.attempt == request.attempt)
         {
             let attempt_id = format!("{}/{}", request.rollback, request.attempt);
-            let mark = json!({ "name": MARK, "value": attempt_id });
+            let mark = json!({ "name": SYNC_MARK, "value": attempt_id });
             let syncs = Syncs { application, wanted: &wanted, baseline, mark: &mark };
-            let attempt = Attempt { deployment: self, request, journal, syncs };
-            return attempt.next_with_id(format!("{}/{attempt_id}", self.application));
+            let attempt = Attempt { application_sync: self, request, journal, syncs };
+            return attempt.next_action_with_id(format!("{}/{attempt_id}", self.application));
         }
 
         SyncAction::Report(self.begin_attempt(application, &wanted, request))
@@ -138,8 +139,8 @@ impl ApplicationSync {
     /// Classifies a rejected write. Argo CD returns 400 while a Git host is down, and 403 during a
     /// sync window or when its own Kubernetes read fails. So everything is retried, except a
     /// revision that does not exist.
-    pub fn write_failed(operation: &str, status: u16, body: &Value) -> DriverAnswer {
-        let answer = DriverAnswer::of_status(operation, status, body);
+    pub fn answer_for_failed_write(operation: &str, status: u16, body: &Value) -> DriverAnswer {
+        let answer = DriverAnswer::from_status(operation, status, body);
         let detail = text(&body["message"]);
         match status {
             400 if detail.contains("unable to resolve") => answer,
@@ -147,7 +148,7 @@ impl ApplicationSync {
                 DeployState::Pending,
                 format!("{operation}: {detail:.500}; Belay waits for it"),
             ),
-            _ => answer.retried(),
+            _ => answer.into_retry(),
         }
     }
 
@@ -218,7 +219,7 @@ impl ApplicationSync {
 
     /// Builds a JSON patch that sets these revisions. It fails if the consent annotation or the
     /// sources have changed since they were read.
-    fn patch(&self, application: &Value, revisions: &SourceRevisions) -> Value {
+    fn build_patch(&self, application: &Value, revisions: &SourceRevisions) -> Value {
         let spec = &application["spec"];
         let (key, value) = &self.consent;
 

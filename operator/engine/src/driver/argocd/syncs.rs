@@ -134,7 +134,7 @@ impl<'a> Syncs<'a> {
     }
 }
 
-/// Argo CD omits the ID if it is 0.
+/// The ID of an entry in an Application's history. Argo CD omits it if it is 0.
 pub(super) fn history_id(entry: &Value) -> i64 {
     entry["id"].as_i64().unwrap_or_default()
 }

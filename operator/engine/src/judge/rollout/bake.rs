@@ -34,7 +34,11 @@ struct Disruption {
 }
 
 impl Judge<'_> {
-    pub(super) fn after_success(&self, progress: &Progress, succeeded: Timestamp) -> Judgement {
+    pub(super) fn judge_after_success(
+        &self,
+        progress: &Progress,
+        succeeded: Timestamp,
+    ) -> Judgement {
         let mut progress = progress.clone();
         if !self.is_current() {
             // Somebody scaled or annotated the workload, so its status is out of date for a moment.
@@ -55,7 +59,7 @@ impl Judge<'_> {
         // release is, more will follow.
         let only_few_fail = pods::only_few_fail(known, succeeded, self.facts.max_unavailable);
         if !only_few_fail
-            && let Some(message) = pods::keeps_restarting(known, succeeded, self.limits)
+            && let Some(message) = pods::describe_restarting_pod(known, succeeded, self.limits)
         {
             return failed(progress, RolloutFailure::new(HealthyReason::BakeFailed, message));
         }
@@ -77,7 +81,7 @@ impl Judge<'_> {
             && let Some(message) = pods::evidence_against(known, succeeded, self.limits)
         {
             let broken_since = progress.broken_since.get_or_insert(Time(self.now)).0;
-            if self.now >= time::after(broken_since, self.limits.fast) {
+            if self.now >= time::after(broken_since, self.limits.early_failure_after) {
                 return failed(progress, RolloutFailure::new(HealthyReason::BakeFailed, message));
             }
         } else {
@@ -145,8 +149,10 @@ impl Judge<'_> {
             return failed(progress, failure);
         }
 
-        let fails_at =
-            progress.broken_since.as_ref().map(|since| time::after(since.0, self.limits.fast));
+        let fails_at = progress
+            .broken_since
+            .as_ref()
+            .map(|since| time::after(since.0, self.limits.early_failure_after));
         // A time may be past, for example while the pods are unknown. Waking for it would decide
         // nothing.
         let times = [until, fails_at, Some(unstable_at), self.old_pods_deadline(&progress)];
@@ -169,7 +175,7 @@ impl Judge<'_> {
             .saturating_mul(BAKE_TRIES)
             .saturating_add(time::signed(self.limits.deadline))
             .saturating_add(self.facts.min_ready())
-            .saturating_add(time::signed(self.limits.resume));
+            .saturating_add(time::signed(self.limits.resume_timeout));
         let limit = time::plus(succeeded, allowed);
 
         // A replacement pod that started late gets time to become ready and to bake. That adds at
@@ -213,14 +219,14 @@ impl Judge<'_> {
             return None;
         }
 
-        if let Some(Trouble { kind, message }) = pods::trouble(self.facts) {
+        if let Some(Trouble { kind, message }) = pods::find_trouble(self.facts) {
             if kind == TroubleKind::Crash {
                 return None;
             }
             return Some(Disruption { reason: kind.healthy_reason(), cause: message });
         }
 
-        let cause = match pods::unready(known, self.limits) {
+        let cause = match pods::explain_unready(known, self.limits) {
             Some(unready) if unready.never_started => unready.cause,
             Some(_) => return None,
             None => {

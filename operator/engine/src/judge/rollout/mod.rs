@@ -22,7 +22,7 @@ use super::{
 use crate::time;
 
 /// The timestamps of Kubernetes conditions are whole seconds.
-const RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
+const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 
 /// Judges the rollout of Belay's image at `now`. `progress` comes from the previous judgement of
 /// this activation, and is empty for a new activation.
@@ -40,19 +40,20 @@ pub fn judge(
         };
     }
     if facts.paused {
-        return paused(progress);
+        return judge_paused(progress);
     }
 
     let judge = Judge { facts, limits, now };
     if facts.wanted == 0 {
-        return judge.scaled_to_zero(progress);
+        return judge.judge_scaled_to_zero(progress);
     }
     match progress.succeeded_time.clone() {
-        Some(Time(succeeded)) => judge.after_success(progress, succeeded),
-        None => judge.before_success(progress),
+        Some(Time(succeeded)) => judge.judge_after_success(progress, succeeded),
+        None => judge.judge_before_success(progress),
     }
 }
 
+/// The inputs of one judgement.
 struct Judge<'a> {
     facts: &'a RolloutFacts,
     limits: &'a RolloutLimits,
@@ -97,16 +98,16 @@ impl Judge<'_> {
             && facts.available >= needed
     }
 
-    /// Without replicas there is no evidence and no deadline runs, but the time already baked is
-    /// kept. Any remaining pods are only waiting to terminate.
-    fn scaled_to_zero(&self, progress: &Progress) -> Judgement {
+    /// Judges a workload without replicas. There is no evidence and no deadline runs, but the time
+    /// already baked is kept. Any remaining pods are only waiting to terminate.
+    fn judge_scaled_to_zero(&self, progress: &Progress) -> Judgement {
         let baked = self.baked_time(progress);
         let bake_total = if baked.as_secs() > 0 { Some(baked) } else { None };
         let progress = Progress { bake_total, ..Progress::default() };
         Judgement { state: RolloutState::ScaledToZero, progress, wake: None }
     }
 
-    fn before_success(&self, progress: &Progress) -> Judgement {
+    fn judge_before_success(&self, progress: &Progress) -> Judgement {
         let mut progress = progress.clone();
         progress.wanted.get_or_insert(self.facts.wanted);
         if self.is_success(&progress) {
@@ -161,7 +162,7 @@ impl Judge<'_> {
             wake = wake.min(fails_at);
         }
 
-        let trouble = pods::trouble(self.facts);
+        let trouble = pods::find_trouble(self.facts);
         if is_late {
             let failure = self.deadline_failure(trouble, &progress);
             return failed(progress, failure);
@@ -175,7 +176,7 @@ impl Judge<'_> {
         if !self.is_current() {
             return None;
         }
-        pods::early_failure(self.known_pods(), self.limits, is_degraded)
+        pods::find_early_failure(self.known_pods(), self.limits, is_degraded)
     }
 
     /// When the last grace period of a StatefulSet's old pods ends. A new pod reuses the name of
@@ -197,7 +198,8 @@ impl Judge<'_> {
         };
 
         let progress_deadline = Duration::from_secs(seconds);
-        let earliest = time::plus(time::after(self.limits.applied, progress_deadline), -RESOLUTION);
+        let earliest =
+            time::plus(time::after(self.limits.applied, progress_deadline), -TIMESTAMP_RESOLUTION);
         self.is_current()
             && condition.reason == "ProgressDeadlineExceeded"
             && last_update >= earliest
@@ -223,7 +225,7 @@ impl Judge<'_> {
     }
 
     fn why_unready(&self, progress: &Progress) -> Unready {
-        if let Some(unready) = pods::unready(self.known_pods(), self.limits) {
+        if let Some(unready) = pods::explain_unready(self.known_pods(), self.limits) {
             return unready;
         }
 
@@ -267,8 +269,8 @@ impl Judge<'_> {
     }
 }
 
-/// A paused rollout runs no deadline and no bake. Both start over when it resumes.
-fn paused(progress: &Progress) -> Judgement {
+/// Judges a paused rollout. It runs no deadline and no bake, and both start over when it resumes.
+fn judge_paused(progress: &Progress) -> Judgement {
     let progress = Progress {
         last_progress_time: None,
         succeeded_time: None,

@@ -19,7 +19,7 @@ use super::{Event, EventKind, GithubSite};
 use crate::{
     annotations::annotation,
     history::{activations, label, last_activation, name, open_activation, revision, tag},
-    migration::{has_succeeded, newer_schema},
+    migration::{has_succeeded, newer_schema_warning},
     text,
     version::{Rank, TagPattern},
     workload::facts::WorkloadFacts,
@@ -71,6 +71,11 @@ impl NotifiedTarget<'_> {
         }
     }
 
+    /// An event that concerns only the `running` version, so that it has no `to`.
+    fn event_at(&self, kind: EventKind, running: Option<&str>, condition: &Condition) -> Event {
+        self.event(kind, running, None, condition)
+    }
+
     /// An event about the update from the previous version to `release`.
     fn update_event(&self, kind: EventKind, release: &Release, condition: &Condition) -> Event {
         let event = self.event(kind, self.previous_version(release), Some(tag(release)), condition);
@@ -90,7 +95,7 @@ impl NotifiedTarget<'_> {
         if revision.type_.as_deref() != Some("github") {
             return None;
         }
-        self.github.release_notes(revision.source.as_deref()?, &revision.id)
+        self.github.release_notes_url(revision.source.as_deref()?, &revision.id)
     }
 
     fn setting(&self, key: AnnotationKey) -> Option<&str> {
@@ -120,11 +125,11 @@ impl NotifiedTarget<'_> {
     /// A warning to append to a cause, if the abandoned version has already migrated the database.
     /// Otherwise it is empty.
     fn schema_warning(&self, abandoned: &Release, running: &str) -> String {
-        let rank = |version| Rank::of(version, &TagPattern::default(), None);
+        let rank = |version| Rank::from_tag(version, &TagPattern::default(), None);
         if !has_succeeded(abandoned, self.prefix) || rank(running).is_above(&rank(tag(abandoned))) {
             return String::new();
         }
-        format!("; {}", newer_schema(running, tag(abandoned)))
+        format!("; {}", newer_schema_warning(running, tag(abandoned)))
     }
 
     /// Whether the object has a backup of its status. Its first status is then a restored one,

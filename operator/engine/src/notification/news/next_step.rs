@@ -41,11 +41,11 @@ impl<'a> NotifiedTarget<'a> {
         format!("kubectl release {verb} {} -n {}", quote(self.target), quote(self.namespace))
     }
 
-    pub(super) fn names(&self) -> Placeholders<'a> {
+    pub(super) fn placeholders(&self) -> Placeholders<'a> {
         Placeholders {
             target: self.target,
             namespace: Some(self.namespace),
-            no_rollback: Some(WHY),
+            instead_of_rollback: Some(WHY),
             holder: Holder::Unknown,
             ..Placeholders::default()
         }
@@ -55,7 +55,7 @@ impl<'a> NotifiedTarget<'a> {
         Adviser {
             status,
             releases: self.releases,
-            names: self.names(),
+            placeholders: self.placeholders(),
             serves_nothing: false,
             has_window: self.setting(AnnotationKey::Window).is_some(),
         }
@@ -65,7 +65,7 @@ impl<'a> NotifiedTarget<'a> {
     /// own, and a sentence becomes its advice.
     pub(super) fn advise(&self, event: Event, status: &TargetStatus, steps: Vec<String>) -> Event {
         let safe = self.adviser(status).make_safe(steps);
-        let begins_with_approval = safe.approval() == Some(0);
+        let begins_with_approval = safe.approval_position() == Some(0);
         if begins_with_approval && self.may_skip_a_hook() {
             return Event { next: self.command("why"), ..event };
         }
@@ -85,11 +85,12 @@ impl<'a> NotifiedTarget<'a> {
         let mut status = stored.clone();
         status.candidates.retain(|candidate| candidate.tag != tag(abandoned));
 
-        let steps = self.adviser(&status).after_block(Some(abandoned));
+        let steps = self.adviser(&status).steps_after_block(Some(abandoned));
         self.advise(event, &status, steps)
     }
 
-    /// Any Helm chart may have a hook. With `before`, Belay runs the migration itself.
+    /// Whether an approval might skip a hook that migrates data. Any Helm chart may have such a
+    /// hook, but with `before`, Belay runs the migration itself.
     fn may_skip_a_hook(&self) -> bool {
         self.is_from_helm && self.setting(AnnotationKey::Before).is_none()
     }

@@ -17,8 +17,9 @@ use crate::{
     annotations::{annotation, is_helm},
     approval::pinned_images,
     history::{
-        self, Began, activations, began, changed_by, condition, excuse, from_release, has_ended,
-        is_unavailable, last_activation, name, open_activation, tag, to_release, verdict,
+        self, Began, activations, began, changed_by, condition, excuse, from_release_name,
+        has_ended, is_unavailable, last_activation, name, open_activation, tag, to_release_name,
+        verdict,
     },
     notification::{Event, EventKind},
 };
@@ -32,7 +33,8 @@ struct ActivationResult<'r> {
 }
 
 impl NotifiedTarget<'_> {
-    pub fn release_written(&self, before: &Release, after: &Release) -> Vec<Event> {
+    /// The events that follow from a write which changed a Release from `before` to `after`.
+    pub fn events_for_release(&self, before: &Release, after: &Release) -> Vec<Event> {
         if before.status.is_none() && self.has_backup(&before.metadata) {
             return Vec::new();
         }
@@ -111,7 +113,8 @@ impl NotifiedTarget<'_> {
             // A destination that recovers late is judged after its Rollback has ended.
             let began_the_run = rollback.spec.driver == Driver::Native
                 && initiator == Some(&rollback.spec.initiated_by.principal);
-            to_release(rollback) == Some(name(release)) && (!has_ended(rollback) || began_the_run)
+            to_release_name(rollback) == Some(name(release))
+                && (!has_ended(rollback) || began_the_run)
         })
     }
 
@@ -153,16 +156,16 @@ impl NotifiedTarget<'_> {
         let Some(last) = last_activation(release) else { return clip_cause(&block.message) };
 
         match (block.reason.parse().ok()?, excuse(release)) {
-            (BlockedReason::RolledBackByHelm, _) => self.put_back_by("Helm", release),
+            (BlockedReason::RolledBackByHelm, _) => self.describe_put_back("Helm", release),
             (BlockedReason::RolledBackByPerson, _) => {
-                self.put_back_by(last.changed_by().unwrap_or("a person"), release)
+                self.describe_put_back(last.changed_by().unwrap_or("a person"), release)
             }
             (BlockedReason::BlockedTemporarily, Some(excuse)) => clip_cause(&excuse.message),
             _ => failure(release).and_then(clip_cause).or_else(|| self.reason_for_leaving(release)),
         }
     }
 
-    fn put_back_by(&self, actor: &str, abandoned: &Release) -> Option<String> {
+    fn describe_put_back(&self, actor: &str, abandoned: &Release) -> Option<String> {
         let running = self.active_version().unwrap_or("an earlier image");
         clip_cause(&format!(
             "{actor} put {running} back{}",
@@ -173,7 +176,7 @@ impl NotifiedTarget<'_> {
     /// The reason of the Rollback that is leaving this Release.
     fn reason_for_leaving(&self, release: &Release) -> Option<String> {
         let rollback = self.rollbacks.iter().find(|rollback| {
-            from_release(rollback) == Some(name(release)) && !has_ended(rollback)
+            from_release_name(rollback) == Some(name(release)) && !has_ended(rollback)
         })?;
         clip_cause(&stated_reason(rollback))
     }
@@ -192,8 +195,8 @@ impl NotifiedTarget<'_> {
             release_notes: self.release_notes(after),
             ..self.event(EventKind::Offered, self.active_version(), Some(tag(after)), request)
         };
-        let names = Placeholders { candidate: Some(tag(after)), ..self.names() };
-        let steps = Explanation::of(Gate::Approval).commands_for(&names);
+        let placeholders = Placeholders { candidate: Some(tag(after)), ..self.placeholders() };
+        let steps = Explanation::from_reason(Gate::Approval).commands_for(&placeholders);
         Some(self.advise(event, &TargetStatus::default(), steps))
     }
 

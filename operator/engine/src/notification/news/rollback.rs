@@ -5,12 +5,13 @@ use belay_api::{Release, Rollback, conditions::find, reasons::SucceededReason, r
 use super::{NotifiedTarget, clip_cause};
 use crate::{
     advice::failure_sentence,
-    history::{from_release, has_ended, is_system, name, tag, to_release},
+    history::{from_release_name, has_ended, is_system, name, tag, to_release_name},
     notification::{Event, EventKind},
 };
 
 impl NotifiedTarget<'_> {
-    pub fn rollback_written(&self, before: &Rollback, after: &Rollback) -> Option<Event> {
+    /// The event that follows from a write which changed a Rollback from `before` to `after`.
+    pub fn event_for_rollback(&self, before: &Rollback, after: &Rollback) -> Option<Event> {
         let is_from_backup = before.status.is_none() && self.has_backup(&before.metadata);
         if has_ended(before) || is_from_backup {
             return None;
@@ -18,14 +19,15 @@ impl NotifiedTarget<'_> {
 
         let result = find(&after.status.as_ref()?.conditions, "Succeeded")?;
         let kind = kind_of_end(after, result.reason.parse().ok()?)?;
-        let from = from_release(after).map(|name| self.version_or_name(name));
-        let to = to_release(after).map(|name| self.version_or_name(name));
+        let from = from_release_name(after).map(|name| self.version_or_name(name));
+        let to = to_release_name(after).map(|name| self.version_or_name(name));
         let event = self.event(kind, from, to, result);
         if kind == EventKind::RollbackFailed {
             return Some(event);
         }
 
-        let Some(abandoned) = from_release(after).and_then(|name| self.release_named(name)) else {
+        let Some(abandoned) = from_release_name(after).and_then(|name| self.release_named(name))
+        else {
             return Some(Event { cause: clip_cause(&stated_reason(after)), ..event });
         };
 

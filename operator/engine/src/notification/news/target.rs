@@ -18,7 +18,8 @@ use crate::{
 };
 
 impl NotifiedTarget<'_> {
-    pub fn target_written(
+    /// The events that follow from a write which changed the status from `before` to `after`.
+    pub fn events_for_target(
         &self,
         before: Option<&TargetStatus>,
         after: &TargetStatus,
@@ -37,7 +38,7 @@ impl NotifiedTarget<'_> {
 
     /// Announces that a policy should roll back but cannot, or can again. A pipeline's target has
     /// no ReleaseTarget, so this is how it reports a stall.
-    pub fn policy_written(
+    pub fn event_for_policy(
         &self,
         before: &AutomatedRollbackPolicy,
         after: &AutomatedRollbackPolicy,
@@ -45,14 +46,14 @@ impl NotifiedTarget<'_> {
         let old = before.status.as_ref().map(|status| status.conditions.as_slice());
         let new = &after.status.as_ref()?.conditions;
         let (kind, blocked) = stall_change("RollbackBlocked", old.unwrap_or_default(), new)?;
-        let event = self.event(kind, self.active_version(), None, blocked);
+        let event = self.event_at(kind, self.active_version(), blocked);
         if kind == EventKind::Resumed {
             return Some(event);
         }
 
         let explanation = explain::<RollbackBlockedReason>(&blocked.reason)
             .or_else(|| explain::<PolicyProblem>(&blocked.reason));
-        let steps = explanation.map(|explanation| explanation.commands_for(&self.names()));
+        let steps = explanation.map(|explanation| explanation.commands_for(&self.placeholders()));
         Some(self.advise(event, &TargetStatus::default(), steps.unwrap_or_default()))
     }
 
@@ -76,7 +77,7 @@ impl NotifiedTarget<'_> {
 
         let mut steps = Vec::from_iter(self.adviser(after).planned_command());
         if let Some(explanation) = explain::<StalledReason>(&stalled.reason) {
-            steps.extend(explanation.commands_for(&self.names()));
+            steps.extend(explanation.commands_for(&self.placeholders()));
         }
         Some(self.advise(event, after, steps))
     }
@@ -89,7 +90,7 @@ impl NotifiedTarget<'_> {
     ) -> Option<Event> {
         let note = new_note(Note::Withdrawn, before, after)?;
         let running = self.active_version().or(running_tag(after));
-        let event = self.event(EventKind::Withdrawn, running, None, note);
+        let event = self.event_at(EventKind::Withdrawn, running, note);
 
         let Some(message) = &messages.withdrawn else { return Some(event) };
         let event = Event { cause: clip_cause(&message.cause), ..event };
@@ -116,10 +117,10 @@ impl NotifiedTarget<'_> {
         let running = running_tag(after);
         match (find(&before.conditions, "Held"), find(&after.conditions, "Held")) {
             (None, Some(held)) => {
-                let event = self.event(EventKind::Held, running, None, held);
+                let event = self.event_at(EventKind::Held, running, held);
                 Some(Event { cause: clip_cause(&held.message), ..event })
             }
-            (Some(held), None) => Some(self.event(EventKind::Unheld, running, None, held)),
+            (Some(held), None) => Some(self.event_at(EventKind::Unheld, running, held)),
             _ => None,
         }
     }
@@ -152,7 +153,7 @@ impl NotifiedTarget<'_> {
 
     fn notes_of_chosen_candidate(&self, status: &TargetStatus) -> Option<String> {
         let chosen = status.candidates.iter().find(|candidate| candidate.gate.is_none())?;
-        self.github.release_notes(self.setting(AnnotationKey::Repo)?, &chosen.tag)
+        self.github.release_notes_url(self.setting(AnnotationKey::Repo)?, &chosen.tag)
     }
 }
 

@@ -17,7 +17,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde_json::{Value, json};
 
-use super::objects::{annotate_release, set_condition, update_release};
+use super::objects::{annotate_release, put_whole_condition, update_release};
 use crate::{
     analysis::{AnalysisFacts, AnalysisSubject, CheckState, Checks, TemplateQuery},
     history::{History, condition, last_activation},
@@ -77,13 +77,18 @@ impl History<'_> {
             return None;
         }
 
-        if let Some(why) = self.unavailable(facts, findings) {
+        if let Some(why) = self.why_unavailable(facts, findings) {
             if analysis_started(release) {
                 return None;
             }
             return update_release(release, |status| {
-                let state = (ConditionStatus::False, AnalysisStartedReason::Unavailable);
-                self.set_typed_condition(status, ANALYSIS_STARTED, state, why);
+                self.put_typed_condition(
+                    status,
+                    ANALYSIS_STARTED,
+                    ConditionStatus::False,
+                    AnalysisStartedReason::Unavailable,
+                    why,
+                );
                 if facts.is_not_installed {
                     self.mark_analysis_missing(status);
                 }
@@ -109,10 +114,11 @@ impl History<'_> {
             AnalysisStartedReason::TemplatesSkipped
         };
         update_release(release, |status| {
-            self.set_typed_condition(
+            self.put_typed_condition(
                 status,
                 ANALYSIS_STARTED,
-                (ConditionStatus::True, reason),
+                ConditionStatus::True,
+                reason,
                 &skipped,
             );
         })
@@ -131,7 +137,7 @@ impl History<'_> {
                 && self.checks(release).is_none()
         })?;
 
-        if self.unavailable(facts, findings).is_some() {
+        if self.why_unavailable(facts, findings).is_some() {
             if !facts.is_not_installed {
                 return None;
             }
@@ -146,10 +152,11 @@ impl History<'_> {
     pub(crate) fn mark_analysis_missing(&self, status: &mut ReleaseStatus) {
         for kind in ["Healthy", "RollbackRequired"] {
             if find(&status.conditions, kind).is_some_and(is_in_progress) {
-                self.set_typed_condition(
+                self.put_typed_condition(
                     status,
                     kind,
-                    (ConditionStatus::Unknown, HealthyReason::AnalysisMissing),
+                    ConditionStatus::Unknown,
+                    HealthyReason::AnalysisMissing,
                     "",
                 );
             }
@@ -159,11 +166,11 @@ impl History<'_> {
     /// The time that is `count` poll intervals after `since`. The interval is the one that the
     /// drivers use.
     pub(crate) fn after_polls(&self, since: Timestamp, count: i32) -> Timestamp {
-        time::plus(since, time::signed(self.settings.windows.attempt).saturating_mul(count))
+        time::plus(since, time::signed(self.settings.timings.attempt_delay).saturating_mul(count))
     }
 
     /// Why analysis cannot start now, if it cannot.
-    fn unavailable<'f>(
+    fn why_unavailable<'f>(
         &self,
         facts: &'f AnalysisFacts,
         findings: &mut Findings,
@@ -199,14 +206,14 @@ impl History<'_> {
             instance_id: facts.instance_id.as_deref(),
         };
 
-        let queries = self.queries(&subject);
+        let queries = self.template_queries(&subject);
         let Some(templates) =
             facts.templates.as_ref().filter(|templates| templates.queries == queries)
         else {
             findings.look_up(Lookup::Templates(queries));
             return None;
         };
-        Some(subject.checks(templates, self.checks(release).as_ref(), &facts.runs))
+        Some(subject.build_checks(templates, self.checks(release).as_ref(), &facts.runs))
     }
 
     fn store_checks(&self, release: &Release, checks: &Checks) -> Option<Step> {
@@ -218,7 +225,7 @@ impl History<'_> {
 
     /// The lists that find a Release's templates: by its labels, by its selector, and the global
     /// ones.
-    fn queries(&self, subject: &AnalysisSubject<'_>) -> Vec<TemplateQuery> {
+    fn template_queries(&self, subject: &AnalysisSubject<'_>) -> Vec<TemplateQuery> {
         let labels: Vec<_> =
             subject.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let label_selector = labels.join(",");
@@ -242,11 +249,12 @@ impl History<'_> {
     }
 
     /// Sets a condition whose type does not follow from its reason.
-    fn set_typed_condition(
+    fn put_typed_condition(
         &self,
         release: &mut ReleaseStatus,
         kind: &str,
-        (status, reason): (ConditionStatus, impl NamedValue),
+        status: ConditionStatus,
+        reason: impl NamedValue,
         message: &str,
     ) {
         let condition = Condition {
@@ -257,7 +265,7 @@ impl History<'_> {
             last_transition_time: Time(self.now),
             observed_generation: None,
         };
-        set_condition(&mut release.conditions, condition);
+        put_whole_condition(&mut release.conditions, condition);
     }
 }
 

@@ -26,8 +26,8 @@ use crate::{
 /// In the controller's cache, this text replaces the annotation if its copy equals the status.
 const UP_TO_DATE: &str = "(up to date)";
 /// Stands before a copy that the API server has refused.
-const REFUSED: &str = "(refused) ";
-const UNDER_WAY: &str =
+const REFUSED_PREFIX: &str = "(refused) ";
+const UNDER_WAY_MESSAGE: &str =
     "it was under way when the backup was made; if it is still needed, roll back again";
 
 /// The annotation's value. The name distinguishes a restored object from a renamed copy.
@@ -62,15 +62,15 @@ pub fn refuse_saved_status(
     prefix: &AnnotationPrefix,
 ) -> Option<Step> {
     let saved = annotation(metadata, prefix, SavedStatus)?;
-    if saved.starts_with(REFUSED) {
+    if saved.starts_with(REFUSED_PREFIX) {
         return None;
     }
 
-    let value = format!("{REFUSED}{saved}");
+    let value = format!("{REFUSED_PREFIX}{saved}");
     Some(Step::SaveStatus {
         kind,
         name: metadata.name.clone()?,
-        from: Precondition::of(metadata),
+        precondition: Precondition::from_metadata(metadata),
         value,
     })
 }
@@ -80,7 +80,8 @@ impl History<'_> {
         annotation(metadata, &self.settings.prefix, SavedStatus)
     }
 
-    /// `None` if the object has no copy, or if the copy is from an object with another name.
+    /// Parses an object's saved status. `None` if it has no copy, or if the copy is from an object
+    /// with another name.
     fn read_saved<S: DeserializeOwned>(
         &self,
         metadata: &ObjectMeta,
@@ -130,7 +131,7 @@ impl History<'_> {
         Some(Step::SaveStatus {
             kind,
             name: metadata.name.clone()?,
-            from: Precondition::of(metadata),
+            precondition: Precondition::from_metadata(metadata),
             value,
         })
     }
@@ -163,10 +164,10 @@ impl History<'_> {
             Ok(status) if status.is_terminal() => return Some(write_rollback(rollback, status)),
             // Do not resume the Rollback. It may have ended after the backup, and a forged
             // annotation must not let it skip the checks that a Rollback passes when it starts.
-            Ok(_) => UNDER_WAY,
+            Ok(_) => UNDER_WAY_MESSAGE,
             Err(_) => "it ran before a restore, and its saved status cannot be read",
         };
-        Some(RollbackEnd::failed(why).step(rollback, self.namespace, self.now))
+        Some(RollbackEnd::failed(why).write_status(rollback, self.namespace, self.now))
     }
 }
 

@@ -4,9 +4,9 @@ use std::cmp::Ordering;
 
 use belay_api::{Release, Rollback};
 
-use super::rollback_status::counts_until;
+use super::rollback_status::counts_towards_breaker_until;
 use crate::{
-    history::{History, from_release, has_ended, name, rollback_name, to_release},
+    history::{History, from_release_name, has_ended, name, rollback_name, to_release_name},
     observed::ReleaseLimit,
     plan::{Precondition, Step},
 };
@@ -30,7 +30,7 @@ pub(crate) fn releases_to_keep(limit: &ReleaseLimit) -> usize {
 
 impl History<'_> {
     /// Deletes the oldest Release or Rollback that is over its limit and not needed.
-    pub(crate) fn cull(
+    pub(crate) fn delete_excess(
         &self,
         limit: &ReleaseLimit,
         is_needed: impl Fn(&Release) -> bool,
@@ -43,20 +43,20 @@ impl History<'_> {
                     && !self.has_pending_rollback_for(release)
             });
             if let Some(oldest) = unneeded.min_by(|left, right| by_age(left, right)) {
-                let from = Precondition::of(&oldest.metadata);
-                return Some(Step::DeleteRelease { name: name(oldest).to_owned(), from });
+                let precondition = Precondition::from_metadata(&oldest.metadata);
+                return Some(Step::DeleteRelease { name: name(oldest).to_owned(), precondition });
             }
         }
-        self.cull_rollbacks()
+        self.delete_excess_rollback()
     }
 
     fn has_pending_rollback_for(&self, release: &Release) -> bool {
-        self.pending().any(|rollback| {
+        self.pending_rollbacks().any(|rollback| {
             rollback.spec.to_release_ref.name == name(release) || involves(rollback, release)
         })
     }
 
-    fn cull_rollbacks(&self) -> Option<Step> {
+    fn delete_excess_rollback(&self) -> Option<Step> {
         let mut ended = self.rollbacks.iter().filter(|rollback| has_ended(rollback));
         if ended.clone().count() <= MAX_ENDED_ROLLBACKS {
             return None;
@@ -65,15 +65,15 @@ impl History<'_> {
         // Keep the Rollbacks that count towards the breaker, and those from or to the active
         // Release.
         let oldest = ended.find(|rollback| {
-            counts_until(rollback, self.now).is_none()
+            counts_towards_breaker_until(rollback, self.now).is_none()
                 && !self.active.is_some_and(|active| involves(rollback, active))
         })?;
-        let from = Precondition::of(&oldest.metadata);
-        Some(Step::DeleteRollback { name: rollback_name(oldest).to_owned(), from })
+        let precondition = Precondition::from_metadata(&oldest.metadata);
+        Some(Step::DeleteRollback { name: rollback_name(oldest).to_owned(), precondition })
     }
 }
 
 /// Whether a Rollback goes from or to a Release.
 fn involves(rollback: &Rollback, release: &Release) -> bool {
-    [from_release(rollback), to_release(rollback)].contains(&Some(name(release)))
+    [from_release_name(rollback), to_release_name(rollback)].contains(&Some(name(release)))
 }

@@ -14,10 +14,11 @@ const PURPOSE: &str = "to allow that";
 /// No cluster records where a chart came from, so the command takes it from the guide's variable.
 const CHART: &str = r#""${CHART:?set it to the chart of Belay}""#;
 /// The lists in the chart's value `admissionPolicy.allowMutations`.
-const LISTS: [&str; 4] = ["annotations", "labels", "podFields", "containerFields"];
+const MUTATION_LISTS: [&str; 4] = ["annotations", "labels", "podFields", "containerFields"];
 
+/// Describes a refusal, with the command that allows the update if the chart's policy has refused.
 /// `instance` is the operator's Lease, as `NAMESPACE/NAME`. The chart names its policies after it.
-pub(crate) fn message(refusal: &str, instance: &str) -> Message {
+pub(crate) fn describe(refusal: &str, instance: &str) -> Message {
     match Allowance::parse(refusal, instance) {
         Some(allowance) => Message::with_command(allowance.cause, PURPOSE, allowance.command()),
         None => format!("the API server refuses the update: {refusal}").into(),
@@ -48,7 +49,7 @@ impl<'a> Allowance<'a> {
         let (list, keys) = value.strip_suffix("}'")?.split_once("={")?;
 
         let is_valid = is_dns1123_subdomain(helm_release)
-            && LISTS.contains(&list)
+            && MUTATION_LISTS.contains(&list)
             && keys.split(',').all(is_key);
         is_valid.then_some(Self { cause, helm_release, namespace, list, keys })
     }
@@ -64,7 +65,8 @@ impl<'a> Allowance<'a> {
     }
 }
 
-/// The API server starts such a refusal itself, with the resource and the object's name:
+/// The name of the admission policy that has refused. The API server starts such a refusal itself,
+/// with the resource and the object's name:
 /// `deployments.apps "web" is forbidden: ValidatingAdmissionPolicy 'NAME' with binding …`.
 fn refusing_policy(refusal: &str) -> Option<&str> {
     let (_resource, rest) = refusal.split_once(' ')?;

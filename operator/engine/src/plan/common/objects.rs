@@ -28,11 +28,11 @@ pub(crate) fn put_condition<S: State>(
     message: &str,
     now: Timestamp,
 ) {
-    set_condition(conditions, state.condition(status, message, None, Time(now)));
+    put_whole_condition(conditions, state.condition(status, message, None, Time(now)));
 }
 
 /// Like [`put_condition`], for a complete condition.
-pub(crate) fn set_condition(conditions: &mut Vec<Condition>, mut new: Condition) {
+pub(crate) fn put_whole_condition(conditions: &mut Vec<Condition>, mut new: Condition) {
     let Some(old) = conditions.iter_mut().find(|old| old.type_ == new.type_) else {
         conditions.push(new);
         return;
@@ -46,16 +46,18 @@ pub(crate) fn set_condition(conditions: &mut Vec<Condition>, mut new: Condition)
 
 /// A Release's conditions `Healthy` and `Ready`, which change together.
 pub(crate) struct ReleaseHealth<'m> {
-    pub(crate) healthy: (ConditionStatus, HealthyReason),
-    pub(crate) ready: ReleaseReadyReason,
+    pub(crate) healthy: ConditionStatus,
+    pub(crate) healthy_reason: HealthyReason,
+    /// The status of `Ready` follows from its reason.
+    pub(crate) ready_reason: ReleaseReadyReason,
     pub(crate) message: &'m str,
 }
 
 pub(crate) fn put_health(status: &mut ReleaseStatus, health: &ReleaseHealth<'_>, now: Timestamp) {
-    let (healthy, reason) = health.healthy;
-    put_condition(&mut status.conditions, ReleaseState::from(reason), healthy, health.message, now);
+    let state = ReleaseState::from(health.healthy_reason);
+    put_condition(&mut status.conditions, state, health.healthy, health.message, now);
 
-    let ready = match health.ready {
+    let ready = match health.ready_reason {
         ReleaseReadyReason::Healthy => ConditionStatus::True,
         ReleaseReadyReason::Failed
         | ReleaseReadyReason::RolledBack
@@ -68,7 +70,7 @@ pub(crate) fn put_health(status: &mut ReleaseStatus, health: &ReleaseHealth<'_>,
     };
     put_condition(
         &mut status.conditions,
-        ReleaseState::from(health.ready),
+        ReleaseState::from(health.ready_reason),
         ready,
         health.message,
         now,
@@ -78,7 +80,7 @@ pub(crate) fn put_health(status: &mut ReleaseStatus, health: &ReleaseHealth<'_>,
 pub(crate) fn write_block(release: &Release, block: &Block) -> Step {
     Step::BlockRelease {
         name: name(release).to_owned(),
-        from: Precondition::of(&release.metadata),
+        precondition: Precondition::from_metadata(&release.metadata),
         value: block.to_annotation(),
     }
 }
@@ -87,7 +89,7 @@ pub(crate) fn annotate_release(release: &Release, key: AnnotationKey, value: Str
     Step::Annotate {
         kind: RecordKind::Release,
         name: name(release).to_owned(),
-        from: Precondition::of(&release.metadata),
+        precondition: Precondition::from_metadata(&release.metadata),
         key,
         value,
     }
@@ -96,7 +98,7 @@ pub(crate) fn annotate_release(release: &Release, key: AnnotationKey, value: Str
 pub(crate) fn write_release(release: &Release, status: ReleaseStatus) -> Step {
     Step::ReleaseStatus {
         name: name(release).to_owned(),
-        from: Precondition::of(&release.metadata),
+        precondition: Precondition::from_metadata(&release.metadata),
         status: Box::new(status),
     }
 }

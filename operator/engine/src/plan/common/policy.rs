@@ -19,7 +19,7 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 
-use super::{analysis::Deployer, objects::set_condition};
+use super::{analysis::Deployer, objects::put_whole_condition};
 use crate::{
     history::{
         History, activations, condition, created, name, open_activation, rollback_name, tag,
@@ -28,6 +28,7 @@ use crate::{
     plan::{Precondition, Step},
 };
 
+/// The writes that a target's policies ask for.
 #[derive(Default)]
 pub(crate) struct PolicySteps {
     pub(crate) rollback: Option<Step>,
@@ -57,7 +58,8 @@ struct PolicyConditions {
 }
 
 impl<'a> History<'a> {
-    /// `obstacle` says why the target cannot be rolled back from a Release.
+    /// Evaluates the target's policies. `obstacle` says why the target cannot be rolled back from a
+    /// Release, and `readiness` whether a policy's Rollback would be carried out.
     pub(crate) fn policy_steps(
         &self,
         automation: &Automation,
@@ -83,7 +85,7 @@ impl<'a> History<'a> {
                 let unwritten = self.why_unwritten(kind, automation.analysis.as_ref(), deployer);
                 steps.lacks_template = unwritten.is_some();
 
-                let readiness = readiness(&self.rollback_of(policy));
+                let readiness = readiness(&self.build_rollback(policy));
                 if matches!(readiness, Readiness::Probing) {
                     continue;
                 }
@@ -96,9 +98,10 @@ impl<'a> History<'a> {
                         self.policy_condition(AutomatedReason::NothingToWatch, False, &message);
                 } else if let Some((active, ordinal)) = triggered {
                     if self.rollback_to(active).is_some() {
-                        conditions.blocked = self.nowhere_to_go(active, "a Rollback went to it");
+                        conditions.blocked =
+                            self.no_destination_condition(active, "a Rollback went to it");
                     } else if let Some(why) = obstacle(active) {
-                        conditions.blocked = self.nowhere_to_go(active, why);
+                        conditions.blocked = self.no_destination_condition(active, why);
                     } else {
                         steps.rollback = Some(self.fire(policy, active, ordinal));
                     }
@@ -108,14 +111,8 @@ impl<'a> History<'a> {
                 }
             }
 
-            set_condition(&mut status.conditions, conditions.automated);
-            set_condition(&mut status.conditions, conditions.blocked);
-            if policy.status.as_ref() != Some(&status) {
-                steps.status = Some(Step::PolicyStatus {
-                    name: name_of(policy).to_owned(),
-                    from: Precondition::of(&policy.metadata),
-                    status: Box::new(status),
-                });
+            if let Some(step) = conditions.store(policy, status) {
+                steps.status = Some(step);
             }
         }
         steps
@@ -131,7 +128,7 @@ impl<'a> History<'a> {
     }
 
     /// The condition `RollbackBlocked` of a policy that would fire, but cannot leave `active`.
-    fn nowhere_to_go(&self, active: &Release, why: &str) -> Condition {
+    fn no_destination_condition(&self, active: &Release, why: &str) -> Condition {
         let message = format!(
             "{} meets the trigger, but {why}; kubectl release history {} -n {}",
             tag(active),
@@ -211,7 +208,10 @@ impl<'a> History<'a> {
                 status.from_release_ref == Some(self.reference(active))
                     && status.start_time.as_ref() >= Some(&run.start_time)
             });
-        if was_left || self.pending().next().is_some() || self.system_rollback(active).is_some() {
+        if was_left
+            || self.pending_rollbacks().next().is_some()
+            || self.system_rollback(active).is_some()
+        {
             return None;
         }
         Some((active, run.ordinal))
@@ -222,7 +222,7 @@ impl<'a> History<'a> {
         let detail = condition(active, condition_type).map_or("", |condition| &condition.message);
         let reason = format!("{} has {condition_type}={condition_status}: {detail}", tag(active));
 
-        let mut rollback = self.rollback_of(policy);
+        let mut rollback = self.build_rollback(policy);
         rollback.metadata.name = Some(self.system_rollback_name(active, ordinal));
         rollback.spec.reason =
             limits::clip(reason.trim_end_matches([':', ' ']), limits::ROLLBACK_REASON);
@@ -230,7 +230,7 @@ impl<'a> History<'a> {
     }
 
     /// The Rollback that a policy creates, without its name and reason.
-    fn rollback_of(&self, policy: &Policy) -> Rollback {
+    fn build_rollback(&self, policy: &Policy) -> Rollback {
         let template = policy.spec.rollback_template.clone().unwrap_or_default();
         let metadata = template.metadata.unwrap_or_default();
         let spec = template.spec.unwrap_or_default();
@@ -262,6 +262,21 @@ impl<'a> History<'a> {
 }
 
 impl PolicyConditions {
+    /// Puts both conditions into `status`, and writes that unless the policy has it already.
+    fn store(self, policy: &Policy, mut status: PolicyStatus) -> Option<Step> {
+        put_whole_condition(&mut status.conditions, self.automated);
+        put_whole_condition(&mut status.conditions, self.blocked);
+        if policy.status.as_ref() == Some(&status) {
+            return None;
+        }
+
+        Some(Step::PolicyStatus {
+            name: name_of(policy).to_owned(),
+            precondition: Precondition::from_metadata(&policy.metadata),
+            status: Box::new(status),
+        })
+    }
+
     /// Says that the policy's Rollback would be rejected. If the policy `is_due`, that also blocks
     /// it.
     fn cannot_roll_back(&mut self, why: &str, is_due: bool) {

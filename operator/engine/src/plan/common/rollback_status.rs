@@ -71,11 +71,11 @@ impl RollbackEnd {
     }
 
     /// Appends a detail to the message.
-    pub(crate) fn because(self, detail: &str) -> Self {
+    pub(crate) fn with_detail(self, detail: &str) -> Self {
         Self { message: format!("{}: {detail}", self.message.trim_end_matches('.')), ..self }
     }
 
-    fn notice(&self) -> PlannedEvent {
+    fn event(&self) -> PlannedEvent {
         let reason =
             if self.is_success() { EventReason::RolledBack } else { EventReason::RollbackFailed };
         PlannedEvent::new(reason, limits::clip(&self.message, limits::CONDITION_MESSAGE))
@@ -98,7 +98,12 @@ impl RollbackEnd {
         self.succeeded == SucceededReason::DeploymentSucceeded
     }
 
-    pub(crate) fn step(&self, rollback: &Rollback, namespace: &str, now: Timestamp) -> Step {
+    pub(crate) fn write_status(
+        &self,
+        rollback: &Rollback,
+        namespace: &str,
+        now: Timestamp,
+    ) -> Step {
         let mut status = status_of(rollback);
         let message = limits::clip(&self.message, limits::CONDITION_MESSAGE);
         status.message = Some(message.clone());
@@ -123,7 +128,10 @@ pub(crate) fn status_of(rollback: &Rollback) -> RollbackStatus {
 }
 
 /// Until when an attempted automatic Rollback counts towards the breaker; `None` once it does not.
-pub(crate) fn counts_until(rollback: &Rollback, now: Timestamp) -> Option<Timestamp> {
+pub(crate) fn counts_towards_breaker_until(
+    rollback: &Rollback,
+    now: Timestamp,
+) -> Option<Timestamp> {
     if !is_system(rollback) || is_group_rollback(rollback) {
         return None;
     }
@@ -137,7 +145,7 @@ pub(crate) fn counts_until(rollback: &Rollback, now: Timestamp) -> Option<Timest
 pub(crate) fn write_rollback(rollback: &Rollback, status: RollbackStatus) -> Step {
     Step::RollbackStatus {
         name: rollback_name(rollback).to_owned(),
-        from: Precondition::of(&rollback.metadata),
+        precondition: Precondition::from_metadata(&rollback.metadata),
         status: Box::new(status),
     }
 }
@@ -173,7 +181,7 @@ impl History<'_> {
         findings: &mut Findings,
     ) -> Step {
         let route = format!("from {} to {}", tag(from), tag(to));
-        findings.event(EventReason::RollingBack, format!("rolling back {route}"));
+        findings.add_event(EventReason::RollingBack, format!("rolling back {route}"));
 
         let mut status = status_of(rollback);
         status.from_release_ref = Some(self.reference(from));
@@ -204,11 +212,11 @@ impl History<'_> {
         end: &RollbackEnd,
         findings: &mut Findings,
     ) -> Step {
-        findings.notice(end.notice());
-        end.step(rollback, self.namespace, self.now)
+        findings.add_planned_event(end.event());
+        end.write_status(rollback, self.namespace, self.now)
     }
 
-    /// An attempt is counted and stored before it is made.
+    /// Stores the number of an attempt. That must happen before the attempt is made.
     pub(crate) fn count_attempt(&self, rollback: &Rollback, count: i32) -> Step {
         let mut status = status_of(rollback);
         status.attempt_count = Some(count);
@@ -224,9 +232,10 @@ impl History<'_> {
         write_rollback(rollback, status)
     }
 
-    /// Exponential backoff. The jitter follows from the Rollback's name, to keep the plan pure.
+    /// When the attempt after `count` is due, with exponential backoff. The jitter follows from the
+    /// Rollback's name, to keep the plan pure.
     fn next_attempt(&self, rollback: &Rollback, count: i32) -> Timestamp {
-        let first = self.settings.windows.attempt.as_secs();
+        let first = self.settings.timings.attempt_delay.as_secs();
         let doublings = u32::try_from(count.saturating_sub(1)).unwrap_or_default();
         let wait = first.saturating_mul(2_u64.saturating_pow(doublings)).min(MAX_BACKOFF_SECONDS);
 

@@ -18,7 +18,7 @@ use crate::{
     message::Message,
     observed::Accuracy,
     plan::{
-        findings::{Findings, Stall},
+        findings::{ClosedGate, Findings, Stall},
         group,
         rollout::Rollout,
         source::fixed_tag,
@@ -51,21 +51,25 @@ pub(crate) struct Updates {
     pub(crate) waiting: Vec<Candidate>,
 }
 
+/// Selects the best candidate and checks this module's gates for it.
 pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) -> Updates {
     let foreign_rollout = foreign_rollout::check(target, rollout, findings);
-    let Some(selection) = select::candidates(target, findings) else { return Updates::default() };
-    select::report(target, &selection, true, findings);
+    let Some(selection) = select::run_selection(target, findings) else {
+        return Updates::default();
+    };
+    select::report(&selection, findings);
+    select::report_wait(target, &selection, findings);
     select::poll_overdue_images(target, &selection, findings);
     report_obstacle(target, &selection, findings);
 
-    let own_move = in_flight(target, rollout);
+    let own_rollout = why_in_flight(target, rollout);
     let waiting =
-        if own_move.is_none() { selection.offers().cloned().collect() } else { Vec::new() };
+        if own_rollout.is_none() { selection.offers().cloned().collect() } else { Vec::new() };
     // Whoever approves a version must know if it has failed on another target, and only the
     // operator sees those.
     for candidate in selection.waiting() {
-        if let Some((gate, message)) = failed_elsewhere(target, candidate) {
-            findings.gate(&candidate.tag, gate, message);
+        if let Some(ClosedGate { gate, message }) = failed_elsewhere_gate(target, candidate) {
+            findings.stop_at_gate(&candidate.tag, gate, message);
         }
     }
 
@@ -76,12 +80,12 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
         denied::keep_refusal(target, candidate, findings);
     }
 
-    let gate = match own_move.or(foreign_rollout) {
-        Some(message) => Some((Gate::InFlight, message.to_owned())),
-        None => gate_of(target, candidate, findings),
+    let gate = match own_rollout.or(foreign_rollout) {
+        Some(message) => Some(ClosedGate::new(Gate::InFlight, message)),
+        None => check_gates(target, candidate, findings),
     };
-    if let Some((gate, message)) = gate {
-        findings.gate(&candidate.tag, gate, message);
+    if let Some(ClosedGate { gate, message }) = gate {
+        findings.stop_at_gate(&candidate.tag, gate, message);
         return Updates { cleared: None, waiting };
     }
     Updates { cleared: Some(Box::new(Cleared(selected))), waiting }
@@ -137,37 +141,40 @@ pub(crate) fn gate_after_selection(
     target: &Target<'_>,
     rollout: &Rollout,
     candidate: &Candidate,
-) -> Option<(Gate, String)> {
+) -> Option<ClosedGate> {
     let unreported = &mut Findings::default();
-    let obstacle =
-        in_flight(target, rollout).or_else(|| foreign_rollout::check(target, rollout, unreported));
+    let obstacle = why_in_flight(target, rollout)
+        .or_else(|| foreign_rollout::check(target, rollout, unreported));
     match obstacle {
-        Some(message) => Some((Gate::InFlight, message.to_owned())),
-        None => gate_of(target, candidate, unreported),
+        Some(message) => Some(ClosedGate::new(Gate::InFlight, message)),
+        None => check_gates(target, candidate, unreported),
     }
 }
 
 /// Whether the annotation `allow` names this candidate.
 fn is_allowed(target: &Target<'_>, candidate: &Candidate) -> bool {
-    target.allowed().is_some_and(|tag| tag == candidate.tag || tag == candidate.image_tag)
+    target.unused_allow().is_some_and(|tag| tag == candidate.tag || tag == candidate.image_tag)
 }
 
-fn failed_elsewhere(target: &Target<'_>, candidate: &Candidate) -> Option<(Gate, String)> {
+fn failed_elsewhere_gate(target: &Target<'_>, candidate: &Candidate) -> Option<ClosedGate> {
     let has_failed = target.neighbours.failed_elsewhere.iter().any(|tag| *tag == candidate.tag);
+    if !has_failed || is_allowed(target, candidate) {
+        return None;
+    }
+
     let message = "it failed on another target of the namespace";
-    (has_failed && !is_allowed(target, candidate))
-        .then(|| (Gate::FailedElsewhere, message.to_owned()))
+    Some(ClosedGate::new(Gate::FailedElsewhere, message))
 }
 
 /// Why no update may start yet: a Rollback or Belay's own rollout is under way, or the workload is
 /// paused.
-fn in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
+fn why_in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
     let is_rolling =
         matches!(rollout.state, Some(RolloutState::Rolling { .. } | RolloutState::Baking { .. }));
 
     // A newer version may be the fix for failing pods or for a failed Rollback, so it does not wait
     // for those.
-    if target.history.has_pending() {
+    if target.history.has_pending_rollback() {
         Some("a Rollback is under way")
     } else if is_rolling
         && target.failing_pod().is_none()
@@ -182,42 +189,51 @@ fn in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
 }
 
 /// The first gate at which a selected candidate waits, apart from a rollout that is under way.
-pub(super) fn gate_of(
+pub(super) fn check_gates(
     target: &Target<'_>,
     candidate: &Candidate,
     findings: &mut Findings,
-) -> Option<(Gate, String)> {
+) -> Option<ClosedGate> {
     // A release that was published before the backup may be blocked by a Release that has not been
     // restored yet.
     if let Some(until) = target.restore_ends()
         && candidate.rank.published.is_none_or(|published| published <= target.workload.created)
     {
         findings.wake(until);
-        return Some((Gate::InFlight, format!("a restore from backup may go on until {until}")));
+        return Some(ClosedGate::new(
+            Gate::InFlight,
+            format!("a restore from backup may go on until {until}"),
+        ));
     }
 
     let is_allowed = is_allowed(target, candidate);
     if !is_allowed && let Some(until) = breaker::open_until(target) {
-        return Some((Gate::Blocked, report_open_breaker(target, candidate, until, findings)));
+        return Some(ClosedGate::new(
+            Gate::Blocked,
+            report_open_breaker(target, candidate, until, findings),
+        ));
     }
     if !is_allowed && let Some(message) = target.retry_obstacle(&candidate.tag) {
-        return Some((Gate::Blocked, message));
+        return Some(ClosedGate::new(Gate::Blocked, message));
     }
     if let Some(message) = fixed_tag::why_unsteady(target, candidate, findings)
         && !is_allowed
     {
-        return Some((Gate::Age, message));
+        return Some(ClosedGate::new(Gate::Age, message));
     }
-    if let Some(gate) = failed_elsewhere(target, candidate) {
+    if let Some(gate) = failed_elsewhere_gate(target, candidate) {
         return Some(gate);
     }
 
     if target.config.group.is_some() {
         // For a member of a group, `prepare` checks the concurrency limit instead. The image check
         // must come first, because it tells the other members that this one is ready.
-        return Some((Gate::WaitingForGroup, group::obstacle(target, candidate)?));
+        return Some(ClosedGate::new(
+            Gate::WaitingForGroup,
+            group::why_cannot_take(target, candidate)?,
+        ));
     }
-    concurrency_gate(target, findings)
+    check_concurrency(target, findings)
 }
 
 /// Stalls the target, and returns the message for the candidate's gate.
@@ -229,29 +245,29 @@ fn report_open_breaker(
 ) -> String {
     let cause = "two updates were rolled back within 24 hours";
     let tag = &candidate.tag;
-    let resume = target.command("resume");
+    let resume = target.plugin_command("resume");
     let key = target.settings.prefix.key(AnnotationKey::Allow);
     let advice =
         format!("to try {tag} anyway: {resume} --allow {} (it writes {key}: {tag})", quote(tag));
 
     findings.wait_until(WaitReason::BreakerOpen, until);
-    findings.stall(Stall::BreakerOpen, Message::advising(cause, advice));
+    findings.stall(Stall::BreakerOpen, Message::with_advice(cause, advice));
     cause.to_owned()
 }
 
 /// The gate that limits concurrent rollouts. It is closed while their number is unknown.
-pub(crate) fn concurrency_gate(
+pub(crate) fn check_concurrency(
     target: &Target<'_>,
     findings: &mut Findings,
-) -> Option<(Gate, String)> {
+) -> Option<ClosedGate> {
     let running = target.neighbours.rollouts_elsewhere;
     let is_unknown = target.neighbours.accuracy == Accuracy::Unknown;
     if !is_unknown && running < target.settings.max_concurrent_rollouts {
         return None;
     }
 
-    findings.waiting(WaitReason::ConcurrencyLimit, None);
-    Some((Gate::ConcurrencyLimit, format!("{running} rollouts are under way")))
+    findings.show_wait(WaitReason::ConcurrencyLimit, None);
+    Some(ClosedGate::new(Gate::ConcurrencyLimit, format!("{running} rollouts are under way")))
 }
 
 /// Tells the user what to do when a candidate cannot be compared with the running image.
@@ -263,7 +279,7 @@ fn how_to_order(target: &Target<'_>, candidate: &Candidate) -> Message {
     let version = candidate.rank.version.as_ref().filter(|version| version.product().is_empty());
     let advice = if let Some(version) = version {
         let key = target.settings.prefix.key(AnnotationKey::Range);
-        format!("to follow versions: kubectl annotate {workload} {key}='>={}'", version.semantic())
+        format!("to follow versions: kubectl annotate {workload} {key}='>={}'", version.to_semver())
     } else if let Some(container) = target.config.containers.first()
         && let Ok(image) = live.parse::<ImageRef>()
         && !candidate.image_tag.is_empty()
@@ -274,5 +290,5 @@ fn how_to_order(target: &Target<'_>, candidate: &Candidate) -> Message {
     } else {
         return format!("{cause}; set the image of a release yourself once").into();
     };
-    Message::advising(cause, advice)
+    Message::with_advice(cause, advice)
 }

@@ -25,14 +25,15 @@ use crate::{
     },
 };
 
+/// Replaces the bare tag with the best Release whose image can still be pulled.
 pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'a> {
     // If Belay itself owns the bare tag, a forced Rollback wrote it on purpose.
     if !target.is_unpinned()
         || target.owns_images()
         || target.gitops_owner().is_some()
         || target.workload.rollout.paused
-        || target.history.has_pending()
-        || fixed_tag::unrelated_images(target).is_some()
+        || target.history.has_pending_rollback()
+        || fixed_tag::describe_unrelated_images(target).is_some()
     {
         return Continue(());
     }
@@ -47,10 +48,10 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     }
 
     for release in releases {
-        let Some(copy) = group::ReleaseCopy::of(target, release) else { continue };
+        let Some(copy) = group::ReleaseCopy::from_peer_release(target, release) else { continue };
         // Ask the registry first: the bare tag is better than a digest that can no longer be
         // pulled.
-        if registry::lookup(target, copy.image(), None, findings).is_none() {
+        if registry::look_up(target, copy.image(), findings).is_none() {
             return Break(Decision::Undecided);
         }
         if target.is_gone(copy.image())
@@ -61,7 +62,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
 
         let own = copy.store(target, findings).map_break(Decision::Write)?;
         findings.want_release(own);
-        findings.progress(Progress::Restoring, format!("to {}", tag(own)));
+        findings.show_progress(Progress::Restoring, format!("to {}", tag(own)));
         let was_replaced = target.has_run_here(own) && target.is_last_active(own);
         let reason = if was_replaced { Reapply::Repair } else { Reapply::Restore };
         return Break(Decision::Apply(reason, own));
@@ -89,7 +90,7 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
     best.sort_by_key(|release| {
         let was_replaced = own.is_some_and(|own| is_same(own, release) && target.has_run_here(own));
         let members = running.iter().filter(|other| tag(other) == tag(release)).count();
-        Reverse((was_replaced, target.group.begun.get(tag(release)), members))
+        Reverse((was_replaced, target.group.update_starts.get(tag(release)), members))
     });
 
     // Fall back to the previous Release only with `on-failure: rollback`. A user who chose `stop`
@@ -109,10 +110,10 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
     best
 }
 
-/// Once a temporary block has expired, a Release that has failed gets another try.
+/// Whether a Release has failed. Once its temporary block has expired, it gets another try.
 fn counts_as_failed(target: &Target<'_>, release: &Release) -> bool {
     is_known_to_fail(release)
-        && target.block(release).is_none_or(|block| block.counts_at(target.now))
+        && target.block(release).is_none_or(|block| block.is_in_effect_at(target.now))
 }
 
 /// Whether this workload may take another member's Release. That matters only for a first pin:
@@ -139,7 +140,7 @@ fn may_keep_its_pods(target: &Target<'_>, findings: &mut Findings) -> bool {
     }
 
     let unreported = &mut Findings::default();
-    let selection = select::candidates(target, unreported).unwrap_or_default();
+    let selection = select::run_selection(target, unreported).unwrap_or_default();
     let Some(chosen) = selection.chosen() else { return false };
     let Some((_, pin)) = target.pinned_version() else { return false };
 
@@ -151,7 +152,7 @@ fn may_keep_its_pods(target: &Target<'_>, findings: &mut Findings) -> bool {
         && !is_ahead_of_group
         && is_migrated
         && target.config.gate_problems.is_empty()
-        && advance::gate_of(target, chosen, unreported).is_none();
+        && advance::check_gates(target, chosen, unreported).is_none();
     if !may_start || !target.has_pods() {
         return false;
     }

@@ -30,7 +30,7 @@ use crate::{
 
 /// The suffix of a version whose containers run different versions. It is added if the first
 /// container's version already has a Release that ran, which then remains a way back.
-const MIXED: &str = "+mixed";
+const MIXED_SUFFIX: &str = "+mixed";
 
 /// Waits for the workload's own rollout, then records what runs as the first Release. Returns
 /// whether the workload may move.
@@ -51,14 +51,14 @@ pub(super) fn record<'a>(
         && let Some(until) = target.restore_ends()
     {
         let message = format!("it comes from a backup; Belay waits for its Releases until {until}");
-        findings.progress(Progress::FirstSight, message);
+        findings.show_progress(Progress::FirstSight, message);
         findings.wake(until);
         return Continue(false);
     }
 
-    let terms = target.rollout_limits(target.workload.created);
+    let limits = target.rollout_limits(target.workload.created);
     let state =
-        judge(&target.rollout_facts(), &terms, &release::Progress::default(), target.now).state;
+        judge(&target.rollout_facts(), &limits, &release::Progress::default(), target.now).state;
     let is_complete = matches!(
         state,
         RolloutState::Baking { .. } | RolloutState::Healthy | RolloutState::ScaledToZero
@@ -69,7 +69,7 @@ pub(super) fn record<'a>(
 
     let mut remark = None;
     if target.is_unpinned() && !is_outdated && target.versions().is_some() {
-        remark = pin::running_digest(target, findings)?;
+        remark = pin::pin_running_digest(target, findings)?;
         if remark.is_none() {
             return Continue(false);
         }
@@ -80,7 +80,7 @@ pub(super) fn record<'a>(
     }
     // Without the published versions, the Release would be named after the image tag.
     if target.versions().is_some() {
-        write(live_release(target, &target.live_version().tag, remark, findings))?;
+        write(store_live_release(target, &target.live_version().tag, remark, findings))?;
     }
     Continue(true)
 }
@@ -90,7 +90,7 @@ pub(super) fn record<'a>(
 fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
     if target.workload.rollout.paused {
         let message = "its own rollout is paused (spec.paused)";
-        findings.progress(Progress::FirstRolloutPaused, message);
+        findings.show_progress(Progress::FirstRolloutPaused, message);
         return false;
     }
 
@@ -99,7 +99,7 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
     if target.now >= deadline {
         let message = "its rollout makes no progress; a newer release may start";
         // The condition stays, because the deadline counts from its transition time.
-        findings.progress(Progress::FirstSight, message);
+        findings.show_progress(Progress::FirstSight, message);
         findings.stall(Stall::FirstRolloutStuck, message);
         return true;
     }
@@ -108,13 +108,13 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
         findings.watch_pods();
     }
     let message = "the workload is new to Belay, which waits for its rollout to finish";
-    findings.progress(Progress::FirstSight, message);
+    findings.show_progress(Progress::FirstSight, message);
     findings.wake(deadline);
     target.failing_pod().is_some()
 }
 
 fn first_seen(target: &Target<'_>) -> Timestamp {
-    let stored_workload = target.stored.and_then(|stored| stored.workload.as_ref());
+    let stored_workload = target.stored_status.and_then(|stored| stored.workload.as_ref());
     let is_this_workload = stored_workload.is_some_and(|stored| stored.uid == target.workload.uid);
     match target.stored_conditions.progress {
         Some(progress) if is_this_workload => progress.since,
@@ -124,7 +124,7 @@ fn first_seen(target: &Target<'_>) -> Timestamp {
 
 /// Creates the Release of what runs, and on a later call stores the live images in its status. The
 /// next reconcile recognises it as the active Release by those images.
-fn live_release(
+fn store_live_release(
     target: &Target<'_>,
     tag: &str,
     remark: Option<String>,
@@ -186,12 +186,12 @@ pub(super) fn record_foreign(
     if target.active.is_some() || target.versions().is_none() || target.is_unpinned() {
         return None;
     }
-    let version = name_of_foreign(target, replaced)?;
+    let version = foreign_version(target, replaced)?;
 
     // Members compare their versions by name. Until the source lists a GitHub release, its name is
     // unknown, because it may differ from the image's tag.
     let is_named = target.config.repo.is_registry() || target.version(&version).is_some();
-    if target.config.group.is_some() && (!is_named || version.ends_with(MIXED)) {
+    if target.config.group.is_some() && (!is_named || version.ends_with(MIXED_SUFFIX)) {
         return None;
     }
 
@@ -201,15 +201,16 @@ pub(super) fn record_foreign(
         before.is_none_or(|before| target.is_of_repository(container, &before.asked))
     });
     let name = target.release_name(&version);
-    let is_free = target.history.release(&name).is_some() || !target.is_name_taken(&name);
-    if !is_free || !(has_same_repositories || target.acceptance().is_some()) {
+    let is_name_available = target.history.release(&name).is_some() || !target.is_name_taken(&name);
+    if !is_name_available || !(has_same_repositories || target.acceptance().is_some()) {
         return None;
     }
-    live_release(target, &version, None, findings)
+    let remark = None;
+    store_live_release(target, &version, remark, findings)
 }
 
 /// The version under which the live images are recorded. It is that of the first container.
-fn name_of_foreign(target: &Target<'_>, replaced: &Release) -> Option<String> {
+fn foreign_version(target: &Target<'_>, replaced: &Release) -> Option<String> {
     let version = target.live_version().tag;
     let mut is_mixed = false;
     for container in &target.config.containers {
@@ -234,5 +235,5 @@ fn name_of_foreign(target: &Target<'_>, replaced: &Release) -> Option<String> {
     }
     let release = target.release_of(&version);
     let has_run = release.and_then(last_activation).is_some();
-    Some(if has_run { format!("{version}{MIXED}") } else { version })
+    Some(if has_run { format!("{version}{MIXED_SUFFIX}") } else { version })
 }

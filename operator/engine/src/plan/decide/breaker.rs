@@ -7,29 +7,31 @@ use belay_api::{Rollback, reasons::BlockedReason};
 use jiff::Timestamp;
 
 use crate::{
-    history::{Evidence, created, excuse, from_release, last_activation, rollback_name},
-    plan::{common::rollback_status::counts_until, target::Target},
+    history::{Evidence, created, excuse, from_release_name, last_activation, rollback_name},
+    plan::{common::rollback_status::counts_towards_breaker_until, target::Target},
 };
 
 /// The breaker is open while at least this many automatic Rollbacks have started in the last 24
 /// hours.
-const THRESHOLD: usize = 2;
+const ROLLBACKS_TO_OPEN: usize = 2;
 
 /// When updates may go on, if the breaker is open.
 pub(super) fn open_until(target: &Target<'_>) -> Option<Timestamp> {
     let rollbacks = target.history.rollbacks.iter();
     let mut expiries: Vec<Timestamp> = rollbacks
-        .filter(|rollback| counts(target, rollback))
-        .filter_map(|rollback| counts_until(rollback, target.now))
+        .filter(|rollback| counts_towards_breaker(target, rollback))
+        .filter_map(|rollback| counts_towards_breaker_until(rollback, target.now))
         .collect();
     expiries.sort_unstable();
-    expiries.into_iter().nth_back(THRESHOLD - 1)
+    expiries.into_iter().nth_back(ROLLBACKS_TO_OPEN - 1)
 }
 
-/// A Rollback does not count if the release was not at fault: a comparison has shown that, or a
-/// later try has worked. If the cluster keeps a release from starting, only its last try counts.
-fn counts(target: &Target<'_>, rollback: &Rollback) -> bool {
-    let Some(from) = from_release(rollback).and_then(|name| target.history.release(name)) else {
+/// Whether a Rollback counts towards the breaker. It does not if the release was not at fault: a
+/// comparison has shown that, or a later try has worked. If the cluster keeps a release from
+/// starting, only its last try counts.
+fn counts_towards_breaker(target: &Target<'_>, rollback: &Rollback) -> bool {
+    let Some(from) = from_release_name(rollback).and_then(|name| target.history.release(name))
+    else {
         return true;
     };
     if excuse(from).is_some() {

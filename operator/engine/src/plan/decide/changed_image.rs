@@ -38,10 +38,12 @@ const MAX_REVERTS: usize = 3;
 /// For reverts to the bare tag, `MAX_REVERTS` applies to this period instead of a day. Every run of
 /// a pipeline may write the bare tag, and leaving it in place would let pods pull any image.
 const BARE_TAG_PERIOD: SignedDuration = SignedDuration::from_mins(10);
+/// How often the delay before a repair doubles at most, which keeps the shift from overflowing.
+const MAX_DOUBLINGS: usize = 16;
 
 /// What the later rules must know about the image.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum ImageChange<'a> {
+pub(super) enum ChangeOutcome<'a> {
     /// The image is unchanged, or Belay accepts the new image and continues from there.
     Accepted,
     /// This manager has run `kubectl rollout undo`.
@@ -50,13 +52,14 @@ pub(super) enum ImageChange<'a> {
     Contested,
 }
 
+/// Repairs, blocks or accepts a change of the image, according to its meaning.
 pub(super) fn respond<'a>(
     target: &Target<'a>,
     meaning: Option<&Meaning<'a>>,
     findings: &mut Findings,
-) -> Rule<'a, ImageChange<'a>> {
+) -> Rule<'a, ChangeOutcome<'a>> {
     let Some((meaning, replaced)) = meaning.zip(target.replaced()) else {
-        return Continue(ImageChange::Accepted);
+        return Continue(ChangeOutcome::Accepted);
     };
 
     // Somebody may have changed the image after the rollout failed, but before Belay wrote the
@@ -66,15 +69,15 @@ pub(super) fn respond<'a>(
     }
     if let Some(manager) = target.gitops_owner() {
         findings.stall(Stall::GitOpsPreventsMove, gitops_message(manager));
-        return Continue(ImageChange::Contested);
+        return Continue(ChangeOutcome::Contested);
     }
 
     match meaning {
         Meaning::Accident { change, is_certain } => repair(target, change, *is_certain, findings),
         Meaning::Rollback(change) => block(target, change, findings),
         Meaning::Choice(change) => accept(target, change, findings),
-        Meaning::NewWorkload => Continue(ImageChange::Accepted),
-        Meaning::Unknown => Continue(ImageChange::Contested),
+        Meaning::NewWorkload => Continue(ChangeOutcome::Accepted),
+        Meaning::Unknown => Continue(ChangeOutcome::Contested),
     }
 }
 
@@ -86,14 +89,14 @@ fn repair<'a>(
     change: &ForeignChange<'a>,
     is_certain: bool,
     findings: &mut Findings,
-) -> Rule<'a, ImageChange<'a>> {
+) -> Rule<'a, ChangeOutcome<'a>> {
     let ForeignChange { replaced, manager, .. } = change;
     let release = replaced.release;
     if target.is_unpinned() {
         // `bare_tag` chooses the digest.
         let is_due = is_certain
             || record_revert(target, replaced, manager, BARE_TAG_PERIOD, findings).is_some();
-        return Continue(if is_due { ImageChange::Accepted } else { ImageChange::Contested });
+        return Continue(if is_due { ChangeOutcome::Accepted } else { ChangeOutcome::Contested });
     }
 
     // Only an update tries a failed version again. And writing a bare tag back would let the nodes
@@ -112,15 +115,15 @@ fn repair<'a>(
         let message = format!(
             "{manager} put {image} back, so Belay returns to {}. If you meant to go back, run `{}`",
             tag(release),
-            target.command("rollback"),
+            target.plugin_command("rollback"),
         );
-        findings.event(EventReason::ImageReverted, &message);
-        findings.progress(Progress::ImageReverted, message);
+        findings.add_event(EventReason::ImageReverted, &message);
+        findings.show_progress(Progress::ImageReverted, message);
     }
 
     let is_due = is_certain || is_repair_due(target, replaced, manager, findings);
     if !is_due || target.workload.rollout.paused {
-        return Continue(ImageChange::Contested);
+        return Continue(ChangeOutcome::Contested);
     }
     let reason = if target.is_last_active(release) { Reapply::Repair } else { Reapply::Restore };
     Break(Decision::Apply(reason, release))
@@ -131,16 +134,17 @@ fn block<'a>(
     target: &Target<'a>,
     change: &ForeignChange<'a>,
     findings: &mut Findings,
-) -> Rule<'a, ImageChange<'a>> {
+) -> Rule<'a, ChangeOutcome<'a>> {
     let Replaced { release, activation, ended } = change.replaced;
     let to = target.live_version().tag;
 
     // A mark may still arrive, and show that this was an accident.
     let mark_due = time::plus(ended, MARK_DELAY);
     if is_helm(change.manager) && target.acceptance().is_none() && target.now < mark_due {
-        findings.progress(Progress::ImageReverted, format!("{} put {to} back", change.manager));
+        findings
+            .show_progress(Progress::ImageReverted, format!("{} put {to} back", change.manager));
         findings.wake(mark_due);
-        return Continue(ImageChange::Contested);
+        return Continue(ChangeOutcome::Contested);
     }
 
     let reason = match change.method {
@@ -176,9 +180,9 @@ fn record_revert(
         findings.stall(Stall::TugOfWar, message);
     } else {
         let message = describe_revert(target, manager);
-        findings.event(EventReason::ImageReverted, &message);
-        findings.revert(manager, target.live_image());
-        findings.progress(Progress::ImageReverted, message);
+        findings.add_event(EventReason::ImageReverted, &message);
+        findings.record_revert(manager, target.live_image());
+        findings.show_progress(Progress::ImageReverted, message);
         findings.wake_soon(target.now);
     }
     None
@@ -186,7 +190,7 @@ fn record_revert(
 
 /// The times of the reverts that the stored status lists.
 fn reverts(target: &Target<'_>) -> impl Iterator<Item = Timestamp> {
-    target.stored.into_iter().flat_map(|stored| &stored.reverts).map(|revert| revert.time.0)
+    target.stored_status.into_iter().flat_map(|stored| &stored.reverts).map(|revert| revert.time.0)
 }
 
 fn describe_revert(target: &Target<'_>, manager: &str) -> String {
@@ -203,11 +207,11 @@ fn is_repair_due(
     let Some(recorded) = record_revert(target, replaced, manager, DAY, findings) else {
         return false;
     };
-    findings.progress(Progress::ImageReverted, describe_revert(target, manager));
+    findings.show_progress(Progress::ImageReverted, describe_revert(target, manager));
 
     let today = reverts(target).filter(|reverted| time::plus(*reverted, DAY) > target.now).count();
-    let doublings = today.saturating_sub(1).min(16);
-    let delay = target.settings.windows.reassert.as_secs().saturating_mul(1 << doublings);
+    let doublings = today.saturating_sub(1).min(MAX_DOUBLINGS);
+    let delay = target.settings.timings.reapply_delay.as_secs().saturating_mul(1 << doublings);
     let due = time::after(recorded, Duration::from_secs(delay));
     if target.now < due {
         findings.wait_until(WaitReason::ReassertBackoff, due);
@@ -220,14 +224,14 @@ fn accept<'a>(
     target: &Target<'a>,
     change: &ForeignChange<'a>,
     findings: &mut Findings,
-) -> Rule<'a, ImageChange<'a>> {
+) -> Rule<'a, ChangeOutcome<'a>> {
     let ForeignChange { manager, method, .. } = *change;
     write(baseline::record_foreign(target, change.replaced.release, findings))?;
     if method == Method::Undo {
-        return Continue(ImageChange::Undo { manager });
+        return Continue(ChangeOutcome::Undo { manager });
     }
     if method == Method::Tool || !target.adopted_managers().is_empty() {
-        return Continue(ImageChange::Accepted);
+        return Continue(ChangeOutcome::Accepted);
     }
 
     let mut containers = target.config.containers.iter();
@@ -239,10 +243,10 @@ fn accept<'a>(
     };
     let advice = format!(
         "to follow again: {} (it writes {}: {manager}={image})",
-        target.command("resume"),
+        target.plugin_command("resume"),
         target.settings.prefix.key(AnnotationKey::Adopt),
     );
     let cause = format!("{manager} changed the image to {image}");
-    findings.stall(Stall::ChangedByPerson, Message::advising(cause, advice));
-    Continue(ImageChange::Contested)
+    findings.stall(Stall::ChangedByPerson, Message::with_advice(cause, advice));
+    Continue(ChangeOutcome::Contested)
 }

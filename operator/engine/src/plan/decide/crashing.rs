@@ -10,7 +10,7 @@ use belay_api::{Release, Rollback, conditions::AT_FAULT, reasons::AtFaultReason}
 use crate::{
     history::{
         end_time, is_proven, is_system, last_activation, name, named_destination, reason,
-        to_release, was_crashing,
+        to_release_name, was_crashing,
     },
     plan::{group, target::Target},
 };
@@ -20,7 +20,7 @@ use crate::{
 pub(super) fn put_crashing_last(target: &Target<'_>, destinations: &mut [&Release]) {
     let barrier = destinations
         .iter()
-        .position(|release| group::migrates(target) || target.migration(release).is_some());
+        .position(|release| group::migrates(target) || target.migration_record(release).is_some());
     let reachable = barrier.map_or(destinations.len(), |barrier| barrier + 1);
     if let Some(reachable) = destinations.get_mut(..reachable) {
         reachable.sort_by_key(|release| was_crashing(release));
@@ -44,8 +44,9 @@ pub(super) fn skipped_in_outage<'a>(
             .is_some_and(|run| run.start_time.0 < replaced_at && end_time(run) >= Some(replaced_at))
     })?;
 
-    let was_skipped = to_release(rollback) != Some(name(predecessor));
-    let has_own_block = target.block(predecessor).is_some_and(|block| block.counts_at(target.now));
+    let was_skipped = to_release_name(rollback) != Some(name(predecessor));
+    let has_own_block =
+        target.block(predecessor).is_some_and(|block| block.is_in_effect_at(target.now));
     if was_skipped && was_crashing(predecessor) && is_proven(predecessor) && !has_own_block {
         Some(predecessor)
     } else {

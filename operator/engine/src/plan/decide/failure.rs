@@ -19,7 +19,7 @@ use super::{Rule, write};
 use crate::{
     history::{
         analysis_failure, condition, has_ended, has_failed, is_written_by_other, last_activation,
-        must_roll_back, name, open_activation, rollback_name, tag, to_release,
+        must_roll_back, name, open_activation, rollback_name, tag, to_release_name,
     },
     judge::{RolloutState, health, judge},
     plan::{
@@ -93,10 +93,10 @@ fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Op
         return None;
     }
 
-    let settle = Some(target.settings.windows.fast_failure);
-    let crash_loops = health::crash_loops(target.pods().unwrap_or_default(), settle, now);
+    let settle = Some(target.settings.timings.early_failure_after);
+    let crash_loops = health::find_crash_loops(target.pods().unwrap_or_default(), settle, now);
     if !crash_loops.pods.is_empty() {
-        findings.wake_at(crash_loops.wake);
+        findings.wake_if_set(crash_loops.wake);
         return None;
     }
 
@@ -165,7 +165,7 @@ pub(super) fn failed_rollback<'a>(target: &Target<'a>, rollout: &Rollout) -> Opt
         Ok(SucceededReason::DeploymentFailed | SucceededReason::DeadlineExceeded)
     );
 
-    let to = to_release(last);
+    let to = to_release_name(last);
     // Times are whole seconds. If a Release other than the Rollback's destination became active in
     // the second in which the Rollback ended, that counts as a later move.
     let has_moved = target.releases().any(|release| {

@@ -40,7 +40,7 @@ pub(super) fn check(
     }
 
     // The condition stays after the deadline, which counts from its transition time.
-    findings.progress(Progress::ForeignRollout, FOREIGN_ROLLOUT);
+    findings.show_progress(Progress::ForeignRollout, FOREIGN_ROLLOUT);
     let deadline = time::after(last_progress(target), target.config.deadline);
     let deadline = time::plus(deadline, facts.planned_waits());
     if !findings.is_due_or_wake(deadline, target.now) {

@@ -20,6 +20,7 @@ use crate::{
     version::Rank,
 };
 
+/// What somebody meant by writing an image.
 pub(super) enum Meaning<'a> {
     /// Nobody meant to change the version. That is certain if the post-renderer's mark says so, or
     /// if the workload shows that Helm ran without the post-renderer.
@@ -41,6 +42,7 @@ pub(super) struct ForeignChange<'a> {
     pub(super) method: Method,
 }
 
+/// How an image was changed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Method {
     /// Helm, or another tool whose image Belay may replace.
@@ -51,9 +53,10 @@ pub(super) enum Method {
     Edit,
 }
 
-/// `None` if the image is Belay's, or a pending Rollback is about to replace it.
-pub(super) fn of<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
-    if target.history.has_pending() {
+/// What the live image means. `None` if it is Belay's, or a pending Rollback is about to replace
+/// it.
+pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
+    if target.history.has_pending_rollback() {
         return None;
     }
     let Some(replaced) = target.replaced() else {
@@ -66,11 +69,11 @@ pub(super) fn of<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
         target.is_tool(owner) || (target.is_unpinned() && owner.is_kubectl_apply())
     };
     Some(if let Some(person) = owners.iter().copied().find(|owner| !is_tool(owner)) {
-        by_person(target, replaced, &person.manager)
+        interpret_person(target, replaced, &person.manager)
     } else if let Some(tool) = owners.first() {
-        by_tool(target, replaced, &tool.manager)
+        interpret_tool(target, replaced, &tool.manager)
     } else {
-        by_person(target, replaced, UNKNOWN_MANAGER)
+        interpret_person(target, replaced, UNKNOWN_MANAGER)
     })
 }
 
@@ -86,8 +89,12 @@ fn came_with_workload(target: &Target<'_>) -> bool {
         && target.releases().all(|other| is_same(other, active) || !target.has_run_here(other))
 }
 
-fn by_tool<'a>(target: &Target<'a>, replaced: Replaced<'a>, manager: &'a str) -> Meaning<'a> {
-    let replaced = unrepaired(target, &replaced).unwrap_or(replaced);
+fn interpret_tool<'a>(
+    target: &Target<'a>,
+    replaced: Replaced<'a>,
+    manager: &'a str,
+) -> Meaning<'a> {
+    let replaced = unrepaired_release(target, &replaced).unwrap_or(replaced);
     let from = target.rank(replaced.release);
     let change = ForeignChange { replaced, manager, method: Method::Tool };
     if repeats_a_persons_choice(target, &change.replaced) {
@@ -128,7 +135,7 @@ fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, from: &Rank) -> Mea
     if is_back && takes_back_its_choice(target, change.replaced.release) {
         return Meaning::Choice(change);
     }
-    if is_back && !is_certain && is_young(target, &change.replaced) {
+    if is_back && !is_certain && was_replaced_early(target, &change.replaced) {
         return Meaning::Rollback(change);
     }
 
@@ -177,7 +184,7 @@ fn is_untried_choice(target: &Target<'_>, release: &Release) -> bool {
 }
 
 /// The Release that an earlier accident replaced, if a tool has written again before the repair.
-fn unrepaired<'a>(target: &Target<'a>, last: &Replaced<'a>) -> Option<Replaced<'a>> {
+fn unrepaired_release<'a>(target: &Target<'a>, last: &Replaced<'a>) -> Option<Replaced<'a>> {
     let release = *target.lineage().last()?;
     let activation = last_activation(release)?;
     let is_unrepaired = target.is_of_this_workload(activation)
@@ -199,7 +206,7 @@ fn ran_before(target: &Target<'_>) -> bool {
 
 /// Whether a Release was replaced soon after its update. People usually roll back then, so with
 /// nothing else to go by, a later revert counts as an accident.
-fn is_young(target: &Target<'_>, replaced: &Replaced<'_>) -> bool {
+fn was_replaced_early(target: &Target<'_>, replaced: &Replaced<'_>) -> bool {
     first_healthy(target, replaced.release)
         .is_none_or(|since| replaced.ended < time::after(since, target.settings.revert_window))
 }
@@ -219,7 +226,11 @@ fn first_healthy(target: &Target<'_>, release: &Release) -> Option<Timestamp> {
     }
 }
 
-fn by_person<'a>(target: &Target<'a>, replaced: Replaced<'a>, manager: &'a str) -> Meaning<'a> {
+fn interpret_person<'a>(
+    target: &Target<'a>,
+    replaced: Replaced<'a>,
+    manager: &'a str,
+) -> Meaning<'a> {
     let from = target.rank(replaced.release);
     let rank = target.live_version().rank;
     // An image without a version counts as a step back only if it ran before.

@@ -1,4 +1,4 @@
-//! Stage 2: chooses where the target goes next.
+//! Chooses where the target goes next.
 
 mod advance;
 mod bare_tag;
@@ -21,16 +21,17 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use belay_api::{Release, Rollback};
 
 pub(super) use self::{
-    advance::{Cleared, Updates, concurrency_gate, gate_after_selection},
+    advance::{Cleared, Updates, check_concurrency, gate_after_selection},
     failure::policy_steps,
     select::preview,
 };
-use self::{changed_image::ImageChange, meaning::Meaning};
+use self::{changed_image::ChangeOutcome, meaning::Meaning};
 use super::{
     Step,
     findings::{Findings, Stall, gitops_message},
-    group, rebuild,
+    group,
     rollout::Rollout,
+    source::rebuild,
     target::Target,
 };
 use crate::history::name;
@@ -73,17 +74,17 @@ pub(super) fn decide<'a>(
     rollout: &Rollout,
     findings: &mut Findings,
 ) -> Decision<'a> {
-    rules(target, rollout, findings).break_value().unwrap_or(Decision::Stay)
+    apply_rules(target, rollout, findings).break_value().unwrap_or(Decision::Stay)
 }
 
-/// The most urgent rule comes first.
-fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) -> Rule<'a> {
+/// Applies the rules until one of them decides. The most urgent rule comes first.
+fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) -> Rule<'a> {
     write(upgrade_mark::follow(target, findings))?;
-    let meaning = meaning::of(target);
+    let meaning = meaning::interpret(target);
     let change = changed_image::respond(target, meaning.as_ref(), findings)?;
     rollback::carry_out(target, rollout, findings)?;
 
-    if change == ImageChange::Accepted {
+    if change == ChangeOutcome::Accepted {
         bare_tag::respond(target, findings)?;
     }
 
@@ -102,12 +103,12 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
         restore::respond(target, release, findings)?;
     }
     if matches!(meaning, Some(Meaning::NewWorkload))
-        && let Some(active) = upgrade_mark::started_on(target)
+        && let Some(active) = upgrade_mark::release_to_claim(target)
     {
         return Break(Decision::Apply(Reapply::Restore, active));
     }
 
-    if rebuild::is_pending(target, findings) {
+    if rebuild::awaits_manifests(target, findings) {
         return Break(Decision::Undecided);
     }
     write(rebuild::record(target).or_else(|| rebuild::store_rejected(target, findings)))?;
@@ -116,18 +117,18 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
     if let Some(manager) = gitops {
         findings.stall(Stall::GitOpsOwnsImage, gitops_message(manager));
     }
-    let may_move = has_settled && change != ImageChange::Contested && gitops.is_none();
-    if may_move && let Some(active) = rebuild::to_repair(target) {
+    let may_move = has_settled && change != ChangeOutcome::Contested && gitops.is_none();
+    if may_move && let Some(active) = rebuild::release_to_repair(target) {
         return Break(Decision::Apply(Reapply::Repair, active));
     }
     if !may_move || !target.config.gate_problems.is_empty() {
-        select::list_only(target, findings);
+        select::list_candidates(target, findings);
         return Continue(());
     }
 
     let force_against = match change {
-        ImageChange::Undo { manager } => Some(manager),
-        ImageChange::Accepted | ImageChange::Contested => None,
+        ChangeOutcome::Undo { manager } => Some(manager),
+        ChangeOutcome::Accepted | ChangeOutcome::Contested => None,
     };
     Break(Decision::Advance { updates: advance::choose(target, rollout, findings), force_against })
 }

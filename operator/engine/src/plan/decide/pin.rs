@@ -11,14 +11,14 @@ use std::{
 use belay_api::Release;
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Reapply, Rule, advance::concurrency_gate, write};
+use super::{Decision, Reapply, Rule, advance::check_concurrency, write};
 use crate::{
     history::{activations, created, images, tag, version},
     judge::PodFacts,
     observed::ImageAnswer,
     plan::{
         common::objects::update_release,
-        findings::{Findings, Progress},
+        findings::{ClosedGate, Findings, Progress},
         new_release::{Origin, create_release},
         source::{fixed_tag, registry},
         target::Target,
@@ -29,23 +29,23 @@ use crate::{
 
 /// How long Belay trusts a stored baseline without reading the pods again. Targets that wait for
 /// the concurrency limit then need no pod watch.
-const TRUSTED: SignedDuration = SignedDuration::from_hours(1);
+const BASELINE_LIFETIME: SignedDuration = SignedDuration::from_hours(1);
 
-const NO_DIGEST: &str = "its pods reported no digest";
+const NO_DIGEST_MESSAGE: &str = "its pods reported no digest";
 
 /// Why there is nothing to pin.
 enum PinObstacle {
     /// The answer to a lookup, or the first list of pods, is on its way.
     Pending,
-    /// A read has failed.
-    Unread(String),
+    /// A read has failed, or another member has no baseline yet.
+    NotYetKnown(String),
     /// The running digest cannot be known.
-    Unknown(String),
+    Unknowable(String),
 }
 
 /// Breaks with the next step towards the pin. Otherwise continues with the reason why the running
 /// digest cannot be known, or with `None` if the target must wait.
-pub(super) fn running_digest<'a>(
+pub(super) fn pin_running_digest<'a>(
     target: &Target<'a>,
     findings: &mut Findings,
 ) -> Rule<'a, Option<String>> {
@@ -53,33 +53,33 @@ pub(super) fn running_digest<'a>(
     if target.gitops_owner().is_some()
         || target.workload.rollout.paused
         || !target.config.gate_problems.is_empty()
-        || fixed_tag::unrelated_images(target).is_some()
+        || fixed_tag::describe_unrelated_images(target).is_some()
     {
         return Continue(None);
     }
 
-    let pinned = match stored(target) {
+    let pinned = match stored_baseline(target) {
         Some((release, until)) if !is_lost(target, release, findings)? => {
             findings.wake(until);
             Ok(Continue(release))
         }
-        _ => from_pods(target, findings),
+        _ => store_running_digest(target, findings),
     };
     let release = match pinned {
         Ok(rule) => rule?,
         Err(PinObstacle::Pending) => return Break(Decision::Undecided),
-        Err(PinObstacle::Unknown(why)) => return Continue(Some(why)),
-        Err(PinObstacle::Unread(why)) => {
+        Err(PinObstacle::Unknowable(why)) => return Continue(Some(why)),
+        Err(PinObstacle::NotYetKnown(why)) => {
             let message = format!("the digest that runs is not known yet: {why}");
-            findings.progress(Progress::FirstSight, message);
+            findings.show_progress(Progress::FirstSight, message);
             return Continue(None);
         }
     };
 
     findings.want_release(release);
-    if let Some((gate, message)) = concurrency_gate(target, findings) {
-        findings.progress(Progress::FirstSight, format!("the pin waits: {message}"));
-        findings.gate(tag(release), gate, message);
+    if let Some(ClosedGate { gate, message }) = check_concurrency(target, findings) {
+        findings.show_progress(Progress::FirstSight, format!("the pin waits: {message}"));
+        findings.stop_at_gate(tag(release), gate, message);
         return Continue(None);
     }
     Break(Decision::Apply(Reapply::FirstPin, release))
@@ -88,11 +88,11 @@ pub(super) fn running_digest<'a>(
 /// The Release that an earlier reconcile created from the pods' digest, and until when it is
 /// trusted. It differs from the Release of a candidate in that it does not name the target's
 /// source.
-fn stored<'a>(target: &Target<'a>) -> Option<(&'a Release, Timestamp)> {
+fn stored_baseline<'a>(target: &Target<'a>) -> Option<(&'a Release, Timestamp)> {
     target.releases().find_map(|release| {
         let created_at = created(&release.metadata)
             .filter(|created_at| *created_at >= target.workload.created)?;
-        let until = time::plus(created_at, TRUSTED);
+        let until = time::plus(created_at, BASELINE_LIFETIME);
         let is_baseline = version(release).is_digest()
             && !target.is_from_source(release)
             && activations(release).is_empty()
@@ -104,41 +104,43 @@ fn stored<'a>(target: &Target<'a>) -> Option<(&'a Release, Timestamp)> {
 /// Whether the registry has deleted the digest while its pin was waiting.
 fn is_lost<'a>(target: &Target<'a>, release: &Release, findings: &mut Findings) -> Rule<'a, bool> {
     // The registry is asked only when the pin is about to be applied.
-    if concurrency_gate(target, &mut Findings::default()).is_some() {
+    let unreported = &mut Findings::default();
+    if check_concurrency(target, unreported).is_some() {
         return Continue(false);
     }
     let Some(first) = target.images_of(release).into_iter().next() else { return Continue(false) };
 
-    match registry::lookup(target, &first.image, None, findings) {
+    match registry::look_up(target, &first.image, findings) {
         Some(_) => Continue(target.is_gone(&first.image)),
         None => Break(Decision::Undecided),
     }
 }
 
 /// Stores the Release of the digest that the pods run.
-fn from_pods<'a>(
+fn store_running_digest<'a>(
     target: &Target<'a>,
     findings: &mut Findings,
 ) -> Result<ControlFlow<Decision<'a>, &'a Release>, PinObstacle> {
-    let repository = target.repository().map_err(|error| PinObstacle::Unread(error.to_string()))?;
+    let repository =
+        target.repository().map_err(|error| PinObstacle::NotYetKnown(error.to_string()))?;
     let fixed = target.config.repo.fixed_tag().unwrap_or_default();
     let image_of = |digest: &str| repository.with_tag(&format!("{fixed}@{digest}"));
 
     let digest = common_digest(target, image_of, findings)?;
     let Some(version) = VersionId::pinned(fixed, digest) else {
-        return Err(PinObstacle::Unknown(NO_DIGEST.to_owned()));
+        return Err(PinObstacle::Unknowable(NO_DIGEST_MESSAGE.to_owned()));
     };
     let version = version.to_string();
     let image = image_of(digest);
     let unusable =
-        |problem: &str| PinObstacle::Unknown(format!("its pods ran {version}, which {problem}"));
+        |problem: &str| PinObstacle::Unknowable(format!("its pods ran {version}, which {problem}"));
 
     let replacement = target.rebuilt_image(&version, &image);
-    match ask(target, replacement.as_ref().unwrap_or(&image), findings)? {
+    match ask_registry(target, replacement.as_ref().unwrap_or(&image), findings)? {
         // The digest may be one platform's manifest from an earlier index, which nodes of other
         // platforms could not run.
         ImageAnswer::Present { missing_platforms, .. }
-            if Some(digest) != tags_digest(target) && !missing_platforms.is_empty() =>
+            if Some(digest) != fixed_tag_digest(target) && !missing_platforms.is_empty() =>
         {
             return Err(unusable("lacks a node's platform"));
         }
@@ -161,7 +163,7 @@ fn from_pods<'a>(
 }
 
 /// The digest of the version that the fixed tag points to.
-fn tags_digest<'a>(target: &Target<'a>) -> Option<&'a str> {
+fn fixed_tag_digest<'a>(target: &Target<'a>) -> Option<&'a str> {
     target.pinned_version().map(|(_, pin)| pin.digest.as_str())
 }
 
@@ -172,7 +174,7 @@ fn common_digest<'a>(
     findings: &mut Findings,
 ) -> Result<&'a str, PinObstacle> {
     let mut digests = pod_digests(target, findings)?;
-    if let Some(current) = tags_digest(target) {
+    if let Some(current) = fixed_tag_digest(target) {
         if let Some(rebuild) = target.rebuild
             && digests.remove(rebuild.index.as_str())
         {
@@ -183,7 +185,7 @@ fn common_digest<'a>(
         // index's.
         if digests.iter().any(|digest| *digest != current)
             && let ImageAnswer::Present { details: Some(details), .. } =
-                ask(target, &image_of(current), findings)?
+                ask_registry(target, &image_of(current), findings)?
         {
             let is_member = |digest| details.members.iter().any(|member| member == digest);
             digests = digests
@@ -195,7 +197,7 @@ fn common_digest<'a>(
 
     match digests.first() {
         Some(digest) if digests.len() == 1 => Ok(digest),
-        _ => Err(PinObstacle::Unknown("its pods ran different digests".to_owned())),
+        _ => Err(PinObstacle::Unknowable("its pods ran different digests".to_owned())),
     }
 }
 
@@ -213,12 +215,12 @@ fn pod_digests<'a>(
     let pods = match target.observed.pods.get() {
         Ok(pods) => pods,
         Err(_) if target.observed.limitations.pods_pending => return Err(PinObstacle::Pending),
-        Err(why) => return Err(PinObstacle::Unread(why.to_owned())),
+        Err(why) => return Err(PinObstacle::NotYetKnown(why.to_owned())),
     };
     let digests: Option<BTreeSet<_>> = digests_in(target, pods).collect();
     digests
         .filter(|digests| !digests.is_empty())
-        .ok_or_else(|| PinObstacle::Unknown(NO_DIGEST.to_owned()))
+        .ok_or_else(|| PinObstacle::Unknowable(NO_DIGEST_MESSAGE.to_owned()))
 }
 
 /// The digest that each followed container reports, leaving out containers that have not pulled
@@ -241,7 +243,10 @@ fn group_digests<'a>(target: &Target<'a>) -> Result<BTreeSet<&'a str>, PinObstac
     // target.
     let mut moving = target.peers.iter().filter(|peer| peer.conditions.stall.is_none());
     if let Some(peer) = moving.find(|peer| peer.has_pods() && !peer.has_history()) {
-        return Err(PinObstacle::Unread(format!("{} of its group has no baseline", peer.name)));
+        return Err(PinObstacle::NotYetKnown(format!(
+            "{} of its group has no baseline",
+            peer.name
+        )));
     }
 
     let active = target.peers.iter().filter_map(|peer| peer.active);
@@ -250,16 +255,16 @@ fn group_digests<'a>(target: &Target<'a>) -> Result<BTreeSet<&'a str>, PinObstac
     if digests.len() == 1 {
         Ok(digests)
     } else {
-        Err(PinObstacle::Unknown("it had no pods".to_owned()))
+        Err(PinObstacle::Unknowable("it had no pods".to_owned()))
     }
 }
 
 /// Asks the registry whether it has the image.
-fn ask<'a>(
+fn ask_registry<'a>(
     target: &Target<'a>,
     image: &str,
     findings: &mut Findings,
 ) -> Result<&'a ImageAnswer, PinObstacle> {
-    let answer = registry::lookup(target, image, None, findings).ok_or(PinObstacle::Pending)?;
-    registry::definite(answer).map_err(|why| PinObstacle::Unread(why.to_owned()))
+    let answer = registry::look_up(target, image, findings).ok_or(PinObstacle::Pending)?;
+    registry::definite_answer(answer).map_err(|why| PinObstacle::NotYetKnown(why.to_owned()))
 }

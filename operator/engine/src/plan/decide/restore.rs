@@ -27,7 +27,7 @@ use crate::{
 /// The Release that a new workload should run in place of its own image. It may be another
 /// member's.
 pub(super) fn version_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release> {
-    let own = of_predecessor(target);
+    let own = release_of_predecessor(target);
     let floor = match own {
         Some(own) => target.rank(own),
         None => target.live_version().rank,
@@ -36,14 +36,14 @@ pub(super) fn version_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release>
     target
         .peers
         .iter()
-        .filter_map(|peer| of_member(target, peer))
+        .filter_map(|peer| release_of_member(target, peer))
         .filter(|theirs| floor.is_below(&target.rank(theirs)))
-        .max_by(|left, right| target.rank(left).order(&target.rank(right)))
+        .max_by(|left, right| target.rank(left).total_cmp(&target.rank(right)))
         .or(own)
 }
 
 /// The last good version of the deleted workload, if the new one has an outdated image.
-fn of_predecessor<'a>(target: &Target<'a>) -> Option<&'a Release> {
+fn release_of_predecessor<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let lineage = target.lineage();
     let newest =
         lineage.iter().copied().rfind(|release| predecessors_run(target, release).is_some())?;
@@ -71,7 +71,8 @@ fn predecessors_run<'r>(target: &Target<'_>, release: &'r Release) -> Option<&'r
 fn was_good(target: &Target<'_>, release: &Release, is_newest: bool) -> bool {
     let Some(last) = predecessors_run(target, release) else { return false };
     let was_healthy = activations(release).iter().any(|run| verdict(run) == Some(Verdict::Healthy));
-    match Evidence::of(release, false) {
+    let fail_fast = false;
+    match Evidence::from_release(release, fail_fast) {
         Evidence::Proven if was_healthy => true,
         // The workload was deleted during the bake, or had no replicas.
         Evidence::Proven | Evidence::Unjudged => {
@@ -82,7 +83,7 @@ fn was_good(target: &Target<'_>, release: &Release, is_newest: bool) -> bool {
 }
 
 /// A version to which Belay had taken a member before this workload was created.
-fn of_member<'a>(target: &Target<'a>, peer: &Member<'a>) -> Option<&'a Release> {
+fn release_of_member<'a>(target: &Target<'a>, peer: &Member<'a>) -> Option<&'a Release> {
     let release = peer.active?;
     let version = tag(release);
     let came_first = activations(release).iter().any(|run| {
@@ -110,6 +111,7 @@ fn is_wanted(target: &Target<'_>, release: &Release) -> bool {
         && !group::has_left(target, release)
 }
 
+/// Applies `to_restore`, once the target has its own Release of that version.
 pub(super) fn respond<'a>(
     target: &Target<'a>,
     to_restore: &'a Release,
@@ -126,13 +128,15 @@ pub(super) fn respond<'a>(
         return Continue(());
     }
 
-    let Some(copy) = group::ReleaseCopy::of(target, to_restore) else { return Continue(()) };
+    let Some(copy) = group::ReleaseCopy::from_peer_release(target, to_restore) else {
+        return Continue(());
+    };
     let own = target.release_of(tag(to_restore));
     // A member may have images of its own. If one is missing, the gates of an update say so.
     if own.and_then(last_activation).is_none() && target.config.image_check == ImageCheck::Required
     {
         for image in copy.images() {
-            let Some(answer) = registry::lookup(target, image, None, findings) else {
+            let Some(answer) = registry::look_up(target, image, findings) else {
                 return Break(Decision::Undecided);
             };
             let is_usable = matches!(
@@ -146,7 +150,7 @@ pub(super) fn respond<'a>(
     }
 
     let release = copy.store(target, findings).map_break(Decision::Write)?;
-    findings.progress(Progress::Restoring, format!("to {}", tag(release)));
+    findings.show_progress(Progress::Restoring, format!("to {}", tag(release)));
     findings.want_release(release);
     Break(Decision::Apply(Reapply::Restore, release))
 }

@@ -13,8 +13,8 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Decision, Rule, advance, crashing, select, write};
 use crate::{
     history::{
-        attempts, from_release, has_started, is_group_rollback, is_proven, is_system,
-        last_activation, named_destination, rollback_name, succeeded_time, tag, to_release,
+        attempts, from_release_name, has_started, is_group_rollback, is_proven, is_system,
+        last_activation, named_destination, rollback_name, succeeded_time, tag, to_release_name,
         verdict,
     },
     judge::RolloutState,
@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// How long a Rollback waits for KEDA to resume, once the pods of a proven version serve.
-const SERVING: SignedDuration = SignedDuration::from_secs(25);
+const MAX_WAIT_FOR_KEDA: SignedDuration = SignedDuration::from_secs(25);
 
 /// Advances one Rollback. A user's Rollback pre-empts an automatic one; otherwise they run in
 /// order.
@@ -40,14 +40,15 @@ pub(super) fn carry_out<'a>(
     findings: &mut Findings,
 ) -> Rule<'a> {
     let history = &target.history;
-    if let Some(user) = history.pending().find(|rollback| !is_system(rollback))
-        && let Some(system) = history.pending().find(|rollback| is_system(rollback))
+    if let Some(user) = history.pending_rollbacks().find(|rollback| !is_system(rollback))
+        && let Some(system) = history.pending_rollbacks().find(|rollback| is_system(rollback))
     {
         let end = RollbackEnd::superseded(format!("pre-empted by {}", rollback_name(user)));
         return write(history.end_rollback(system, &end, findings));
     }
 
-    let Some(rollback) = history.pending().min_by_key(|rollback| !has_started(rollback)) else {
+    let Some(rollback) = history.pending_rollbacks().min_by_key(|rollback| !has_started(rollback))
+    else {
         return Continue(());
     };
     if target.workload.rollout.wanted != 0 {
@@ -106,7 +107,7 @@ fn return_to_skipped<'a>(
     rollback: &Rollback,
     findings: &mut Findings,
 ) -> Option<Decision<'a>> {
-    let from = target.history.release(from_release(rollback)?)?;
+    let from = target.history.release(from_release_name(rollback)?)?;
     let skipped = crashing::skipped_in_outage(target, rollback, from)?;
     go_to(target, rollback, from, skipped, findings)
 }
@@ -140,13 +141,13 @@ fn follow<'a>(
     findings: &mut Findings,
 ) -> Result<Rule<'a>, RollbackEnd> {
     let history = &target.history;
-    let to = to_release(rollback).and_then(|name| history.release(name));
+    let to = to_release_name(rollback).and_then(|name| history.release(name));
     let to = to.ok_or_else(|| RollbackEnd::failed("the Release to go to is gone"))?;
     let is_applied = history.is_active(to);
     if is_applied && let Some(decision) = return_to_skipped(target, rollback, findings) {
         return Ok(Break(decision));
     }
-    if is_applied && let Some(end) = outcome(rollout, to) {
+    if is_applied && let Some(end) = end_by_verdict(rollout, to) {
         return Err(end);
     }
 
@@ -156,7 +157,7 @@ fn follow<'a>(
     if rollback.spec.timeout == DEFAULT_TIMEOUT {
         timeout = time::plus(timeout, target.workload.rollout.planned_waits());
     }
-    if is_applied && let Some(end) = early_outcome(target, rollout, to, timeout, findings) {
+    if is_applied && let Some(end) = end_before_verdict(target, rollout, to, timeout, findings) {
         return Err(end);
     }
     if target.now >= timeout {
@@ -174,10 +175,10 @@ fn follow<'a>(
     findings.wait_until(WaitReason::RollbackTimeout, timeout);
     let message = format!("to {}", tag(to));
     if target.workload.rollout.paused {
-        findings.progress(Progress::RollbackPaused, message);
+        findings.show_progress(Progress::RollbackPaused, message);
         return in_progress(InProgressReason::TargetPaused);
     }
-    findings.progress(Progress::RollingBack, message);
+    findings.show_progress(Progress::RollingBack, message);
     if is_applied {
         return in_progress(InProgressReason::DeploymentTriggered);
     }
@@ -188,7 +189,7 @@ fn follow<'a>(
     if was_replaced {
         return Err(RollbackEnd::superseded(format!(
             "{} changed the image meanwhile",
-            target.owner()
+            target.owner_name()
         )));
     }
     Ok(Break(match block_left_versions(target, rollback, to) {
@@ -198,7 +199,7 @@ fn follow<'a>(
 }
 
 /// How the Rollback ends, once its destination has a verdict.
-fn outcome(rollout: &Rollout, to: &Release) -> Option<RollbackEnd> {
+fn end_by_verdict(rollout: &Rollout, to: &Release) -> Option<RollbackEnd> {
     match rollout.state.as_ref()? {
         RolloutState::Healthy => Some(RollbackEnd::succeeded(format!("{} is healthy", tag(to)))),
         RolloutState::ScaledToZero => {
@@ -210,7 +211,7 @@ fn outcome(rollout: &Rollout, to: &Release) -> Option<RollbackEnd> {
 }
 
 /// Ends a Rollback whose destination has no verdict yet, if waiting for one would help nobody.
-fn early_outcome(
+fn end_before_verdict(
     target: &Target<'_>,
     rollout: &Rollout,
     to: &Release,
@@ -221,9 +222,9 @@ fn early_outcome(
     // timeout.
     if let Some(pod) = target.failing_pod() {
         let unreported = &mut Findings::default();
-        let selection = select::candidates(target, unreported)?;
+        let selection = select::run_selection(target, unreported)?;
         let next = selection.chosen()?;
-        let may_start = advance::gate_of(target, next, unreported).is_none();
+        let may_start = advance::check_gates(target, next, unreported).is_none();
         return may_start
             .then(|| RollbackEnd::failed(format!("{pod}; {} does not wait for it", next.tag)));
     }
@@ -232,8 +233,8 @@ fn early_outcome(
     let served = succeeded_time(to)?;
     let is_serving =
         until.is_some() || (rollout.awaits_resume && target.workload.rollout.is_settled());
-    let waits_for_keda = target.pause().is_some() && is_proven(to);
-    let due = if waits_for_keda { time::plus(served, SERVING) } else { timeout };
+    let waits_for_keda = target.requested_pause().is_some() && is_proven(to);
+    let due = if waits_for_keda { time::plus(served, MAX_WAIT_FOR_KEDA) } else { timeout };
     if !is_serving || !findings.is_due_or_wake(due.min(timeout), target.now) {
         return None;
     }
@@ -247,19 +248,21 @@ fn block_left_versions(target: &Target<'_>, rollback: &Rollback, to: &Release) -
     if is_group_rollback(rollback) {
         return None;
     }
-    let from = target.history.release(from_release(rollback)?)?;
+    let from = target.history.release(from_release_name(rollback)?)?;
     let last = last_activation(from)?;
     if !target.rank(to).is_downgrade_from(&target.rank(from)) {
         return None;
     }
 
     let reason = match (target.block_of_run(from, last.ordinal), verdict(last)) {
+        // An existing block keeps its reason, unless a person's Rollback makes it permanent.
         (Some(block), _) if is_system(rollback) || block.until.is_none() => block.reason,
         // The Release has failed without a block, so it is proven.
         (None, Some(Verdict::Failed)) if is_system(rollback) => BlockedReason::BlockedTemporarily,
         (Some(_), _) | (None, Some(Verdict::Healthy | Verdict::Failed)) => {
             BlockedReason::RolledBack
         }
+        // The Release is left before it was judged.
         (None, _) => BlockedReason::Superseded,
     };
     target.block_down_to(from, last.ordinal, tag(to), reason)

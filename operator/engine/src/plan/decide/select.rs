@@ -12,7 +12,7 @@ use crate::{
         approval,
         findings::{Findings, Stall},
         group, migration,
-        source::{fixed_tag, passed_over, registry, sightings::Sightings, unread},
+        source::{fixed_tag, passed_over, poll_failure, registry, sightings::Sightings},
         target::Target,
     },
     selection::{MissingImage, Selection, SelectionContext, Versions, select},
@@ -21,7 +21,7 @@ use crate::{
 
 /// For the mode `observe`: reports what Belay would deploy.
 pub(crate) fn preview(target: &Target<'_>, findings: &mut Findings) {
-    let Some(selection) = candidates(target, findings) else {
+    let Some(selection) = run_selection(target, findings) else {
         // Keep the stored `wanted` during an outage of the source. Otherwise Belay would announce
         // the same version again each time an outage ends.
         if let Some(stored) = target.stored_wanted()
@@ -37,26 +37,27 @@ pub(crate) fn preview(target: &Target<'_>, findings: &mut Findings) {
     if let (Some(chosen), Ok(repository)) = (next, target.repository()) {
         findings.want(repository.with_tag(&chosen.image_tag), None);
     }
-    report(target, &selection, true, findings);
+    report(&selection, findings);
+    report_wait(target, &selection, findings);
 }
 
 /// Reports the candidates of a target that may not move.
-pub(super) fn list_only(target: &Target<'_>, findings: &mut Findings) {
-    let Some(selection) = candidates(target, findings) else { return };
-    report(target, &selection, false, findings);
+pub(super) fn list_candidates(target: &Target<'_>, findings: &mut Findings) {
+    let Some(selection) = run_selection(target, findings) else { return };
+    report(&selection, findings);
     poll_overdue_images(target, &selection, findings);
 }
 
 /// Selects among the source's versions. Returns `None` if the source has not given a usable answer.
-pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option<Selection> {
+pub(super) fn run_selection(target: &Target<'_>, findings: &mut Findings) -> Option<Selection> {
     let (listed, is_anonymous) = match target.observed.source.get() {
         Ok(SourceAnswer::Found { releases, is_anonymous, .. }) => (releases, *is_anonymous),
         Ok(SourceAnswer::NotAllowed) => {
-            findings.stall(Stall::NotAllowed, not_allowed(target));
+            findings.stall(Stall::NotAllowed, describe_not_allowed(target));
             return None;
         }
         _ => {
-            unread::explain_wait(target, findings);
+            poll_failure::explain_wait(target, findings);
             return None;
         }
     };
@@ -67,11 +68,11 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
     if listed.truncated && target.config.needs_release_list() {
         findings.note(Note::ListTruncated, "the repository has more releases than are read");
     }
-    if let Some(message) = replaced_repository(target) {
+    if let Some(message) = describe_replaced_repository(target) {
         findings.stall(Stall::RepositoryReplaced, message);
         return None;
     }
-    if let Some(message) = fixed_tag::unrelated_images(target) {
+    if let Some(message) = fixed_tag::describe_unrelated_images(target) {
         findings.stall(Stall::InvalidConfig, message);
         return None;
     }
@@ -83,13 +84,14 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
     Some(selection)
 }
 
-fn not_allowed(target: &Target<'_>) -> String {
+fn describe_not_allowed(target: &Target<'_>) -> String {
     let repo = &target.config.repo;
     let values = if repo.is_registry() { "registry.allow and allowHosts" } else { "allowRepos" };
     format!("{repo} is not permitted, or does not exist; see the chart's {values}")
 }
 
-/// Earlier releases are candidates only while the latest one is younger than `min-age`.
+/// Schedules a reconcile for when the latest release reaches `min-age`. Earlier releases are
+/// candidates only until then.
 fn wake_when_latest_is_old_enough(target: &Target<'_>, listed: &Versions, findings: &mut Findings) {
     let min_age = target.config.min_age;
     let Some(published) = listed.latest.as_deref().and_then(|tag| listed.get(tag)?.published)
@@ -104,7 +106,7 @@ fn wake_when_latest_is_old_enough(target: &Target<'_>, listed: &Versions, findin
 
 fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Findings) -> Selection {
     let image = target.asked_image();
-    let mut running = target.running(image.as_ref());
+    let mut running = target.running_image(image.as_ref());
     // For a fixed tag, the running version is the live digest, even if that has no Release.
     let live_digest = target.config.repo.fixed_tag().is_some().then(|| target.live_version().tag);
     running.release_tag = live_digest.as_deref().or(running.release_tag);
@@ -117,11 +119,11 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
         namespace: Some(&target.observed.namespace),
         running,
         blocks: &blocks,
-        allowed: target.allowed(),
-        missing: &missing_images(target),
+        allowed: target.unused_allow(),
+        missing_images: &missing_images(target),
         flaws: &passed_over::flaws(target),
         approvals: &approval::states(target),
-        seen: &sightings.times(target),
+        first_seen: &sightings.times(target),
         now: target.now,
     };
 
@@ -145,7 +147,7 @@ fn finish_begun_update(
     let seen =
         begun.items.iter().map(|version| (version.tag.to_string(), Timestamp::MIN)).collect();
     let mut selection =
-        choose(target, &SelectionContext { releases: &begun, seen: &seen, ..*context });
+        choose(target, &SelectionContext { releases: &begun, first_seen: &seen, ..*context });
     if group::is_refused(target, selection.chosen()?) {
         return None;
     }
@@ -165,7 +167,7 @@ fn select_for_group(target: &Target<'_>, own: &SelectionContext<'_>) -> Option<S
     let blocks: Vec<_> = group::blocks(target).chain(own.blocks).cloned().collect();
     // If nothing can be chosen, return `None`. The caller then selects without the other members'
     // blocks, which gives a better message: which member refuses the version, and why.
-    let choose = |releases: &Versions| {
+    let choose_among = |releases: &Versions| {
         let selection =
             select(&target.config, &SelectionContext { releases, blocks: &blocks, ..*own });
         selection.chosen().is_some().then_some(selection)
@@ -181,13 +183,13 @@ fn select_for_group(target: &Target<'_>, own: &SelectionContext<'_>) -> Option<S
         let ahead = group::running_versions(target)
             .find(|tag| target.rank_of_tag(tag).is_above(&running))?;
         let latest = Some(ahead.to_owned());
-        choose(&Versions { latest, ..own.releases.clone() })
+        choose_among(&Versions { latest, ..own.releases.clone() })
     };
-    choose(own.releases).or_else(catch_up)
+    choose_among(own.releases).or_else(catch_up)
 }
 
 /// The message of a stall if GitHub's numeric ID shows that another repository has taken the name.
-fn replaced_repository(target: &Target<'_>) -> Option<String> {
+fn describe_replaced_repository(target: &Target<'_>) -> Option<String> {
     let current_id = target.repository_id()?;
 
     // The Release that ran last has the ID that counts.
@@ -231,22 +233,24 @@ fn has_all_images(target: &Target<'_>, tag: &str) -> bool {
 }
 
 /// Hands the candidates to the status, and schedules a reconcile for when a gate opens.
-pub(super) fn report(
-    target: &Target<'_>,
-    selection: &Selection,
-    may_move: bool,
-    findings: &mut Findings,
-) {
+pub(super) fn report(selection: &Selection, findings: &mut Findings) {
     if let Some(opens) = selection.window_opens {
         findings.wake(opens);
     }
-    if let Some((reason, until)) = selection.free {
+    if let Some((_, until)) = selection.next_opening {
         findings.wake(until);
-        if may_move && selection.chosen().is_none() && !target.config.is_held() {
-            findings.waiting(reason, Some(until));
-        }
     }
-    findings.selection(selection.clone());
+    findings.set_selection(selection.clone());
+}
+
+/// For a target that may move, shows until when it waits for its next candidate.
+pub(super) fn report_wait(target: &Target<'_>, selection: &Selection, findings: &mut Findings) {
+    if let Some((reason, until)) = selection.next_opening
+        && selection.chosen().is_none()
+        && !target.config.is_held()
+    {
+        findings.show_wait(reason, Some(until));
+    }
 }
 
 /// Keeps polling the registry for images that selection no longer waits for, and for tags that
@@ -264,16 +268,16 @@ pub(super) fn poll_overdue_images(
         if target.version(tag).is_some()
             || selection.candidates.iter().any(|candidate| candidate.image_tag == tag)
         {
-            registry::lookup(target, image, None, findings);
+            registry::look_up(target, image, findings);
         }
     }
 
-    for image_tag in &selection.overdue {
+    for image_tag in &selection.overdue_image_tags {
         let candidate =
             selection.candidates.iter().find(|candidate| candidate.image_tag == *image_tag);
         let tag = candidate.map_or(image_tag.as_str(), |candidate| &candidate.tag);
         for intended in target.next_images(tag, image_tag).unwrap_or_default() {
-            registry::lookup(target, &intended.image, None, findings);
+            registry::look_up(target, &intended.image, findings);
         }
     }
 }

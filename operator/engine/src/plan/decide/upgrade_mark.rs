@@ -53,8 +53,8 @@ fn save(target: &Target<'_>, last: &UpgradeMark) -> Option<Step> {
         return None;
     }
 
-    let keeper = target.release_with_mark().or_else(|| target.active_or_last())?;
-    Some(annotate_release(keeper, AnnotationKey::HelmUpgrade, value))
+    let holder = target.release_with_mark().or_else(|| target.active_or_last())?;
+    Some(annotate_release(holder, AnnotationKey::HelmUpgrade, value))
 }
 
 /// Closes the exception in the chart's `helmGuard` once it is no longer needed. The guard lets an
@@ -83,7 +83,8 @@ fn runs_accepted(target: &Target<'_>, mark: &UpgradeMark) -> bool {
     target.config.containers.iter().any(|container| mark.accepts(target.live_image_of(container)))
 }
 
-/// Accepting a lower version blocks the one that ran. Undoing that upgrade undoes the block too.
+/// Ends the block of an upgrade that was undone. Accepting a lower version had blocked the one that
+/// ran.
 fn end_block_of_undone_upgrade(target: &Target<'_>) -> Option<Step> {
     let accepted = target.replaced()?.release;
     let kept = target.kept_by_upgrade(accepted).filter(|kept| !is_same(kept, accepted))?;
@@ -98,7 +99,7 @@ fn end_block_of_undone_upgrade(target: &Target<'_>) -> Option<Step> {
 /// The Release on which the post-renderer has started a recreated workload, in place of the chart's
 /// image. Belay applies it all the same, because the guard protects only an image that Belay has
 /// written. No pod restarts.
-pub(super) fn started_on<'a>(target: &Target<'a>) -> Option<&'a Release> {
+pub(super) fn release_to_claim<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let active = target.active?;
     let mark = target.mark_on_workload()?;
     let came_with_workload = mark.time() <= target.workload.created

@@ -30,6 +30,7 @@ use crate::{
     text, time,
 };
 
+/// What the stages of one plan have reported so far.
 #[derive(Default)]
 pub(crate) struct Findings {
     stalls: Vec<(Stall, Message)>,
@@ -78,10 +79,10 @@ pub(super) struct Conclusions {
     pub(super) progress: Option<(Progress, String)>,
     pub(super) waiting: Option<Wait>,
     /// By tag, the gates that a stage has found after selection.
-    pub(super) gates: BTreeMap<String, (Gate, String)>,
+    pub(super) gates: BTreeMap<String, ClosedGate>,
     pub(super) notes: BTreeMap<&'static str, (Note, Message)>,
     /// Why `Ready` is Unknown, if a read has failed.
-    pub(super) unknown: Option<String>,
+    pub(super) failed_read: Option<String>,
     pub(super) selection: Selection,
     pub(super) wanted: Option<WantedImage>,
     pub(super) revert: Option<ImageRevert>,
@@ -89,9 +90,23 @@ pub(super) struct Conclusions {
     pub(super) keeps_pause_status: bool,
 }
 
+/// A gate at which a version waits. The lowest one is the gate that an update reaches first.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClosedGate {
+    pub gate: Gate,
+    /// Why the version waits there.
+    pub message: String,
+}
+
+impl ClosedGate {
+    pub(crate) fn new(gate: Gate, message: impl Into<String>) -> Self {
+        Self { gate, message: message.into() }
+    }
+}
+
 impl Conclusions {
     pub(super) fn waits_at(&self, gate: Gate) -> bool {
-        self.gates.values().any(|(found_gate, _)| *found_gate == gate)
+        self.gates.values().any(|closed| closed.gate == gate)
     }
 }
 
@@ -131,7 +146,7 @@ impl Findings {
         time::keep_earliest(&mut self.conclusions.plan.wake, time);
     }
 
-    pub(crate) fn wake_at(&mut self, time: Option<Timestamp>) {
+    pub(crate) fn wake_if_set(&mut self, time: Option<Timestamp>) {
         if let Some(time) = time {
             self.wake(time);
         }
@@ -159,40 +174,40 @@ impl Findings {
         !self.conclusions.plan.lookups.is_empty()
     }
 
-    pub(crate) fn notice(&mut self, notice: PlannedEvent) {
-        self.conclusions.plan.notices.push(notice);
+    pub(crate) fn add_planned_event(&mut self, event: PlannedEvent) {
+        self.conclusions.plan.events.push(event);
     }
 
-    pub(crate) fn event(&mut self, reason: EventReason, message: impl Into<String>) {
-        self.notice(PlannedEvent::new(reason, message));
+    pub(crate) fn add_event(&mut self, reason: EventReason, message: impl Into<String>) {
+        self.add_planned_event(PlannedEvent::new(reason, message));
     }
 
     pub(crate) fn discard_events(&mut self) {
-        self.conclusions.plan.notices.clear();
+        self.conclusions.plan.events.clear();
     }
 
     pub(crate) fn stall(&mut self, stall: Stall, message: impl Into<Message>) {
         self.stalls.push((stall, message.into()));
     }
 
-    pub(crate) fn progress(&mut self, progress: Progress, message: impl Into<String>) {
+    pub(crate) fn show_progress(&mut self, progress: Progress, message: impl Into<String>) {
         self.progress.push((progress, message.into()));
     }
 
     /// Shows a wait without scheduling a reconcile for its end.
-    pub(crate) fn waiting(&mut self, reason: WaitReason, until: Option<Timestamp>) {
+    pub(crate) fn show_wait(&mut self, reason: WaitReason, until: Option<Timestamp>) {
         self.waits.push(Wait { reason, until });
     }
 
     pub(crate) fn wait_until(&mut self, reason: WaitReason, until: Timestamp) {
-        self.waiting(reason, Some(until));
+        self.show_wait(reason, Some(until));
         self.wake(until);
     }
 
     /// Reports that a candidate waits at a gate. Of several gates, the one that it meets first is
     /// kept.
-    pub(crate) fn gate(&mut self, tag: &str, gate: Gate, message: String) {
-        let new = (gate, text::clipped(message, limits::ITEM_MESSAGE));
+    pub(crate) fn stop_at_gate(&mut self, tag: &str, gate: Gate, message: String) {
+        let new = ClosedGate::new(gate, text::clipped(message, limits::ITEM_MESSAGE));
         let first = match self.conclusions.gates.remove(tag) {
             Some(earlier) => earlier.min(new),
             None => new,
@@ -202,8 +217,8 @@ impl Findings {
 
     /// What holds a candidate back, as far as the stages have found.
     pub(crate) fn gate_of(&self, tag: &str) -> Option<Gate> {
-        if let Some((gate, _)) = self.conclusions.gates.get(tag) {
-            return Some(*gate);
+        if let Some(closed) = self.conclusions.gates.get(tag) {
+            return Some(closed.gate);
         }
         self.conclusions.selection.candidates.iter().find(|candidate| candidate.tag == tag)?.gate
     }
@@ -213,11 +228,11 @@ impl Findings {
     }
 
     /// A read failed, so `Ready` is Unknown.
-    pub(crate) fn unknown(&mut self, why: &str) {
-        self.conclusions.unknown = Some(why.to_owned());
+    pub(crate) fn report_failed_read(&mut self, why: &str) {
+        self.conclusions.failed_read = Some(why.to_owned());
     }
 
-    pub(crate) fn selection(&mut self, selection: Selection) {
+    pub(crate) fn set_selection(&mut self, selection: Selection) {
         self.conclusions.selection = selection;
     }
 
@@ -229,7 +244,7 @@ impl Findings {
         self.conclusions.wanted = WantedImage::from_release(release);
     }
 
-    pub(crate) fn revert(&mut self, manager: &str, image: &str) {
+    pub(crate) fn record_revert(&mut self, manager: &str, image: &str) {
         self.conclusions.revert =
             Some(ImageRevert { manager: manager.to_owned(), image: image.to_owned() });
     }

@@ -42,7 +42,7 @@ pub(crate) enum Stall {
 
 impl Stall {
     /// The stalls that a plan can detect only while the source can be read.
-    pub(crate) const OF_NEXT_UPDATE: [Self; 10] = [
+    pub(crate) const NEEDING_SOURCE: [Self; 10] = [
         Self::ApplyRefused,
         Self::FieldConflict,
         Self::RepositoryDiffers,

@@ -31,23 +31,26 @@ pub(crate) fn blocks<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t Blo
 ///
 /// Holds and blocks are read from the workloads and Releases themselves, because a member's status
 /// can be stale.
-pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<String> {
+pub(crate) fn why_cannot_take(target: &Target<'_>, candidate: &Candidate) -> Option<String> {
     if let Some(mismatch) = &target.group.mismatch {
         return Some(mismatch.clone());
     }
-    target
-        .peers
-        .iter()
-        .find_map(|peer| Some(format!("{} {}", peer.name, objection(target, peer, candidate)?)))
+    target.peers.iter().find_map(|peer| {
+        Some(format!("{} {}", peer.name, why_member_cannot_take(target, peer, candidate)?))
+    })
 }
 
 /// Why one member cannot take a candidate, as the rest of a sentence that starts with its name.
-fn objection(target: &Target<'_>, peer: &Member<'_>, candidate: &Candidate) -> Option<String> {
+fn why_member_cannot_take(
+    target: &Target<'_>,
+    peer: &Member<'_>,
+    candidate: &Candidate,
+) -> Option<String> {
     let Some(config) = peer.config.filter(|config| config.gate_problems.is_empty()) else {
         return Some("has invalid annotations".to_owned());
     };
 
-    if let Some(refusal) = refusal(target, peer, candidate) {
+    if let Some(refusal) = describe_refusal(target, peer, candidate) {
         Some(refusal)
     } else if let Some(other) = peer.other_operator(&target.settings.instance) {
         Some(format!("is followed by the operator {other}"))
@@ -63,11 +66,15 @@ fn objection(target: &Target<'_>, peer: &Member<'_>, candidate: &Candidate) -> O
 }
 
 pub(crate) fn is_refused(target: &Target<'_>, candidate: &Candidate) -> bool {
-    target.peers.iter().any(|peer| refusal(target, peer, candidate).is_some())
+    target.peers.iter().any(|peer| describe_refusal(target, peer, candidate).is_some())
 }
 
 /// Says that a member has blocked a candidate, or is failing on it.
-fn refusal(target: &Target<'_>, peer: &Member<'_>, candidate: &Candidate) -> Option<String> {
+fn describe_refusal(
+    target: &Target<'_>,
+    peer: &Member<'_>,
+    candidate: &Candidate,
+) -> Option<String> {
     let tag = &candidate.tag;
     let is_blocked = peer.blocks.iter().any(|(_, block)| {
         // If a member runs a version inside the range of its block on another Release, it was
@@ -88,7 +95,7 @@ pub(crate) fn explain_refusals(target: &Target<'_>, selection: &mut Selection) {
             continue;
         }
         let by_peer = |peer: &Member<'_>| {
-            Some(format!("{} {}", peer.name, refusal(target, peer, candidate)?))
+            Some(format!("{} {}", peer.name, describe_refusal(target, peer, candidate)?))
         };
         if let Some(message) = target.peers.iter().find_map(by_peer) {
             candidate.gate = Some(Gate::WaitingForGroup);
@@ -98,7 +105,7 @@ pub(crate) fn explain_refusals(target: &Target<'_>, selection: &mut Selection) {
 }
 
 /// Why a member that could apply `tag` still waits for another one.
-pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
+pub(crate) fn describe_unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
     let mut behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
     let describe =
         |peer: &Member<'_>, state: &str| format!("{} {state}{}", peer.name, peer.cause_suffix(tag));
@@ -106,7 +113,7 @@ pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
         return Some(describe(peer, &format!("cannot take {tag} yet")));
     }
 
-    let migrating = migration::runner(target, tag).map(|(member, _)| member);
+    let migrating = migration::choose_runner(target, tag).map(|runner| runner.member);
     if let Some(peer) = behind.find(|peer| migrating == Some(peer.name)) {
         return Some(describe(peer, "runs the migration first"));
     }
@@ -132,9 +139,9 @@ pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
 /// Whether another member is in the middle of the group's update to a candidate.
 pub(crate) fn is_rolling_out(target: &Target<'_>, candidate: &Candidate) -> bool {
     let tag = candidate.tag.as_str();
-    target.group.begun.contains_key(tag)
+    target.group.update_starts.contains_key(tag)
         && target.peers.iter().any(|peer| peer.runs(tag) && !peer.is_done(tag))
-        && obstacle(target, candidate).is_none()
+        && why_cannot_take(target, candidate).is_none()
 }
 
 /// Whether admission denies another member a higher version, so that it wants or runs this one.

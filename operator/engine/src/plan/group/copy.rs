@@ -27,9 +27,9 @@ pub(crate) struct ReleaseCopy<'r> {
 }
 
 impl<'r> ReleaseCopy<'r> {
-    /// `None` if the target's images of that version cannot be derived. If the target already has a
-    /// Release of that version with images, those are used.
-    pub(crate) fn of(target: &Target<'_>, theirs: &'r Release) -> Option<Self> {
+    /// Derives the target's images of that version, or returns `None` if it cannot. If the target
+    /// already has a Release of that version with images, those are used.
+    pub(crate) fn from_peer_release(target: &Target<'_>, theirs: &'r Release) -> Option<Self> {
         let name = target.release_name(tag(theirs));
         let own = target.history.release(&name);
         if let Some(own) = own.filter(|own| !images(own).is_empty()) {

@@ -10,9 +10,16 @@ use crate::{
     plan::target::Target,
 };
 
+/// The member that must run a migration.
+pub(super) struct MigrationRunner<'t> {
+    pub(super) member: &'t str,
+    /// The value of the annotation `before`.
+    template: &'t str,
+}
+
 /// The template of the migration, if the target or any member has `before`.
 fn template<'t>(target: &'t Target<'_>) -> Option<&'t str> {
-    target.group.before.as_deref().or(target.config.before.as_deref())
+    target.group.migration_template.as_deref().or(target.config.before.as_deref())
 }
 
 pub(crate) fn migrates(target: &Target<'_>) -> bool {
@@ -30,28 +37,27 @@ pub(crate) fn releases<'t>(
 
 /// The record that the migration for `tag` has succeeded. That a member runs `tag` does not prove
 /// this: the member may have been updated before it joined the group.
-pub(crate) fn migrated(target: &Target<'_>, tag: &str) -> Option<MigrationRecord> {
-    let mut records = releases(target, tag).filter_map(|release| target.migration(release));
+pub(crate) fn successful_migration(target: &Target<'_>, tag: &str) -> Option<MigrationRecord> {
+    let mut records = releases(target, tag).filter_map(|release| target.migration_record(release));
     records.find(|record| record.outcome == MigrationOutcome::Succeeded)
 }
 
 /// Whether `tag` needs no migration, or its migration has succeeded.
 pub(crate) fn is_schema_ready(target: &Target<'_>, tag: &str) -> bool {
-    !migrates(target) || migrated(target, tag).is_some()
+    !migrates(target) || successful_migration(target, tag).is_some()
 }
 
 /// The template of the migration, if this target must run it for `tag`.
 pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Option<&'t str> {
-    let (member, template) = runner(target, tag)?;
+    let MigrationRunner { member, template } = choose_runner(target, tag)?;
     (member == target.config.target.as_str()).then_some(template)
 }
 
-/// The member that must run the migration for `tag`, and the migration's template. Of the members
-/// that have yet to move, it prefers one that is not a CronJob, and then one with the annotation
-/// `before`.
-pub(super) fn runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<(&'t str, &'t str)> {
+/// Chooses who must run the migration for `tag`. Of the members that have yet to move, it prefers
+/// one that is not a CronJob, and then one with the annotation `before`.
+pub(super) fn choose_runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<MigrationRunner<'t>> {
     let template = template(target)?;
-    if migrated(target, tag).is_some() {
+    if successful_migration(target, tag).is_some() {
         return None;
     }
 
@@ -62,5 +68,5 @@ pub(super) fn runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<(&'t str, 
     let (first, _) = members.min_by_key(|(config, is_cron_job)| {
         (*is_cron_job, config.before.is_none(), config.target.as_str())
     })?;
-    Some((first.target.as_str(), template))
+    Some(MigrationRunner { member: first.target.as_str(), template })
 }

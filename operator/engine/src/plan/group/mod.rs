@@ -14,11 +14,11 @@ use jiff::SignedDuration;
 
 pub(super) use self::{
     advance::{
-        blocks, explain_refusals, has_fallen_back_to, is_held, is_refused, is_rolling_out,
-        obstacle, running_versions, unready_member,
+        blocks, describe_unready_member, explain_refusals, has_fallen_back_to, is_held, is_refused,
+        is_rolling_out, running_versions, why_cannot_take,
     },
     copy::ReleaseCopy,
-    migration::{is_schema_ready, migrated, migrates, migration_template, releases},
+    migration::{is_schema_ready, migrates, migration_template, releases, successful_migration},
     rollback::{follow_rollback, has_left, take_over_block},
 };
 use super::{
@@ -29,11 +29,11 @@ use crate::{history::tag, time};
 
 /// Helm writes the members one after the other, so their annotations may differ for this long
 /// before the target stalls.
-const SETTLES_WITHIN: SignedDuration = SignedDuration::from_mins(1);
+const MISMATCH_GRACE: SignedDuration = SignedDuration::from_mins(1);
 
 fn report_mismatch(target: &Target<'_>, message: &str, findings: &mut Findings) {
     findings.note(Note::GroupDiffers, message);
-    let due = time::plus(target.noted_since(Note::GroupDiffers), SETTLES_WITHIN);
+    let due = time::plus(target.noted_since(Note::GroupDiffers), MISMATCH_GRACE);
     if target.now >= due || target.stored_conditions.stalled_by(&[Stall::GroupMismatch]).is_some() {
         findings.stall(Stall::GroupMismatch, message);
     } else {
@@ -54,7 +54,7 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
     }
 }
 
-/// A member is not Ready while the group runs two versions.
+/// Reports that another member runs another version, which keeps this one from being Ready.
 fn report_split(target: &Target<'_>, group: &str, running: &str, findings: &mut Findings) {
     for peer in &target.peers {
         let state = match peer.version() {
@@ -64,7 +64,7 @@ fn report_split(target: &Target<'_>, group: &str, running: &str, findings: &mut 
         };
         let message =
             format!("{} of the group {group} {state}{}", peer.name, peer.cause_suffix(running));
-        findings.progress(Progress::GroupSplit, message);
+        findings.show_progress(Progress::GroupSplit, message);
         return;
     }
 }

@@ -9,9 +9,9 @@ use jiff::Timestamp;
 
 use super::{Member, ReleaseCopy};
 use crate::{
-    block::{Block, MIGRATION},
+    block::{Block, MIGRATION_ORDINAL},
     history::{
-        Evidence, created, from_release, images, is_first_pin, is_group_rollback, is_proven,
+        Evidence, created, from_release_name, images, is_first_pin, is_group_rollback, is_proven,
         is_same, is_system, last_activation, name, open_activation, tag, version,
     },
     message::Message,
@@ -27,8 +27,8 @@ use crate::{
 struct MemberRollback<'t> {
     member: &'t Member<'t>,
     to: &'t str,
-    /// `None` until the member's activation has ended.
-    at: Option<Timestamp>,
+    /// When the member left the version. `None` until its activation has ended.
+    left_at: Option<Timestamp>,
     is_by_person: bool,
     /// See [`Member::has_skipped`].
     has_skipped: bool,
@@ -37,14 +37,14 @@ struct MemberRollback<'t> {
 impl<'t> MemberRollback<'t> {
     /// The move that a member's block on its Release `left` records, if this target must follow it
     /// from `ours`.
-    fn of(
+    fn from_block(
         target: &Target<'_>,
         ours: &Release,
         member: &'t Member<'t>,
         left: &Release,
         block: &'t Block,
     ) -> Option<Self> {
-        if block.ordinal == MIGRATION {
+        if block.ordinal == MIGRATION_ORDINAL {
             return None;
         }
         let destination = block.to.as_ref()?;
@@ -56,7 +56,7 @@ impl<'t> MemberRollback<'t> {
         let to = if is_same(active, left) { destination.tag.as_str() } else { tag(active) };
 
         let has_users_rollback = member.peer.rollback.as_ref().is_some_and(|rollback| {
-            !is_system(rollback) && from_release(rollback) == Some(name(left))
+            !is_system(rollback) && from_release_name(rollback) == Some(name(left))
         });
         let is_by_person = has_users_rollback
             || matches!(
@@ -80,7 +80,7 @@ impl<'t> MemberRollback<'t> {
         if !concerns_us || !is_behind || member.overrides(block, tag(ours)) {
             return None;
         }
-        Some(Self { member, to, at: block.left, is_by_person, has_skipped })
+        Some(Self { member, to, left_at: block.abandoned_at, is_by_person, has_skipped })
     }
 }
 
@@ -90,9 +90,9 @@ fn member_rollbacks<'t>(
 ) -> impl Iterator<Item = MemberRollback<'t>> {
     let peers = target.peers.iter().filter(|peer| peer.follows(&target.config.repo));
     peers.flat_map(move |peer| {
-        peer.blocks
-            .iter()
-            .filter_map(move |(left, block)| MemberRollback::of(target, ours, peer, left, block))
+        peer.blocks.iter().filter_map(move |(left, block)| {
+            MemberRollback::from_block(target, ours, peer, left, block)
+        })
     })
 }
 
@@ -106,14 +106,14 @@ pub(crate) fn follow_rollback(target: &Target<'_>, findings: &mut Findings) -> O
     let group = target.config.group.as_ref()?;
     let active = target.active?;
     let open = open_activation(active)?;
-    if target.history.has_pending() || target.history.system_rollback(active).is_some() {
+    if target.history.has_pending_rollback() || target.history.system_rollback(active).is_some() {
         return None;
     }
 
     // A version that a person chose after the other member's rollback stays.
     let followed = member_rollbacks(target, active).find(|followed| {
         target.history.is_applied(active, open)
-            || followed.at.is_none_or(|at| open.start_time.0 <= at)
+            || followed.left_at.is_none_or(|left_at| open.start_time.0 <= left_at)
     })?;
     let reason = format!(
         "{} of the group {group} went back from {} to {}",
@@ -121,8 +121,8 @@ pub(crate) fn follow_rollback(target: &Target<'_>, findings: &mut Findings) -> O
         tag(active),
         followed.to
     );
-    let Some(to) = destination(target, active, &followed) else {
-        return lacks_destination(target, &followed, &reason, findings);
+    let Some(to) = choose_destination(target, active, &followed) else {
+        return copy_or_stall(target, &followed, &reason, findings);
     };
 
     let mut rollback = target.history.new_rollback(active, open.ordinal, &reason);
@@ -135,7 +135,7 @@ pub(crate) fn follow_rollback(target: &Target<'_>, findings: &mut Findings) -> O
 }
 
 /// Copies the other member's Release if this target has none of that version, and otherwise stalls.
-fn lacks_destination(
+fn copy_or_stall(
     target: &Target<'_>,
     followed: &MemberRollback<'_>,
     reason: &str,
@@ -143,19 +143,21 @@ fn lacks_destination(
 ) -> Option<Step> {
     let is_missing = target.release_of(followed.to).is_none_or(|own| images(own).is_empty());
     if is_missing {
-        if let Some(copy) =
-            followed.member.release(followed.to).and_then(|theirs| ReleaseCopy::of(target, theirs))
+        if let Some(copy) = followed
+            .member
+            .release(followed.to)
+            .and_then(|theirs| ReleaseCopy::from_peer_release(target, theirs))
         {
             return copy.store(target, findings).break_value();
         }
         // This target sees the other member's Release of that version only once the member is
         // moving to it. Until then, wait.
-        followed.at?;
+        followed.left_at?;
     }
 
-    let message = Message::advising(
+    let message = Message::with_advice(
         format!("{reason}, but this member has no usable Release of {}", followed.to),
-        format!("see {}", target.command("history")),
+        format!("see {}", target.plugin_command("history")),
     );
     findings.stall(Stall::RollbackFailed, message);
     None
@@ -165,7 +167,7 @@ fn lacks_destination(
 /// other member has a block for that version any more.
 pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
     let rollback = target.history.rollbacks.iter().rfind(|rollback| is_group_rollback(rollback))?;
-    let left = target.history.release(from_release(rollback)?)?;
+    let left = target.history.release(from_release_name(rollback)?)?;
     let active = target.active?;
     let last_run = last_activation(left)?;
     let rank = target.rank(left);
@@ -190,7 +192,7 @@ pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
 }
 
 /// The Release to which this target follows the other member.
-fn destination<'a>(
+fn choose_destination<'a>(
     target: &Target<'a>,
     active: &'a Release,
     followed: &MemberRollback<'_>,
@@ -220,8 +222,9 @@ fn destination<'a>(
         return own_digest;
     }
 
+    let force = true;
     if let Ok(same) =
-        target.resolve_destination(active, Some(&target.release_name(followed.to)), true)
+        target.resolve_destination(active, Some(&target.release_name(followed.to)), force)
         && matches!(target.evidence(same), Evidence::Proven | Evidence::Unjudged)
         && !target.is_blocked(same)
     {

@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// Continues if `release` may be applied.
-pub(super) fn gate(
+pub(super) fn check_gate(
     target: &Target<'_>,
     release: &Release,
     findings: &mut Findings,
@@ -42,13 +42,13 @@ pub(super) fn gate(
     // `before` has been removed.
     if let Some((migrating, record)) = running_migration(target) {
         let may_start = is_same(migrating, release);
-        let decision = observe(target, migrating, &record, may_start);
+        let decision = decide_next_step(target, migrating, &record, may_start);
         report_wait(release, &decision, findings);
-        return Break(act(target, migrating, decision, findings));
+        return Break(carry_out(target, migrating, decision, findings));
     }
 
-    let own_record = MigrationRecord::read(release, &target.settings.prefix);
-    if let Some(success) = group::migrated(target, tag(release)) {
+    let own_record = MigrationRecord::from_release(release, &target.settings.prefix);
+    if let Some(success) = group::successful_migration(target, tag(release)) {
         // Each member copies the record of success, so that it survives if the member that ran the
         // Job leaves.
         return match own_record {
@@ -61,14 +61,16 @@ pub(super) fn gate(
         return Continue(());
     };
     if let Some(Err(message)) = own_record {
-        findings.gate(tag(release), Gate::WaitingForMigration, message.clone());
+        findings.stop_at_gate(tag(release), Gate::WaitingForMigration, message.clone());
         findings.stall(Stall::MigrationCannotStart, message);
         return Break(StageOutcome::Idle);
     }
 
-    let decision = begin(target, release, template, &[]);
+    // The Release has its images in its status by now.
+    let release_images: &[&str] = &[];
+    let decision = decide_start(target, release, template, release_images);
     report_wait(release, &decision, findings);
-    Break(act(target, release, decision, findings))
+    Break(carry_out(target, release, decision, findings))
 }
 
 /// The containers that the Job of `release` would get, if this target is to create one.
@@ -87,9 +89,9 @@ pub(super) fn planned_images(
         return Continue(None);
     }
 
-    let decision = begin(target, release, template, release_images);
+    let decision = decide_start(target, release, template, release_images);
     match decision.next {
-        MigrationStep::Read => Break(act(target, release, decision, findings)),
+        MigrationStep::Read => Break(carry_out(target, release, decision, findings)),
         MigrationStep::Write(JobWrite::Create { images, .. }) => Continue(Some(images)),
         _ => Continue(None),
     }
@@ -97,7 +99,7 @@ pub(super) fn planned_images(
 
 /// Decides the next step of a migration that has no running record. `release_images` is as in
 /// [`planned_images`].
-fn begin(
+fn decide_start(
     target: &Target<'_>,
     release: &Release,
     template: &str,
@@ -108,7 +110,7 @@ fn begin(
     // A failed migration blocks the Release before its failure is recorded. So this code is reached
     // after a failed attempt only if the user has set `allow`.
     let attempt = group::releases(target, version)
-        .filter_map(|other| target.migration(other))
+        .filter_map(|other| target.migration_record(other))
         .map(|record| next_attempt(&record))
         .max()
         .unwrap_or(1);
@@ -126,7 +128,7 @@ fn begin(
     let earlier = earlier_tags(target, release);
     let earlier: Vec<_> = earlier.iter().map(|(old, new)| (old.as_str(), new.as_str())).collect();
     let tags = MigrationTags { images: &pullable, earlier: &earlier };
-    migration(target, release).begin(template, attempt, tags)
+    migration_of(target, release).begin(template, attempt, tags)
 }
 
 /// The number of the attempt that follows a record. A postponed attempt never started, so it is
@@ -190,19 +192,19 @@ fn without_v(tag: &str) -> String {
 pub(super) fn follow(target: &Target<'_>, findings: &mut Findings) -> StageOutcome {
     let Some((release, record)) = running_migration(target) else { return StageOutcome::Idle };
     let may_start = false;
-    let decision = observe(target, release, &record, may_start);
-    act(target, release, decision, findings)
+    let decision = decide_next_step(target, release, &record, may_start);
+    carry_out(target, release, decision, findings)
 }
 
 /// Decides the next step of a recorded migration. If its Job has not started and the update cannot
 /// follow (`may_start`), it is postponed.
-fn observe(
+fn decide_next_step(
     target: &Target<'_>,
     release: &Release,
     record: &MigrationRecord,
     may_start: bool,
 ) -> MigrationDecision {
-    let mut decision = migration(target, release).follow(record);
+    let mut decision = migration_of(target, release).follow(record);
     if matches!(decision.next, MigrationStep::Write(_)) && !may_start {
         decision.next = MigrationStep::Store(MigrationRecord {
             outcome: MigrationOutcome::Postponed,
@@ -217,10 +219,10 @@ pub(super) fn explain_blocks(target: &Target<'_>, selection: &mut Selection) {
     for candidate in &mut selection.candidates {
         if candidate.gate == Some(Gate::Blocked)
             && let Some(release) = target.release_of(&candidate.tag)
-            && let Some(record) = target.migration(release)
+            && let Some(record) = target.migration_record(release)
             && let MigrationOutcome::Failed(error) = record.outcome
         {
-            let resume = target.command("resume");
+            let resume = target.plugin_command("resume");
             let tag = quote(&candidate.tag);
             let message = format!("{error}; to run it again: {resume} --allow {tag}");
             candidate.message = text::clipped(message, limits::ITEM_MESSAGE);
@@ -231,12 +233,12 @@ pub(super) fn explain_blocks(target: &Target<'_>, selection: &mut Selection) {
 /// The target's own migration that has not ended.
 fn running_migration<'a>(target: &Target<'a>) -> Option<(&'a Release, MigrationRecord)> {
     target.releases().find_map(|release| {
-        let record = target.migration(release)?;
+        let record = target.migration_record(release)?;
         (record.outcome == MigrationOutcome::Running).then_some((release, record))
     })
 }
 
-fn migration<'t>(target: &'t Target<'_>, release: &'t Release) -> Migration<'t> {
+fn migration_of<'t>(target: &'t Target<'_>, release: &'t Release) -> Migration<'t> {
     Migration {
         namespace: &target.observed.namespace,
         target: &target.config,
@@ -257,11 +259,11 @@ fn report_wait(release: &Release, decision: &MigrationDecision, findings: &mut F
             format!("waiting for the migration's Job {}", decision.query.job)
         }
     };
-    findings.gate(tag(release), Gate::WaitingForMigration, message);
+    findings.stop_at_gate(tag(release), Gate::WaitingForMigration, message);
 }
 
 /// Turns a decision about a migration into a write or a report.
-fn act(
+fn carry_out(
     target: &Target<'_>,
     release: &Release,
     decision: MigrationDecision,
@@ -282,11 +284,11 @@ fn act(
         MigrationStep::Write(write) => {
             if let JobWrite::Start { job, .. } = &write {
                 let message = format!("started the Job {job} for {}", tag(release));
-                findings.event(EventReason::Migrating, message);
+                findings.add_event(EventReason::Migrating, message);
             }
             return StageOutcome::Write(Step::WriteJob(Box::new(write)));
         }
-        MigrationStep::Wait(message) => findings.progress(Progress::Migrating, message),
+        MigrationStep::Wait(message) => findings.show_progress(Progress::Migrating, message),
         MigrationStep::Overdue(message) => findings.stall(Stall::MigrationOverdue, message),
         MigrationStep::CannotStart(message) => findings.stall(Stall::MigrationCannotStart, message),
     }
@@ -305,14 +307,14 @@ fn store(
         MigrationOutcome::Postponed | MigrationOutcome::Running => {}
         MigrationOutcome::Succeeded => {
             let message = format!("the Job {} for {tag} succeeded", record.job);
-            findings.event(EventReason::Migrated, message);
+            findings.add_event(EventReason::Migrated, message);
         }
         MigrationOutcome::Failed(error) => {
             if let Some(step) = target.block_failed_migration(release, record.attempt) {
                 return step;
             }
             let message = format!("{tag} is blocked: {error}");
-            findings.event(EventReason::MigrationFailed, message);
+            findings.add_event(EventReason::MigrationFailed, message);
         }
     }
     write_record(release, record)
@@ -321,7 +323,7 @@ fn store(
 fn write_record(release: &Release, record: &MigrationRecord) -> Step {
     Step::RecordMigration {
         name: name(release).to_owned(),
-        from: Precondition::of(&release.metadata),
+        precondition: Precondition::from_metadata(&release.metadata),
         value: record.to_annotation(),
     }
 }

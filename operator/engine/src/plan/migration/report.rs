@@ -9,7 +9,7 @@ use belay_api::{
 
 use crate::{
     history::{created, open_activation, tag},
-    migration::{MigrationOutcome, MigrationRecord, newer_schema},
+    migration::{MigrationOutcome, MigrationRecord, newer_schema_warning},
     plan::{
         findings::{Findings, Progress, Stall},
         group,
@@ -30,7 +30,7 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let running = runs.iter().find(|run| run.record.outcome == MigrationOutcome::Running);
     if let Some(MigrationRun { record, .. }) = running {
         let message = format!("the migration's Job {} has not ended", record.job);
-        findings.progress(Progress::MigrationUnread, message);
+        findings.show_progress(Progress::MigrationUnread, message);
     }
 
     let migrating_peer = match running {
@@ -49,7 +49,7 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
 fn started_migrations<'t>(target: &'t Target<'_>) -> Vec<MigrationRun<'t>> {
     let mut runs = Vec::new();
     for release in target.releases() {
-        if let Some(record) = target.migration(release) {
+        if let Some(record) = target.migration_record(release) {
             runs.push(MigrationRun { release, record, member: None });
         }
     }
@@ -71,7 +71,7 @@ fn report_newer_schema(target: &Target<'_>, runs: &[MigrationRun<'_>], findings:
     if let Some(run) = highest
         && is_ahead(target, run)
     {
-        let message = newer_schema(&target.live_version().tag, tag(run.release));
+        let message = newer_schema_warning(&target.live_version().tag, tag(run.release));
         findings.note(Note::NewerSchema, message);
     }
 }
@@ -99,7 +99,7 @@ fn report_failure(target: &Target<'_>, runs: &[MigrationRun<'_>], findings: &mut
 }
 
 fn by_version(target: &Target<'_>, left: &MigrationRun<'_>, right: &MigrationRun<'_>) -> Ordering {
-    target.rank(left.release).order(&target.rank(right.release))
+    target.rank(left.release).total_cmp(&target.rank(right.release))
 }
 
 /// Whether a migration belongs to a later version than the running one. Digests have no order, so
@@ -117,8 +117,8 @@ fn is_ahead(target: &Target<'_>, run: &MigrationRun<'_>) -> bool {
             .is_none_or(|active| created(&run.release.metadata) >= created(&active.metadata))
 }
 
-/// Only the member that runs the migration reads its Job, so the other members copy from that
-/// member's status.
+/// Copies a migration's state from the status of the member that runs it, because only that member
+/// reads the Job.
 fn copy_status(peer: &Member<'_>, findings: &mut Findings) {
     let stalls = [Stall::MigrationCannotStart, Stall::MigrationOverdue];
     if let Some((stall, message)) = peer.conditions.stalled_by(&stalls) {
@@ -127,7 +127,7 @@ fn copy_status(peer: &Member<'_>, findings: &mut Findings) {
     if let Some(progress) = peer.conditions.progress
         && progress.reason == Some(ProgressingReason::Migrating)
     {
-        findings.progress(Progress::PeerMigrating, progress.message);
+        findings.show_progress(Progress::PeerMigrating, progress.message);
     }
 }
 
@@ -140,7 +140,7 @@ fn needs_attention(target: &Target<'_>, run: &MigrationRun<'_>) -> bool {
     };
     let is_allowed = match run.member {
         Some(peer) => peer.allows(tag(run.release)),
-        None => target.allowed().is_some_and(|allowed| target.has_tag(run.release, allowed)),
+        None => target.unused_allow().is_some_and(|allowed| target.has_tag(run.release, allowed)),
     };
 
     let activation = active.and_then(open_activation);

@@ -14,7 +14,7 @@ use super::{
     POLL_INTERVAL, PauseRequest,
     claim::{self, PauseWrite},
     claimable::{self, PauseObstacle},
-    fresh_read, is_stored_as_wanted, request, stored_unpaused, will_pause,
+    fresh_read, is_stored_as_wanted, request, stored_unpaused_cause, will_pause,
 };
 use crate::{
     observed::{Fact, Scaler, ScalerFacts},
@@ -40,9 +40,10 @@ impl PauseState {
     }
 }
 
-/// `None` if the apply may go ahead: it needs no pause, the pause is confirmed, or the stored
-/// status says that the rollout runs without one.
-pub(crate) fn before_apply(
+/// Takes the next step towards a confirmed pause. Returns `None` if the apply may go ahead: it
+/// needs no pause, the pause is confirmed, or the stored status says that the rollout runs without
+/// one.
+pub(crate) fn claim_before_apply(
     target: &Target<'_>,
     intent: &Intent,
     findings: &mut Findings,
@@ -56,13 +57,13 @@ pub(crate) fn before_apply(
     }
 
     let request = request(target)?;
-    let claim = claim::ours(target).and_then(|facts| facts.claim.as_ref());
+    let claim = claim::find_ours(target).and_then(|facts| facts.claim.as_ref());
     let Some(read) = fresh_read(target) else {
         findings.look_up(Lookup::Scaler);
         if let Some(claim) = claim {
             let until = timeout(target, claim.since);
             if target.now < until {
-                return Some(wait(until, being_paused(request), findings));
+                return Some(wait(until, pausing_message(request), findings));
             }
         }
         return Some(StageOutcome::Undecided);
@@ -72,7 +73,7 @@ pub(crate) fn before_apply(
         PauseState::Confirmed => None,
         PauseState::MustClaim { precondition, since, event } => {
             if let Some(event) = event {
-                findings.notice(event);
+                findings.add_planned_event(event);
             }
             // A Rollback keeps the claim of the rollout that failed.
             let release = match claim {
@@ -86,7 +87,7 @@ pub(crate) fn before_apply(
             Some(wait(until, message, findings))
         }
         PauseState::Impossible(cause) if is_required(request, intent) => {
-            Some(wait_for_user(target, &cause, read.read(), findings))
+            Some(wait_for_user(target, &cause, read.read_time(), findings))
         }
         PauseState::Impossible(cause) => continue_unpaused(target, intent, cause, findings),
     }
@@ -96,23 +97,23 @@ fn is_rollback(intent: &Intent) -> bool {
     intent.attempt.is_some()
 }
 
-/// A missing pause never stops a Rollback.
+/// Whether the apply must wait for the pause. A missing pause never stops a Rollback.
 fn is_required(request: PauseRequest<'_>, intent: &Intent) -> bool {
     request.is_required && !is_rollback(intent)
 }
 
 fn timeout(target: &Target<'_>, since: Timestamp) -> Timestamp {
-    time::after(since, target.settings.windows.pause_proof)
+    time::after(since, target.settings.timings.pause_proof_timeout)
 }
 
 /// The message does not say which confirmation is still missing. That changes within milliseconds,
 /// and each change would cost a status write.
-fn being_paused(request: PauseRequest<'_>) -> String {
+fn pausing_message(request: PauseRequest<'_>) -> String {
     format!("the ScaledObject {} is being paused", request.scaled_object)
 }
 
 fn wait(until: Timestamp, message: String, findings: &mut Findings) -> StageOutcome {
-    findings.progress(Progress::Pausing, message);
+    findings.show_progress(Progress::Pausing, message);
     findings.wait_until(WaitReason::PauseProof, until);
     StageOutcome::Preparing
 }
@@ -126,7 +127,7 @@ fn pause_state(
 ) -> PauseState {
     let name = request.scaled_object;
     let now = target.now;
-    let ours = claim::ours(target);
+    let ours = claim::find_ours(target);
     let claim = ours.and_then(|facts| facts.claim.as_ref());
     let until = match claim {
         Some(claim) => timeout(target, claim.since),
@@ -175,30 +176,30 @@ fn pause_state(
 
     if let Some(current) = &facts.claim
         && claim::is_ours(target, current)
-        && let Some(precondition) = claim::renewal(target, current, findings)
+        && let Some(precondition) = claim::check_renewal(target, current, findings)
     {
         return PauseState::MustClaim { precondition, since: claim.since, event: None };
     }
 
     let replicas = target.workload.rollout.wanted;
-    match facts.check_paused(request.mode, replicas, claim.since, read.read()) {
+    match facts.check_paused(request.mode, replicas, claim.since, read.read_time()) {
         Ok(()) => PauseState::Confirmed,
-        Err(_) if now < until => PauseState::Pending { until, message: being_paused(request) },
+        Err(_) if now < until => PauseState::Pending { until, message: pausing_message(request) },
         Err(missing) => PauseState::Impossible(format!(
             "the pause of the ScaledObject {name} was not proven within {}: {missing}",
-            target.settings.windows.pause_proof
+            target.settings.timings.pause_proof_timeout
         )),
     }
 }
 
-/// A claim records when the wait began. Until there is one, the deadline is kept in the status's
-/// `waiting`.
+/// When the wait for the pause ends, if there is no claim yet. A claim records when the wait began.
+/// Until there is one, the deadline is kept in the status's `waiting`.
 fn timeout_without_claim(target: &Target<'_>, release: &str) -> Timestamp {
-    if stored_unpaused(target, release).is_some() {
+    if stored_unpaused_cause(target, release).is_some() {
         return target.now;
     }
 
-    if let Some(stored) = target.stored
+    if let Some(stored) = target.stored_status
         && let Some(waiting) = &stored.waiting
         && waiting.reason.known() == Some(WaitReason::PauseProof)
         && is_stored_as_wanted(target, release)
@@ -223,8 +224,8 @@ fn wait_for_user(
         target.kubectl_args()
     );
 
-    findings.progress(Progress::CouldNotFreeze, message);
-    findings.waiting(WaitReason::PauseProof, None);
+    findings.show_progress(Progress::CouldNotFreeze, message);
+    findings.show_wait(WaitReason::PauseProof, None);
     let soon = time::plus(target.now, SignedDuration::from_secs(1));
     findings.wake(time::plus(read, POLL_INTERVAL).max(soon));
     StageOutcome::Preparing
@@ -239,12 +240,12 @@ fn continue_unpaused(
     findings: &mut Findings,
 ) -> Option<StageOutcome> {
     findings.note(Note::RolledUnpaused, &cause);
-    if stored_unpaused(target, &intent.release).is_some() {
+    if stored_unpaused_cause(target, &intent.release).is_some() {
         return None;
     }
 
-    findings.event(EventReason::RolledUnpaused, &cause);
-    findings.progress(Progress::Pausing, cause);
+    findings.add_event(EventReason::RolledUnpaused, &cause);
+    findings.show_progress(Progress::Pausing, cause);
     findings.wake_soon(target.now);
     Some(StageOutcome::Preparing)
 }

@@ -18,7 +18,7 @@ use crate::{
 /// A claim expires after twice the rollout's deadline plus this margin.
 const EXPIRY_MARGIN: SignedDuration = SignedDuration::from_mins(5);
 /// The delay after the API server has denied a write, or reported a conflict.
-const RETRY_DENIED: SignedDuration = SignedDuration::from_mins(5);
+const DELAY_AFTER_DENIAL: SignedDuration = SignedDuration::from_mins(5);
 /// The delay after a failed write doubles from one second up to this.
 const MAX_RETRY_SECONDS: u64 = 30;
 
@@ -46,7 +46,8 @@ pub fn end_unfollowed_claim(
     settings: &Settings,
     now: Timestamp,
 ) -> Option<Step> {
-    drop_claim(facts, None, settings, now).or_else(|| remove_marks(facts))
+    let stored = None;
+    drop_claim(facts, stored, settings, now).or_else(|| remove_marks(facts))
 }
 
 /// For a target with invalid annotations, drops one of its claims. It has no rollout that a pause
@@ -82,7 +83,10 @@ pub(super) fn drop_claim(
         return None;
     }
 
-    Some(Step::DropPause { scaled_object: facts.scaled_object.clone(), from: precondition(facts) })
+    Some(Step::DropPause {
+        scaled_object: facts.scaled_object.clone(),
+        precondition: precondition(facts),
+    })
 }
 
 /// Removes an earlier operator's pause, unless somebody has claimed it since.
@@ -93,7 +97,7 @@ pub(super) fn remove_marks(facts: &ClaimFacts) -> Option<Step> {
 
     Some(Step::RemovePause {
         scaled_object: facts.scaled_object.clone(),
-        from: precondition(facts),
+        precondition: precondition(facts),
         marks: facts.marks.clone(),
     })
 }
@@ -102,7 +106,8 @@ fn precondition(facts: &ClaimFacts) -> Precondition {
     Precondition { uid: facts.uid.clone(), resource_version: facts.resource_version.clone() }
 }
 
-/// An operator that has taken a target over inherits its predecessor's claims.
+/// Whether a claim is this operator's. One that has taken a target over inherits its predecessor's
+/// claims.
 fn is_this_operator(
     claim: &PauseClaim,
     stored: Option<&TargetStatus>,
@@ -115,12 +120,12 @@ fn is_this_operator(
 pub(super) fn is_ours(target: &Target<'_>, facts: &ClaimFacts) -> bool {
     facts.claim.as_ref().is_some_and(|claim| {
         claim.target == target.config.target.as_str()
-            && is_this_operator(claim, target.stored, target.settings)
+            && is_this_operator(claim, target.stored_status, target.settings)
     })
 }
 
 /// This target's claim on the requested ScaledObject, from the watch or else from a fresh read.
-pub(super) fn ours<'a>(target: &Target<'a>) -> Option<&'a ClaimFacts> {
+pub(super) fn find_ours<'a>(target: &Target<'a>) -> Option<&'a ClaimFacts> {
     let name = request(target)?.scaled_object;
     let is_match = |facts: &&ClaimFacts| facts.scaled_object == name && is_ours(target, facts);
     if let Some(watched) = target.observed.claims.iter().find(is_match) {
@@ -144,7 +149,7 @@ pub(super) fn write(
 ) -> Step {
     Step::ClaimPause(PauseIntent {
         scaled_object: request.scaled_object.to_owned(),
-        from: precondition,
+        precondition,
         mode: request.mode,
         claim: PauseClaim {
             instance: target.settings.instance.clone(),
@@ -158,7 +163,7 @@ pub(super) fn write(
 
 /// A claim is renewed after half of its lifetime. Returns the precondition for that write once it
 /// is due.
-pub(super) fn renewal(
+pub(super) fn check_renewal(
     target: &Target<'_>,
     facts: &ClaimFacts,
     findings: &mut Findings,
@@ -198,7 +203,7 @@ pub(super) fn backoff<'a>(
         let seconds = 2_u64.saturating_pow(doublings).min(MAX_RETRY_SECONDS);
         time::after(refused.at, Duration::from_secs(seconds))
     } else {
-        time::plus(refused.at, RETRY_DENIED)
+        time::plus(refused.at, DELAY_AFTER_DENIAL)
     };
     if now >= retry {
         return None;

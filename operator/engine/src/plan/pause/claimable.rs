@@ -52,7 +52,7 @@ pub(super) fn check<'a>(
     if facts.foreign_pause().is_some() || is_claimed_by_another(target, facts) {
         return Err(PauseObstacle::AlreadyPaused);
     }
-    if let Some(annotation) = facts.refusal(request.mode) {
+    if let Some(annotation) = facts.foreign_opt_out(request.mode) {
         let key = annotation.kind.key();
         let value = &annotation.value;
         return Err(PauseObstacle::permanent(format!(
@@ -60,7 +60,7 @@ pub(super) fn check<'a>(
         )));
     }
 
-    let is_claimed = facts.our_pause(request.mode).is_some() && claim::ours(target).is_some();
+    let is_claimed = facts.our_pause(request.mode).is_some() && claim::find_ours(target).is_some();
     if !is_claimed
         && let Some(backoff) = claim::backoff(target.observed, name, PauseWrite::Claim, target.now)
     {

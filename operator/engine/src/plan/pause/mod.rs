@@ -21,9 +21,9 @@ use jiff::SignedDuration;
 
 pub use self::claim::end_unfollowed_claim;
 pub(super) use self::{
-    before_apply::before_apply,
+    before_apply::claim_before_apply,
     claim::drop_any,
-    resume::{await_resume, awaits_resume},
+    resume::{awaits_resume, report_resume_wait},
     status::{report_overdue, status},
     sync::{drop_unused, sync},
 };
@@ -48,7 +48,7 @@ struct PauseRequest<'a> {
 }
 
 fn request<'t>(target: &'t Target<'_>) -> Option<PauseRequest<'t>> {
-    let (scaled_object, mode) = target.pause()?;
+    let (scaled_object, mode) = target.requested_pause()?;
     Some(PauseRequest { scaled_object, mode, is_required: target.config.pause.is_some() })
 }
 
@@ -62,13 +62,13 @@ pub(super) fn will_pause(target: &Target<'_>) -> bool {
 /// The last read, if it is new enough to confirm a pause.
 fn fresh_read<'a>(target: &Target<'a>) -> Option<&'a Fact<Scaler>> {
     let oldest = time::plus(target.now, -MAX_READ_AGE);
-    target.observed.scaler.as_ref().filter(|scaler| scaler.read() >= oldest)
+    target.observed.scaler.as_ref().filter(|scaler| scaler.read_time() >= oldest)
 }
 
 /// The last read, unless the next poll is due.
 fn last_poll<'a>(target: &Target<'a>) -> Option<&'a Fact<Scaler>> {
     let scaler = target.observed.scaler.as_ref();
-    scaler.filter(|scaler| time::plus(scaler.read(), POLL_INTERVAL) > target.now)
+    scaler.filter(|scaler| time::plus(scaler.read_time(), POLL_INTERVAL) > target.now)
 }
 
 /// Adds a note, with an event if the stored status does not have the note yet.
@@ -80,7 +80,7 @@ fn note_with_event(
     findings: &mut Findings,
 ) {
     if target.stored_conditions.note(note).is_none() {
-        findings.event(event, message);
+        findings.add_event(event, message);
     }
     findings.note(note, message);
 }
@@ -91,7 +91,7 @@ fn is_stored_as_wanted(target: &Target<'_>, release: &str) -> bool {
 }
 
 /// Why the rollout of this Release continues without a pause, if the stored status says so.
-fn stored_unpaused<'a>(target: &Target<'a>, release: &str) -> Option<&'a str> {
+fn stored_unpaused_cause<'a>(target: &Target<'a>, release: &str) -> Option<&'a str> {
     let note = target.stored_conditions.note(Note::RolledUnpaused)?;
     is_stored_as_wanted(target, release).then_some(note.message)
 }

@@ -16,7 +16,7 @@ use crate::{
 const FALSE_SPELLINGS: [&str; 6] = ["0", "f", "F", "false", "False", "FALSE"];
 /// Time for a running sync of the HPA controller to end, on servers whose HPAs have no
 /// `generation`.
-const GRACE: SignedDuration = SignedDuration::from_secs(2);
+const HPA_SYNC_GRACE: SignedDuration = SignedDuration::from_secs(2);
 const DEFAULT_POLICY: &str = "Max";
 const DISABLED: &str = "Disabled";
 
@@ -56,7 +56,7 @@ impl ScalerFacts {
 
     /// A pause that Belay's field manager owns, alone or with others.
     pub(super) fn our_pause(&self, mode: PauseMode) -> Option<&PauseKey> {
-        let kind = PauseKind::of(mode)?;
+        let kind = PauseKind::from_mode(mode)?;
         self.pauses.iter().find(|key| key.kind == kind && key.is_ours && key.stops_scale_in())
     }
 
@@ -65,8 +65,8 @@ impl ScalerFacts {
     }
 
     /// This mode's annotation, if another manager has set it to false.
-    pub(super) fn refusal(&self, mode: PauseMode) -> Option<&PauseKey> {
-        let kind = PauseKind::of(mode)?;
+    pub(super) fn foreign_opt_out(&self, mode: PauseMode) -> Option<&PauseKey> {
+        let kind = PauseKind::from_mode(mode)?;
         self.pauses.iter().find(|key| key.kind == kind && !key.is_ours && !key.stops_scale_in())
     }
 
@@ -92,7 +92,7 @@ impl ScalerFacts {
                 Some(true) => Ok(()),
                 // A sync that is still running cannot scale in below the minimum.
                 None if hpa.min_replicas.is_some_and(|min| i64::from(replicas) <= min) => Ok(()),
-                None if read >= time::plus(claimed, GRACE) => Ok(()),
+                None if read >= time::plus(claimed, HPA_SYNC_GRACE) => Ok(()),
                 Some(false) | None => Err(Unconfirmed::NotObserved),
             },
             (PauseMode::Full, _) if !self.is_paused => Err(Unconfirmed::NotPaused),

@@ -29,7 +29,7 @@ use crate::{
 };
 
 fn deadline(target: &Target<'_>, succeeded: Timestamp) -> Timestamp {
-    time::after(succeeded, target.settings.windows.pause_proof)
+    time::after(succeeded, target.settings.timings.pause_proof_timeout)
 }
 
 /// Whether the bake of a rollout that `succeeded` at this time still waits for KEDA.
@@ -39,10 +39,14 @@ pub(crate) fn awaits_resume(target: &Target<'_>, succeeded: Timestamp) -> bool {
         && !has_resumed(target, succeeded)
 }
 
-pub(crate) fn await_resume(target: &Target<'_>, succeeded: Timestamp, findings: &mut Findings) {
-    findings.progress(Progress::Resuming, "");
+pub(crate) fn report_resume_wait(
+    target: &Target<'_>,
+    succeeded: Timestamp,
+    findings: &mut Findings,
+) {
+    findings.show_progress(Progress::Resuming, "");
     findings.wait_until(WaitReason::ResumeProof, deadline(target, succeeded));
-    if claim::ours(target).is_none() {
+    if claim::find_ours(target).is_none() {
         findings.look_up(Lookup::Scaler);
     }
 }
@@ -51,16 +55,17 @@ pub(crate) fn await_resume(target: &Target<'_>, succeeded: Timestamp, findings: 
 fn was_paused(target: &Target<'_>) -> bool {
     request(target).is_some()
         && target.workload.rollout.wanted != 0
-        && (claim::ours(target).is_some()
-            || target.stored.is_some_and(|stored| stored.pause.is_some())
+        && (claim::find_ours(target).is_some()
+            || target.stored_status.is_some_and(|stored| stored.pause.is_some())
             || target.stored_conditions.progress_reason() == Some(ProgressingReason::Resuming)
             || target.stored_conditions.note(Note::ResumeUnproven).is_some())
 }
 
-/// Also true if there is no autoscaling that could resume.
+/// Whether a read after `since` shows that KEDA has resumed, or that there is no autoscaling that
+/// could resume.
 fn has_resumed(target: &Target<'_>, since: Timestamp) -> bool {
     let Some(read) = &target.observed.scaler else { return false };
-    if read.read() < since || claim::ours(target).is_some() {
+    if read.read_time() < since || claim::find_ours(target).is_some() {
         return false;
     }
 
@@ -93,7 +98,7 @@ pub(super) fn report_unconfirmed(target: &Target<'_>, rollout: &Rollout, finding
     note_with_event(target, Note::ResumeUnproven, EventReason::ResumeUnproven, &message, findings);
 
     match last_poll(target) {
-        Some(last) => findings.wake(time::plus(last.read(), POLL_INTERVAL)),
+        Some(last) => findings.wake(time::plus(last.read_time(), POLL_INTERVAL)),
         None => findings.look_up(Lookup::Scaler),
     }
 }

@@ -14,7 +14,7 @@ pub(crate) fn status(target: &Target<'_>, keep_stored: bool) -> Option<PauseStat
     let ours = target.observed.claims.iter().filter(|facts| claim::is_ours(target, facts));
     let requested = target.config.scaled_object.as_ref();
     let Some(facts) = ours.min_by_key(|facts| Some(&facts.scaled_object) != requested) else {
-        return if keep_stored { target.stored?.pause.clone() } else { None };
+        return if keep_stored { target.stored_status?.pause.clone() } else { None };
     };
 
     Some(PauseStatus {

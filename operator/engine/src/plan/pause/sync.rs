@@ -13,12 +13,12 @@ use super::{
     POLL_INTERVAL, PauseRequest,
     claim::{self, PauseWrite},
     claimable::{self, PauseObstacle},
-    fresh_read, last_poll, note_with_event, request, resume, stored_unpaused, will_pause,
+    fresh_read, last_poll, note_with_event, request, resume, stored_unpaused_cause, will_pause,
 };
 use crate::{
     history::{
         end_time, has_failed, has_started, is_system, is_written_by_other, last_activation, name,
-        open_activation, reason, to_release,
+        open_activation, reason, to_release_name,
     },
     judge::RolloutState,
     observed::ClaimFacts,
@@ -51,22 +51,22 @@ pub(crate) fn sync(
 
     let rolling = if is_our_rollout(target, rollout) { target.active.map(name) } else { None };
     if let Some(release) = rolling
-        && let Some(cause) = stored_unpaused(target, release)
+        && let Some(cause) = stored_unpaused_cause(target, release)
     {
         findings.note(Note::RolledUnpaused, cause);
     }
 
     let request = request(target)?;
-    let ours = claim::ours(target);
+    let ours = claim::find_ours(target);
     if let Some(facts) = ours
         && facts.mode == Some(request.mode)
     {
         let claim = facts.claim.as_ref()?;
-        let precondition = claim::renewal(target, facts, findings)?;
+        let precondition = claim::check_renewal(target, facts, findings)?;
         return Some(claim::write(target, request, precondition, &claim.release, claim.since));
     }
 
-    // A Rollback that has not been applied yet claims the pause in `before_apply`.
+    // A Rollback that has not been applied yet claims the pause in `claim_before_apply`.
     reclaim(target, request, rolling?, ours, findings)
 }
 
@@ -100,7 +100,7 @@ fn awaits_source(target: &Target<'_>, facts: &ClaimFacts, findings: &mut Finding
 fn announce(step: Step, findings: &mut Findings) -> Step {
     if let Step::DropPause { scaled_object, .. } = &step {
         let message = format!("dropping the pause of the ScaledObject {scaled_object}");
-        findings.event(EventReason::Resuming, message);
+        findings.add_event(EventReason::Resuming, message);
     }
     step
 }
@@ -119,7 +119,7 @@ fn next_drop(
             continue;
         }
 
-        let mut step = claim::drop_claim(facts, target.stored, target.settings, target.now);
+        let mut step = claim::drop_claim(facts, target.stored_status, target.settings, target.now);
         if step.is_none() && config.mode == Mode::Apply {
             step = claim::remove_marks(facts);
         }
@@ -139,7 +139,8 @@ fn may_pause(target: &Target<'_>) -> bool {
         && target.neighbours.scaled_object_of.is_none()
 }
 
-/// The pause lasts through Belay's rollout and through the Rollback that follows its failure.
+/// Whether the pause is needed. It lasts through Belay's rollout and through the Rollback that
+/// follows its failure.
 fn is_needed(target: &Target<'_>, rollout: &Rollout) -> bool {
     may_pause(target)
         && (is_our_rollout(target, rollout) || is_rolling_back(target) || will_roll_back(target))
@@ -159,9 +160,9 @@ fn is_our_rollout(target: &Target<'_>, rollout: &Rollout) -> bool {
 fn is_rolling_back(target: &Target<'_>) -> bool {
     let history = &target.history;
     history
-        .pending()
+        .pending_rollbacks()
         .filter(|rollback| rollback.spec.driver == Driver::Native && has_started(rollback))
-        .filter_map(|rollback| history.release(to_release(rollback)?))
+        .filter_map(|rollback| history.release(to_release_name(rollback)?))
         .any(|to| !history.is_active(to))
 }
 
@@ -175,7 +176,7 @@ fn will_roll_back(target: &Target<'_>) -> bool {
     {
         return false;
     }
-    if history.pending().any(|rollback| rollback.spec.driver == Driver::Native) {
+    if history.pending_rollbacks().any(|rollback| rollback.spec.driver == Driver::Native) {
         return true;
     }
 
@@ -194,11 +195,11 @@ fn awaits_apply(target: &Target<'_>, facts: &ClaimFacts) -> bool {
 
     let last_run = target.history.release(&claim.release).and_then(last_activation);
     last_run.is_none_or(|run| precedes_claim(run, claim.since))
-        || rebuild::to_repair(target).is_some()
+        || rebuild::release_to_repair(target).is_some()
 }
 
-/// Times are whole seconds, so an earlier activation may have begun and ended in the same second
-/// as the claim.
+/// Whether a run came before a claim. Times are whole seconds, so an earlier run may have begun and
+/// ended in the same second as the claim.
 fn precedes_claim(run: &Activation, claimed: Timestamp) -> bool {
     run.start_time.0 < claimed || end_time(run).is_some_and(|end| end <= claimed)
 }
@@ -220,7 +221,7 @@ fn reclaim(
     let facts = match claimable::check(target, request, read) {
         Ok(facts) => facts,
         Err(obstacle) => {
-            findings.wake(time::plus(read.read(), POLL_INTERVAL));
+            findings.wake(time::plus(read.read_time(), POLL_INTERVAL));
             if let PauseObstacle::Permanent(cause) = obstacle {
                 let event = EventReason::RolledUnpaused;
                 note_with_event(target, Note::RolledUnpaused, event, &cause, findings);
@@ -236,7 +237,8 @@ fn reclaim(
         return None;
     }
 
-    let was_claimed = ours.is_some() || target.stored.is_some_and(|stored| stored.pause.is_some());
+    let was_claimed =
+        ours.is_some() || target.stored_status.is_some_and(|stored| stored.pause.is_some());
     let has_other_mode = ours.is_some_and(|facts| facts.mode.is_some());
     if was_claimed && !has_other_mode {
         let message = format!(
@@ -244,7 +246,7 @@ fn reclaim(
              again",
             request.scaled_object
         );
-        findings.event(EventReason::PauseLost, message);
+        findings.add_event(EventReason::PauseLost, message);
     }
 
     let (release, since) = match ours.and_then(|facts| facts.claim.as_ref()) {
@@ -259,7 +261,7 @@ fn poll(target: &Target<'_>, request: PauseRequest<'_>, findings: &mut Findings)
     if let Some(last) = last_poll(target)
         && claimable::check(target, request, last).is_err()
     {
-        findings.wake(time::plus(last.read(), POLL_INTERVAL));
+        findings.wake(time::plus(last.read_time(), POLL_INTERVAL));
     } else {
         findings.look_up(Lookup::Scaler);
         findings.keep_pause_status();

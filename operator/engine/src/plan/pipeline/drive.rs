@@ -37,7 +37,7 @@ type NextStep = Result<Option<Step>, RollbackEnd>;
 /// Why no request can be made for a Rollback.
 pub(super) struct RequestError {
     rejection: Rejection,
-    pub(super) why: String,
+    pub(super) message: String,
 }
 
 /// A Rollback that is under way.
@@ -51,13 +51,13 @@ struct RunningRollback<'r> {
 }
 
 impl Pipeline<'_> {
-    /// A deployment cannot be pre-empted, so a Rollback that has started ends before the next
-    /// begins.
+    /// Advances one Rollback. A deployment cannot be pre-empted, so a Rollback that has started
+    /// ends before the next begins.
     pub(super) fn roll_back(&self, findings: &mut Findings) -> Option<Step> {
         // Of those that have not started, a person's Rollback goes before an automatic one.
         let rollback = self
             .history
-            .pending()
+            .pending_rollbacks()
             .min_by_key(|rollback| (!has_started(rollback), is_system(rollback)))?;
 
         let next = match (rollback.spec.driver, self.why_driver_is_off(rollback)) {
@@ -76,8 +76,8 @@ impl Pipeline<'_> {
     /// Why the Rollback's driver may not be used, if the operator's configuration leaves it off.
     pub(super) fn why_driver_is_off(&self, rollback: &Rollback) -> Option<String> {
         let value = match rollback.spec.driver {
-            Driver::Github if self.facts.drivers.github.is_none() => "allowDeployments",
-            Driver::Argocd if !self.facts.drivers.argocd => "argocd.url",
+            Driver::Github if self.facts.drivers.github_repos.is_none() => "allowDeployments",
+            Driver::Argocd if !self.facts.drivers.has_argocd => "argocd.url",
             _ => return None,
         };
         Some(format!("the chart's {value} is not set"))
@@ -85,9 +85,9 @@ impl Pipeline<'_> {
 
     /// The end of a Rollback whose driver can no longer be asked.
     fn cut_short(&self, rollback: &Rollback, rejection: Rejection, why: &str) -> RollbackEnd {
-        match self.journal(rollback) {
+        match self.read_journal(rollback) {
             Some(journal) => RollbackEnd::failed(format!("{why}; {}", journal.left_behind)),
-            None => RollbackEnd::rejected(rejection).because(why),
+            None => RollbackEnd::rejected(rejection).with_detail(why),
         }
     }
 
@@ -98,7 +98,7 @@ impl Pipeline<'_> {
         let destinations =
             if is_system(rollback) { self.earlier_destinations() } else { self.destinations() };
         let Route { from, to } = self
-            .resolve(named, rollback.spec.force, &destinations)
+            .resolve_route(named, rollback.spec.force, &destinations)
             .map_err(RollbackEnd::rejected)?;
 
         // An automatic Rollback is about one run. If another Release is active by now, it has
@@ -107,15 +107,15 @@ impl Pipeline<'_> {
             && named.is_none()
             && self.history.system_rollback(from) != Some(rollback)
         {
-            return Err(RollbackEnd::superseded(became_active(from)));
+            return Err(RollbackEnd::superseded(describe_takeover(from)));
         }
 
-        self.request(rollback, Some(from), to)
-            .map_err(|error| RollbackEnd::rejected(error.rejection).because(&error.why))?;
+        self.build_request(rollback, Some(from), to)
+            .map_err(|error| RollbackEnd::rejected(error.rejection).with_detail(&error.message))?;
         Ok(Some(self.history.begin_rollback(rollback, from, to, findings)))
     }
 
-    pub(super) fn request(
+    pub(super) fn build_request(
         &self,
         rollback: &Rollback,
         from: Option<&Release>,
@@ -123,22 +123,22 @@ impl Pipeline<'_> {
     ) -> Result<DriverRequest, RequestError> {
         let namespace = self.history.namespace;
         let prefix = &self.history.settings.prefix;
-        let request = ResolvedRollback { rollback, from, to, namespace, prefix }.request();
+        let request = ResolvedRollback { rollback, from, to, namespace, prefix }.build_request();
         let request = request.map_err(|error| RequestError {
             rejection: Rejection::InvalidOptions,
-            why: error.to_string(),
+            message: error.to_string(),
         })?;
 
         if let DriverDeployment::Github(github) = &request.deployment
-            && !self.facts.drivers.github.iter().flatten().any(|repo| *repo == github.repo)
+            && !self.facts.drivers.github_repos.iter().flatten().any(|repo| *repo == github.repo)
         {
-            let why = format!("the chart's allowDeployments lacks {namespace}={}", github.repo);
-            return Err(RequestError { rejection: Rejection::NotAllowed, why });
+            let message = format!("the chart's allowDeployments lacks {namespace}={}", github.repo);
+            return Err(RequestError { rejection: Rejection::NotAllowed, message });
         }
         Ok(request)
     }
 
-    fn journal(&self, rollback: &Rollback) -> Option<Journal> {
+    fn read_journal(&self, rollback: &Rollback) -> Option<Journal> {
         let prefix = &self.history.settings.prefix;
         let text = annotation(&rollback.metadata, prefix, AnnotationKey::Journal);
         let uid = rollback.metadata.uid.clone().unwrap_or_default();
@@ -159,7 +159,7 @@ impl Pipeline<'_> {
     fn drive(&self, rollback: &Rollback, findings: &mut Findings) -> NextStep {
         let history = &self.history;
         let status = status_of(rollback);
-        let journal = self.journal(rollback);
+        let journal = self.read_journal(rollback);
         let from = status.from_release_ref.as_ref().and_then(|from| history.release(&from.name));
         let to = status.to_release_ref.as_ref().and_then(|to| history.release(&to.name));
 
@@ -175,15 +175,15 @@ impl Pipeline<'_> {
         if let Some(newer) = newer
             && journal.is_none()
         {
-            return Err(RollbackEnd::superseded(became_active(newer)));
+            return Err(RollbackEnd::superseded(describe_takeover(newer)));
         }
         if status.attempt_count.is_none() {
             return Ok(Some(history.count_attempt(rollback, 1)));
         }
 
         let request = self
-            .request(rollback, from, to)
-            .map_err(|error| self.cut_short(rollback, error.rejection, &error.why))?;
+            .build_request(rollback, from, to)
+            .map_err(|error| self.cut_short(rollback, error.rejection, &error.message))?;
         let has_given_up = journal.as_ref().is_some_and(|journal| journal.gave_up.is_some());
         let request =
             DriverRequest { journal, withdraw: has_given_up || newer.is_some(), ..request };
@@ -270,20 +270,22 @@ impl Pipeline<'_> {
                 Some(newer)
                     if answer.finished.is_some() && answer.finished <= self.deployed_at(newer) =>
                 {
-                    Err(RollbackEnd::superseded(became_active(newer)))
+                    Err(RollbackEnd::superseded(describe_takeover(newer)))
                 }
                 _ => Ok(Some(mark_active(to))),
             },
+            // The withdrawal is not confirmed. Belay waits until the timeout, and asks once more.
             DeployState::Pending | DeployState::Refused if request.withdraw => {
                 if !(running.is_overdue && asked.is_second_opinion) {
                     return Ok(None);
                 }
                 let left_behind =
                     request.journal.as_ref().map_or("", |journal| &journal.left_behind);
-                Err(withdrawn(running, &[&message, left_behind]))
+                Err(end_after_withdrawal(running, &[&message, left_behind]))
             }
-            _ if request.withdraw => Err(withdrawn(running, &[&message])),
+            _ if request.withdraw => Err(end_after_withdrawal(running, &[&message])),
             DeployState::Pending => Ok(None),
+            // A refusal counts only once the driver has repeated it.
             DeployState::Refused if !asked.is_second_opinion => Ok(None),
             DeployState::Superseded => Err(RollbackEnd::superseded(message)),
             DeployState::Failed if request.attempt < MAX_ATTEMPTS => match status.next_attempt_time
@@ -328,7 +330,7 @@ fn store_journal(rollback: &Rollback, journal: &Journal) -> Step {
     Step::Annotate {
         kind: RecordKind::Rollback,
         name: rollback_name(rollback).to_owned(),
-        from: Precondition::of(&rollback.metadata),
+        precondition: Precondition::from_metadata(&rollback.metadata),
         key: AnnotationKey::Journal,
         value: json!(journal).to_string(),
     }
@@ -346,11 +348,11 @@ fn give_up(running: &RunningRollback<'_>, why: GaveUp) -> NextStep {
 
 /// How a Rollback ends after a withdrawal. The message says why Belay gave up, and then gives the
 /// `details`.
-fn withdrawn(running: &RunningRollback<'_>, details: &[&str]) -> RollbackEnd {
+fn end_after_withdrawal(running: &RunningRollback<'_>, details: &[&str]) -> RollbackEnd {
     match running.request.journal.as_ref().and_then(|journal| journal.gave_up.as_ref()) {
         Some(why) => end_after_giving_up(running.rollback, why, details),
-        None => RollbackEnd::superseded(joined(
-            &running.newer.map(became_active).unwrap_or_default(),
+        None => RollbackEnd::superseded(join_sentences(
+            &running.newer.map(describe_takeover).unwrap_or_default(),
             details,
         )),
     }
@@ -358,20 +360,20 @@ fn withdrawn(running: &RunningRollback<'_>, details: &[&str]) -> RollbackEnd {
 
 fn end_after_giving_up(rollback: &Rollback, why: &GaveUp, details: &[&str]) -> RollbackEnd {
     match why {
-        GaveUp::Failed(message) => RollbackEnd::failed(joined(message, details)),
+        GaveUp::Failed(message) => RollbackEnd::failed(join_sentences(message, details)),
         GaveUp::TimedOut(message) => {
-            RollbackEnd::timed_out(rollback).because(&joined(message, details))
+            RollbackEnd::timed_out(rollback).with_detail(&join_sentences(message, details))
         }
     }
 }
 
 /// Joins sentences, without repeating one.
-fn joined(first: &str, more: &[&str]) -> String {
-    let mut sentences = [&[first], more].concat();
+fn join_sentences(first: &str, rest: &[&str]) -> String {
+    let mut sentences = [&[first], rest].concat();
     sentences.dedup();
     sentences.join(". ")
 }
 
-fn became_active(release: &Release) -> String {
+fn describe_takeover(release: &Release) -> String {
     format!("{} became active meanwhile", name(release))
 }

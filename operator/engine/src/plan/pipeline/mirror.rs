@@ -33,7 +33,7 @@ use crate::{
             objects::{put_condition, update_release},
         },
         findings::Findings,
-        record::activate,
+        record::push_activation,
     },
     stored,
     time::whole_second,
@@ -55,19 +55,19 @@ const EARLIEST_SECOND: i64 = 5;
 const MAX_QUOTED: usize = 100;
 
 pub(super) fn mark_active(release: &Release) -> Step {
-    let from = Precondition::of(&release.metadata);
-    Step::MarkActive { name: name(release).to_owned(), from, active: true }
+    let precondition = Precondition::from_metadata(&release.metadata);
+    Step::MarkActive { name: name(release).to_owned(), precondition, active: true }
 }
 
 fn unmark_active(release: &Release) -> Step {
-    let from = Precondition::of(&release.metadata);
-    Step::MarkActive { name: name(release).to_owned(), from, active: false }
+    let precondition = Precondition::from_metadata(&release.metadata);
+    Step::MarkActive { name: name(release).to_owned(), precondition, active: false }
 }
 
 impl Pipeline<'_> {
     /// Returns the next write that makes the statuses agree with the annotations. It ends an
     /// activation before it begins the next, so that at most one Release is ever active.
-    pub(super) fn mirror(&self, findings: &mut Findings) -> Option<Step> {
+    pub(super) fn follow_annotations(&self, findings: &mut Findings) -> Option<Step> {
         // Releases that turned active while the operator was down are activated in order.
         let next = self
             .releases()
@@ -91,7 +91,7 @@ impl Pipeline<'_> {
         }
 
         if let Some(next) = next {
-            findings.event(EventReason::Active, format!("{} is active", tag(next)));
+            findings.add_event(EventReason::Active, format!("{} is active", tag(next)));
             return update_release(next, |status| {
                 self.begin_activation(next, status);
                 self.copy_annotations(next, status);
@@ -114,12 +114,12 @@ impl Pipeline<'_> {
     }
 
     /// When its deployment last began, as the pipeline says.
-    pub(super) fn started(&self, release: &Release) -> Option<Timestamp> {
+    pub(super) fn deployment_start(&self, release: &Release) -> Option<Timestamp> {
         self.time(release, DeploymentStartTime).ok().flatten()
     }
 
     /// When its deployment last ended, as the pipeline says.
-    pub(super) fn ended(&self, release: &Release) -> Option<Timestamp> {
+    pub(super) fn deployment_end(&self, release: &Release) -> Option<Timestamp> {
         self.time(release, DeploymentEndTime).ok().flatten()
     }
 
@@ -169,21 +169,21 @@ impl Pipeline<'_> {
         {
             return Some(named);
         }
-        self.current()
+        self.active_or_last()
     }
 
     fn begin_activation(&self, release: &Release, status: &mut ReleaseStatus) {
         let history = &self.history;
         let now = history.now;
         let to = Some(history.reference(release));
-        let rollback = history.pending().find(|rollback| {
+        let rollback = history.pending_rollbacks().find(|rollback| {
             rollback.status.as_ref().is_some_and(|status| status.to_release_ref == to)
         });
         let initiator =
             rollback.map_or("pipeline", |rollback| &rollback.spec.initiated_by.principal);
 
         let is_first = status.activations.is_empty();
-        activate(status, now, initiator, None, None);
+        push_activation(status, now, initiator, None, None);
 
         let conditions = &mut status.conditions;
         conditions.retain(|condition| condition.type_ != "Ready");
@@ -212,7 +212,8 @@ impl Pipeline<'_> {
     ) {
         let now = self.history.now;
         let from = Some(self.history.reference(release));
-        let mut rollbacks = self.history.pending().filter_map(|rollback| rollback.status.as_ref());
+        let mut rollbacks =
+            self.history.pending_rollbacks().filter_map(|rollback| rollback.status.as_ref());
         let is_rolled_back = rollbacks.any(|rollback| rollback.from_release_ref == from);
         let (active, ready) = if is_rolled_back {
             (ActiveReason::RolledBack, ReleaseReadyReason::RolledBack)

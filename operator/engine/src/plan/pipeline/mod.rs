@@ -59,7 +59,7 @@ pub fn plan_pipeline(
 ) -> Plan {
     let pipeline = Pipeline::new(target, facts, settings, now);
     let mut findings = Findings::default();
-    let step = pipeline.step(&mut findings);
+    let step = pipeline.next_step(&mut findings);
     let idle_step = if step.is_none() { pipeline.history.save_status() } else { None };
     Plan { step, idle_step, ..findings.conclude().plan }
 }
@@ -72,11 +72,14 @@ pub fn foresee_pipeline_rollback(
     named: Option<&str>,
     force: bool,
 ) -> RollbackForecast {
+    // The prediction does not depend on the time.
     let pipeline = Pipeline::new(target, facts, settings, Timestamp::UNIX_EPOCH);
     let destinations = pipeline.destinations();
-    match pipeline.resolve(named, force, &destinations) {
+    match pipeline.resolve_route(named, force, &destinations) {
         Ok(route) => RollbackForecast::new(Some(route.from), Ok(route.to), &destinations),
-        Err(rejection) => RollbackForecast::new(pipeline.current(), Err(rejection), &destinations),
+        Err(rejection) => {
+            RollbackForecast::new(pipeline.active_or_last(), Err(rejection), &destinations)
+        }
     }
 }
 
@@ -88,10 +91,12 @@ impl PipelineFacts {
         target: &'a TargetName,
         settings: &'a Settings,
     ) -> Option<(&'a Release, Timestamp)> {
-        Pipeline::new(target, self, settings, Timestamp::UNIX_EPOCH).unfinished()
+        // The answer does not depend on the time.
+        Pipeline::new(target, self, settings, Timestamp::UNIX_EPOCH).unfinished_deployment()
     }
 }
 
+/// A target that a pipeline deploys.
 struct Pipeline<'a> {
     history: History<'a>,
     facts: &'a PipelineFacts,
@@ -128,8 +133,8 @@ impl<'a> Pipeline<'a> {
         Self { history, facts }
     }
 
-    /// The most urgent step comes first.
-    fn step(&self, findings: &mut Findings) -> Option<Step> {
+    /// Returns the most urgent write.
+    fn next_step(&self, findings: &mut Findings) -> Option<Step> {
         let Self { history, facts } = self;
         if history.releases.is_empty()
             && facts.releases.iter().any(|release| condition(release, "AnnotationsValid").is_some())
@@ -143,7 +148,7 @@ impl<'a> Pipeline<'a> {
         // dropped.
         let record = history
             .restore_status(|status| status.images.clear())
-            .or_else(|| self.mirror(findings))
+            .or_else(|| self.follow_annotations(findings))
             .or_else(|| history.record_analysis(analysis?, Deployer::Pipeline, findings))
             .or_else(|| history.close_analysis(analysis?, findings));
         // Wait for a lookup of analysis templates too, because its answer affects where a Rollback
@@ -162,16 +167,16 @@ impl<'a> Pipeline<'a> {
             &facts.automation,
             Deployer::Pipeline,
             |_| obstacle,
-            |rollback| self.readiness(rollback, findings),
+            |rollback| self.check_readiness(rollback, findings),
         );
         policies
             .rollback
             .or(policies.status)
             .or_else(|| self.start_analysis(policies.lacks_template, findings))
-            .or_else(|| self.cull(destination))
+            .or_else(|| self.delete_excess(destination))
     }
 
-    /// Analysis waits until the pipeline has finished deploying.
+    /// Starts the active Release's analysis, once the pipeline has finished deploying.
     fn start_analysis(&self, lacks_template: bool, findings: &mut Findings) -> Option<Step> {
         if self.is_deploying(self.history.active?) {
             return None;
@@ -182,17 +187,17 @@ impl<'a> Pipeline<'a> {
 
     /// Deletes one Release or Rollback that is over its limit. `destination` names the Release that
     /// a Rollback would go to.
-    fn cull(&self, destination: Option<&str>) -> Option<Step> {
+    fn delete_excess(&self, destination: Option<&str>) -> Option<Step> {
         // The newest Release may be about to become active.
         let newest = self.releases().max_by_key(|release| created(&release.metadata))?;
         let last_proven = self
             .releases()
             .filter(|release| is_proven(release))
             .max_by(|left, right| self.by_deployment(left, right));
-        let unfinished = self.unfinished().map(|(release, _)| release);
+        let unfinished = self.unfinished_deployment().map(|(release, _)| release);
         let needed = [destination, last_proven.map(name), Some(name(newest)), unfinished.map(name)];
 
-        self.history.cull(
+        self.history.delete_excess(
             &self.facts.release_limit,
             |release| needed.contains(&Some(name(release))),
             |left, right| self.by_deployment(left, right),
@@ -213,12 +218,12 @@ impl<'a> Pipeline<'a> {
     /// Sorts a Release by the end of its deployment, or else by its creation.
     fn deployment_order(&self, release: &Release) -> impl Ord + use<> {
         let created = created(&release.metadata);
-        (self.ended(release).or(created), created)
+        (self.deployment_end(release).or(created), created)
     }
 
     /// The Release whose deployment began after the active one's ended and has not ended itself,
     /// and when it began.
-    fn unfinished(&self) -> Option<(&'a Release, Timestamp)> {
+    fn unfinished_deployment(&self) -> Option<(&'a Release, Timestamp)> {
         let active = self.history.active?;
         let active_run = last_activation(active)?;
         let since = succeeded_time(active).unwrap_or(active_run.start_time.0);
@@ -226,10 +231,10 @@ impl<'a> Pipeline<'a> {
 
         self.releases()
             .filter(|release| !self.history.is_active(release))
-            .filter_map(|release| Some((release, self.started(release)?)))
+            .filter_map(|release| Some((release, self.deployment_start(release)?)))
             .filter(|(release, start)| {
                 let run_ended = last_activation(release).and_then(end_time);
-                let last_end = self.ended(release).max(run_ended).max(rolled_back);
+                let last_end = self.deployment_end(release).max(run_ended).max(rolled_back);
                 *start >= since && last_end < Some(*start)
             })
             .max_by_key(|(_, start)| *start)
@@ -250,7 +255,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// The active Release, or else the one that was active last.
-    fn current(&self) -> Option<&'a Release> {
+    fn active_or_last(&self) -> Option<&'a Release> {
         self.releases()
             .filter(|release| last_activation(release).is_some())
             .max_by(|left, right| by_age(left, right))

@@ -12,12 +12,16 @@ use crate::{
 
 /// The time between two probes, counted in poll intervals. By default that is one minute after a
 /// problem, and ten minutes after a success.
-const AFTER_PROBLEM: i32 = 4;
-const AFTER_SUCCESS: i32 = 40;
+const POLLS_AFTER_PROBLEM: i32 = 4;
+const POLLS_AFTER_SUCCESS: i32 = 40;
 
 impl Pipeline<'_> {
     /// Applies the checks of a real start, then makes the driver's first call, which only reads.
-    pub(super) fn readiness(&self, rollback: &Rollback, findings: &mut Findings) -> Readiness {
+    pub(super) fn check_readiness(
+        &self,
+        rollback: &Rollback,
+        findings: &mut Findings,
+    ) -> Readiness {
         match rollback.spec.driver {
             Driver::Noop => return Readiness::Ready,
             Driver::Native => {
@@ -35,21 +39,21 @@ impl Pipeline<'_> {
 
         // If there is no Release to go back to yet, probe with the current one, which will be the
         // destination after the next deployment.
-        let (from, to) = match (self.current(), self.earlier_destinations().first()) {
+        let (from, to) = match (self.active_or_last(), self.earlier_destinations().first()) {
             (from, Some(to)) => (from, *to),
             (Some(current), None) => (None, current),
             (None, None) => return Readiness::Ready,
         };
-        let request = match self.request(rollback, from, to) {
+        let request = match self.build_request(rollback, from, to) {
             Ok(request) => request,
-            Err(error) => return Readiness::Unable(error.why),
+            Err(error) => return Readiness::Unable(error.message),
         };
 
         let last = self.facts.drivers.probe.as_ref().filter(|(asked, ..)| *asked == request);
         let (readiness, next_probe) = match last {
             None => (Readiness::Probing, self.history.now),
             Some((_, answer, answered)) if answer.journal.is_some() => {
-                (Readiness::Ready, self.history.after_polls(*answered, AFTER_SUCCESS))
+                (Readiness::Ready, self.history.after_polls(*answered, POLLS_AFTER_SUCCESS))
             }
             Some((_, answer, answered)) => {
                 let why = answer.message.clone();
@@ -57,7 +61,7 @@ impl Pipeline<'_> {
                     DeployState::Refused | DeployState::Abandoned => Readiness::Unable(why),
                     _ => Readiness::Unreachable(why),
                 };
-                (readiness, self.history.after_polls(*answered, AFTER_PROBLEM))
+                (readiness, self.history.after_polls(*answered, POLLS_AFTER_PROBLEM))
             }
         };
 

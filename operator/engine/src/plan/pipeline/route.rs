@@ -21,19 +21,19 @@ pub(super) struct Route<'a> {
 
 impl<'a> Pipeline<'a> {
     /// The route to the Release `named`, or else to the first of `destinations`.
-    pub(super) fn resolve(
+    pub(super) fn resolve_route(
         &self,
         named: Option<&str>,
         force: bool,
         destinations: &[&'a Release],
     ) -> Result<Route<'a>, Rejection> {
-        let current = self.current().ok_or(Rejection::NoReleaseToGoTo)?;
+        let current = self.active_or_last().ok_or(Rejection::NoReleaseToGoTo)?;
         let to = match named {
             Some(named) => self.named_destination(named, force)?,
             None => *destinations.first().ok_or(Rejection::NoReleaseToGoTo)?,
         };
 
-        let from = match self.unfinished() {
+        let from = match self.unfinished_deployment() {
             Some((unfinished, _)) if self.history.is_active(to) => unfinished,
             _ => current,
         };
@@ -44,7 +44,7 @@ impl<'a> Pipeline<'a> {
         match self.history.release(named) {
             None if self.is_of_another_target(named) => Err(Rejection::OtherTarget),
             None => Err(Rejection::ReleaseNotFound),
-            Some(to) if self.history.is_active(to) && self.unfinished().is_none() => {
+            Some(to) if self.history.is_active(to) && self.unfinished_deployment().is_none() => {
                 Err(Rejection::AlreadyActive)
             }
             Some(to) if !force && !self.is_good(to) => Err(Rejection::NotHealthy),
@@ -53,7 +53,8 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    /// A Release's name consists of its target's name and a hash, so the name alone tells.
+    /// Whether a Release belongs to another target. Its name consists of its target's name and a
+    /// hash, so the name alone tells.
     fn is_of_another_target(&self, release_name: &str) -> bool {
         let Some((target, _)) = release_name.rsplit_once('-') else { return false };
         let Ok(target) = target.parse::<TargetName>() else { return false };
@@ -65,7 +66,7 @@ impl<'a> Pipeline<'a> {
     pub(super) fn destinations(&self) -> Vec<&'a Release> {
         let mut destinations = self.earlier_destinations();
         if let Some(active) = self.history.active
-            && self.unfinished().is_some()
+            && self.unfinished_deployment().is_some()
             && self.is_good(active)
         {
             destinations.insert(0, active);
@@ -76,7 +77,7 @@ impl<'a> Pipeline<'a> {
     /// The Releases other than the current one that a Rollback can go to, the latest first.
     pub(super) fn earlier_destinations(&self) -> Vec<&'a Release> {
         let can_go_to = |release: &Release| self.is_good(release) && !was_rolled_back(release);
-        let Some(from) = self.current() else { return Vec::new() };
+        let Some(from) = self.active_or_last() else { return Vec::new() };
         if activations(from).len() == 1 {
             return self.history.destinations(from, can_go_to, by_age);
         }

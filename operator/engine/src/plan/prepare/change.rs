@@ -35,7 +35,8 @@ pub(super) struct ImageChange<'a> {
 }
 
 impl<'a> ImageChange<'a> {
-    /// `release` is that of the version which the gates have cleared.
+    /// An update to `release`, whose version the gates have cleared. `_proof` is not read: it keeps
+    /// code that has not passed the gates from calling this.
     pub(super) fn update(target: &Target<'_>, _proof: &Cleared, release: &'a Release) -> Self {
         Self::new(target, ApplyReason::Update, release)
     }
@@ -66,7 +67,8 @@ impl<'a> ImageChange<'a> {
         Self { reason, release, images, rollback: None, force_against: Vec::new() }
     }
 
-    /// `None` for a Rollback and a repair, whose events were sent earlier.
+    /// The event that announces this change. `None` for a Rollback and a repair, whose events were
+    /// sent earlier.
     pub(super) fn event(&self) -> Option<PlannedEvent> {
         let (reason, verb) = match self.reason {
             ApplyReason::Update => (EventReason::Applying, "moving to"),

@@ -23,7 +23,7 @@ fn own_dry_run<'a>(target: &Target<'a>) -> Option<&'a DryRun> {
 }
 
 /// Continues once a dry run of the target's own apply has been accepted, however long ago.
-pub(super) fn check(
+pub(super) fn check_own(
     target: &Target<'_>,
     change: &ImageChange<'_>,
     findings: &mut Findings,
@@ -32,7 +32,7 @@ pub(super) fn check(
         return Continue(());
     }
 
-    let intent = match ownership::check(target, change) {
+    let intent = match ownership::build_intent(target, change) {
         Ok(intent) => intent,
         Err(obstacle) => return Break(ownership::report(target, obstacle, findings)),
     };
@@ -46,13 +46,13 @@ pub(super) fn check(
         return Continue(());
     }
 
-    findings.look_up(lookup(target.config.target.as_str(), intent));
+    findings.look_up(dry_run_lookup(target.config.target.as_str(), intent));
     Break(StageOutcome::Undecided)
 }
 
 /// Continues once every member that has yet to move to `tag` has had a dry run accepted within
 /// `MAX_AGE`.
-pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -> Check {
+pub(super) fn check_all_recent(target: &Target<'_>, tag: &str, findings: &mut Findings) -> Check {
     let own_name = target.config.target.as_str();
     let own = ownership::needs_dry_run(target).then(|| (own_name, own_dry_run(target)));
     let others = target
@@ -65,7 +65,7 @@ pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -
     for (name, dry_run) in own.into_iter().chain(others) {
         match dry_run {
             Some(fresh) if target.now < time::plus(fresh.at, MAX_AGE) => continue,
-            Some(old) => findings.look_up(lookup(name, old.intent.clone())),
+            Some(old) => findings.look_up(dry_run_lookup(name, old.intent.clone())),
             // That member is about to send its dry run, or to report that it was refused. Both wake
             // this target.
             None => {}
@@ -75,9 +75,9 @@ pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -
     outcome
 }
 
-fn lookup(target: &str, mut intent: Intent) -> Lookup {
+fn dry_run_lookup(target: &str, mut intent: Intent) -> Lookup {
     // A dry run stores nothing, so it needs no precondition, which any update of the workload's
     // status would break.
-    intent.from.resource_version.clear();
+    intent.precondition.resource_version.clear();
     Lookup::DryRun { target: target.to_owned(), intent: Box::new(intent) }
 }

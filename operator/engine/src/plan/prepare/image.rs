@@ -23,7 +23,7 @@ use crate::{
         findings::{Findings, Stall},
         source::{
             passed_over,
-            registry::{self, throttled},
+            registry::{self, describe_throttling},
         },
         target::Target,
     },
@@ -41,6 +41,7 @@ pub(super) struct CheckedImage {
     pub(super) digest: Option<String>,
 }
 
+/// Continues once the image may be deployed, and pins it if the target pins digests.
 pub(super) fn check(
     target: &Target<'_>,
     candidate: &Candidate,
@@ -72,7 +73,7 @@ pub(super) fn check(
             "the image is to be pinned, but the registry was not asked or gives no digest; to do \
              without, set {key} to \"false\""
         );
-        findings.gate(&candidate.tag, Gate::RegistryUnavailable, message);
+        findings.stop_at_gate(&candidate.tag, Gate::RegistryUnavailable, message);
         return Break(StageOutcome::Idle);
     };
     Continue(CheckedImage { container, image: format!("{image}@{pin}"), digest })
@@ -87,7 +88,7 @@ fn ask_registry(
     findings: &mut Findings,
 ) -> Check<Option<String>> {
     let since = gated_since(target, &candidate.tag).unwrap_or(target.now);
-    let Some(answer) = registry::lookup(target, image, Some(since), findings) else {
+    let Some(answer) = registry::look_up_awaited(target, image, Some(since), findings) else {
         return Break(StageOutcome::Undecided);
     };
     if let Some(answer) = answer.value() {
@@ -100,16 +101,20 @@ fn ask_registry(
             if lost.is_empty() {
                 return Continue(digest.clone());
             }
-            findings.wake(time::after(answer.read(), target.settings.windows.image_answer));
+            findings.wake(time::after(
+                answer.read_time(),
+                target.settings.timings.image_answer_lifetime,
+            ));
             (Gate::PlatformMissing, format!("{image} lacks {}", lost.join(", ")))
         }
         Ok(ImageAnswer::Missing) => {
-            findings.waiting(WaitReason::ImageBackoff, None);
+            findings.show_wait(WaitReason::ImageBackoff, None);
             let hint = template_hint(target, candidate);
             (Gate::WaitingForImage, format!("the registry does not have {image}{hint}"))
         }
         Ok(ImageAnswer::ManifestMissing { manifest }) => {
-            findings.waiting(WaitReason::ImageBackoff, None);
+            findings.show_wait(WaitReason::ImageBackoff, None);
+            // 19 characters are `sha256:` and the first twelve digits.
             let message = format!(
                 "no node can pull it, because the registry lacks its manifest {manifest:.19}: \
                  {image}"
@@ -138,11 +143,11 @@ fn ask_registry(
         }
         Ok(ImageAnswer::Throttled { until, anonymous }) => {
             findings.wait_until(WaitReason::RegistryThrottled, *until);
-            (Gate::RegistryUnavailable, throttled(*anonymous).to_owned())
+            (Gate::RegistryUnavailable, describe_throttling(*anonymous).to_owned())
         }
         Err(why) => (Gate::RegistryUnavailable, why.to_owned()),
     };
-    findings.gate(&candidate.tag, gate, message);
+    findings.stop_at_gate(&candidate.tag, gate, message);
     Break(StageOutcome::Idle)
 }
 
@@ -155,32 +160,34 @@ fn check_age(
     answer: &ImageAnswer,
     findings: &mut Findings,
 ) -> Check {
-    if passed_over::old_date(target, answer).is_none() || target.allowed() == Some(&candidate.tag) {
+    if passed_over::old_date(target, answer).is_none()
+        || target.unused_allow() == Some(&candidate.tag)
+    {
         return Continue(());
     }
 
     let since = gated_since(target, &candidate.tag).unwrap_or(target.now);
     let Some(running) =
-        registry::lookup(target, target.asked_image_of(container), Some(since), findings)
+        registry::look_up_awaited(target, target.asked_image_of(container), Some(since), findings)
     else {
         return Break(StageOutcome::Undecided);
     };
 
     let (gate, message) = match running.get() {
-        Err(why) => (Gate::RegistryUnavailable, date_unknown(why)),
+        Err(why) => (Gate::RegistryUnavailable, describe_unknown_date(why)),
         Ok(ImageAnswer::Throttled { anonymous, .. }) => {
-            (Gate::RegistryUnavailable, date_unknown(throttled(*anonymous)))
+            (Gate::RegistryUnavailable, describe_unknown_date(describe_throttling(*anonymous)))
         }
         Ok(_) => match passed_over::flaw(target, container, &candidate.tag, answer) {
             Some(ImageFlaw::Older(message)) => (Gate::Pattern, message),
             _ => return Continue(()),
         },
     };
-    findings.gate(&candidate.tag, gate, message);
+    findings.stop_at_gate(&candidate.tag, gate, message);
     Break(StageOutcome::Idle)
 }
 
-fn date_unknown(why: &str) -> String {
+fn describe_unknown_date(why: &str) -> String {
     format!("its image is old, and the running one's date is unknown: {why}")
 }
 
@@ -206,7 +213,7 @@ fn lost_platforms(
     if missing.is_empty() {
         return Continue(Vec::new());
     }
-    let Some(running) = registry::lookup(target, target.asked_image_of(container), None, findings)
+    let Some(running) = registry::look_up(target, target.asked_image_of(container), findings)
     else {
         return Break(StageOutcome::Undecided);
     };
@@ -217,7 +224,9 @@ fn lost_platforms(
         // records which platforms it had, there is no reason to wait.
         Some(answer) if answer.is_gone() => target
             .active
-            .and_then(|active| Digests::read(active, &target.settings.prefix).lacks)
+            .and_then(|active| {
+                Digests::from_release(active, &target.settings.prefix).missing_platforms
+            })
             .unwrap_or_else(|| missing.to_vec()),
         _ => Vec::new(),
     };

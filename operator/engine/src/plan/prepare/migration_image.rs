@@ -27,7 +27,7 @@ use crate::{
     text,
 };
 
-const REVISION: &str = "org.opencontainers.image.revision";
+const REVISION_LABEL: &str = "org.opencontainers.image.revision";
 /// Messages show at most this much of a revision, which is the length of a Git commit's hash.
 const MAX_SHOWN_REVISION: usize = 40;
 
@@ -95,7 +95,7 @@ impl JobImages<'_, '_> {
     fn check(&self, containers: &mut [LiveContainer], findings: &mut Findings) -> Check {
         let Self { target, release, .. } = *self;
         let checked = self.checked_images();
-        let digests = Digests::read(release, &target.settings.prefix);
+        let digests = Digests::from_release(release, &target.settings.prefix);
 
         let mut pinned = Vec::new();
         for container in containers {
@@ -113,7 +113,7 @@ impl JobImages<'_, '_> {
         if pinned == digests.migration {
             return Continue(());
         }
-        Break(StageOutcome::Write(rebuild::write(
+        Break(StageOutcome::Write(rebuild::write_digests(
             release,
             &Digests { migration: pinned, ..digests },
         )))
@@ -147,7 +147,7 @@ impl JobImages<'_, '_> {
             return false;
         }
 
-        let earlier_images = Digests::read(active, &self.target.settings.prefix).migration;
+        let earlier_images = Digests::from_release(active, &self.target.settings.prefix).migration;
         let prefix = format!("{image}@");
         let earlier = earlier_images.iter().find(|earlier| earlier.starts_with(&prefix));
         earlier.is_none_or(|earlier| earlier == pinned)
@@ -156,7 +156,7 @@ impl JobImages<'_, '_> {
     /// Whether a person approves these digests before they run.
     fn has_approver(&self) -> bool {
         self.candidate.gate == Some(Gate::Approval)
-            || Approved::read_valid(self.release, &self.target.settings.prefix).is_some()
+            || Approved::from_release_if_valid(self.release, &self.target.settings.prefix).is_some()
     }
 
     /// Pins `image` to the build that matches the candidate: to the recorded digest while the
@@ -177,26 +177,26 @@ impl JobImages<'_, '_> {
             None => image.to_owned(),
         };
         let application = release_images.first().copied().unwrap_or_default();
-        let Some(message) = self.mismatch(image, &pinned, application) else {
+        let Some(message) = self.describe_mismatch(image, &pinned, application) else {
             return Continue(pinned);
         };
 
         let pin = target.version(&candidate.tag).and_then(|version| version.pin.as_ref());
         let pushed = pin.map(|pin| pin.since);
         registry::poll(target, image, pushed, findings);
-        findings.gate(&candidate.tag, Gate::WaitingForImage, message);
+        findings.stop_at_gate(&candidate.tag, Gate::WaitingForImage, message);
         Break(StageOutcome::Idle)
     }
 
     /// Why the migration's `image` may be from another build than the `application`'s image.
-    fn mismatch(&self, image: &str, pinned: &str, application: &str) -> Option<String> {
+    fn describe_mismatch(&self, image: &str, pinned: &str, application: &str) -> Option<String> {
         let Some(migration_revision) = self.revision(image) else {
-            return Some(format!("the migration's image {image} lacks the label {REVISION}"));
+            return Some(format!("the migration's image {image} lacks the label {REVISION_LABEL}"));
         };
         let rebuilt = self.target.rebuilt_image(&self.candidate.tag, application);
         let Some(revision) = self.revision(rebuilt.as_deref().unwrap_or(application)) else {
             return Some(format!(
-                "it lacks the label {REVISION}, which ties the migration's image to it"
+                "it lacks the label {REVISION_LABEL}, which ties the migration's image to it"
             ));
         };
 
@@ -209,8 +209,8 @@ impl JobImages<'_, '_> {
         if self.may_be_earlier(image, pinned, revision.value) && !self.has_approver() {
             return Some(format!(
                 "its revision {} is also the running one's, perhaps from a base image, so {image} \
-                 may be an earlier migration; build both images with their own label {REVISION}, \
-                 or set {} to all and approve it",
+                 may be an earlier migration; build both images with their own label \
+                 {REVISION_LABEL}, or set {} to all and approve it",
                 revision.shown,
                 self.target.settings.prefix.key(AnnotationKey::Approval)
             ));

@@ -27,11 +27,13 @@ pub(super) fn prepare<'a>(
         Decision::Stay => return StageOutcome::Idle,
         Decision::Write(step) => return StageOutcome::Write(step),
         Decision::Undecided => return StageOutcome::Undecided,
-        Decision::RollBack { rollback, to } => rollback::attempt(target, rollback, to, findings),
+        Decision::RollBack { rollback, to } => {
+            rollback::prepare_attempt(target, rollback, to, findings)
+        }
         Decision::Apply(reason, release) => Continue(ImageChange::reapply(target, reason, release)),
         Decision::Advance { updates, force_against } => {
             let change = match &updates.cleared {
-                Some(cleared) => release::for_candidate(target, cleared, force_against, findings),
+                Some(cleared) => release::prepare_update(target, cleared, force_against, findings),
                 None => Break(StageOutcome::Idle),
             };
             if matches!(change, Break(StageOutcome::Idle)) {
@@ -49,9 +51,9 @@ pub(super) fn prepare<'a>(
 
 fn apply(target: &Target<'_>, change: &ImageChange<'_>, findings: &mut Findings) -> StageOutcome {
     if let Err(objection) = reason::check(target, change.release, change.reason()) {
-        return refuse(target, change, ApplyObstacle::Reason(objection.to_string()), findings);
+        return refuse(target, change, ApplyObstacle::Unjustified(objection.to_string()), findings);
     }
-    let intent = match ownership::check(target, change) {
+    let intent = match ownership::build_intent(target, change) {
         Ok(intent) => intent,
         Err(obstacle) => return refuse(target, change, obstacle, findings),
     };
@@ -59,7 +61,7 @@ fn apply(target: &Target<'_>, change: &ImageChange<'_>, findings: &mut Findings)
     if let Some(step) = reason::announce(target, change.release, change.reason()) {
         return StageOutcome::Write(step);
     }
-    if let Some(outcome) = pause::before_apply(target, &intent, findings) {
+    if let Some(outcome) = pause::claim_before_apply(target, &intent, findings) {
         return outcome;
     }
 
@@ -67,12 +69,13 @@ fn apply(target: &Target<'_>, change: &ImageChange<'_>, findings: &mut Findings)
         ownership::keep_refusal(target, name(change.release), findings);
     }
     if let Some(event) = change.event() {
-        findings.notice(event);
+        findings.add_planned_event(event);
     }
     StageOutcome::Write(Step::Apply(intent))
 }
 
-/// An obstacle ends a Rollback or uses up an attempt. Any other change waits for it to clear.
+/// Handles an obstacle. It ends a Rollback or uses up an attempt. Any other change waits for it to
+/// clear.
 fn refuse(
     target: &Target<'_>,
     change: &ImageChange<'_>,

@@ -28,11 +28,11 @@ const MAX_FAILURES: u32 = 3;
 /// Why an apply cannot be sent now.
 pub(super) enum ApplyObstacle {
     /// The stored objects do not support the apply's `ApplyReason`.
-    Reason(String),
+    Unjustified(String),
     /// This GitOps controller owns an image.
     GitOps(String),
     /// The Release holds an image from another repository.
-    Repository(String),
+    OtherRepository(String),
     /// These field managers own an image, and Belay may not force the conflict with them.
     Conflict(Vec<String>),
     /// The API server or admission rejected the apply.
@@ -48,14 +48,14 @@ pub(super) enum Retry {
     Forced,
 }
 
-/// A dry run is needed only if something depends on the apply before it is made: other members, a
-/// migration or a KEDA pause. Otherwise the apply itself is the test.
+/// Whether an apply needs a dry run. It does only if something depends on it before it is made:
+/// other members, a migration or a KEDA pause. Otherwise the apply itself is the test.
 pub(super) fn needs_dry_run(target: &Target<'_>) -> bool {
     !target.peers.is_empty() || target.config.before.is_some() || pause::will_pause(target)
 }
 
 /// Builds the apply for a change of images.
-pub(super) fn check(
+pub(super) fn build_intent(
     target: &Target<'_>,
     change: &ImageChange<'_>,
 ) -> Result<Intent, ApplyObstacle> {
@@ -69,12 +69,12 @@ pub(super) fn check(
         .find(|intended| !target.is_of_repository(&intended.container, &intended.image));
     if let Some(other) = mismatch {
         let message = format!("{} is not of the target's repository", other.image);
-        return Err(ApplyObstacle::Repository(message));
+        return Err(ApplyObstacle::OtherRepository(message));
     }
 
     let attempt = change.rollback.map(|attempt| attempt.number);
     let force = match last_refusal(target, name(change.release), attempt) {
-        Some(refused) => retry(target, refused, &change.force_against)? == Retry::Forced,
+        Some(refused) => decide_retry(target, refused, &change.force_against)? == Retry::Forced,
         None => false,
     };
 
@@ -85,7 +85,7 @@ pub(super) fn check(
         workload.containers.iter().position(|container| container.live.name == image.container)
     });
     Ok(Intent {
-        from: workload.precondition(),
+        precondition: workload.precondition(),
         generation: workload.rollout.generation,
         images,
         release: name(change.release).to_owned(),
@@ -102,11 +102,11 @@ pub(super) fn last_refusal<'a>(
     attempt: Option<i32>,
 ) -> Option<&'a RefusedApply> {
     let generation = target.workload.rollout.generation;
-    target.refused(release, attempt).filter(|refused| refused.generation == generation)
+    target.refused_apply(release, attempt).filter(|refused| refused.generation == generation)
 }
 
 /// How to send a refused apply again, or why not to send it now.
-pub(super) fn retry(
+pub(super) fn decide_retry(
     target: &Target<'_>,
     refused: &RefusedApply,
     force_against: &[&str],
@@ -151,7 +151,7 @@ fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
     );
     image_entries.retain(|owner| owner.manager == manager);
     let mut annotation_entries =
-        target.workload.annotation_held_by.iter().filter(|owner| owner.manager == manager);
+        target.workload.annotation_owners.iter().filter(|owner| owner.manager == manager);
 
     // After `kubectl rollout undo`, kubectl may still share Belay's own annotation, but no image.
     if target.owns_images() && image_entries.is_empty() {
@@ -179,12 +179,14 @@ pub(super) fn report(
         ApplyObstacle::GitOps(manager) => {
             findings.stall(Stall::GitOpsPreventsMove, gitops_message(&manager));
         }
-        ApplyObstacle::Reason(message) => findings.stall(Stall::ApplyRefused, message),
-        ApplyObstacle::Repository(message) => findings.stall(Stall::RepositoryDiffers, message),
+        ApplyObstacle::Unjustified(message) => findings.stall(Stall::ApplyRefused, message),
+        ApplyObstacle::OtherRepository(message) => {
+            findings.stall(Stall::RepositoryDiffers, message);
+        }
         ApplyObstacle::Conflict(managers) => {
             let managers = managers.join(", ");
-            let adopt = target.command("adopt");
-            let message = Message::advising(
+            let adopt = target.plugin_command("adopt");
+            let message = Message::with_advice(
                 format!("{managers} owns the image"),
                 format!("to take it over: {adopt}"),
             );
@@ -192,11 +194,11 @@ pub(super) fn report(
         }
         ApplyObstacle::Denied { message, retry } => {
             findings.wake(retry);
-            let message = denial::message(&message, &target.settings.instance);
+            let message = denial::describe(&message, &target.settings.instance);
             findings.stall(Stall::ApplyRefused, message);
         }
         ApplyObstacle::Failed { message, retry } => {
-            findings.progress(Progress::ApplyFailed, message);
+            findings.show_progress(Progress::ApplyFailed, message);
             findings.wait_until(WaitReason::ApiBackoff, retry);
             return StageOutcome::Preparing;
         }
@@ -204,13 +206,13 @@ pub(super) fn report(
     StageOutcome::Idle
 }
 
-/// The status keeps showing a refusal while Belay retries the apply.
+/// Keeps showing a refusal in the status while Belay retries the apply.
 pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
     if let Some((stall, message)) = target.refusal_stall(release) {
         findings.stall(stall, message);
     } else if let Some(refused) = last_refusal(target, release, None)
         && let RefusalCause::Failed { message } = &refused.cause
     {
-        findings.progress(Progress::ApplyFailed, message);
+        findings.show_progress(Progress::ApplyFailed, message);
     }
 }

@@ -10,7 +10,7 @@ use belay_api::{
 };
 
 use crate::{
-    history::{announced, last_activation, tag},
+    history::{announced_reason, last_activation, tag},
     plan::{
         ApplyReason, Step,
         common::objects::{put_condition, update_release},
@@ -20,10 +20,10 @@ use crate::{
 
 /// Why Belay must not write a Release's images.
 #[derive(Debug, thiserror::Error)]
-#[error("Belay does not apply {version}: {why}")]
+#[error("Belay does not apply {version}: {problem}")]
 pub(super) struct Objection {
     version: String,
-    why: &'static str,
+    problem: &'static str,
 }
 
 pub(super) fn check(
@@ -31,7 +31,7 @@ pub(super) fn check(
     release: &Release,
     reason: ApplyReason,
 ) -> Result<(), Objection> {
-    let why = match reason {
+    let problem = match reason {
         ApplyReason::Rollback | ApplyReason::Restore if !target.has_run(release) => {
             "it has never run"
         }
@@ -51,7 +51,7 @@ pub(super) fn check(
             return Ok(());
         }
     };
-    Err(Objection { version: tag(release).to_owned(), why })
+    Err(Objection { version: tag(release).to_owned(), problem })
 }
 
 /// Stores the reason in the Release's condition `Active` before the apply, unless it is there
@@ -68,7 +68,7 @@ pub(super) fn announce(
         ApplyReason::Repair => Some(ActiveReason::Applied),
         ApplyReason::FirstPin => Some(ActiveReason::Baseline),
     };
-    if announced(release) == wanted || target.history.is_active(release) {
+    if announced_reason(release) == wanted || target.history.is_active(release) {
         return None;
     }
 

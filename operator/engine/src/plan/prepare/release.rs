@@ -26,8 +26,8 @@ use crate::{
     plan::{
         IntendedImage, StageOutcome, Step, approval,
         common::objects::{put_condition, write_block, write_release},
-        decide::{Cleared, concurrency_gate},
-        findings::{Findings, Stall},
+        decide::{Cleared, check_concurrency},
+        findings::{ClosedGate, Findings, Stall},
         group, migration,
         new_release::{Origin, create_release},
         pause,
@@ -39,7 +39,7 @@ use crate::{
 
 /// Takes a cleared candidate through the remaining checks: its images, its Release, the dry run,
 /// the group and the migration.
-pub(super) fn for_candidate<'a>(
+pub(super) fn prepare_update<'a>(
     target: &Target<'a>,
     cleared: &Cleared,
     force_against: Option<&'a str>,
@@ -52,7 +52,7 @@ pub(super) fn for_candidate<'a>(
 
     // While the API server refuses the apply, polling the registry would be wasted.
     if let Some(refused) = ownership::last_refusal(target, &name, None)
-        && let Err(obstacle) = ownership::retry(target, refused, &force_against)
+        && let Err(obstacle) = ownership::decide_retry(target, refused, &force_against)
     {
         let first_image = images.first().map(|first| first.image.clone()).unwrap_or_default();
         findings.want(first_image, Some(name));
@@ -62,18 +62,18 @@ pub(super) fn for_candidate<'a>(
     let release = store(target, candidate, images, findings)?;
     let mut change = ImageChange::update(target, cleared, release);
     change.force_against = force_against;
-    dry_run::check(target, &change, findings)?;
+    dry_run::check_own(target, &change, findings)?;
 
-    if let Some(message) = group::unready_member(target, &candidate.tag) {
-        findings.gate(&candidate.tag, Gate::WaitingForGroup, message);
+    if let Some(message) = group::describe_unready_member(target, &candidate.tag) {
+        findings.stop_at_gate(&candidate.tag, Gate::WaitingForGroup, message);
         return Break(StageOutcome::Idle);
     }
-    if let Some((gate, message)) = concurrency_gate(target, findings) {
-        findings.gate(&candidate.tag, gate, message);
+    if let Some(ClosedGate { gate, message }) = check_concurrency(target, findings) {
+        findings.stop_at_gate(&candidate.tag, gate, message);
         return Break(StageOutcome::Idle);
     }
 
-    let job = match migration::gate(target, release, findings) {
+    let job = match migration::check_gate(target, release, findings) {
         Break(StageOutcome::Write(Step::WriteJob(write))) => {
             Some(migration_image::check_job(target, candidate, release, *write, findings)?)
         }
@@ -81,7 +81,7 @@ pub(super) fn for_candidate<'a>(
         Continue(()) => None,
     };
 
-    dry_run::confirm(target, &candidate.tag, findings)?;
+    dry_run::check_all_recent(target, &candidate.tag, findings)?;
     if let Some(write) = job {
         return Break(StageOutcome::Write(Step::WriteJob(Box::new(write))));
     }
@@ -125,7 +125,7 @@ fn approval_request(
     release: &Release,
     candidate: &Candidate,
 ) -> Option<String> {
-    let why_void = || approval::states(target).remove(candidate.tag.as_str())?.void;
+    let why_void = || approval::states(target).remove(candidate.tag.as_str())?.void_reason;
     match candidate.gate? {
         Gate::Approval => Some(why_void().unwrap_or_default()),
         Gate::Hold if approval::is_requested(release) => Some(why_void().unwrap_or_default()),
@@ -177,10 +177,10 @@ fn store<'a>(
         return stall(Stall::ReleaseNameTaken, message, findings);
     }
     if let Some(message) =
-        checked.iter().find_map(|image| moved_tag(target, release, candidate, image))
+        checked.iter().find_map(|image| describe_moved_tag(target, release, candidate, image))
     {
         findings.note(Note::TagMoved, &message);
-        findings.gate(&candidate.tag, Gate::TagMoved, message);
+        findings.stop_at_gate(&candidate.tag, Gate::TagMoved, message);
         return Break(StageOutcome::Idle);
     }
 
@@ -197,7 +197,8 @@ fn store<'a>(
     Continue(release)
 }
 
-/// The status's `wanted` names only a version that may start, not one that waits at a gate.
+/// Sets the status's `wanted`. That names only a version that may start, not one that waits at a
+/// gate.
 fn report_wanted(candidate: &Candidate, image: &str, release: &str, findings: &mut Findings) {
     if candidate.gate.is_none() {
         findings.want(image.to_owned(), Some(release.to_owned()));
@@ -220,7 +221,7 @@ fn stall<T>(stall: Stall, message: String, findings: &mut Findings) -> Check<T> 
 }
 
 /// Says that a candidate's tag points to another digest than its Release has recorded.
-fn moved_tag(
+fn describe_moved_tag(
     target: &Target<'_>,
     release: &Release,
     candidate: &Candidate,
@@ -318,7 +319,7 @@ fn store_images(
 /// candidate, that the candidate's next activation is that one use.
 fn use_allow(target: &Target<'_>, release: &Release, candidate: &Candidate) -> Option<Step> {
     let ordinal = next_ordinal(activations(release));
-    let value = target.allowed()?.to_owned();
+    let value = target.unused_allow()?.to_owned();
     let allowed = Some(Allowed { value, ordinal });
 
     let rank = target.rank_of_tag(&candidate.tag);

@@ -16,8 +16,8 @@ use crate::{
     },
 };
 
-/// The attempt is counted and stored before its apply is built.
-pub(super) fn attempt<'a>(
+/// Continues with the images of the Rollback's attempt. The attempt is counted and stored first.
+pub(super) fn prepare_attempt<'a>(
     target: &Target<'a>,
     rollback: &'a Rollback,
     to: &'a Release,
@@ -73,8 +73,8 @@ pub(super) fn fail(
         ApplyObstacle::Conflict(managers) => {
             RollbackEnd::failed(format!("{} owns the image", managers.join(", ")))
         }
-        ApplyObstacle::Reason(message)
-        | ApplyObstacle::Repository(message)
+        ApplyObstacle::Unjustified(message)
+        | ApplyObstacle::OtherRepository(message)
         | ApplyObstacle::Denied { message, .. } => RollbackEnd::failed(message),
         ApplyObstacle::Failed { message, .. } => {
             if let Some(status) = &rollback.status

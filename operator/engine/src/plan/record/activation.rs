@@ -24,9 +24,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     history::{
-        Began, Cause, activations, announced, attempts, causes, causes_annotation, condition,
-        end_time, forget_runs, from_release, has_failed, last_activation, must_roll_back, name,
-        next_ordinal, open_activation, tag, to_release,
+        Began, Cause, activations, announced_reason, attempts, causes_annotation,
+        causes_by_ordinal, condition, end_time, forget_runs, from_release_name, has_failed,
+        last_activation, must_roll_back, name, next_ordinal, open_activation, tag, to_release_name,
     },
     image::ImageRef,
     plan::{
@@ -62,7 +62,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
             return Some(block);
         }
         return store_end(target, ended)
-            .or_else(|| update_release(ended, |status| end(target, ended, status, findings)));
+            .or_else(|| update_release(ended, |status| end_run(target, ended, status, findings)));
     }
 
     let active = target.active?;
@@ -70,11 +70,11 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
         return update_release(active, |status| store_images(target, status));
     }
 
-    let start = start(target, active);
+    let start = explain_start(target, active);
     let ordinal = next_ordinal(activations(active));
     store_cause(active, ordinal, &start.cause).or_else(|| {
         update_release(active, |status| {
-            begin(target, active, &start, status, findings);
+            begin_run(target, active, &start, status, findings);
             store_images(target, status);
         })
     })
@@ -82,7 +82,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
 
 /// Stores the cause of a run, unless that is done, and drops those of forgotten runs.
 fn store_cause(release: &Release, ordinal: i64, cause: &Cause) -> Option<Step> {
-    let mut stored_causes = causes(release);
+    let mut stored_causes = causes_by_ordinal(release);
     if stored_causes.get(&ordinal) == Some(cause) {
         return None;
     }
@@ -96,35 +96,33 @@ fn store_cause(release: &Release, ordinal: i64, cause: &Cause) -> Option<Step> {
 /// Stores who ends the open run. A run without a stored cause keeps that in its message alone.
 fn store_end(target: &Target<'_>, release: &Release) -> Option<Step> {
     let run = open_activation(release)?;
-    let stored = causes(release).remove(&run.ordinal)?;
+    let stored = causes_by_ordinal(release).remove(&run.ordinal)?;
     let changed_by = new_owner(target, run).map(str::to_owned);
     store_cause(release, run.ordinal, &Cause { changed_by, ..stored })
 }
 
 /// The field manager that has taken the images of a run that is about to end, unless that is Belay.
 fn new_owner<'a>(target: &Target<'a>, run: &Activation) -> Option<&'a str> {
-    (target.is_of_this_workload(run) && !target.owns_images()).then(|| target.owner())
+    (target.is_of_this_workload(run) && !target.owns_images()).then(|| target.owner_name())
 }
 
-fn end(
+fn end_run(
     target: &Target<'_>,
     release: &Release,
     status: &mut ReleaseStatus,
     findings: &mut Findings,
 ) {
     let Some(last) = status.activations.last_mut() else { return };
-    let is_rolled_back =
-        target.history.pending().any(|rollback| from_release(rollback) == Some(name(release)));
-    let (active, ready, verdict) = match (is_rolled_back, target.active) {
-        (true, _) => {
-            (ActiveReason::RolledBack, ReleaseReadyReason::RolledBack, Verdict::RolledBack)
-        }
-        (false, Some(_)) => {
-            (ActiveReason::Superseded, ReleaseReadyReason::Superseded, Verdict::Superseded)
-        }
-        (false, None) => {
-            (ActiveReason::ImageChanged, ReleaseReadyReason::Superseded, Verdict::Superseded)
-        }
+    let is_rolled_back = target
+        .history
+        .pending_rollbacks()
+        .any(|rollback| from_release_name(rollback) == Some(name(release)));
+    let (active, ready, verdict) = if is_rolled_back {
+        (ActiveReason::RolledBack, ReleaseReadyReason::RolledBack, Verdict::RolledBack)
+    } else if target.active.is_some() {
+        (ActiveReason::Superseded, ReleaseReadyReason::Superseded, Verdict::Superseded)
+    } else {
+        (ActiveReason::ImageChanged, ReleaseReadyReason::Superseded, Verdict::Superseded)
     };
 
     // End this activation at the time of Belay's apply, where the next one begins. Pods created
@@ -137,7 +135,7 @@ fn end(
     } else if let Some(owner) = new_owner(target, last) {
         last.message = Some(Activation::changed_by_message(owner));
         let message = format!("{owner} changed the image away from {}", tag(release));
-        findings.event(EventReason::ImageChanged, message);
+        findings.add_event(EventReason::ImageChanged, message);
     }
 
     let was_judged = last.verdict.is_some();
@@ -147,12 +145,17 @@ fn end(
     }
     put_condition(&mut status.conditions, ReleaseState::from(active), False, "", target.now);
     if !was_judged {
-        let healthy = (Unknown, HealthyReason::Superseded);
-        put_health(status, &ReleaseHealth { healthy, ready, message: "" }, target.now);
+        let health = ReleaseHealth {
+            healthy: Unknown,
+            healthy_reason: HealthyReason::Superseded,
+            ready_reason: ready,
+            message: "",
+        };
+        put_health(status, &health, target.now);
     }
 }
 
-fn begin(
+fn begin_run(
     target: &Target<'_>,
     release: &Release,
     Start { cause, reason, initiator }: &Start,
@@ -167,19 +170,20 @@ fn begin(
     let workload = Some(ActivationWorkload { uid: target.workload.uid.clone() });
     let previous = target.last_active().map(|previous| target.history.reference(previous));
     status.signature.get_or_insert_with(|| release.config().signature().as_str().to_owned());
-    activate(status, start, initiator, workload, previous);
+    push_activation(status, start, initiator, workload, previous);
 
     let message = cause.group.as_deref().map(updated_with).unwrap_or_default();
     put_condition(&mut status.conditions, ReleaseState::from(*reason), True, &message, now);
     let health = ReleaseHealth {
-        healthy: (Unknown, HealthyReason::Rolling),
-        ready: ReleaseReadyReason::Rolling,
+        healthy: Unknown,
+        healthy_reason: HealthyReason::Rolling,
+        ready_reason: ReleaseReadyReason::Rolling,
         message: "",
     };
     put_health(status, &health, now);
     let required = ReleaseState::from(RollbackRequiredReason::RolloutInProgress);
     put_condition(&mut status.conditions, required, Unknown, "", now);
-    findings.event(EventReason::Active, format!("{} is active, by {initiator}", tag(release)));
+    findings.add_event(EventReason::Active, format!("{} is active, by {initiator}", tag(release)));
 }
 
 /// Why a Release becomes active. Rules read the cause, and people read the reason and the
@@ -196,7 +200,7 @@ impl Start {
     }
 }
 
-fn start(target: &Target<'_>, release: &Release) -> Start {
+fn explain_start(target: &Target<'_>, release: &Release) -> Start {
     // A failed rollout that has recovered is activated again only to get a new verdict, so it keeps
     // its cause. It loses the group, or the other members would take it for a new update.
     if let Some(active) = condition(release, "Active").filter(|active| active.status == "True")
@@ -214,18 +218,21 @@ fn start(target: &Target<'_>, release: &Release) -> Start {
             Began::Accepted => ACCEPTED,
             Began::AcceptedRepository => ACCEPTED_REPOSITORY,
             Began::Undone => UNDONE,
-            _ => target.owner(),
+            _ => target.owner_name(),
         };
         return Start::new(began, reason, initiator);
     }
 
-    let mut attempted = target.history.pending().filter(|rollback| attempts(rollback).is_some());
-    if let Some(rollback) = attempted.find(|rollback| to_release(rollback) == Some(name(release))) {
+    let mut attempted =
+        target.history.pending_rollbacks().filter(|rollback| attempts(rollback).is_some());
+    if let Some(rollback) =
+        attempted.find(|rollback| to_release_name(rollback) == Some(name(release)))
+    {
         let principal = &rollback.spec.initiated_by.principal;
         return Start::new(Began::Rollback, ActiveReason::Applied, principal);
     }
 
-    match announced(release) {
+    match announced_reason(release) {
         Some(reason @ ActiveReason::Baseline) => Start::new(Began::FirstPin, reason, FIRST_PIN),
         Some(reason @ ActiveReason::Restored) => Start::new(Began::Restore, reason, RESTORE),
         Some(reason) => Start::new(Began::Repair, reason, REPAIR),
@@ -263,7 +270,7 @@ fn store_images(target: &Target<'_>, status: &mut ReleaseStatus) {
 }
 
 /// Appends an activation, and clears the progress and analysis of the previous one.
-pub(crate) fn activate(
+pub(crate) fn push_activation(
     status: &mut ReleaseStatus,
     start: Timestamp,
     initiator: &str,

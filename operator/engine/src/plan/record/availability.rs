@@ -46,20 +46,20 @@ pub(super) fn record(
     };
 
     let facts = &target.workload.rollout;
-    let crash_loop = crash_loop(target, findings);
+    let crash_loop = find_crash_loop(target, findings);
     let is_short = facts.available < facts.wanted || facts.is_unfinished();
     if target.has_pods() && (is_short || crash_loop.is_some()) {
         findings.watch_pods();
     }
 
     let was_lost = is_unavailable(active);
-    let service = if was_lost {
-        after_loss(target, crash_loop.as_ref(), findings)
+    let pod_health = if was_lost {
+        health_after_loss(target, crash_loop.as_ref(), findings)
     } else {
-        before_loss(target, active, crash_loop.as_ref(), findings)
+        health_before_loss(target, active, crash_loop.as_ref(), findings)
     };
 
-    let change = match &service {
+    let change = match &pod_health {
         // While another tool rolls out its own change, a policy must not blame the image.
         PodHealth::Failing(message) if !was_lost && !facts.is_unfinished() => {
             Some((AvailableReason::MinimumReplicasUnavailable, message.as_str()))
@@ -69,6 +69,7 @@ pub(super) fn record(
     };
     let step = change.and_then(|(reason, message)| {
         update_release(active, |status| {
+            // Either change reverses the stored status.
             let is_available = ConditionStatus::from(was_lost);
             put_condition(&mut status.conditions, reason, is_available, message, target.now);
         })
@@ -76,13 +77,13 @@ pub(super) fn record(
 
     match crash_loop {
         Some(crash_loop) => (PodHealth::Failing(crash_loop.message), step),
-        None => (service, step),
+        None => (pod_health, step),
     }
 }
 
 /// Finds a crash loop. Its pod may be Ready between two crashes, so the note `CrashLoop` remembers
 /// it.
-fn crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<CrashLoop> {
+fn find_crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<CrashLoop> {
     if !target.has_pods() {
         return None;
     }
@@ -90,9 +91,9 @@ fn crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<CrashLoop>
     let known = target.stored_conditions.note(Note::CrashLoop);
     let since = known.map_or(target.now, |note| note.since);
     let crash_loop = if let Some(pods) = target.pods() {
-        let settle = known.is_some().then_some(target.settings.windows.fast_failure);
-        let crash_loops = health::crash_loops(pods, settle, target.now);
-        findings.wake_at(crash_loops.wake);
+        let settle = known.is_some().then_some(target.settings.timings.early_failure_after);
+        let crash_loops = health::find_crash_loops(pods, settle, target.now);
+        findings.wake_if_set(crash_loops.wake);
         let facts = &target.workload.rollout;
         let tolerated = facts.max_unavailable.min(facts.wanted.saturating_sub(1));
         let is_outage = Some(crash_loops.pods.len() > tolerated.try_into().unwrap_or_default());
@@ -105,7 +106,7 @@ fn crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<CrashLoop>
 }
 
 /// How the pods are doing, while the Release's `Available` is true.
-fn before_loss(
+fn health_before_loss(
     target: &Target<'_>,
     active: &Release,
     crash_loop: Option<&CrashLoop>,
@@ -119,7 +120,9 @@ fn before_loss(
 
     let baked = condition(active, "Healthy")
         .map_or(Timestamp::MIN, |healthy| healthy.last_transition_time.0);
-    let Some(lost) = availability_since(target, false) else { return PodHealth::Serving };
+    let Some(lost) = availability_since(target, ConditionStatus::False) else {
+        return PodHealth::Serving;
+    };
     if !findings.is_due_or_wake(time::plus(lost.max(baked), LOST_AFTER), target.now) {
         return PodHealth::Serving;
     }
@@ -136,13 +139,13 @@ fn before_loss(
 }
 
 /// How the pods are doing, while the Release's `Available` is false.
-fn after_loss(
+fn health_after_loss(
     target: &Target<'_>,
     crash_loop: Option<&CrashLoop>,
     findings: &mut Findings,
 ) -> PodHealth {
     if crash_loop.is_none_or(|crash_loop| crash_loop.is_outage == Some(false))
-        && let Some(back) = availability_since(target, true)
+        && let Some(back) = availability_since(target, ConditionStatus::True)
         && findings.is_due_or_wake(time::plus(back, BACK_AFTER), target.now)
     {
         return PodHealth::Serving;
@@ -150,11 +153,11 @@ fn after_loss(
     PodHealth::Failing(UNAVAILABLE.to_owned())
 }
 
-/// Since when the workload's current status has said that it is available, or that it is not.
-fn availability_since(target: &Target<'_>, is_available: bool) -> Option<Timestamp> {
+/// Since when the workload's availability has had this status, if it has it now.
+fn availability_since(target: &Target<'_>, status: ConditionStatus) -> Option<Timestamp> {
     let facts = &target.workload.rollout;
     let reported = facts.availability?;
-    if !facts.is_observed() || reported.available != is_available {
+    if !facts.is_observed() || ConditionStatus::from(reported.available) != status {
         return None;
     }
     Some(reported.since.unwrap_or(Timestamp::MIN))

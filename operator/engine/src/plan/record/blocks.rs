@@ -7,7 +7,7 @@ use belay_api::{
 };
 
 use crate::{
-    block::{Block, MIGRATION, Mark, NEEDS_PERSON},
+    block::{Block, MIGRATION_ORDINAL, Mark, NEEDS_PERSON},
     history::{excuse, is_healthy, must_roll_back, open_activation, version},
     migration::MigrationOutcome,
     plan::{
@@ -28,7 +28,8 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
     }
 
     target.blocks().find_map(|(release, block)| {
-        refresh(target, release, block).or_else(|| mirror(target, release, block, findings))
+        refresh(target, release, block)
+            .or_else(|| copy_into_condition(target, release, block, findings))
     })
 }
 
@@ -50,14 +51,16 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
     // Likewise for a registry outage. A registry's tags have no publication times, so the block
     // uses `last_patch` instead.
     if let (None, Some(to), Some(versions)) = (&block.last_patch, &block.to, target.versions()) {
-        new.last_patch = Block::last_patch(&to.tag, versions, &target.config.tag_pattern);
+        new.last_patch = Block::find_last_patch(&to.tag, versions, &target.config.tag_pattern);
     }
 
     let has_recovered = is_healthy(release)
         && open_activation(release).is_some_and(|open| open.ordinal > block.ordinal);
     if has_recovered
-        && (block.to.is_none() || block.ordinal == MIGRATION || version(release).is_digest())
-        && block.counts_at(target.now)
+        && (block.to.is_none()
+            || block.ordinal == MIGRATION_ORDINAL
+            || version(release).is_digest())
+        && block.is_in_effect_at(target.now)
     {
         new.until = Some(target.now);
     }
@@ -65,24 +68,24 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
 }
 
 /// Copies the annotation into the condition `Blocked`.
-fn mirror(
+fn copy_into_condition(
     target: &Target<'_>,
     release: &Release,
     block: &Block,
     findings: &mut Findings,
 ) -> Option<Step> {
-    let is_in_force = block.counts_at(target.now);
+    let is_in_force = block.is_in_effect_at(target.now);
     if is_in_force && let Some(until) = block.until {
         findings.wake(until);
     }
 
     let state = ReleaseState::from(if is_in_force { block.reason } else { BlockedReason::Expired });
-    let message = match (target.migration(release).map(|record| record.outcome), &block.to) {
+    let message = match (target.migration_record(release).map(|record| record.outcome), &block.to) {
         (Some(MigrationOutcome::Failed(error)), _) => error,
         // A failed migration writes the block before it records the failure. Wait for that record,
         // because the notification is sent when this condition changes and should quote the error.
-        (Some(MigrationOutcome::Running), _) if block.ordinal == MIGRATION => return None,
-        (_, Some(to)) if block.ordinal != MIGRATION => {
+        (Some(MigrationOutcome::Running), _) if block.ordinal == MIGRATION_ORDINAL => return None,
+        (_, Some(to)) if block.ordinal != MIGRATION_ORDINAL => {
             let mut parts = vec![format!("rolled back to {}", to.tag)];
             parts.extend(excuse(release).map(|excuse| excuse.message.clone()));
             parts.extend(block.needs_person().then(|| NEEDS_PERSON.to_owned()));

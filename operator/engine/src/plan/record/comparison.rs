@@ -65,8 +65,12 @@ pub(super) fn compare(
 
 /// Stores a comparison, unless the Release has one of that run with the same result. Counts that
 /// keep changing must not put the verdict off.
-pub(super) fn store(target: &Target<'_>, release: &Release, new: &Comparison) -> Option<Step> {
-    let is_stored = Comparison::read(release, &target.settings.prefix)
+pub(super) fn write_if_new(
+    target: &Target<'_>,
+    release: &Release,
+    new: &Comparison,
+) -> Option<Step> {
+    let is_stored = Comparison::from_release(release, &target.settings.prefix)
         .is_some_and(|old| old.ordinal == new.ordinal && old.finding == new.finding);
     (!is_stored).then(|| write(release, new))
 }
@@ -92,11 +96,12 @@ fn crashes_beside_old_pods(
         }
         return false;
     };
-    let Some(crash_loop) = pods::crash_loop(observed, run.limits) else { return false };
+    let Some(crash_loop) = pods::find_crash_loop(observed, run.limits) else { return false };
 
     let started = run.limits.applied;
     let old_pods_serve =
-        PodSample::of(pods::old_pods(observed, started), |pod| pod.is_failing(started)).serves();
+        PodSample::from_pods(pods::old_pods(observed, started), |pod| pod.is_failing(started))
+            .serves();
     if old_pods_serve || reported.is_some() {
         findings.note(Note::CrashLoop, crash_loop.failure.message);
     }
@@ -106,7 +111,7 @@ fn crashes_beside_old_pods(
 /// A stored comparison that still holds, so that the pods need not be compared again. Only the
 /// release itself can overturn one, by working after all.
 fn earlier_proof(target: &Target<'_>, run: &JudgedRun<'_>) -> Option<Comparison> {
-    let stored = Comparison::read(run.release, &target.settings.prefix)?;
+    let stored = Comparison::from_release(run.release, &target.settings.prefix)?;
     let still_holds = if stored.ordinal == run.activation.ordinal {
         let awaits_rollback = stored.finding.is_none() && stored.previous.serves();
         (stored.did_worse() || awaits_rollback) && run.progress.succeeded_time.is_none()
@@ -132,11 +137,12 @@ fn compare_pods(
 
     // Pods that flap are often all Ready at the moment of the verdict.
     let flaps = failure.is_some_and(|failure| failure.reason == HealthyReason::BakeUnstable);
-    let release = PodSample::of(pods::new_pods(observed), |pod| {
+    let release = PodSample::from_pods(pods::new_pods(observed), |pod| {
         let is_back_lately = |changed| target.now < time::after(changed, run.limits.bake);
         pod.is_failing(served) || (flaps && pod.ready_changed.is_some_and(is_back_lately))
     });
-    let previous = PodSample::of(pods::old_pods(observed, started), |pod| pod.is_failing(started));
+    let previous =
+        PodSample::from_pods(pods::old_pods(observed, started), |pod| pod.is_failing(started));
 
     let is_followed =
         |name: &String| run.limits.followed.iter().any(|followed| followed.to_string() == *name);
@@ -156,14 +162,15 @@ fn compare_pods(
 }
 
 /// Copies the finding into the condition `AtFault`, where `Evidence` and users read it.
-pub(super) fn show(
+pub(super) fn copy_finding(
     comparison: Option<&Comparison>,
     previous_tag: &str,
     status: &mut ReleaseStatus,
     now: Timestamp,
 ) {
     let Some(Comparison { finding: Some(finding), release, previous, .. }) = comparison else {
-        return status.conditions.retain(|condition| condition.type_ != AT_FAULT);
+        status.conditions.retain(|condition| condition.type_ != AT_FAULT);
+        return;
     };
     let message = match finding {
         AtFaultReason::DidWorse => "its pods did worse than the previous version's".to_owned(),

@@ -1,4 +1,4 @@
-//! Stage 1: brings the stored Releases up to date with the workload.
+//! Brings the stored Releases up to date with the workload.
 //!
 //! Any write ends the reconcile, so the later stages can rely on what is stored.
 
@@ -10,12 +10,13 @@ mod running_tag;
 mod second_look;
 mod verdict;
 
-pub(super) use self::activation::activate;
+pub(super) use self::activation::push_activation;
 use super::{
     Step, common::analysis::Deployer, findings::Findings, pause, rollout::Rollout, target::Target,
 };
 use crate::observed::Registries;
 
+/// Returns the state of the active Release, and the first write that is due.
 pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Option<Step>) {
     if let Some(step) = restore_status(target).or_else(|| activation::record(target, findings)) {
         return (Rollout::default(), Some(step));
@@ -31,13 +32,13 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
         return (rollout, Some(step));
     }
 
-    let (service, step) = availability::record(target, &rollout, findings);
+    let (pod_health, step) = availability::record(target, &rollout, findings);
     let analysis = target.observed.automation.analysis.as_ref();
     let step = step
         .or_else(|| target.history.record_analysis(analysis?, Deployer::Belay, findings))
         .or_else(|| second_look::record(target, findings))
         .or_else(|| blocks::record(target, findings));
-    (Rollout { service, ..rollout }, step)
+    (Rollout { pod_health, ..rollout }, step)
 }
 
 /// Gives a Release or Rollback that was restored from a backup its status again.

@@ -12,7 +12,7 @@ use crate::{
 };
 
 pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
-    let Some(interval) = target.settings.windows.running_tag else { return };
+    let Some(interval) = target.settings.timings.image_recheck_interval else { return };
     let healthy = target.active.filter(|active| is_healthy(active));
     let Some(image) = healthy.and_then(|active| images(active).first()) else { return };
     let Some(before) = &image.digest else { return };
@@ -20,7 +20,7 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
         return;
     }
 
-    let answer = registry::head(target, &image.asked, Some(interval), findings);
+    let answer = registry::look_up_digest(target, &image.asked, Some(interval), findings);
     let message = match answer.and_then(Fact::value) {
         Some(ImageAnswer::Present { digest: Some(now), .. }) => (now != before)
             .then(|| format!("{} pointed to {before} and now points to {now}", image.asked)),
@@ -35,7 +35,7 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
 /// The stored note `TagMoved`, if it is about the running image. It is not if the image has changed
 /// since, or if a candidate's tag has moved.
 fn stored_note<'a>(target: &Target<'a>) -> Option<&'a str> {
-    let stored = target.stored?;
+    let stored = target.stored_status?;
     let note = target.stored_conditions.note(Note::TagMoved)?;
     let is_same_image = stored.current.as_ref()?.image.as_deref() == Some(target.live_image());
     let mut gates = stored.candidates.iter().map(CandidateStatus::known_gate);

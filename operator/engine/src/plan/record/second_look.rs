@@ -19,8 +19,8 @@ use super::comparison;
 use crate::{
     block::Block,
     history::{
-        Evidence, end_time, excuse, from_release, has_failed, healthy_since, is_healthy, is_system,
-        last_activation, reason, succeeded_time, tag,
+        Evidence, end_time, excuse, from_release_name, has_failed, healthy_since, is_healthy,
+        is_system, last_activation, reason, succeeded_time, tag,
     },
     judge::{Comparison, ContainerFacts, PodFacts, PodSample, health, is_environmental, pods},
     plan::{
@@ -38,14 +38,14 @@ const PROBE_PERIOD: SignedDuration = SignedDuration::from_secs(10);
 pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let previous = target.active?;
     let rollback = target.history.rollback_to(previous).filter(|rollback| is_system(rollback))?;
-    let release = target.history.release(from_release(rollback)?)?;
+    let release = target.history.release(from_release_name(rollback)?)?;
     let run = last_activation(release)?;
     let block = target.block_of_run(release, run.ordinal)?;
     let started = run.start_time.0;
     let rolled_back = end_time(run)?;
     let look = SecondLook { target, release, previous, started, rolled_back };
 
-    let stored = Comparison::read(release, &target.settings.prefix);
+    let stored = Comparison::from_release(release, &target.settings.prefix);
     let Some(stored) = stored.filter(|stored| stored.ordinal == run.ordinal) else {
         if excuse(release).is_some() || target.evidence(release) == Evidence::Excused {
             return None;
@@ -57,7 +57,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
     };
 
     update_release(release, |status| {
-        comparison::show(Some(&stored), tag(previous), status, target.now);
+        comparison::copy_finding(Some(&stored), tag(previous), status, target.now);
     })
     .or_else(|| adjust_block(target, release, block))
     .or_else(|| Some(comparison::write(release, &look.update(&stored, findings)?)))
@@ -66,7 +66,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
 /// Gives the block the length that follows from the finding.
 fn adjust_block(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step> {
     // A user's Rollback that is under way means that the block is to stay.
-    if !target.history.pending().all(is_system) {
+    if !target.history.pending_rollbacks().all(is_system) {
         return None;
     }
 
@@ -102,7 +102,7 @@ impl SecondLook<'_> {
         let target = self.target;
         let observed = target.pods().unwrap_or_default();
         let at_present =
-            PodSample::of(pods::new_pods(observed), |pod| pod.is_failing(self.rolled_back));
+            PodSample::from_pods(pods::new_pods(observed), |pod| pod.is_failing(self.rolled_back));
 
         if let Some(healthy) = healthy_since(self.previous)
             && findings.is_due_or_wake(time::after(healthy, target.config.bake), target.now)
@@ -121,11 +121,11 @@ impl SecondLook<'_> {
         if target.observed.limitations.pods_pending {
             return None;
         }
-        self.before_bake_ends(stored, observed, at_present, findings)
+        self.compare_before_bake_ends(stored, observed, at_present, findings)
     }
 
     /// What the pods show before the previous version has served for a bake's time.
-    fn before_bake_ends(
+    fn compare_before_bake_ends(
         &self,
         stored: &Comparison,
         observed: &[PodFacts],
@@ -142,12 +142,12 @@ impl SecondLook<'_> {
         // The release's pods may have made the old ones fail, for example by overloading a
         // database. So the old ones get time to recover once they are alone.
         let are_alone = keeps_old_pods && self.pods_of_release(observed).next().is_none();
-        let unready = PodSample::of(pods::new_pods(observed), |pod| !pod.ready);
+        let unready = PodSample::from_pods(pods::new_pods(observed), |pod| !pod.ready);
         if are_alone && stored.release_gone.is_none() && unready.is_as_bad_as(&stored.release) {
             return Some(Comparison { release_gone: Some(self.target.now), ..stored.clone() });
         }
 
-        let lasting = PodSample::of(pods::new_pods(observed), |pod| {
+        let lasting = PodSample::from_pods(pods::new_pods(observed), |pod| {
             self.keeps_failing(pod, stored, findings)
         });
         let new = if lasting.is_as_bad_as(&stored.release) {
@@ -181,8 +181,9 @@ impl SecondLook<'_> {
     /// Whether the previous version's rollout has failed, although its pods could start.
     fn has_previous_failed(&self, at_present: &PodSample, stored: &Comparison) -> bool {
         let not_started = reason(self.previous, CONTAINERS_STARTED);
+        let fail_fast = false;
         let has_started = reason(self.previous, "Healthy")
-            .is_some_and(|cause| !is_environmental(cause, not_started, false));
+            .is_some_and(|cause| !is_environmental(cause, not_started, fail_fast));
         has_failed(self.previous)
             && has_started
             && (at_present.pods == 0 || at_present.is_as_bad_as(&stored.release))
@@ -192,8 +193,9 @@ impl SecondLook<'_> {
     /// start. This does not wait for its verdict, because an outage may end before that.
     fn keeps_failing(&self, pod: &PodFacts, stored: &Comparison, findings: &mut Findings) -> bool {
         let now = self.target.now;
-        let crash_loops = health::crash_loops(slice::from_ref(pod), None, now);
-        findings.wake_at(crash_loops.wake);
+        let settle = None;
+        let crash_loops = health::find_crash_loops(slice::from_ref(pod), settle, now);
+        findings.wake_if_set(crash_loops.wake);
         if !crash_loops.pods.is_empty() {
             // A container may still wait out the back-off of a crash that the release caused.
             let last_runs = pod.containers.iter().filter_map(|container| container.exit.as_ref());
@@ -202,7 +204,7 @@ impl SecondLook<'_> {
                 (None, _) => true,
                 (Some(gone), Some(last_run)) => last_run > gone,
                 (Some(gone), None) => {
-                    findings.is_due_or_wake(time::plus(gone, self.patience()), now)
+                    findings.is_due_or_wake(time::plus(gone, self.unready_tolerance()), now)
                 }
             };
         }
@@ -225,7 +227,7 @@ impl SecondLook<'_> {
         let changed = pod.ready_changed.unwrap_or(self.rolled_back);
         let since = running.max(changed).max(stored.release_gone.unwrap_or(Timestamp::MIN));
         if pod.created < self.rolled_back || (changed > running && self.has_rolled_out()) {
-            return Some(time::plus(since, self.patience()));
+            return Some(time::plus(since, self.unready_tolerance()));
         }
 
         // A new pod is more than slow if it takes longer than the release's whole rollout did. If
@@ -235,13 +237,14 @@ impl SecondLook<'_> {
             Some(succeeded) => time::between(self.started, succeeded),
             None => time::signed(self.target.config.deadline),
         };
-        let margin = if stored.release.crashed { self.patience() } else { PROBE_PERIOD / 2 };
+        let margin =
+            if stored.release.crashed { self.unready_tolerance() } else { PROBE_PERIOD / 2 };
         Some(time::plus(time::plus(since, usual), margin))
     }
 
     /// How long a pod of the release may be unready during its bake.
-    fn patience(&self) -> SignedDuration {
-        time::signed(self.target.settings.windows.fast_failure)
+    fn unready_tolerance(&self) -> SignedDuration {
+        time::signed(self.target.settings.timings.early_failure_after)
     }
 
     fn has_rolled_out(&self) -> bool {

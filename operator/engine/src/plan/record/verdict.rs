@@ -54,34 +54,36 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     let awaits_resume = pause::awaits_resume(target, succeeded);
     let limits = RolloutLimits { awaits_resume, ..target.rollout_limits(open.start_time.0) };
     let judgement = judge(&target.rollout_facts(), &limits, &progress, target.now);
-    findings.wake_at(judgement.wake);
+    findings.wake_if_set(judgement.wake);
     let state = judgement.state;
 
     let run = JudgedRun { release: active, activation: open, limits: &limits, progress: &progress };
     let comparison = comparison::compare(target, &run, &state, findings);
-    if let Some(step) = comparison.as_ref().and_then(|new| comparison::store(target, active, new)) {
+    if let Some(step) =
+        comparison.as_ref().and_then(|new| comparison::write_if_new(target, active, new))
+    {
         return (Rollout { state: Some(state), ..Rollout::default() }, Some(step));
     }
 
-    let message = describe(target, active, &state, findings);
+    let message = report_state(target, active, &state, findings);
     let awaits_resume = awaits_resume && matches!(state, RolloutState::Baking { .. });
     if awaits_resume {
-        pause::await_resume(target, succeeded, findings);
+        pause::report_resume_wait(target, succeeded, findings);
     }
 
     let step = update_release(active, |status| {
         status.progress =
             Some(judgement.progress).filter(|progress| *progress != release::Progress::default());
-        store(&state, &message, status, target.now);
+        put_state(&state, &message, status, target.now);
         let has_failed = matches!(state, RolloutState::Failed(_));
         let at_verdict = if has_failed { comparison.as_ref() } else { None };
-        comparison::show(at_verdict, "the previous version", status, target.now);
+        comparison::copy_finding(at_verdict, "the previous version", status, target.now);
     });
     (Rollout { state: Some(state), awaits_resume, ..Rollout::default() }, step)
 }
 
 /// Reports the state on the ReleaseTarget, and returns the message for the Release's conditions.
-fn describe(
+fn report_state(
     target: &Target<'_>,
     active: &Release,
     state: &RolloutState,
@@ -94,14 +96,15 @@ fn describe(
                 None => stored_trouble(target, active)
                     .unwrap_or((ProgressingReason::Rolling, String::new())),
             };
-            findings.progress(Progress::Rollout(reason), &message);
+            findings.show_progress(Progress::Rollout(reason), &message);
             if deadline.is_some() {
-                findings.waiting(WaitReason::Deadline, *deadline);
+                findings.show_wait(WaitReason::Deadline, *deadline);
             }
             message
         }
         RolloutState::Paused => {
-            findings.progress(Progress::Rollout(ProgressingReason::TargetPaused), WORKLOAD_PAUSED);
+            findings
+                .show_progress(Progress::Rollout(ProgressingReason::TargetPaused), WORKLOAD_PAUSED);
             WORKLOAD_PAUSED.to_owned()
         }
         RolloutState::Baking { until } => {
@@ -113,19 +116,19 @@ fn describe(
                 None if old_pods_remain(pods) => "the bake begins when the old pods are gone",
                 _ => "",
             };
-            findings.progress(Progress::Rollout(ProgressingReason::Baking), message);
+            findings.show_progress(Progress::Rollout(ProgressingReason::Baking), message);
             if until.is_some() {
-                findings.waiting(WaitReason::Bake, *until);
+                findings.show_wait(WaitReason::Bake, *until);
             }
             String::new()
         }
         RolloutState::ScaledToZero => String::new(),
         RolloutState::Healthy => {
-            findings.event(EventReason::Healthy, format!("{} is healthy", tag(active)));
+            findings.add_event(EventReason::Healthy, format!("{} is healthy", tag(active)));
             String::new()
         }
         RolloutState::Failed(RolloutFailure { message, .. }) => {
-            findings.event(EventReason::Failed, format!("{} failed: {message}", tag(active)));
+            findings.add_event(EventReason::Failed, format!("{} failed: {message}", tag(active)));
             message.clone()
         }
     }
@@ -150,22 +153,20 @@ fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<(ProgressingR
 }
 
 /// Stores a rollout's state in the Release's conditions, and its verdict once it has one.
-fn store(state: &RolloutState, message: &str, status: &mut ReleaseStatus, now: Timestamp) {
-    let (healthy, ready) = match state {
+fn put_state(state: &RolloutState, message: &str, status: &mut ReleaseStatus, now: Timestamp) {
+    let (healthy, healthy_reason, ready_reason) = match state {
         RolloutState::Rolling { .. } | RolloutState::Paused => {
-            ((Unknown, HealthyReason::Rolling), ReleaseReadyReason::Rolling)
+            (Unknown, HealthyReason::Rolling, ReleaseReadyReason::Rolling)
         }
         RolloutState::ScaledToZero => {
-            ((Unknown, HealthyReason::ScaledToZero), ReleaseReadyReason::ScaledToZero)
+            (Unknown, HealthyReason::ScaledToZero, ReleaseReadyReason::ScaledToZero)
         }
-        RolloutState::Baking { .. } => {
-            ((Unknown, HealthyReason::Baking), ReleaseReadyReason::Baking)
-        }
-        RolloutState::Healthy => ((True, HealthyReason::Baked), ReleaseReadyReason::Healthy),
-        RolloutState::Failed(failure) => ((False, failure.reason), ReleaseReadyReason::Failed),
+        RolloutState::Baking { .. } => (Unknown, HealthyReason::Baking, ReleaseReadyReason::Baking),
+        RolloutState::Healthy => (True, HealthyReason::Baked, ReleaseReadyReason::Healthy),
+        RolloutState::Failed(failure) => (False, failure.reason, ReleaseReadyReason::Failed),
     };
 
-    put_health(status, &ReleaseHealth { healthy, ready, message }, now);
+    put_health(status, &ReleaseHealth { healthy, healthy_reason, ready_reason, message }, now);
     let conditions = &mut status.conditions;
     // These two conditions are set only with or after a verdict, so any that exist now are left
     // over from an earlier activation.
@@ -175,7 +176,8 @@ fn store(state: &RolloutState, message: &str, status: &mut ReleaseStatus, now: T
     let verdict = match state {
         RolloutState::Rolling { .. } | RolloutState::Paused | RolloutState::ScaledToZero => return,
         RolloutState::Baking { .. } => {
-            return put_condition(conditions, not_required, False, "", now);
+            put_condition(conditions, not_required, False, "", now);
+            return;
         }
         RolloutState::Healthy => {
             put_condition(conditions, AvailableReason::MinimumReplicasAvailable, True, "", now);

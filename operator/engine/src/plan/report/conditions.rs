@@ -51,7 +51,7 @@ struct HeldCondition {
 }
 
 impl HeldCondition {
-    /// `record` says who has set the hold.
+    /// Appends to `text` who has set the hold, if that is recorded.
     fn on_hold(text: String, record: Option<&HoldRecord>) -> Self {
         let message = match record {
             Some(record) => format!("{text} {record}"),
@@ -63,7 +63,7 @@ impl HeldCondition {
 
 /// The conditions that need a valid target.
 pub(super) struct TargetHealth {
-    /// A failed read or a stall overrides it.
+    /// `Ready`, unless a failed read or a stall overrides it.
     ready: ReadyCondition,
     held: Option<HeldCondition>,
     is_in_observe_mode: bool,
@@ -84,7 +84,7 @@ pub(super) fn build(
     now: Timestamp,
 ) -> Vec<Condition> {
     let stall = conclusions.stall.as_ref().map(|(stall, message)| (stall, message.to_string()));
-    let ready = if let Some(why) = &conclusions.unknown {
+    let ready = if let Some(why) = &conclusions.failed_read {
         ReadyCondition::new(Unknown, TargetReadyReason::Unknown, why)
     } else if let Some((_, message)) = &stall {
         ReadyCondition::new(False, TargetReadyReason::Stalled, message)
@@ -163,17 +163,17 @@ fn next_command<'a>(stall: &'a Message, stored: Option<&'a TargetStatus>) -> Opt
     Some(&find(stored, Note::NextCommand.as_str())?.message)
 }
 
-pub(super) fn health(
+pub(super) fn assess_health(
     target: &Target<'_>,
     rollout: &Rollout,
     outcome: &StageOutcome,
     conclusions: &Conclusions,
 ) -> TargetHealth {
-    let held = held(target);
+    let held = held_condition(target);
     let is_leaving =
         matches!(conclusions.progress, Some((Progress::RollingBack | Progress::Pausing, _)));
     let ready = if let Some(active) = target.active
-        && let PodHealth::Failing(cause) = &rollout.service
+        && let PodHealth::Failing(cause) = &rollout.pod_health
         && !is_leaving
     {
         let message = format!("{} was healthy, but {cause}", tag(active));
@@ -182,14 +182,14 @@ pub(super) fn health(
         ReadyCondition::new(Unknown, TargetReadyReason::Held, &held.message)
     } else if let Some((_, message)) = &conclusions.progress {
         ReadyCondition::new(Unknown, TargetReadyReason::Progressing, message)
-    } else if matches!(rollout.service, PodHealth::Starting) {
+    } else if matches!(rollout.pod_health, PodHealth::Starting) {
         ReadyCondition::new(
             Unknown,
             TargetReadyReason::Progressing,
             "its pods are not available yet",
         )
     } else if !outcome.is_write()
-        && let Some(ready) = settled(target, rollout)
+        && let Some(ready) = settled_readiness(target, rollout)
     {
         ready
     } else {
@@ -199,7 +199,7 @@ pub(super) fn health(
 }
 
 /// `Ready` of a target with nothing under way.
-fn settled(target: &Target<'_>, rollout: &Rollout) -> Option<ReadyCondition> {
+fn settled_readiness(target: &Target<'_>, rollout: &Rollout) -> Option<ReadyCondition> {
     let Some(active) = target.active else {
         if !target.has_history() {
             return None;
@@ -239,7 +239,7 @@ fn replaced_a_failure(target: &Target<'_>, active: &Release) -> bool {
 }
 
 /// The condition `Held`, if the target is held or its namespace is frozen.
-fn held(target: &Target<'_>) -> Option<HeldCondition> {
+fn held_condition(target: &Target<'_>) -> Option<HeldCondition> {
     let Some(hold) = &target.config.hold else {
         if !target.config.is_frozen {
             return None;
@@ -250,7 +250,7 @@ fn held(target: &Target<'_>) -> Option<HeldCondition> {
 
     let record = target.hold_record();
     Some(match hold {
-        Hold::Here => HeldCondition::on_hold("updates are held".to_owned(), record.as_ref()),
+        Hold::Running => HeldCondition::on_hold("updates are held".to_owned(), record.as_ref()),
         Hold::Tag(tag) if !target.is_held_elsewhere() => {
             HeldCondition::on_hold(format!("held at {tag}"), record.as_ref())
         }

@@ -45,7 +45,7 @@ pub(super) fn build(
         is_after_verdict: watches_pods
             && has_verdict
             && !outcome.is_write()
-            && !target.history.has_pending(),
+            && !target.history.has_pending_rollback(),
     }
 }
 
@@ -80,12 +80,12 @@ fn slot(outcome: &StageOutcome, conclusions: &Conclusions) -> Slot {
 
     match outcome {
         StageOutcome::Write(Step::CreateRelease(_) | Step::ClaimPause(_) | Step::Apply(_)) => {
-            Slot::Hold
+            Slot::Take
         }
         StageOutcome::Write(_) => Slot::Keep,
-        StageOutcome::Undecided if awaits_dry_run => Slot::Hold,
+        StageOutcome::Undecided if awaits_dry_run => Slot::Take,
         StageOutcome::Undecided if reads_scaler => Slot::Keep,
-        _ if reads_scaler && is_pausing => Slot::Hold,
+        _ if reads_scaler && is_pausing => Slot::Take,
         // A pause that cannot be confirmed must not keep other targets waiting.
         _ => Slot::Free,
     }

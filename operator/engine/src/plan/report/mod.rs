@@ -44,14 +44,14 @@ pub(super) fn report(
     } else {
         Some(Box::new(status::build(target, rollout, &outcome, &conclusions)))
     };
-    let pods = demand::watches_pods(target, rollout, &outcome, &conclusions);
-    let demand = demand::build(target, rollout, &outcome, &conclusions, pods);
+    let watches_pods = demand::watches_pods(target, rollout, &outcome, &conclusions);
+    let demand = demand::build(target, rollout, &outcome, &conclusions, watches_pods);
 
     let step = match outcome {
         StageOutcome::Write(step) => Some(step),
         StageOutcome::Undecided | StageOutcome::Preparing | StageOutcome::Idle => None,
     };
-    let is_status_stored = status.is_some() && status.as_deref() == target.stored;
+    let is_status_stored = status.is_some() && status.as_deref() == target.stored_status;
     let idle_step = if step.is_some() {
         None
     } else if let Some(idle_step) = conclusions.plan.idle_step {
@@ -62,21 +62,21 @@ pub(super) fn report(
         None
     };
 
-    Plan { step, idle_step, status, pods, demand, ..conclusions.plan }
+    Plan { step, idle_step, status, watches_pods, demand, ..conclusions.plan }
 }
 
 /// Makes the ReleaseTarget name this operator, and changes nothing else in an existing one.
 pub(super) fn claim(target: &Target<'_>, findings: Findings) -> Plan {
-    if target.stored.is_none() {
+    if target.stored_status.is_none() {
         return report(target, &Rollout::default(), StageOutcome::Idle, findings);
     }
 
-    let status = status::identified(target.stored, target.workload, target.settings);
+    let status = status::with_identity(target.stored_status, target.workload, target.settings);
     Plan { status: Some(Box::new(status)), ..findings.conclude().plan }
 }
 
 /// The plan for a workload with invalid annotations.
-pub(super) fn invalid(
+pub(super) fn invalid_config(
     problems: Message,
     workload: &WorkloadFacts,
     settings: &Settings,
@@ -90,13 +90,13 @@ pub(super) fn invalid(
     let status = TargetStatus {
         waiting: None,
         conditions: conditions::build(&conclusions, TargetHealth::unknown(), stored, now),
-        ..status::identified(stored, workload, settings)
+        ..status::with_identity(stored, workload, settings)
     };
     Plan { status: Some(Box::new(status)), ..conclusions.plan }
 }
 
 /// The plan after a failed read: `Ready` becomes Unknown, and everything else stays.
-pub(super) fn unknown(
+pub(super) fn failed_read(
     why: &str,
     workload: &WorkloadFacts,
     settings: &Settings,
@@ -104,9 +104,9 @@ pub(super) fn unknown(
     now: Timestamp,
 ) -> Plan {
     let mut findings = Findings::default();
-    findings.unknown(why);
+    findings.report_failed_read(why);
 
-    let mut status = status::identified(stored, workload, settings);
+    let mut status = status::with_identity(stored, workload, settings);
     let new_conditions =
         conditions::build(&findings.conclude(), TargetHealth::unknown(), stored, now);
     for old in std::mem::replace(&mut status.conditions, new_conditions) {
@@ -118,7 +118,7 @@ pub(super) fn unknown(
     }
 
     // A rollout that was under way keeps its pod watch.
-    let pods = find(&status.conditions, "Progressing")
+    let watches_pods = find(&status.conditions, "Progressing")
         .is_some_and(|progressing| progressing.status == "True");
-    Plan { status: Some(Box::new(status)), pods, ..Plan::default() }
+    Plan { status: Some(Box::new(status)), watches_pods, ..Plan::default() }
 }

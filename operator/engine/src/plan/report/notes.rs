@@ -9,19 +9,19 @@ use belay_api::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::{
-    annotations::nearest,
+    annotations::nearest_annotation,
     history::images,
     plan::{
         findings::{Conclusions, Findings, Stall},
         group, migration, pause,
-        source::{fixed_tag, sightings, unread, withdrawn},
+        source::{fixed_tag, poll_failure, sightings, withdrawn},
         target::Target,
     },
     version::TagTemplate,
 };
 
 pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
-    unread::report(target, findings);
+    poll_failure::report(target, findings);
     pause::report_overdue(target, findings);
     group::report(target, findings);
     migration::report(target, findings);
@@ -35,17 +35,17 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
         findings.stall(Stall::InvalidConfig, problems.join("; "));
     }
     if !target.unknown_annotations.is_empty() {
-        findings.note(Note::UnknownAnnotation, unknown_annotations(target));
+        findings.note(Note::UnknownAnnotation, describe_unknown_annotations(target));
     }
     if !target.config.left_out.is_empty() {
-        findings.note(Note::ContainerLeftOut, left_out(target));
+        findings.note(Note::ContainerLeftOut, describe_left_out(target));
     }
 
     let limitations = &target.observed.limitations;
-    if let Some(why) = &limitations.pods_listed {
+    if let Some(why) = &limitations.pod_polling_reason {
         findings.note(Note::PodsListed, why);
     }
-    if limitations.no_platforms && target.config.image_check == ImageCheck::Required {
+    if limitations.cannot_read_nodes && target.config.image_check == ImageCheck::Required {
         let message = "nodes cannot be listed, so image platforms are not checked";
         findings.note(Note::PlatformsNotChecked, message);
     }
@@ -72,7 +72,7 @@ fn note_change_by_admission(target: &Target<'_>, findings: &mut Findings) {
 }
 
 /// Names the containers that are not followed, and those that join the next update.
-fn left_out(target: &Target<'_>) -> String {
+fn describe_left_out(target: &Target<'_>) -> String {
     let joining = target.joining_containers();
     let staying: Vec<_> =
         target.config.left_out.iter().filter(|name| !joining.contains(name)).collect();
@@ -87,11 +87,11 @@ fn left_out(target: &Target<'_>) -> String {
     clauses.join("; ")
 }
 
-fn unknown_annotations(target: &Target<'_>) -> String {
+fn describe_unknown_annotations(target: &Target<'_>) -> String {
     let prefix = &target.settings.prefix;
     let mut clauses = Vec::new();
     for name in &target.unknown_annotations {
-        let hint = match nearest(name) {
+        let hint = match nearest_annotation(name) {
             Some(known) => format!("; is {} meant?", prefix.key(known)),
             None => String::new(),
         };
@@ -102,11 +102,12 @@ fn unknown_annotations(target: &Target<'_>) -> String {
 
 /// The notes about selection. They stay as stored while the source has not answered.
 pub(super) fn about_selection(target: &Target<'_>, conclusions: &Conclusions) -> Vec<Condition> {
-    let stored = target.stored.map(|stored| stored.conditions.as_slice()).unwrap_or_default();
+    let stored =
+        target.stored_status.map(|stored| stored.conditions.as_slice()).unwrap_or_default();
     let messages = [
-        (Note::TagFormDerived, derived_form(target)),
-        (Note::NextReleaseUnclear, conclusions.selection.unclear.clone()),
-        (Note::TagIsNoImage, conclusions.selection.no_images.clone()),
+        (Note::TagFormDerived, describe_derived_form(target)),
+        (Note::NextReleaseUnclear, conclusions.selection.unclear_note.clone()),
+        (Note::TagIsNoImage, conclusions.selection.no_images_note.clone()),
     ];
 
     let mut notes = Vec::new();
@@ -125,7 +126,7 @@ pub(super) fn about_selection(target: &Target<'_>, conclusions: &Conclusions) ->
 /// Describes the form of image tags that Belay derived from the running image. There is nothing to
 /// say about a `tag-template` that the user wrote, or about the plain `{version}`, which most
 /// targets have and `kubectl release why` assumes.
-fn derived_form(target: &Target<'_>) -> Option<String> {
+fn describe_derived_form(target: &Target<'_>) -> Option<String> {
     if target.config.repo.fixed_tag().is_some() {
         return None;
     }

@@ -33,8 +33,8 @@ pub(super) fn build(
     outcome: &StageOutcome,
     conclusions: &Conclusions,
 ) -> TargetStatus {
-    let health = conditions::health(target, rollout, outcome, conclusions);
-    let mut conditions = conditions::build(conclusions, health, target.stored, target.now);
+    let health = conditions::assess_health(target, rollout, outcome, conclusions);
+    let mut conditions = conditions::build(conclusions, health, target.stored_status, target.now);
     conditions.extend(notes::about_selection(target, conclusions));
 
     TargetStatus {
@@ -52,12 +52,12 @@ pub(super) fn build(
             .map(|wait| Waiting { reason: wait.reason.into(), until: wait.until.map(Time) }),
         forge: forge(target),
         conditions,
-        ..identified(None, target.workload, target.settings)
+        ..with_identity(None, target.workload, target.settings)
     }
 }
 
 /// The stored status, marked as this operator's and as about this workload.
-pub(super) fn identified(
+pub(super) fn with_identity(
     stored: Option<&TargetStatus>,
     workload: &WorkloadFacts,
     settings: &Settings,
@@ -148,7 +148,9 @@ fn candidates(
         // A gate that a later stage has found replaces the one from selection, unless that is a
         // hold.
         let (gate, message) = match conclusions.gates.get(candidate.tag.as_str()) {
-            Some((gate, message)) if candidate.gate != Some(Gate::Hold) => (Some(*gate), message),
+            Some(closed) if candidate.gate != Some(Gate::Hold) => {
+                (Some(closed.gate), &closed.message)
+            }
             _ => (candidate.gate, &candidate.message),
         };
         let new = CandidateStatus::new(&candidate.tag, gate);
@@ -183,16 +185,16 @@ fn update_step(candidate: &CandidateStatus) -> Option<UpdateStep> {
 /// The blocks in force: the highest version first, or the latest digest.
 fn blocked(target: &Target<'_>) -> Vec<BlockStatus> {
     let mut blocks: Vec<_> = target.blocks().map(|(_, block)| block).collect();
-    blocks.retain(|block| block.counts_at(target.now));
+    blocks.retain(|block| block.is_in_effect_at(target.now));
 
     let pattern = &target.config.tag_pattern;
     blocks.sort_by(|first, second| {
-        let first_left = first.left.unwrap_or(target.now);
-        let second_left = second.left.unwrap_or(target.now);
+        let first_left = first.abandoned_at.unwrap_or(target.now);
+        let second_left = second.abandoned_at.unwrap_or(target.now);
         second
             .from
             .rank(pattern)
-            .order(&first.from.rank(pattern))
+            .total_cmp(&first.from.rank(pattern))
             .then(second_left.cmp(&first_left))
     });
     blocks.into_iter().take(limits::BLOCKS).map(block_status).collect()
@@ -209,7 +211,7 @@ fn block_status(block: &Block) -> BlockStatus {
 }
 
 fn reverts(target: &Target<'_>, conclusions: &Conclusions) -> Vec<Revert> {
-    let mut reverts = target.stored.map(|stored| stored.reverts.clone()).unwrap_or_default();
+    let mut reverts = target.stored_status.map(|stored| stored.reverts.clone()).unwrap_or_default();
     if let Some(ImageRevert { manager, image }) = &conclusions.revert {
         reverts.push(Revert {
             manager: limits::clip(manager, limits::FIELD_MANAGER),
@@ -230,9 +232,9 @@ fn forge(target: &Target<'_>) -> Option<ForgeStatus> {
 
     let (budget, reset_time) = match target.observed.source.value() {
         Some(SourceAnswer::Throttled { until }) => (ForgeBudget::Exhausted, Some(Time(*until))),
-        Some(SourceAnswer::Found { is_low: true, .. }) => (ForgeBudget::Low, None),
+        Some(SourceAnswer::Found { is_quota_low: true, .. }) => (ForgeBudget::Low, None),
         Some(_) => (ForgeBudget::Ok, None),
-        None => return target.stored?.forge.clone(),
+        None => return target.stored_status?.forge.clone(),
     };
     Some(ForgeStatus { budget: budget.into(), reset_time })
 }

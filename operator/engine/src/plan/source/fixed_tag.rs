@@ -25,19 +25,19 @@ use crate::{
 };
 
 /// Belay returns to a digest that ran before only after every poll has reported it for this long.
-const STEADY: SignedDuration = SignedDuration::from_mins(5);
+const MIN_STEADY_TIME: SignedDuration = SignedDuration::from_mins(5);
 /// A poll with an unchanged answer triggers no reconcile, so a waiting target checks for one this
 /// often.
-const NEXT_ANSWER: SignedDuration = SignedDuration::from_secs(15);
+const ANSWER_CHECK_INTERVAL: SignedDuration = SignedDuration::from_secs(15);
 
 /// The message of a stall if a followed container runs another repository or tag. All followed
 /// containers get the same digest, which would not apply to that one.
-pub(crate) fn unrelated_images(target: &Target<'_>) -> Option<String> {
+pub(crate) fn describe_unrelated_images(target: &Target<'_>) -> Option<String> {
     let Source::FixedTag(repository, _) = &target.config.repo else { return None };
     let first = target.asked_image()?;
     let unrelated = target.config.containers.iter().find(|container| {
         let Ok(image) = target.asked_image_of(container).parse::<ImageRef>() else { return false };
-        !image.repository().is_copy_of(repository) || image.tag() != first.tag()
+        !image.repository().is_mirror_ignoring_prefix(repository) || image.tag() != first.tag()
     })?;
 
     let prefix = &target.settings.prefix;
@@ -61,13 +61,13 @@ pub(crate) fn why_unsteady(
     let release = target.release_of(&candidate.tag)?;
     last_activation(release)?;
 
-    let due = time::plus(pin.since, STEADY);
-    if target.observed.source.read() >= due {
+    let due = time::plus(pin.since, MIN_STEADY_TIME);
+    if target.observed.source.read_time() >= due {
         return None;
     }
 
-    findings.waiting(WaitReason::MinAge, Some(due));
-    findings.wake(due.max(time::plus(target.now, NEXT_ANSWER)));
+    findings.show_wait(WaitReason::MinAge, Some(due));
+    findings.wake(due.max(time::plus(target.now, ANSWER_CHECK_INTERVAL)));
     Some(
         "the tag is back on a digest that ran before; in case mirrors disagree, Belay waits for \
          five minutes of identical answers"
@@ -94,7 +94,7 @@ pub(crate) fn unfinished_update(target: &Target<'_>, selection: &Selection) -> O
     let mut behind = target.peers.iter().filter(|peer| !peer.runs(tag(release)));
     let has_switched = target.release_of(&current.tag).is_some()
         || behind.any(|peer| peer.release(&current.tag).is_some())
-        || target.group.begun.contains_key(current.tag.as_str());
+        || target.group.update_starts.contains_key(current.tag.as_str());
     if selection.chosen().is_some()
         && (has_switched || target.refusal_stall(&target.release_name(tag(release))).is_some())
     {
@@ -103,7 +103,7 @@ pub(crate) fn unfinished_update(target: &Target<'_>, selection: &Selection) -> O
 
     let fixed_tag = target.config.repo.fixed_tag()?;
     let digest = image.digest.clone()?;
-    Some(Versions::of_fixed_tag(fixed_tag, Pin { digest, since }))
+    Some(Versions::from_fixed_tag(fixed_tag, Pin { digest, since }))
 }
 
 /// The Release that another member has moved ahead to, and when.
@@ -125,7 +125,8 @@ fn moved_by_peer<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Relea
 /// moved since.
 fn last_migration<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Release, Timestamp)> {
     let releases = target.releases().chain(target.peers.iter().flat_map(Member::releases));
-    let migrations = releases.filter_map(|release| Some((release, target.migration(release)?)));
+    let migrations =
+        releases.filter_map(|release| Some((release, target.migration_record(release)?)));
     let (release, last) = migrations.max_by_key(|(_, record)| {
         (record.since, matches!(record.outcome, MigrationOutcome::Failed(_)))
     })?;
@@ -172,14 +173,15 @@ fn report_dropped(
     destinations: &[&Release],
     findings: &mut Findings,
 ) {
-    let Some(interval) = target.settings.windows.running_tag else { return };
+    let Some(interval) = target.settings.timings.image_recheck_interval else { return };
     let Some(previous) = destinations.first() else { return };
     let Some(run) = open_activation(active) else { return };
     let Some(image) = images(previous).first() else { return };
 
     let image = target.written_image(previous, image);
-    let answer = registry::head_after_push(target, &image, run.start_time.0, interval, findings);
-    match answer.map(registry::definite) {
+    let answer =
+        registry::look_up_digest_after_push(target, &image, run.start_time.0, interval, findings);
+    match answer.map(registry::definite_answer) {
         Some(Ok(ImageAnswer::Missing)) => {
             let message = format!(
                 "the registry has deleted the digest that a rollback would go to: {}; after the \

@@ -4,8 +4,8 @@
 pub(super) mod fixed_tag;
 pub(super) mod moved;
 pub(super) mod passed_over;
+pub(super) mod poll_failure;
 pub(super) mod rebuild;
 pub(super) mod registry;
 pub(super) mod sightings;
-pub(super) mod unread;
 pub(super) mod withdrawn;

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// How often Belay looks for an image that has not been copied yet.
-const INTERVAL: Duration = Duration::from_secs(3600);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Points one earlier Release at the copies of its images. This waits until the active Release has
 /// been healthy, because until then a rollback must be able to reach the old registry.
@@ -89,7 +89,7 @@ fn is_copied(
         return true;
     }
 
-    let answer = registry::head(target, &copy.asked, Some(INTERVAL), findings);
+    let answer = registry::look_up_digest(target, &copy.asked, Some(RECHECK_INTERVAL), findings);
     let Some(ImageAnswer::Present { digest, .. }) = answer.and_then(|answer| answer.value()) else {
         return false;
     };
@@ -99,9 +99,10 @@ fn is_copied(
 
     // Belay has not asked the registry about a version that Helm installed. A pod may report the
     // digest of its own platform only, so another digest there proves nothing.
-    let pod_digest = Digests::read(release, &target.settings.prefix).ran.remove(&image.container);
+    let pod_digest =
+        Digests::from_release(release, &target.settings.prefix).from_pods.remove(&image.container);
     let has_same_path = match (image.asked.parse::<ImageRef>(), copy.asked.parse::<ImageRef>()) {
-        (Ok(old), Ok(new)) => old.repository().is_copy_of(new.repository()),
+        (Ok(old), Ok(new)) => old.repository().is_mirror_ignoring_prefix(new.repository()),
         _ => false,
     };
     has_same_path || (pod_digest.is_some() && pod_digest == *digest)

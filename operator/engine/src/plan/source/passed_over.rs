@@ -66,7 +66,7 @@ pub(crate) fn flaw(
     }
 
     let built = old_date(target, answer)?;
-    if target.allowed() == Some(tag) {
+    if target.unused_allow() == Some(tag) {
         return None;
     }
     let running_answer = target.observed.images.get(target.asked_image_of(container))?.value()?;
@@ -80,7 +80,7 @@ pub(crate) fn flaw(
          anyway: {} --allow {}",
         built.strftime("%F"),
         running.strftime("%F"),
-        target.command("resume"),
+        target.plugin_command("resume"),
         quote(tag)
     )))
 }

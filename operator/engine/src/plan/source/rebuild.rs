@@ -38,7 +38,7 @@ pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
     // Release that was just created has no images yet, so it cannot give the digest.
     let recorded = target.releases().find(|release| {
         !images(release).is_empty()
-            && Digests::read(release, &target.settings.prefix).indexes.contains(&pin.digest)
+            && Digests::from_release(release, &target.settings.prefix).indexes.contains(&pin.digest)
     });
     let release = if let Some(recorded) = recorded {
         recorded
@@ -49,7 +49,7 @@ pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
 
     let fixed_tag = target.config.repo.fixed_tag()?;
     let digest = images(release).first()?.digest.clone()?;
-    let versions = Versions::of_fixed_tag(fixed_tag, Pin { digest, since: pin.since });
+    let versions = Versions::from_fixed_tag(fixed_tag, Pin { digest, since: pin.since });
     Some(Rebuild { index: pin.digest.clone(), versions })
 }
 
@@ -77,7 +77,7 @@ fn has_manifests(target: &Target<'_>, release: &Release, pulled: &[String]) -> b
     let Some(digest) = images(release).first().and_then(|image| image.digest.as_ref()) else {
         return false;
     };
-    let members = Digests::read(release, &target.settings.prefix).manifests;
+    let members = Digests::from_release(release, &target.settings.prefix).manifests;
     version(release).is_digest() && provides_all(digest, &members, pulled)
 }
 
@@ -90,7 +90,7 @@ fn provides_all(digest: &str, members: &[String], pulled: &[String]) -> bool {
 
 /// Asks for the manifests of a new digest. Returns true until the registry has answered or failed,
 /// because the digest must not count as a new version before that.
-pub(crate) fn is_pending(target: &Target<'_>, findings: &mut Findings) -> bool {
+pub(crate) fn awaits_manifests(target: &Target<'_>, findings: &mut Findings) -> bool {
     if target.rebuild.is_some() {
         return false;
     }
@@ -101,7 +101,7 @@ pub(crate) fn is_pending(target: &Target<'_>, findings: &mut Findings) -> bool {
     if matches!(answer, Some(ImageAnswer::Present { .. })) {
         return false;
     }
-    registry::lookup(target, &image, Some(pin.since), findings).is_none()
+    registry::look_up_awaited(target, &image, Some(pin.since), findings).is_none()
 }
 
 /// Stores a rejected digest as a Release if it has none, so that Belay recognises its rebuilds. The
@@ -146,7 +146,7 @@ pub(crate) fn record(target: &Target<'_>) -> Option<Step> {
     let Rebuild { index, versions } = target.rebuild?;
     let (version, _) = versions.pinned()?;
     let release = target.release_of(&version.tag)?;
-    let mut digests = Digests::read(release, &target.settings.prefix);
+    let mut digests = Digests::from_release(release, &target.settings.prefix);
     if digests.indexes.contains(index) {
         return None;
     }
@@ -159,16 +159,16 @@ pub(crate) fn record(target: &Target<'_>) -> Option<Step> {
         digests.indexes.remove(oldest);
     }
     digests.indexes.push(index.clone());
-    Some(write(release, &digests))
+    Some(write_digests(release, &digests))
 }
 
-pub(crate) fn write(release: &Release, digests: &Digests) -> Step {
+pub(crate) fn write_digests(release: &Release, digests: &Digests) -> Step {
     annotate_release(release, AnnotationKey::Digests, digests.to_annotation())
 }
 
 /// The active Release, if the registry has deleted the index that the workload names, and the tag
 /// points to another index with the same manifests.
-pub(crate) fn to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
+pub(crate) fn release_to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
     target.polled_digest()?;
     let active = target.active?;
 
@@ -176,7 +176,7 @@ pub(crate) fn to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
     if is_known_to_fail(active) || target.is_blocked(active) {
         return None;
     }
-    if target.history.has_pending() || target.workload.rollout.paused {
+    if target.history.has_pending_rollback() || target.workload.rollout.paused {
         return None;
     }
 

@@ -29,7 +29,7 @@ const MAX_DIGESTS: usize = 100;
 /// reached `min-age`.
 const MAX_OUTRUN: u32 = 3;
 /// How often Belay asks again for the digest of a listed tag, until the registry gives one.
-const RETRY: Duration = Duration::from_secs(300);
+const RETRY_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The annotation `sightings`, which is a stored format.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
@@ -55,14 +55,14 @@ enum NoSighting {
     /// The registry does not have the image.
     Gone(String),
     /// The registry could not be read.
-    Unread(String),
+    ReadFailed(String),
 }
 
 fn measures_age(target: &Target<'_>) -> bool {
     target.config.repo.is_registry() && target.config.min_age.as_secs() > 0
 }
 
-fn stored(target: &Target<'_>) -> Sightings {
+fn read_stored(target: &Target<'_>) -> Sightings {
     if !measures_age(target) {
         return Sightings::default();
     }
@@ -79,7 +79,7 @@ impl Sightings {
     /// The stored sightings, brought up to date: a deleted tag is dropped, and the age of a tag
     /// that points to another digest starts again.
     pub(crate) fn load(target: &Target<'_>) -> Self {
-        let Self { mut tags, mut outrun } = stored(target);
+        let Self { mut tags, mut outrun } = read_stored(target);
         tags.retain_mut(|old| {
             let is_old_enough = target.now >= time::after(old.since, target.config.min_age);
             if is_old_enough {
@@ -95,16 +95,16 @@ impl Sightings {
                     }
                     return false;
                 }
-                Ok(_) | Err(NoSighting::Pending | NoSighting::Unread(_)) => {}
+                Ok(_) | Err(NoSighting::Pending | NoSighting::ReadFailed(_)) => {}
             }
             true
         });
         Self { tags, outrun }
     }
 
-    /// The shortlist keeps only a repository's highest tags (`ELIGIBLE`), so newer tags can push
-    /// out one that is still waiting for `min-age`. This adds such tags back. Otherwise no tag of a
-    /// busy repository would ever become old enough.
+    /// Adds back the tags that are still waiting for `min-age`, but that newer tags have pushed out
+    /// of the shortlist, which keeps only the highest [`MAX_ELIGIBLE`]. Otherwise no tag of a busy
+    /// repository would ever become old enough.
     pub(crate) fn complete<'v>(
         &self,
         target: &Target<'_>,
@@ -162,7 +162,7 @@ impl Sightings {
         }
 
         if let Some(record) = target.observed.target.value().and_then(Option::as_ref)
-            && self != stored(target)
+            && self != read_stored(target)
             && let Ok(value) = serde_json::to_string(&self)
         {
             findings.write_when_idle(Step::RecordSightings { uid: record.uid.clone(), value });
@@ -203,7 +203,7 @@ impl Sightings {
                 Ok(sighting) => new.push(sighting),
                 Err(NoSighting::Pending) => is_complete = false,
                 Err(NoSighting::Gone(why)) => explain(selection, tag, Gate::WaitingForImage, why),
-                Err(NoSighting::Unread(why)) => {
+                Err(NoSighting::ReadFailed(why)) => {
                     explain(selection, tag, Gate::RegistryUnavailable, why);
                 }
             }
@@ -245,8 +245,12 @@ fn poll_digests(target: &Target<'_>, images: &[String], findings: &mut Findings)
     for image in images {
         let answer = target.observed.heads.get(image).and_then(Fact::value);
         let is_present = matches!(answer, Some(ImageAnswer::Present { .. }));
-        let interval = if is_present { target.settings.windows.running_tag } else { Some(RETRY) };
-        registry::head(target, image, interval, findings);
+        let interval = if is_present {
+            target.settings.timings.image_recheck_interval
+        } else {
+            Some(RETRY_INTERVAL)
+        };
+        registry::look_up_digest(target, image, interval, findings);
     }
 }
 
@@ -260,17 +264,18 @@ fn current_sighting(target: &Target<'_>, tag: &str) -> Result<Sighting, NoSighti
         return Ok(Sighting { digests: vec![pin.digest.clone()], since: pin.since, ..sighting });
     }
 
-    let images = target.next_images(tag, tag).map_err(|error| NoSighting::Unread(error.message))?;
+    let images =
+        target.next_images(tag, tag).map_err(|error| NoSighting::ReadFailed(error.message))?;
     for IntendedImage { image, .. } in images {
         let answer = latest_answer(target, &image).ok_or(NoSighting::Pending)?;
-        let definite =
-            registry::definite(answer).map_err(|why| NoSighting::Unread(why.to_owned()))?;
+        let definite = registry::definite_answer(answer)
+            .map_err(|why| NoSighting::ReadFailed(why.to_owned()))?;
         let ImageAnswer::Present { digest: Some(digest), .. } = definite else {
             return Err(NoSighting::Gone(format!("the registry does not have {image}")));
         };
 
         sighting.digests.push(digest.clone());
-        sighting.since = sighting.since.max(answer.read());
+        sighting.since = sighting.since.max(answer.read_time());
     }
     Ok(sighting)
 }
@@ -282,11 +287,18 @@ fn latest_answer<'a>(target: &Target<'a>, image: &str) -> Option<&'a Fact<ImageA
     let checked = target.observed.images.get(image);
     if let Some(answer) = checked
         && matches!(answer.value(), Some(ImageAnswer::Present { .. }))
-        && target.now < time::after(answer.read(), target.settings.windows.image_answer)
+        && target.now
+            < time::after(answer.read_time(), target.settings.timings.image_answer_lifetime)
     {
         return checked;
     }
-    target.observed.heads.get(image).into_iter().chain(checked).max_by_key(|answer| answer.read())
+    target
+        .observed
+        .heads
+        .get(image)
+        .into_iter()
+        .chain(checked)
+        .max_by_key(|answer| answer.read_time())
 }
 
 /// Says why a candidate's age has not started to count.
@@ -302,7 +314,7 @@ fn explain(selection: &mut Selection, tag: &str, gate: Gate, message: String) {
 }
 
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
-    let Sightings { tags, outrun } = stored(target);
+    let Sightings { tags, outrun } = read_stored(target);
     if outrun >= MAX_OUTRUN && !tags.is_empty() {
         let message = format!(
             "the tag moved {MAX_OUTRUN} or more times in a row, each within {}; nothing will \

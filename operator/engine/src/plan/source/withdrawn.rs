@@ -50,10 +50,10 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
         return;
     }
 
-    let mut checks = vec![on_github(target, active)];
+    let mut checks = vec![check_github(target, active)];
     if target.config.image_check == ImageCheck::Required && !is_rolling(active) {
         for image in running_images(target, active) {
-            checks.push(in_registry(target, &image, findings));
+            checks.push(check_registry(target, &image, findings));
         }
     }
 
@@ -94,9 +94,9 @@ fn successor<'a>(target: &Target<'a>, active: &Release) -> Option<(&'a str, Time
     Some((&current.tag, pin.since))
 }
 
-/// The registry has deleted the running digest, so no replacement pod can start until the next
-/// version runs. Belay does not skip a gate even then; it stalls and tells the user how to open the
-/// gate.
+/// Reports that the registry has deleted the running digest, so that no replacement pod can start
+/// until the next version runs. Belay does not skip a gate even then; it stalls and tells the user
+/// how to open the gate.
 fn report_dropped_pin(
     target: &Target<'_>,
     deletion: &str,
@@ -114,7 +114,7 @@ fn report_dropped_pin(
         {
             return;
         }
-        GateAdvice { purpose: "to see why it waits", command: target.command("why") }
+        GateAdvice { purpose: "to see why it waits", command: target.plugin_command("why") }
     };
 
     let cause = format!("{deletion}, so no new pod can start, and {next} waits at {gate}");
@@ -126,11 +126,13 @@ fn report_dropped_pin(
 /// The command that opens a gate for the version `next`. `None` if a person cannot open that gate.
 fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<GateAdvice> {
     let version = quote(next);
-    let resume = target.command("resume");
+    let resume = target.plugin_command("resume");
     let namespace = &target.observed.namespace;
 
     let command = match gate {
-        Gate::Approval | Gate::Window => format!("{} {version} --now", target.command("approve")),
+        Gate::Approval | Gate::Window => {
+            format!("{} {version} --now", target.plugin_command("approve"))
+        }
         Gate::Hold if target.config.hold.is_none() => {
             format!("kubectl release resume --all -n {namespace}")
         }
@@ -140,7 +142,7 @@ fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<GateAdvice
             let held = members.find(|config| config.hold.is_some())?;
             format!("kubectl release resume {} -n {namespace}", held.target)
         }
-        Gate::Age if target.config.min_age.as_secs() > 0 => remove_min_age(target),
+        Gate::Age if target.config.min_age.as_secs() > 0 => command_to_remove_min_age(target),
         Gate::Age => format!("{resume} --allow {version}"),
         Gate::Blocked | Gate::FailedElsewhere => {
             let purpose = "push a corrected image, or try it anyway";
@@ -151,8 +153,9 @@ fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<GateAdvice
     Some(GateAdvice { purpose: "to go on", command })
 }
 
-/// The members of a group must agree on `min-age`, so the command names them all.
-fn remove_min_age(target: &Target<'_>) -> String {
+/// The command that removes `min-age`. The members of a group must agree on it, so the command
+/// names them all.
+fn command_to_remove_min_age(target: &Target<'_>) -> String {
     let mut workloads = vec![target.kubectl_args()];
     for member in &target.peers {
         let workload = &member.peer.workload;
@@ -174,7 +177,7 @@ pub(crate) fn keep_note(target: &Target<'_>, note: Note, findings: &mut Findings
     }
 }
 
-fn on_github(target: &Target<'_>, active: &Release) -> Presence {
+fn check_github(target: &Target<'_>, active: &Release) -> Presence {
     let repo = &target.config.repo;
     if repo.is_registry() || !target.is_from_source(active) {
         return Presence::Present;
@@ -216,8 +219,10 @@ fn running_images(target: &Target<'_>, active: &Release) -> Vec<String> {
     running
 }
 
-fn in_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> Presence {
-    let Some(interval) = target.settings.windows.running_tag else { return Presence::Present };
+fn check_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> Presence {
+    let Some(interval) = target.settings.timings.image_recheck_interval else {
+        return Presence::Present;
+    };
     let repo = &target.config.repo;
     if target.polled_digest().is_some_and(|digest| image.ends_with(digest)) {
         return Presence::Present;
@@ -230,10 +235,12 @@ fn in_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> Pre
         && target.observed.source.value() == Some(&SourceAnswer::NotFound);
 
     let answer = match target.pinned_version() {
-        Some((_, pin)) => registry::head_after_push(target, image, pin.since, interval, findings),
-        None => registry::head(target, image, Some(interval), findings),
+        Some((_, pin)) => {
+            registry::look_up_digest_after_push(target, image, pin.since, interval, findings)
+        }
+        None => registry::look_up_digest(target, image, Some(interval), findings),
     };
-    match answer.map(registry::definite) {
+    match answer.map(registry::definite_answer) {
         Some(Ok(ImageAnswer::Missing)) if has_access => {
             Presence::Gone(format!("the registry no longer has {image}"))
         }

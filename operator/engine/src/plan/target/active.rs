@@ -74,7 +74,8 @@ impl<'a> Target<'a> {
         has_match
     }
 
-    /// A Release that has run is preferred to a newer one that has not.
+    /// The newest Release whose images are live. One that has run is preferred to a newer one that
+    /// has not.
     fn newest_with_live_images(&self, matching: Matching) -> Option<&'a Release> {
         self.releases().filter(|release| self.has_live_images(release, matching)).max_by(
             |left, right| {
@@ -151,7 +152,7 @@ impl<'a> Target<'a> {
     pub(crate) fn by_age(&self, left: &Release, right: &Release) -> Ordering {
         last_period(left)
             .cmp(&last_period(right))
-            .then_with(|| self.rank(left).order(&self.rank(right)))
+            .then_with(|| self.rank(left).total_cmp(&self.rank(right)))
             .then_with(|| name(left).cmp(name(right)))
     }
 
@@ -166,7 +167,7 @@ impl<'a> Target<'a> {
             return None;
         }
 
-        let mut owners = self.workload.annotation_held_by.iter();
+        let mut owners = self.workload.annotation_owners.iter();
         let was_applied_here =
             owners.any(|owner| self.is_belay(owner) && owner.time >= Some(created));
         if was_applied_here || self.has_lost_own_annotation() { None } else { Some(end) }
@@ -181,7 +182,7 @@ impl<'a> Target<'a> {
     /// Only such a run tells them from a restore, because Belay itself gives a status and a run to
     /// a Release that was restored without them.
     fn has_lost_own_annotation(&self) -> bool {
-        let is_unowned = self.workload.annotation_held_by.is_empty();
+        let is_unowned = self.workload.annotation_owners.is_empty();
         self.releases().any(|release| {
             activations(release).iter().any(|run| {
                 (run.end_time.is_some() || is_unowned)

@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Member, Target};
 use crate::{
     approval::Rejected,
-    block::{Allowed, Block, MIGRATION, Mark},
+    block::{Allowed, Block, MIGRATION_ORDINAL, Mark},
     history::{
         Evidence, activations, created, excuse, has_failed, is_same, is_unavailable,
         last_activation, tag,
@@ -40,7 +40,7 @@ impl<'a> Target<'a> {
 
     /// Whether a block is in force and refuses this version.
     pub(crate) fn covers(&self, block: &Block, tag: &str, rank: &Rank) -> bool {
-        block.counts_at(self.now) && block.covers(tag, rank, &self.config.tag_pattern)
+        block.is_in_effect_at(self.now) && block.covers(tag, rank, &self.config.tag_pattern)
     }
 
     pub(crate) fn is_blocked(&self, release: &Release) -> bool {
@@ -58,7 +58,10 @@ impl<'a> Target<'a> {
     /// Whether a block exists only because the present run of the active Release has failed. That
     /// run may have been judged again since, under a later ordinal.
     fn is_from_present_run(&self, release: &Release, block: &Block) -> bool {
-        if !self.history.is_active(release) || block.to.is_some() || block.ordinal == MIGRATION {
+        if !self.history.is_active(release)
+            || block.to.is_some()
+            || block.ordinal == MIGRATION_ORDINAL
+        {
             return false;
         }
 
@@ -76,7 +79,8 @@ impl<'a> Target<'a> {
 
     /// The rejections that are stored on the target's own Releases.
     pub(crate) fn rejections(&self) -> impl Iterator<Item = Rejected<'a>> {
-        self.releases().flat_map(|release| Rejected::all(release, &self.settings.prefix))
+        self.releases()
+            .flat_map(|release| Rejected::all_from_release(release, &self.settings.prefix))
     }
 
     /// Whether any member of the group has blocked a Release's version. A failure on another member
@@ -103,7 +107,7 @@ impl<'a> Target<'a> {
         // if it was created after the target left the blocked version.
         let is_hotfix = rank.published.is_none()
             && block.from.tag != tag(release)
-            && block.left.is_some_and(|left| created(&release.metadata) > Some(left));
+            && block.abandoned_at.is_some_and(|left| created(&release.metadata) > Some(left));
         self.covers(block, tag(release), &rank) && !is_hotfix
     }
 
@@ -113,7 +117,7 @@ impl<'a> Target<'a> {
     }
 
     /// The value of `allow`, until the activation that it permits has begun.
-    pub(crate) fn allowed(&self) -> Option<&str> {
+    pub(crate) fn unused_allow(&self) -> Option<&str> {
         let allow = self.config.allow.as_deref()?;
         let mut uses = self.blocks().filter_map(|(_, block)| block.allowed.as_ref());
         let Some(used) = uses.find(|used| used.value == allow) else { return Some(allow) };
@@ -121,7 +125,7 @@ impl<'a> Target<'a> {
         let Some(release) = self.releases().find(|release| self.has_tag(release, allow)) else {
             return Some(allow);
         };
-        let has_begun = used.ordinal == MIGRATION
+        let has_begun = used.ordinal == MIGRATION_ORDINAL
             || activations(release).iter().any(|run| run.ordinal >= used.ordinal);
         if has_begun { None } else { Some(allow) }
     }
@@ -133,7 +137,7 @@ impl<'a> Target<'a> {
     }
 
     pub(crate) fn evidence(&self, release: &Release) -> Evidence {
-        Evidence::of(release, self.config.fail_fast)
+        Evidence::from_release(release, self.config.fail_fast)
     }
 
     /// When a release that is not to blame gets another try, after it has failed `count` times.
@@ -146,7 +150,7 @@ impl<'a> Target<'a> {
         }
 
         let doublings = u32::try_from(count.saturating_sub(1)).unwrap_or_default();
-        let first_wait = time::signed(self.settings.windows.temporary_block);
+        let first_wait = time::signed(self.settings.timings.temporary_block);
         let wait = first_wait.saturating_mul(2_i32.saturating_pow(doublings));
         Some(time::plus(self.now, wait.min(LONGEST_WAIT)))
     }
@@ -176,7 +180,7 @@ impl<'a> Target<'a> {
         if self.block_of_run(release, ordinal).is_some() {
             return None;
         }
-        Some(self.new_block(release, ordinal, None, reason))
+        Some(self.write_new_block(release, ordinal, None, reason))
     }
 
     /// Blocks a Release and every version between it and the tag `to`, unless that is done.
@@ -197,12 +201,12 @@ impl<'a> Target<'a> {
             }
         }
 
-        Some(self.new_block(from, ordinal, Some(to), reason))
+        Some(self.write_new_block(from, ordinal, Some(to), reason))
     }
 
     /// The readable record of a Release's migration.
-    pub(crate) fn migration(&self, release: &Release) -> Option<MigrationRecord> {
-        MigrationRecord::read(release, &self.settings.prefix)?.ok()
+    pub(crate) fn migration_record(&self, release: &Release) -> Option<MigrationRecord> {
+        MigrationRecord::from_release(release, &self.settings.prefix)?.ok()
     }
 
     /// Blocks a Release whose migration failed and marks `allow` as used, unless that is done. The
@@ -218,21 +222,21 @@ impl<'a> Target<'a> {
             reason: BlockedReason::RolloutFailed,
             until: None,
             count: attempt.try_into().unwrap_or(i32::MAX),
-            ordinal: MIGRATION,
-            allowed: allow.map(|value| Allowed { value, ordinal: MIGRATION }),
-            left: None,
+            ordinal: MIGRATION_ORDINAL,
+            allowed: allow.map(|value| Allowed { value, ordinal: MIGRATION_ORDINAL }),
+            abandoned_at: None,
             last_patch: None,
         };
 
         let is_done = self
-            .block_of_run(release, MIGRATION)
+            .block_of_run(release, MIGRATION_ORDINAL)
             .is_some_and(|old| old.count == block.count && old.allowed == block.allowed);
         if is_done { None } else { Some(write_block(release, &block)) }
     }
 
     /// Writes the block that the run `ordinal` of a Release has caused. It replaces any earlier
     /// block on that Release.
-    fn new_block(
+    fn write_new_block(
         &self,
         from: &Release,
         ordinal: i64,
@@ -256,7 +260,9 @@ impl<'a> Target<'a> {
             self.next_try(from, count)
         };
         let last_patch = match (to, self.versions()) {
-            (Some(to), Some(versions)) => Block::last_patch(to, versions, &self.config.tag_pattern),
+            (Some(to), Some(versions)) => {
+                Block::find_last_patch(to, versions, &self.config.tag_pattern)
+            }
             _ => None,
         };
 
@@ -271,7 +277,7 @@ impl<'a> Target<'a> {
             count: count.max(1),
             ordinal,
             allowed: old.and_then(|old| old.allowed.clone()).or(used),
-            left: None,
+            abandoned_at: None,
             last_patch,
         };
         write_block(from, &block)

@@ -33,7 +33,7 @@ pub(crate) struct ImagesError {
     pub(crate) message: String,
 }
 
-/// `None` if the image cannot be parsed.
+/// The repository of an image, or `None` if the image cannot be parsed.
 pub(super) fn repository_of(image: &str) -> Option<Repository> {
     Some(image.parse::<ImageRef>().ok()?.repository().clone())
 }
@@ -65,9 +65,9 @@ impl<'a> Target<'a> {
         image.parse::<ImageRef>().is_ok_and(|other| running.is_other_variant(&other))
     }
 
-    /// Like [`Self::asked`], but finds the container in the active Release only by its name.
-    /// `asked` may fall back on another container's image by comparing variants, so calling it from
-    /// that comparison would recurse.
+    /// Like [`Self::asked_image_of`], but finds the container in the active Release only by its
+    /// name. That method may fall back on another container's image by comparing variants, so
+    /// calling it from that comparison would recurse.
     fn asked_by_name(&self, container: &ContainerName) -> &'a str {
         let name = container.to_string();
         let image = self.active.into_iter().flat_map(images).find(|image| image.container == name);
@@ -132,7 +132,7 @@ impl<'a> Target<'a> {
         recorded.map_or(self.live_image_of(container), |image| &image.asked)
     }
 
-    /// [`Self::asked`] for the first followed container.
+    /// [`Self::asked_image_of`] for the first followed container.
     pub(crate) fn asked_image(&self) -> Option<ImageRef> {
         self.asked_image_of(self.config.containers.first()?).parse().ok()
     }
@@ -256,8 +256,9 @@ impl<'a> Target<'a> {
         self.next_repository(first)
     }
 
-    /// The annotation `image` decides. Without it, Belay keeps the repository that it last asked
-    /// for, as long as the live one is a mirror of that.
+    /// The repository of a container's next image. The annotation `image` decides. Without it,
+    /// Belay keeps the repository that it last asked for, as long as the live one is a mirror of
+    /// that.
     fn next_repository(&self, container: &ContainerName) -> Result<Repository, RepositoryError> {
         let live = self.live_image_of(container);
         let parsed = live.parse::<ImageRef>().map_err(RepositoryError::InvalidImage)?;

@@ -11,7 +11,7 @@ use belay_api::{Release, gates::Verdict, release::Activation};
 use jiff::Timestamp;
 
 use super::Target;
-use crate::history::{Began, activations, end_time, is_same, name, tag, to_release, verdict};
+use crate::history::{Began, activations, end_time, is_same, name, tag, to_release_name, verdict};
 
 /// One activation, with the Release that it belongs to.
 #[derive(Clone, Copy)]
@@ -127,7 +127,7 @@ impl<'a> Target<'a> {
         // earlier run. The Rollback itself then shows what happened.
         let initiator = run.activation.initiator.as_ref();
         self.history.rollbacks.iter().any(|rollback| {
-            to_release(rollback) == Some(name(run.release))
+            to_release_name(rollback) == Some(name(run.release))
                 && initiator == Some(&rollback.spec.initiated_by.principal)
         })
     }

@@ -9,7 +9,7 @@ use belay_api::{
 
 use crate::{
     annotations::{Source, TargetSettings},
-    block::{Block, MIGRATION},
+    block::{Block, MIGRATION_ORDINAL},
     group::{MemberSummary, Peer},
     history::{
         has_ended, is_healthy, is_same, last_activation, name, open_activation, previous_release,
@@ -23,11 +23,11 @@ use crate::{
 /// Another member of the target's group.
 pub(crate) struct Member<'a> {
     pub(crate) name: &'a str,
-    /// `None` if its annotations are invalid.
+    /// Its settings, or `None` if its annotations are invalid.
     pub(crate) config: Option<&'a TargetSettings>,
     pub(crate) active: Option<&'a Release>,
-    /// Without an active Release: the version of its live image.
-    pub(crate) unrecorded: Option<String>,
+    /// The version of its live image, if it has no active Release.
+    pub(crate) unrecorded_version: Option<String>,
     /// The blocks in force. One that `allow` has since overridden on the active Release is left
     /// out.
     pub(crate) blocks: Vec<(&'a Release, &'a Block)>,
@@ -46,12 +46,12 @@ impl<'a> Member<'a> {
         for (release, block) in &summary.blocks {
             let is_retried = active.is_some_and(|active| is_same(active, release))
                 && open_activation(release).is_some_and(|run| run.ordinal != block.ordinal);
-            if block.counts_at(target.now) && !is_retried {
+            if block.is_in_effect_at(target.now) && !is_retried {
                 blocks.push((&**release, block));
             }
         }
 
-        let unrecorded = if active.is_none()
+        let unrecorded_version = if active.is_none()
             && let Some(config) = config
             && let Some(container) = config.containers.first()
             && let Some(live) = peer.workload.image(container)
@@ -65,7 +65,7 @@ impl<'a> Member<'a> {
             name: &summary.name,
             config,
             active,
-            unrecorded,
+            unrecorded_version,
             blocks,
             peer,
             summary,
@@ -97,7 +97,7 @@ impl<'a> Member<'a> {
 
     /// The version that it runs, whether or not that has a Release.
     pub(crate) fn version(&self) -> Option<&str> {
-        self.active.map(tag).or(self.unrecorded.as_deref())
+        self.active.map(tag).or(self.unrecorded_version.as_deref())
     }
 
     /// Whether it has ever run this version. A member that has rolled back to the version has run
@@ -147,7 +147,7 @@ impl<'a> Member<'a> {
         let Some(to) = &block.to else { return false };
         let Some(config) = self.config else { return false };
         let Some(previous) = previous_release(left) else { return false };
-        block.ordinal != MIGRATION && to.tag.release_name(&config.target) != previous
+        block.ordinal != MIGRATION_ORDINAL && to.tag.release_name(&config.target) != previous
     }
 
     /// Whether it runs `version`, or is going back to it.
@@ -158,7 +158,7 @@ impl<'a> Member<'a> {
     /// Whether it still has to move to `tag`, or to record that it has. A version that Helm or a
     /// person has set may have no Release.
     pub(crate) fn is_behind(&self, tag: &str) -> bool {
-        !self.runs(tag) && (self.unrecorded.as_deref() != Some(tag) || self.wants(tag))
+        !self.runs(tag) && (self.unrecorded_version.as_deref() != Some(tag) || self.wants(tag))
     }
 
     /// Whether it runs `tag` and is healthy. A version without a Release gets no verdict, so
@@ -260,8 +260,8 @@ impl<'a> Member<'a> {
         self.cause(tag).map(|cause| format!(": {cause}")).unwrap_or_default()
     }
 
-    /// The member's messages about waiting for the group are left out, because members would
-    /// otherwise quote each other without end.
+    /// Why the member does not run `tag`. Its messages about waiting for the group are left out,
+    /// because members would otherwise quote each other without end.
     fn cause(&self, tag: &str) -> Option<&'a str> {
         if let Some(candidate) = self.candidate(tag)
             && !matches!(candidate.known_gate(), None | Some(Gate::WaitingForGroup | Gate::Lower))

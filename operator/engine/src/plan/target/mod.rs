@@ -57,11 +57,11 @@ pub(super) struct Target<'a> {
     /// Annotations under Belay's prefix that Belay does not know.
     pub(super) unknown_annotations: Vec<String>,
     /// The ReleaseTarget's status, as the last reconcile left it.
-    pub(super) stored: Option<&'a TargetStatus>,
+    pub(super) stored_status: Option<&'a TargetStatus>,
     /// The conditions of that status.
     pub(super) stored_conditions: StoredConditions<'a>,
     pub(super) neighbours: &'a Neighbours,
-    /// Its Releases are sorted by name.
+    /// The target's Releases, sorted by name, and its Rollbacks.
     pub(super) history: History<'a>,
     /// The Release that the pod template runs.
     pub(super) active: Option<&'a Release>,
@@ -77,12 +77,16 @@ pub(super) struct Target<'a> {
     blocks: Vec<(&'a Release, Block)>,
 }
 
-/// Why no [`Target`] can be built.
-pub(super) enum NoTarget<'a> {
+/// Why the engine cannot plan for a workload.
+#[derive(Debug, thiserror::Error)]
+pub enum NoTarget<'a> {
+    #[error("Belay does not follow the workload")]
     NotFollowed,
     /// The problems with the workload's annotations.
+    #[error("{0}")]
     Invalid(String),
     /// Why a fact could not be read.
+    #[error("{0}")]
     Unknown(&'a str),
 }
 
@@ -115,10 +119,10 @@ impl<'a> Target<'a> {
         let neighbours = observed.neighbours.get().map_err(NoTarget::Unknown)?;
         config.is_frozen = neighbours.is_frozen;
 
-        let stored = release_target.as_ref().map(|release_target| &release_target.status);
+        let stored_status = release_target.as_ref().map(|release_target| &release_target.status);
         let blocks = releases
             .iter()
-            .filter_map(|release| Some((*release, Block::of(release, &settings.prefix)?)))
+            .filter_map(|release| Some((*release, Block::from_release(release, &settings.prefix)?)))
             .collect();
         let marks = UpgradeMarks::parse(workload, &releases, &settings.prefix);
         let saved_settings = SavedSettings::new(workload, releases.clone(), settings, now);
@@ -138,8 +142,8 @@ impl<'a> Target<'a> {
             workload,
             config,
             unknown_annotations,
-            stored,
-            stored_conditions: StoredConditions::new(stored),
+            stored_status,
+            stored_conditions: StoredConditions::new(stored_status),
             neighbours,
             history,
             active: None,
@@ -175,12 +179,12 @@ impl<'a> Target<'a> {
 
     /// The candidates that the stored status lists.
     pub(super) fn stored_candidates(&self) -> &'a [CandidateStatus] {
-        self.stored.map(|status| status.candidates.as_slice()).unwrap_or_default()
+        self.stored_status.map(|status| status.candidates.as_slice()).unwrap_or_default()
     }
 
     /// What the stored status says that the target should run.
     pub(super) fn stored_wanted(&self) -> Option<&'a Wanted> {
-        self.stored?.wanted.as_ref()
+        self.stored_status?.wanted.as_ref()
     }
 
     /// Since when the status has had a note. It is the present time if the note is new.
@@ -209,7 +213,7 @@ impl<'a> Target<'a> {
     }
 
     /// The ScaledObject that the annotations ask Belay to pause, and how.
-    pub(super) fn pause(&self) -> Option<(&str, PauseMode)> {
+    pub(super) fn requested_pause(&self) -> Option<(&str, PauseMode)> {
         let scaled_object = self.config.scaled_object.as_deref()?;
         match self.config.pause.unwrap_or_default() {
             PauseMode::None => None,
@@ -226,12 +230,16 @@ impl<'a> Target<'a> {
     }
 
     /// A command of the plugin for this target.
-    pub(super) fn command(&self, verb: &str) -> String {
+    pub(super) fn plugin_command(&self, verb: &str) -> String {
         format!("kubectl release {verb} {} -n {}", self.config.target, self.observed.namespace)
     }
 
     /// The last refusal of an update to this Release, or of a Rollback's attempt.
-    pub(super) fn refused(&self, release: &str, attempt: Option<i32>) -> Option<&'a RefusedApply> {
+    pub(super) fn refused_apply(
+        &self,
+        release: &str,
+        attempt: Option<i32>,
+    ) -> Option<&'a RefusedApply> {
         let mut refusals = self.observed.refused.iter().chain(&self.observed.automation.denied);
         refusals.find(|refused| refused.release == release && refused.attempt == attempt)
     }
@@ -239,9 +247,9 @@ impl<'a> Target<'a> {
     /// The stall to show while Belay retries the update to this Release. It ignores the workload's
     /// generation, or else the stall would seem to end whenever an autoscaler changes the replicas.
     pub(super) fn refusal_stall(&self, release: &str) -> Option<(Stall, Message)> {
-        match &self.refused(release, None)?.cause {
+        match &self.refused_apply(release, None)?.cause {
             RefusalCause::Denied { message } => {
-                Some((Stall::ApplyRefused, denial::message(message, &self.settings.instance)))
+                Some((Stall::ApplyRefused, denial::describe(message, &self.settings.instance)))
             }
             // Most conflicts are with Helm, and the next apply forces them. So a conflict counts
             // only if the status already shows it as a stall.
@@ -279,7 +287,7 @@ impl<'a> Target<'a> {
     /// Describes a pod of the current template that crashes or cannot pull its image. An update
     /// does not wait for the rollout of such a pod.
     pub(super) fn failing_pod(&self) -> Option<String> {
-        health::cannot_run(self.pods()?)
+        health::describe_pod_that_cannot_run(self.pods()?)
     }
 
     /// The workload's status and pods, for the judge.
@@ -301,19 +309,19 @@ impl<'a> Target<'a> {
         } else {
             self.config.bake
         };
-        let resume = if self.pause().is_some() {
-            self.settings.windows.pause_proof
+        let resume_timeout = if self.requested_pause().is_some() {
+            self.settings.timings.pause_proof_timeout
         } else {
             Duration::default()
         };
 
         RolloutLimits {
             awaits_resume: false,
-            resume,
+            resume_timeout,
             applied,
             deadline: self.config.deadline,
             bake,
-            fast: self.settings.windows.fast_failure,
+            early_failure_after: self.settings.timings.early_failure_after,
             fail_fast: self.config.fail_fast,
             followed: self.config.containers.clone(),
             is_rollback: rolled_back_to.is_some(),

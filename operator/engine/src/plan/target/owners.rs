@@ -16,7 +16,7 @@ pub(crate) const UNKNOWN_MANAGER: &str = "unknown";
 
 impl<'a> Target<'a> {
     pub(crate) fn owners(&self, container: &ContainerName) -> &'a [FieldOwner] {
-        self.workload.container(container).map(|state| state.held_by.as_slice()).unwrap_or_default()
+        self.workload.container(container).map(|state| state.owners.as_slice()).unwrap_or_default()
     }
 
     pub(crate) fn is_belay(&self, owner: &FieldOwner) -> bool {
@@ -56,7 +56,7 @@ impl<'a> Target<'a> {
     }
 
     /// The manager to name in messages.
-    pub(crate) fn owner(&self) -> &'a str {
+    pub(crate) fn owner_name(&self) -> &'a str {
         if self.owns_images() {
             return &self.settings.field_manager;
         }
@@ -102,7 +102,7 @@ impl<'a> Target<'a> {
         adopted
             .iter()
             .flat_map(|container| self.owners(container))
-            .chain(&self.workload.annotation_held_by)
+            .chain(&self.workload.annotation_owners)
             .map(|owner| owner.manager.as_str())
             .filter(|sharer| !owners_of_others.clone().any(|owner| owner.manager == *sharer))
             .chain([manager.as_str()])

@@ -38,7 +38,7 @@ impl Target<'_> {
             return None;
         }
 
-        let indexes = Digests::read(release, &self.settings.prefix).indexes;
+        let indexes = Digests::from_release(release, &self.settings.prefix).indexes;
         let is_known = indexes.iter().any(|index| index == stored_digest);
         is_known.then(|| format!("{name}@{stored_digest}"))
     }
@@ -110,7 +110,7 @@ impl Target<'_> {
         let answers: Vec<_> = lookups
             .into_iter()
             .flatten()
-            .filter_map(|lookup| Some((lookup.read(), lookup.value()?)))
+            .filter_map(|lookup| Some((lookup.read_time(), lookup.value()?)))
             .collect();
 
         // A HEAD request succeeds even for an index whose manifests are missing, so a later

@@ -46,7 +46,7 @@ impl<'a> Target<'a> {
         }
 
         let from = self.active_or_last()?;
-        let command = self.command("rollback");
+        let command = self.plugin_command("rollback");
         let Some(to) = to else {
             self.first_destination(from)?;
             return Some(command);

@@ -58,7 +58,7 @@ impl<'a> Target<'a> {
     }
 
     pub(crate) fn rank_of_tag(&self, tag: &str) -> Rank {
-        Rank::of(tag, &self.config.tag_pattern, self.published(tag))
+        Rank::from_tag(tag, &self.config.tag_pattern, self.published(tag))
     }
 
     pub(crate) fn release_name(&self, tag: &str) -> String {
@@ -73,7 +73,7 @@ impl<'a> Target<'a> {
     }
 
     /// The tags that selection starts from. `image` is [`Self::asked_image`].
-    pub(crate) fn running<'i>(&self, image: Option<&'i ImageRef>) -> RunningImage<'i>
+    pub(crate) fn running_image<'i>(&self, image: Option<&'i ImageRef>) -> RunningImage<'i>
     where
         'a: 'i,
     {
@@ -84,12 +84,12 @@ impl<'a> Target<'a> {
 
     fn version_of(&self, running: RunningImage<'_>) -> RunningVersion {
         let no_versions = Versions::default();
-        RunningVersion::of(running, self.versions().unwrap_or(&no_versions), &self.config)
+        RunningVersion::identify(running, self.versions().unwrap_or(&no_versions), &self.config)
     }
 
     pub(crate) fn tag_form(&self) -> TagForm {
         let image = self.asked_image();
-        self.version_of(self.running(image.as_ref())).form
+        self.version_of(self.running_image(image.as_ref())).form
     }
 
     /// The image tag that belongs to a release tag.

@@ -31,7 +31,7 @@ fn source(revision: &str) -> Value {
 /// The next action, skipping those that only store a journal.
 fn next(request: &mut DriverRequest, application: &Value) -> SyncAction {
     let DriverDeployment::Argocd(deployment) = &request.deployment else { panic!() };
-    match deployment.next(application, request) {
+    match deployment.next_action(application, request) {
         SyncAction::Report(answer) if answer.journal.is_some() => {
             request.journal = answer.journal;
             next(request, application)

@@ -69,7 +69,7 @@ fn each_lost_pause_is_reported_once() {
         for _ in 0..10 {
             let (decided, _) = case.reconcile();
             event_count +=
-                decided.notices.iter().filter(|notice| notice.reason == "PauseLost").count();
+                decided.events.iter().filter(|notice| notice.reason == "PauseLost").count();
         }
     }
     assert_eq!(event_count, 3);
@@ -298,8 +298,8 @@ fn until_github_has_answered_a_claim_for_a_candidate_is_kept_for_a_minute() {
     let start = case.now;
     case.reconcile_until_idle();
     let found = case.observed.source.clone();
-    let why = "not asked yet".to_owned();
-    case.observed.source = Fact::Unknown { why, read: crate::case::at(case.now) };
+    let reason = "not asked yet".to_owned();
+    case.observed.source = Fact::Unknown { reason, read: crate::case::at(case.now) };
     assert_eq!(brief(&case.work(59)), [] as [&str; 0]);
     assert_eq!(case.pauses(), OURS);
     assert_eq!(case.plan().wake.unwrap().as_second(), start + 60);

@@ -69,9 +69,9 @@ fn come_back_lower(case: &mut Case) {
     "uid-new".clone_into(&mut workload.uid);
     workload.created = crate::case::at(now);
     workload.annotations.remove("belay.dev/release");
-    workload.annotation_held_by.clear();
+    workload.annotation_owners.clear();
     workload.containers[0].live.image = crate::case::image("1.0.0");
-    workload.containers[0].held_by = vec![crate::case::held_by("helm", false, now)];
+    workload.containers[0].owners = vec![crate::case::held_by("helm", false, now)];
     case.observed.target = belay_engine::observed::Fact::known(None, crate::case::at(now));
     case.changed();
 }

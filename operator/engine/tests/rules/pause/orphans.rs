@@ -82,8 +82,8 @@ fn no_claim_is_dropped_while_facts_are_unknown() {
     let mut case = Case::scaled();
     let now = case.now;
     case.claimed(INSTANCE, "web", "x", now, now + 900);
-    let why = "it could not be read".to_owned();
-    case.observed.releases = belay_engine::observed::Fact::Unknown { why, read: at(now) };
+    let reason = "it could not be read".to_owned();
+    case.observed.releases = belay_engine::observed::Fact::Unknown { reason, read: at(now) };
     assert_eq!(case.plan().step, None);
 }
 
@@ -100,10 +100,10 @@ fn a_pause_that_an_earlier_operator_marked_is_removed() {
     let mut case = Case::scaled();
     marked(&mut case, &["release.example.com/paused-by", "release.example.com/since"]);
     let steps = case.reconcile_until_idle();
-    let Some(Step::RemovePause { scaled_object, from, marks }) = steps.first() else {
+    let Some(Step::RemovePause { scaled_object, precondition, marks }) = steps.first() else {
         panic!("{steps:?}")
     };
-    assert_eq!((scaled_object.as_str(), from.uid.as_str()), ("web", "uid-web"));
+    assert_eq!((scaled_object.as_str(), precondition.uid.as_str()), ("web", "uid-web"));
     assert_eq!(marks, &["release.example.com/paused-by", "release.example.com/since"]);
     assert_eq!(case.pauses(), []);
 }
@@ -156,12 +156,17 @@ fn a_claim_for_a_target_without_a_workload_is_cleaned_up_when_due(
         ..facts_of(&object, claim, expires)
     };
     let step = end_unfollowed_claim(&facts, &Settings::default(), at(1_000));
-    let from = match &step {
-        Some(Step::DropPause { from, .. } | Step::RemovePause { from, .. }) => Some(from.clone()),
+    let precondition = match &step {
+        Some(Step::DropPause { precondition, .. } | Step::RemovePause { precondition, .. }) => {
+            Some(precondition.clone())
+        }
         _ => None,
     };
-    if let Some(from) = from {
-        assert_eq!((from.uid.as_str(), from.resource_version.as_str()), ("uid-web", "1"));
+    if let Some(precondition) = precondition {
+        assert_eq!(
+            (precondition.uid.as_str(), precondition.resource_version.as_str()),
+            ("uid-web", "1")
+        );
     }
     assert_eq!(brief(&step.into_iter().collect::<Vec<_>>()).join(" "), expected);
 }
@@ -181,6 +186,6 @@ fn a_debug_page_from_before_pauses_existed_still_replays() {
     assert!(settings["windows"].as_object_mut().unwrap().remove("pauseProof").is_some());
     let facts: Observed = serde_json::from_value(facts).unwrap();
     let settings: Settings = serde_json::from_value(settings).unwrap();
-    assert_eq!(settings.windows.pause_proof, Duration::from_secs(30));
+    assert_eq!(settings.timings.pause_proof_timeout, Duration::from_secs(30));
     assert_eq!(plan(&facts, &settings, at(case.now)), case.plan());
 }

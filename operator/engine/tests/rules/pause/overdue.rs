@@ -39,7 +39,7 @@ fn an_overdue_pause_is_reported_once_with_its_cause_until_it_is_gone() {
         case.wait(1);
         let (decided, _) = case.reconcile();
         event_count +=
-            decided.notices.iter().filter(|notice| notice.reason == "PauseOverdue").count();
+            decided.events.iter().filter(|notice| notice.reason == "PauseOverdue").count();
     }
     assert_eq!(event_count, 1);
     // An overdue pause does not affect readiness.
@@ -76,7 +76,7 @@ fn a_restarted_operator_tries_the_drop_before_it_reports_an_overdue_pause(
     for _ in 0..20 {
         let (decided, _) = case.reconcile();
         messages
-            .extend(decided.notices.into_iter().filter(|notice| notice.reason == "PauseOverdue"));
+            .extend(decided.events.into_iter().filter(|notice| notice.reason == "PauseOverdue"));
     }
     let causes: Vec<_> =
         messages.iter().map(|notice| notice.message.split_once(", ").unwrap().1).collect();

@@ -208,7 +208,7 @@ fn the_wait_for_resuming_does_not_count_as_an_unstable_bake() {
     case.changed();
     case.work(100);
     assert_eq!(case.verdict("v1.1.0"), Some(Verdict::Healthy));
-    assert_eq!(seconds(30), case.settings.windows.pause_proof);
+    assert_eq!(seconds(30), case.settings.timings.pause_proof_timeout);
 }
 
 #[test]

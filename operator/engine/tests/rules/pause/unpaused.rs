@@ -157,7 +157,7 @@ fn an_unpaused_rollout_is_noted_before_the_apply_and_announced_once() {
     for _ in 0..20 {
         let (decided, _) = case.reconcile();
         event_count +=
-            decided.notices.iter().filter(|notice| notice.reason == "RolledUnpaused").count();
+            decided.events.iter().filter(|notice| notice.reason == "RolledUnpaused").count();
         if case.live() == image("1.1.0") {
             break;
         }

@@ -71,13 +71,14 @@ fn publish(case: &mut Case, source: &mut Vec<ListedVersion>, tags: &str) {
         let (items, tag) = (vec![latest.clone()], Some(latest.tag.clone()));
         *case.github() =
             Versions { items, latest: tag.map(|tag| tag.to_string()), truncated: false };
-        let wants = ask(case).unwrap().wants;
-        let is_listed = wants.recent || (wants.backport && is_backport(&latest, source));
+        let wants = ask(case).unwrap().wanted;
+        let is_listed =
+            wants.needs_first_page || (wants.needs_backport_check && is_backport(&latest, source));
         let is_read = |version: &&ListedVersion| {
             is_listed || wants.tags.contains(version.tag.as_str()) || version.tag == latest.tag
         };
         let read = |version: &ListedVersion| ListedVersion {
-            commit: version.commit.clone().filter(|_| wants.commits),
+            commit: version.commit.clone().filter(|_| wants.needs_commits),
             ..version.clone()
         };
         case.github().items = source.iter().filter(is_read).map(read).collect();

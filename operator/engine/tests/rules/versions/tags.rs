@@ -51,7 +51,7 @@ pub(crate) fn show(case: &mut Case, all: &[&str]) {
             case.serve(tag, 'a');
         }
     }
-    case.observed.source = Fact::known(SourceAnswer::tags(shortlist.finish()), at(case.now));
+    case.observed.source = Fact::known(SourceAnswer::from_tags(shortlist.finish()), at(case.now));
 }
 
 const ANY: &[(&str, &str)] = &[("range", ">=1")];
@@ -252,7 +252,7 @@ fn a_rollback_blocks_the_tags_that_existed_and_not_a_later_hotfix(
     assert_eq!(case.live(), image("1.7.0"));
     case.request_rollback("back", &name_of("1.5.0"), InitiatorType::User);
     if is_registry_down {
-        let down = Fact::Unknown { why: "timeout".to_owned(), read: at(case.now) };
+        let down = Fact::Unknown { reason: "timeout".to_owned(), read: at(case.now) };
         let answer = std::mem::replace(&mut case.observed.source, down);
         case.work(HOUR);
         case.observed.source = answer;

@@ -7,12 +7,12 @@ use belay_api::{AnnotationPrefix, crd, reference};
 use serde_json::Value;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let files = serde_json::to_string_pretty(&files()?)?;
+    let files = serde_json::to_string_pretty(&render_files()?)?;
     writeln!(std::io::stdout(), "{files}")?;
     Ok(())
 }
 
-fn files() -> Result<BTreeMap<String, String>, Box<dyn Error>> {
+fn render_files() -> Result<BTreeMap<String, String>, Box<dyn Error>> {
     let mut files = BTreeMap::from([
         ("conditions.md".to_owned(), reference::conditions_page()),
         ("annotations.md".to_owned(), reference::annotations_page()),
@@ -45,7 +45,7 @@ mod tests {
     /// CRDs than the operator expects.
     #[test]
     fn another_yaml_reader_finds_the_same_crds() {
-        let files = files().unwrap();
+        let files = render_files().unwrap();
         let crds = crds().unwrap();
         assert_eq!(crds.len(), 4);
         for (name, crd) in crds {
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn file_names_are_relative_to_the_reference() {
-        let files = files().unwrap();
+        let files = render_files().unwrap();
         let names: Vec<_> = files.keys().map(String::as_str).collect();
         assert_eq!(
             names,

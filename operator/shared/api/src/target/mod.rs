@@ -21,7 +21,7 @@ use crate::{
     gates::{ForgeBudget, WaitReason},
     limits,
     reasons::BlockedReason,
-    schema::{self, rule, rule_at},
+    schema::{self, RootSchema, rule, rule_at},
     values::{NamedValue as _, Open},
 };
 
@@ -110,15 +110,16 @@ impl JsonSchema for ReleaseTarget {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        schema::root(
-            "The status of one workload that Belay follows. It is named after the target.",
-            vec![("status", generator.subschema_for::<TargetStatus>())],
-            &[],
-            &[rule(
+        schema::root(RootSchema {
+            description: "The status of one workload that Belay follows. It is named after the \
+                          target.",
+            properties: vec![("status", generator.subschema_for::<TargetStatus>())],
+            required: &[],
+            rules: &[rule(
                 "self.metadata.name.size() <= 245",
                 "the name is a target name of at most 245 characters",
             )],
-        )
+        })
     }
 }
 

@@ -58,11 +58,11 @@ pub(super) struct RawEntry {
     pub(super) time: Option<Timestamp>,
     pub(super) fields: FlatTree,
     /// Whether the list has a scalar or another list in place of this entry.
-    pub(super) not_an_object: bool,
+    pub(super) is_not_an_object: bool,
 }
 
 impl RawEntry {
-    /// `fields` is the entry's `fieldsV1`, already flattened.
+    /// Converts an entry of k8s-openapi. `fields` is its `fieldsV1`, already flattened.
     pub(super) fn from_typed(entry: &ManagedFieldsEntry, fields: FlatTree) -> Self {
         Self {
             manager: TextField::from_typed(entry.manager.as_deref()),
@@ -72,7 +72,7 @@ impl RawEntry {
             fields_type: TextField::from_typed(entry.fields_type.as_deref()),
             time: entry.time.as_ref().map(|time| time.0),
             fields,
-            not_an_object: false,
+            is_not_an_object: false,
         }
     }
 
@@ -100,7 +100,7 @@ impl RawEntry {
     }
 
     fn problem(&self) -> Option<Problem> {
-        if self.not_an_object {
+        if self.is_not_an_object {
             return Some(Problem::NotAnObject { what: "the entry" });
         }
 

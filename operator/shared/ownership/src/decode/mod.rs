@@ -40,7 +40,7 @@ impl DecodedEntries {
     }
 
     pub(crate) fn from_value(value: &Value) -> Result<Self, ReadError> {
-        Self::from_deserializer(value).map_err(read_error)
+        Self::from_deserializer(value).map_err(to_read_error)
     }
 
     pub(crate) fn from_json(json: &[u8]) -> Result<Self, ReadError> {
@@ -49,7 +49,7 @@ impl DecodedEntries {
         }
 
         let mut deserializer = serde_json::Deserializer::from_slice(json);
-        let entries = Self::from_deserializer(&mut deserializer).map_err(read_error)?;
+        let entries = Self::from_deserializer(&mut deserializer).map_err(to_read_error)?;
         deserializer.end().map_err(ReadError::Json)?;
         Ok(entries)
     }
@@ -74,12 +74,13 @@ impl DecodedEntries {
     fn report_ignored(&mut self) {
         if self.total > MAX_ENTRIES {
             let ignored = self.total - MAX_ENTRIES;
-            self.undecodable.push(Undecodable::new(Problem::TooManyEntries { ignored }));
+            let problem = Problem::TooManyEntries { ignored };
+            self.undecodable.push(Undecodable::without_manager(problem));
         }
     }
 }
 
-fn read_error(error: serde_json::Error) -> ReadError {
+fn to_read_error(error: serde_json::Error) -> ReadError {
     // The visitors accept any value inside the list, so only the outermost type can be wrong.
     if error.is_data() { ReadError::NotAList } else { ReadError::Json(error) }
 }

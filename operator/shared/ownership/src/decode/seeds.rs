@@ -59,7 +59,7 @@ impl<'de> DeserializeSeed<'de> for EntrySeed {
 
 impl EntrySeed {
     fn not_an_object() -> RawEntry {
-        RawEntry { not_an_object: true, ..RawEntry::default() }
+        RawEntry { is_not_an_object: true, ..RawEntry::default() }
     }
 }
 
@@ -208,7 +208,8 @@ impl<'a> NodeSeed<'a> {
         Ok(())
     }
 
-    fn not_an_object(self) -> bool {
+    /// Records that the node is not an object. Returns `false`, because it is not in the field set.
+    fn reject_non_object(self) -> bool {
         let what = if self.depth == 0 { "fieldsV1" } else { "a value in fieldsV1" };
         self.tree.fail(Problem::NotAnObject { what });
         false
@@ -227,6 +228,7 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
         let mut has_children = false;
         while let Some(key) = map.next_key_seed(KeySeed)? {
             match key {
+                // After a problem, the remaining keys are only skipped.
                 _ if self.tree.problem.is_some() => {}
                 Ok(ParsedKey::Child(_)) if self.tree.nodes.len() >= MAX_ELEMENTS => {
                     self.tree.fail(Problem::TooManyElements);
@@ -240,6 +242,8 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
                 Ok(ParsedKey::Unknown) => {}
                 Err(problem) => self.tree.fail(problem),
             }
+
+            // Only the value of a child is read.
             map.next_value::<IgnoredAny>()?;
         }
 
@@ -248,18 +252,19 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
     }
 
     fn visit_unit<E>(self) -> Result<bool, E> {
+        // `null` counts as a leaf, like `{}`.
         Ok(true)
     }
 
-    visit_booleans_and_numbers!(self => self.not_an_object());
+    visit_booleans_and_numbers!(self => self.reject_non_object());
 
     fn visit_str<E>(self, _: &str) -> Result<bool, E> {
-        Ok(self.not_an_object())
+        Ok(self.reject_non_object())
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<bool, A::Error> {
         skip_list(list)?;
-        Ok(self.not_an_object())
+        Ok(self.reject_non_object())
     }
 }
 

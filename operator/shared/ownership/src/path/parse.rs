@@ -83,7 +83,7 @@ pub(super) fn query(text: &str) -> Result<Vec<Segment>, PathError> {
     }
 
     let mut parser = Parser { text, position: 0 };
-    parser.path().map_err(|problem| PathError {
+    parser.parse_path().map_err(|problem| PathError {
         path: truncate(text),
         at: parser.position,
         problem,
@@ -122,13 +122,13 @@ impl<'a> Parser<'a> {
         self.position += self.rest().len() - self.rest().trim_start().len();
     }
 
-    fn path(&mut self) -> Result<Vec<Segment>, PathProblem> {
+    fn parse_path(&mut self) -> Result<Vec<Segment>, PathProblem> {
         self.skip_spaces();
         let has_braces = self.eat('{');
         self.skip_spaces();
 
         let mut segments = Vec::new();
-        while let Some(segment) = self.segment(segments.is_empty())? {
+        while let Some(segment) = self.parse_segment(segments.is_empty())? {
             segments.push(segment);
             if segments.len() > MAX_SEGMENTS {
                 return Err(PathProblem::TooManySegments);
@@ -150,13 +150,13 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses the next segment, if one follows. Only the first name may lack its dot.
-    fn segment(&mut self, is_first: bool) -> Result<Option<Segment>, PathProblem> {
+    fn parse_segment(&mut self, is_first: bool) -> Result<Option<Segment>, PathProblem> {
         let has_dot = self.eat('.');
         let segment = match self.peek() {
             Some('.') => return Err(PathProblem::RecursiveDescent),
-            Some('[') => self.bracket()?,
-            _ if has_dot => self.name()?,
-            Some(next) if is_first && (next == '\\' || !ends_name(next)) => self.name()?,
+            Some('[') => self.parse_bracket()?,
+            _ if has_dot => self.parse_name()?,
+            Some(next) if is_first && (next == '\\' || !ends_name(next)) => self.parse_name()?,
             _ => return Ok(None),
         };
         Ok(Some(segment))
@@ -164,7 +164,7 @@ impl<'a> Parser<'a> {
 
     /// Parses an unquoted name. A backslash escapes the next character, as in kubectl's JSONPath:
     /// `annotations.example\.com/x`.
-    fn name(&mut self) -> Result<Segment, PathProblem> {
+    fn parse_name(&mut self) -> Result<Segment, PathProblem> {
         let start = self.position;
         let mut name = String::new();
         while let Some(character) = self.peek() {
@@ -192,30 +192,30 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses `[]`, `[=value]`, `[a=1,b=2]`, `['name']`, `[*]` or `[0]`.
-    fn bracket(&mut self) -> Result<Segment, PathProblem> {
+    fn parse_bracket(&mut self) -> Result<Segment, PathProblem> {
         self.expect('[', PathProblem::Unexpected)?;
         self.skip_spaces();
         if self.eat(']') {
             return Ok(Segment::One(Element::Key(Key::new([]))));
         }
         if self.eat('=') {
-            let value = self.value()?;
+            let value = self.parse_value()?;
             self.expect(']', PathProblem::Unclosed)?;
             return Ok(Segment::One(Element::Value(value)));
         }
 
-        self.key_fields_or_word()
+        self.parse_key_fields_or_word()
     }
 
     /// Parses `a=1,b=2]`, or a word that stands alone in the brackets. Both start with a name, so
     /// only the character after that name tells them apart.
-    fn key_fields_or_word(&mut self) -> Result<Segment, PathProblem> {
+    fn parse_key_fields_or_word(&mut self) -> Result<Segment, PathProblem> {
         let mut fields: Vec<(Box<str>, Literal)> = Vec::new();
         loop {
             self.skip_spaces();
             let start = self.position;
             let is_quoted = matches!(self.peek(), Some('\'' | '"'));
-            let name = if is_quoted { self.quoted()? } else { self.key_name()? };
+            let name = if is_quoted { self.parse_quoted()? } else { self.parse_key_name()? };
             self.skip_spaces();
 
             if !self.eat('=') {
@@ -236,7 +236,7 @@ impl<'a> Parser<'a> {
                 self.position = start;
                 return Err(PathProblem::DuplicateKey);
             }
-            fields.push((name.into(), self.value()?));
+            fields.push((name.into(), self.parse_value()?));
 
             if !self.eat(',') {
                 self.expect(']', PathProblem::Unclosed)?;
@@ -246,7 +246,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses the unquoted name before `=`. If no `=` follows, it may be an index or `*`.
-    fn key_name(&mut self) -> Result<String, PathProblem> {
+    fn parse_key_name(&mut self) -> Result<String, PathProblem> {
         if self.peek() == Some('?') {
             return Err(PathProblem::Filter);
         }
@@ -265,12 +265,12 @@ impl<'a> Parser<'a> {
 
     /// Parses the value after `=`: JSON, a single-quoted string, or a bare word. A bare word is a
     /// string unless it is a number, `true`, `false` or `null`.
-    fn value(&mut self) -> Result<Literal, PathProblem> {
+    fn parse_value(&mut self) -> Result<Literal, PathProblem> {
         self.skip_spaces();
         let value = match self.peek() {
             None => return Err(PathProblem::Unclosed),
-            Some('\'') => Literal::Text(self.quoted()?.into()),
-            Some('"' | '{' | '[') => Literal::from_value(&self.json::<Value>()?),
+            Some('\'') => Literal::Text(self.parse_quoted()?.into()),
+            Some('"' | '{' | '[') => Literal::from_value(&self.parse_json::<Value>()?),
             Some(_) => {
                 let rest = self.rest();
                 let end = rest.find([',', ']']).ok_or(PathProblem::Unclosed)?;
@@ -288,9 +288,9 @@ impl<'a> Parser<'a> {
 
     /// Parses a JSON string, or a string in single quotes in which a backslash escapes the next
     /// character.
-    fn quoted(&mut self) -> Result<String, PathProblem> {
+    fn parse_quoted(&mut self) -> Result<String, PathProblem> {
         if self.peek() == Some('"') {
-            return self.json();
+            return self.parse_json();
         }
 
         let mut text = String::new();
@@ -312,7 +312,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses one JSON value.
-    fn json<T: DeserializeOwned>(&mut self) -> Result<T, PathProblem> {
+    fn parse_json<T: DeserializeOwned>(&mut self) -> Result<T, PathProblem> {
         let mut values = serde_json::Deserializer::from_str(self.rest()).into_iter::<T>();
         match values.next() {
             Some(Ok(value)) => {

@@ -1,6 +1,6 @@
 //! Parses a target's annotations.
 //!
-//! Annotations are parsed only here. An invalid one gives a [`AnnotationProblem`] with its key and
+//! Annotations are parsed only here. An invalid one gives an [`AnnotationProblem`] with its key and
 //! value, and stops the target's updates.
 
 mod managers;
@@ -17,9 +17,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use self::{
     managers::Adopt,
-    nearest::nearest,
+    nearest::nearest_annotation,
     problem::AnnotationProblem,
-    read::{AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, read, target_name},
+    read::{AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, parse_annotations, target_name},
     repo::{InvalidRepo, RepoSlug},
     settings::{Hold, TargetSettings},
     source::{InvalidSource, Source},

@@ -8,7 +8,7 @@ const MAX_LENGTH: usize = 40;
 const MIN_LENGTH_FOR_TWO_TYPOS: usize = 5;
 
 /// Returns the annotation with the most similar name, if it is similar enough.
-pub fn nearest(name: &str) -> Option<AnnotationKey> {
+pub fn nearest_annotation(name: &str) -> Option<AnnotationKey> {
     AnnotationKey::of_workloads()
         .filter_map(|key| Some((key, count_typos(name, key.as_str())?)))
         .min_by_key(|(_, typos)| *typos)
@@ -20,7 +20,7 @@ pub fn nearest(name: &str) -> Option<AnnotationKey> {
 pub(super) fn nearest_gate(name: &str) -> Option<AnnotationKey> {
     use AnnotationKey::{Approval, MinAge, Window};
 
-    let by_spelling = nearest(name);
+    let by_spelling = nearest_annotation(name);
     let name = name.to_lowercase();
 
     if by_spelling == Some(Approval) || name.contains("approv") {
@@ -83,6 +83,6 @@ mod tests {
         #[case] name: &str,
         #[case] expected: Option<AnnotationKey>,
     ) {
-        assert_eq!(nearest(name), expected);
+        assert_eq!(nearest_annotation(name), expected);
     }
 }

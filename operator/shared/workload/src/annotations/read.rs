@@ -25,10 +25,8 @@ use crate::{
 
 /// Kubernetes' default for `progressDeadlineSeconds`, also used for kinds without that field.
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(600);
-/// The most unknown annotations that are reported.
-const MAX_UNKNOWN: usize = 10;
-/// The most misspelt gates that are reported.
-const MAX_MISSPELT: usize = 3;
+const MAX_REPORTED_UNKNOWN_NAMES: usize = 10;
+const MAX_REPORTED_MISSPELT_GATES: usize = 3;
 const EXPECTED_DURATION: &str = "expected a duration such as 90s, 30m or 1h30m";
 
 /// The parts of a workload that its annotations refer to.
@@ -82,12 +80,12 @@ impl fmt::Display for ParsedAnnotations {
 }
 
 /// Parses a workload's annotations under `prefix`, and applies the defaults.
-pub fn read(
+pub fn parse_annotations(
     prefix: &AnnotationPrefix,
-    subject: AnnotatedWorkload<'_>,
-    support: EnabledFeatures,
+    workload: AnnotatedWorkload<'_>,
+    features: EnabledFeatures,
 ) -> ParsedAnnotations {
-    let annotations = subject
+    let annotations = workload
         .annotations
         .iter()
         .filter_map(|(key, value)| Some((prefix.strip(key)?, value.as_str())))
@@ -97,9 +95,10 @@ pub fn read(
         return ParsedAnnotations::NotFollowed;
     }
 
-    match reader.settings(subject, support) {
+    match reader.parse_settings(workload, features) {
         Some(settings) if reader.problems.is_empty() => {
-            let unknown = reader.unknown_names().take(MAX_UNKNOWN).map(excerpt).collect();
+            let unknown =
+                reader.unknown_names().take(MAX_REPORTED_UNKNOWN_NAMES).map(excerpt).collect();
             ParsedAnnotations::Followed { settings: Box::new(settings), unknown }
         }
         _ => ParsedAnnotations::Problems(reader.problems),
@@ -121,16 +120,26 @@ pub fn target_name(
     parse_target_name(annotation.map(String::as_str), kind, name).ok()
 }
 
+/// Why a workload has no target name. Each message is printed after the annotation's name.
+#[derive(Debug, thiserror::Error)]
+enum TargetNameError {
+    #[error("expected a DNS name of at most 245 characters")]
+    InvalidAnnotation,
+    #[error("it is needed, because the workload's own name is too long for it")]
+    WorkloadNameTooLong,
+}
+
 /// Parses the `target` annotation, or derives the default from the workload's name.
 fn parse_target_name(
     annotation: Option<&str>,
     kind: &str,
     name: &str,
-) -> Result<TargetName, &'static str> {
+) -> Result<TargetName, TargetNameError> {
     match annotation {
-        Some(text) => text.parse().map_err(|_| "expected a DNS name of at most 245 characters"),
-        None => TargetName::default_for(kind, name)
-            .map_err(|_| "it is needed, because the workload's own name is too long for it"),
+        Some(text) => text.parse().map_err(|_| TargetNameError::InvalidAnnotation),
+        None => {
+            TargetName::default_for(kind, name).map_err(|_| TargetNameError::WorkloadNameTooLong)
+        }
     }
 }
 
@@ -157,11 +166,11 @@ struct GateSettings {
 }
 
 impl<'a> AnnotationReader<'a> {
-    /// The order of the steps is the order in which their problems are reported.
-    fn settings(
+    /// Parses every setting. Problems are reported in the order of these steps.
+    fn parse_settings(
         &mut self,
-        subject: AnnotatedWorkload<'_>,
-        support: EnabledFeatures,
+        workload: AnnotatedWorkload<'_>,
+        features: EnabledFeatures,
     ) -> Option<TargetSettings> {
         use AnnotationKey as Key;
 
@@ -169,19 +178,19 @@ impl<'a> AnnotationReader<'a> {
         let repo = self.parse(Key::Repo, str::parse::<Source>);
         let image = self
             .parse(Key::Image, |text| text.parse::<Repository>().map_err(|error| error.problem()));
-        let containers = self.containers(subject);
-        let target = self.target(subject);
-        let scaled_object = self.scaled_object(support);
+        let containers = self.choose_containers(workload);
+        let target = self.parse_target(workload);
+        let scaled_object = self.parse_scaled_object(features);
         let fixed_tag = repo.as_ref().and_then(Source::fixed_tag);
         let is_registry = repo.as_ref().is_some_and(Source::is_registry);
 
         // Which versions count.
         let has_tag_pattern = self.has(Key::TagPattern);
-        let mut tag_pattern = self.rule::<TagPattern>(Key::TagPattern).unwrap_or_default();
-        let tag_template = self.rule::<TagTemplate>(Key::TagTemplate);
-        let range = self.rule::<Range>(Key::Range);
-        let prereleases = self.flag(Key::Prereleases).unwrap_or(false);
-        let min_age = self.duration(Key::MinAge);
+        let mut tag_pattern = self.parse_rule::<TagPattern>(Key::TagPattern).unwrap_or_default();
+        let tag_template = self.parse_rule::<TagTemplate>(Key::TagTemplate);
+        let range = self.parse_rule::<Range>(Key::Range);
+        let prereleases = self.parse_flag(Key::Prereleases).unwrap_or(false);
+        let min_age = self.parse_duration(Key::MinAge);
         if fixed_tag.is_some() {
             self.check_for_fixed_tag();
         } else if is_registry {
@@ -194,8 +203,8 @@ impl<'a> AnnotationReader<'a> {
         }
 
         // How the image is checked.
-        let mut digest = self.flag(Key::Digest);
-        let image_check = self.image_check(support, digest == Some(true));
+        let mut digest = self.parse_flag(Key::Digest);
+        let image_check = self.parse_image_check(features, digest == Some(true));
         let needs_digest = fixed_tag.is_some() || (is_registry && min_age.as_secs() > 0);
         if needs_digest && image_check == ImageCheck::Skip {
             let problem = "a fixed tag, and min-age for a registry, need the registry's digests";
@@ -203,28 +212,28 @@ impl<'a> AnnotationReader<'a> {
         }
 
         // When an update may start. Pinning ensures that the approved image is the one that runs.
-        let gates = self.gates(fixed_tag.is_some());
+        let gates = self.parse_gates(fixed_tag.is_some());
         let pins_approved_image = gates.approval.is_some() && image_check == ImageCheck::Required;
         if digest.is_none() && (needs_digest || pins_approved_image) {
             digest = Some(true);
         }
 
         // How the rollout runs.
-        let pause = self.choice(Key::Pause);
-        let deadline = self.deadline(subject.progress_deadline);
-        let bake = self.duration(Key::Bake);
-        let on_failure = self.choice(Key::OnFailure).unwrap_or_default();
-        let mode = self.choice(Key::Mode).unwrap_or_default();
+        let pause = self.parse_choice(Key::Pause);
+        let deadline = self.parse_deadline(workload.progress_deadline);
+        let bake = self.parse_duration(Key::Bake);
+        let on_failure = self.parse_choice(Key::OnFailure).unwrap_or_default();
+        let mode = self.parse_choice(Key::Mode).unwrap_or_default();
 
         // What a person has stopped or allowed.
-        let hold = self.hold(fixed_tag);
-        let allow = self.tag(Key::Allow).map(|tag| normalize_version(tag, fixed_tag));
+        let hold = self.parse_hold(fixed_tag);
+        let allow = self.parse_tag(Key::Allow).map(|tag| normalize_version(tag, fixed_tag));
         let take_over = self.parse(Key::TakeOver, managers::parse_take_over).unwrap_or_default();
         let adopt = self.parse(Key::Adopt, managers::parse_adopt);
 
-        let fail_fast = self.flag(Key::FailFast).unwrap_or(false);
-        let group = self.group(subject);
-        let before = self.migration();
+        let fail_fast = self.parse_flag(Key::FailFast).unwrap_or(false);
+        let group = self.parse_group(workload);
+        let before = self.parse_migration();
 
         let containers = containers?;
         Some(TargetSettings {
@@ -235,7 +244,7 @@ impl<'a> AnnotationReader<'a> {
             target: target?,
             scaled_object,
             tag_pattern,
-            lists_releases: has_tag_pattern,
+            has_tag_pattern,
             tag_template,
             range,
             prereleases,
@@ -296,23 +305,23 @@ impl<'a> AnnotationReader<'a> {
     }
 
     /// Parses a pattern, a template or a range.
-    fn rule<T: FromStr<Err = InvalidRule>>(&mut self, key: AnnotationKey) -> Option<T> {
+    fn parse_rule<T: FromStr<Err = InvalidRule>>(&mut self, key: AnnotationKey) -> Option<T> {
         self.parse(key, |text| text.parse::<T>().map_err(|error| error.problem().to_owned()))
     }
 
     /// Parses an annotation whose values are an enum.
-    fn choice<T: belay_api::NamedValue>(&mut self, key: AnnotationKey) -> Option<T> {
+    fn parse_choice<T: belay_api::NamedValue>(&mut self, key: AnnotationKey) -> Option<T> {
         self.parse(key, |text| {
             let choices: Vec<_> = T::ALL.iter().map(|choice| choice.as_str()).collect();
             text.parse().map_err(|_| format!("expected {}", choices.join(" or ")))
         })
     }
 
-    fn flag(&mut self, key: AnnotationKey) -> Option<bool> {
+    fn parse_flag(&mut self, key: AnnotationKey) -> Option<bool> {
         self.parse(key, |text| text.parse().map_err(|_| "expected true or false"))
     }
 
-    fn duration(&mut self, key: AnnotationKey) -> Duration {
+    fn parse_duration(&mut self, key: AnnotationKey) -> Duration {
         let default = match key.default_value() {
             DefaultValue::Value(text) => text.parse().unwrap_or_default(),
             DefaultValue::Required | DefaultValue::Absent | DefaultValue::Derived(_) => {
@@ -322,7 +331,7 @@ impl<'a> AnnotationReader<'a> {
         self.parse(key, |text| text.parse().map_err(|_| EXPECTED_DURATION)).unwrap_or(default)
     }
 
-    fn tag(&mut self, key: AnnotationKey) -> Option<String> {
+    fn parse_tag(&mut self, key: AnnotationKey) -> Option<String> {
         let text = self.value(key)?;
         let is_valid =
             !text.is_empty() && text.chars().count() <= limits::TAG && !has_space_or_control(text);
@@ -336,21 +345,21 @@ impl<'a> AnnotationReader<'a> {
         Some(text.to_owned())
     }
 
-    fn hold(&mut self, fixed_tag: Option<&str>) -> Option<Hold> {
-        let text = self.tag(AnnotationKey::Hold)?;
+    fn parse_hold(&mut self, fixed_tag: Option<&str>) -> Option<Hold> {
+        let text = self.parse_tag(AnnotationKey::Hold)?;
         match text.as_str() {
-            "true" => Some(Hold::Here),
+            "true" => Some(Hold::Running),
             // `false` means "not held". No release would have that tag.
             "false" => None,
             _ => Some(Hold::Tag(normalize_version(text, fixed_tag))),
         }
     }
 
-    fn containers(&mut self, subject: AnnotatedWorkload<'_>) -> Option<ChosenContainers> {
-        let choice = ContainerChoice::of(|key| self.value(key));
-        match choice.followed(subject.containers, subject.applied) {
+    fn choose_containers(&mut self, workload: AnnotatedWorkload<'_>) -> Option<ChosenContainers> {
+        let choice = ContainerChoice::from_annotations(|key| self.value(key));
+        match choice.followed(workload.containers, workload.applied) {
             Ok(followed) => {
-                let left_out = choice.left_out(subject.containers, &followed);
+                let left_out = choice.left_out(workload.containers, &followed);
                 Some(ChosenContainers { followed, left_out })
             }
             Err(problem) => {
@@ -360,9 +369,9 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    fn target(&mut self, subject: AnnotatedWorkload<'_>) -> Option<TargetName> {
+    fn parse_target(&mut self, workload: AnnotatedWorkload<'_>) -> Option<TargetName> {
         let annotation = self.value(AnnotationKey::Target);
-        match parse_target_name(annotation, subject.kind, subject.name) {
+        match parse_target_name(annotation, workload.kind, workload.name) {
             Ok(name) => Some(name),
             Err(problem) => {
                 self.reject(AnnotationKey::Target, problem);
@@ -371,20 +380,20 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    fn scaled_object(&mut self, support: EnabledFeatures) -> Option<String> {
+    fn parse_scaled_object(&mut self, features: EnabledFeatures) -> Option<String> {
         self.parse(AnnotationKey::ScaledObject, |text| {
             if !is_dns1123_subdomain(text) {
                 return Err("expected the name of a ScaledObject");
             }
-            if !support.scaled_objects {
+            if !features.scaled_objects {
                 return Err("not supported by this version of Belay");
             }
             Ok(text.to_owned())
         })
     }
 
-    fn group(&mut self, subject: AnnotatedWorkload<'_>) -> Option<String> {
-        if subject.kind == WorkloadKind::CronJob.as_str() && !self.has(AnnotationKey::Group) {
+    fn parse_group(&mut self, workload: AnnotatedWorkload<'_>) -> Option<String> {
+        if workload.kind == WorkloadKind::CronJob.as_str() && !self.has(AnnotationKey::Group) {
             let problem = "a CronJob needs it, because only the other members can test a release";
             self.reject(AnnotationKey::Group, problem);
         }
@@ -398,7 +407,7 @@ impl<'a> AnnotationReader<'a> {
     }
 
     /// Parses `before`, which names the CronJob that is the template of the migration.
-    fn migration(&mut self) -> Option<String> {
+    fn parse_migration(&mut self) -> Option<String> {
         self.parse(AnnotationKey::Before, |text| {
             if !is_dns1123_subdomain(text) {
                 return Err("expected the name of a CronJob in the same namespace");
@@ -443,9 +452,9 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    fn image_check(&mut self, support: EnabledFeatures, wants_digest: bool) -> ImageCheck {
-        let check = self.choice(AnnotationKey::ImageCheck).unwrap_or_default();
-        if check == ImageCheck::Skip && !support.image_check_skip {
+    fn parse_image_check(&mut self, features: EnabledFeatures, wants_digest: bool) -> ImageCheck {
+        let check = self.parse_choice(AnnotationKey::ImageCheck).unwrap_or_default();
+        if check == ImageCheck::Skip && !features.image_check_skip {
             let problem = "this operator is not configured to permit skip";
             self.reject(AnnotationKey::ImageCheck, problem);
         } else if check == ImageCheck::Skip && wants_digest {
@@ -456,7 +465,7 @@ impl<'a> AnnotationReader<'a> {
     }
 
     /// Parses `deadline`. Its default is the workload's own `progressDeadlineSeconds`.
-    fn deadline(&mut self, progress_deadline: Option<i32>) -> Duration {
+    fn parse_deadline(&mut self, progress_deadline: Option<i32>) -> Duration {
         let annotated =
             self.parse(AnnotationKey::Deadline, |text| match text.parse::<Duration>() {
                 Ok(deadline) if deadline.as_secs() > 0 => Ok(deadline),
@@ -474,10 +483,10 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    fn gates(&mut self, is_fixed_tag: bool) -> GateSettings {
+    fn parse_gates(&mut self, is_fixed_tag: bool) -> GateSettings {
         let earlier_problem_count = self.problems.len();
 
-        let approval = self.choice(AnnotationKey::Approval);
+        let approval = self.parse_choice(AnnotationKey::Approval);
         if is_fixed_tag && approval.is_some_and(|approval| approval != Approval::All) {
             self.reject(AnnotationKey::Approval, "digests are neither minor nor major; use all");
         }
@@ -485,7 +494,7 @@ impl<'a> AnnotationReader<'a> {
 
         let mut problems = self.problems.split_off(earlier_problem_count);
         let misspelt = self.unknown_names().filter_map(|name| self.misspelt_gate(name));
-        problems.extend(misspelt.take(MAX_MISSPELT));
+        problems.extend(misspelt.take(MAX_REPORTED_MISSPELT_GATES));
 
         GateSettings { approval, window, problems }
     }

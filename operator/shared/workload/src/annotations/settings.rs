@@ -27,7 +27,7 @@ pub struct TargetSettings {
     pub scaled_object: Option<String>,
     pub tag_pattern: TagPattern,
     /// Whether `tag-pattern` is set, which requires listing releases.
-    pub lists_releases: bool,
+    pub has_tag_pattern: bool,
     /// If absent, Belay keeps the form of the running tag.
     pub tag_template: Option<TagTemplate>,
     /// If absent, Belay follows GitHub's latest release.
@@ -82,7 +82,7 @@ impl TargetSettings {
 
     /// Whether releases must be listed, because GitHub's latest release is not enough.
     pub fn needs_release_list(&self) -> bool {
-        self.range.is_some() || self.lists_releases
+        self.range.is_some() || self.has_tag_pattern
     }
 }
 
@@ -90,7 +90,7 @@ impl TargetSettings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Hold {
     /// The target stays at the version that is running.
-    Here,
+    Running,
     /// The target stays at this release tag or image tag.
     Tag(String),
 }
@@ -99,7 +99,7 @@ impl Hold {
     /// The annotation's value.
     pub fn as_str(&self) -> &str {
         match self {
-            Self::Here => "true",
+            Self::Running => "true",
             Self::Tag(tag) => tag,
         }
     }

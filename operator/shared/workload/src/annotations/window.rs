@@ -23,7 +23,7 @@ const DAYS: [&str; DAYS_PER_WEEK] =
 /// A day's name may be shortened to this many letters.
 const MIN_DAY_LETTERS: usize = 3;
 /// The dashes that word processors put in place of `-`.
-const DASHES: [char; 6] = ['‐', '‑', '‒', '–', '—', '−'];
+const TYPOGRAPHIC_DASHES: [char; 6] = ['‐', '‑', '‒', '–', '—', '−'];
 const MINUTES_PER_DAY: u16 = 24 * 60;
 
 /// One or more weekly windows. Different spellings of the same windows are equal.
@@ -104,7 +104,7 @@ impl FromStr for Windows {
         }
 
         let mut windows = text
-            .replace(DASHES, "-")
+            .replace(TYPOGRAPHIC_DASHES, "-")
             .split([';', '\n'])
             .filter(|part| !part.trim().is_empty())
             .map(parse_window)

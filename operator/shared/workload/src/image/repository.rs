@@ -69,7 +69,7 @@ impl Repository {
 
     /// Like [`Self::is_mirror_of`], but also accepts a mirror that puts a prefix before the path,
     /// as `cache.example/ghcr/acme/web` does for `ghcr.io/acme/web`. Either one may be the mirror.
-    pub fn is_copy_of(&self, other: &Self) -> bool {
+    pub fn is_mirror_ignoring_prefix(&self, other: &Self) -> bool {
         if self.is_mirror_of(other) {
             return true;
         }
@@ -103,7 +103,9 @@ impl FromStr for Repository {
         if !is_host(host) {
             return Err(invalid("its host is not a host name or address with optional port"));
         }
-        check_path(path).map_err(invalid)?;
+        if let Some(problem) = find_path_problem(path) {
+            return Err(invalid(problem));
+        }
 
         let is_alias = HUB_ALIASES.iter().any(|alias| alias.eq_ignore_ascii_case(host));
         let host = if is_alias { HUB.to_owned() } else { host.to_ascii_lowercase() };
@@ -113,16 +115,16 @@ impl FromStr for Repository {
     }
 }
 
-/// Checks the part of a repository that follows the host, and returns its problem.
-fn check_path(path: &str) -> Result<(), &'static str> {
+/// Returns what is wrong with the part of a repository that follows the host, if anything.
+fn find_path_problem(path: &str) -> Option<&'static str> {
     if path.contains('@') {
-        Err("it must not have a digest")
+        Some("it must not have a digest")
     } else if path.contains(':') {
-        Err("it must not have a tag")
+        Some("it must not have a tag")
     } else if !path.split('/').all(is_path_component) {
-        Err("its path must be lower-case letters and digits, joined by '.', '_', '-' or '/'")
+        Some("its path must be lower-case letters and digits, joined by '.', '_', '-' or '/'")
     } else {
-        Ok(())
+        None
     }
 }
 

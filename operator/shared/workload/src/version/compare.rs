@@ -8,7 +8,7 @@ use std::{borrow::Cow, fmt};
 
 use super::{
     NumberKind, TagPattern,
-    pattern::COMMIT,
+    pattern::COMMIT_PLACEHOLDER,
     suffix::{self, Stage, Token},
 };
 
@@ -66,9 +66,9 @@ impl Version {
     /// Describes the numbering scheme. Returns the suffix with `#` for each build number, and the
     /// kinds of the first `count` numbers followed by those of the build numbers.
     pub fn shape(&self, count: usize) -> (String, Vec<NumberKind>) {
-        let (shape, builds) = suffix::shape(&self.suffix);
+        let shape = suffix::shape(&self.suffix);
         let numbers: Vec<_> = (0..count).map(|index| self.number(index).into()).collect();
-        (shape, NumberKind::of_all(&numbers, &builds))
+        (shape.text, NumberKind::guess_all(&numbers, &shape.build_numbers))
     }
 
     /// Whether one of the two versions has a date in a position where the other has none.
@@ -104,9 +104,10 @@ impl Version {
 
     fn looks_like_commit(&self, number: u64, pattern: &TagPattern) -> bool {
         // If the commit or the build has a known place in the tag, this number is something else.
-        let has_other_place =
-            pattern.has_commit() || pattern.has_build() || self.product.contains(COMMIT);
-        !has_other_place && NumberKind::of(number.into()).is_commit()
+        let has_other_place = pattern.has_commit()
+            || pattern.has_build()
+            || self.product.contains(COMMIT_PLACEHOLDER);
+        !has_other_place && NumberKind::guess(number.into()).is_commit()
     }
 
     /// Whether both have the same major and minor number.
@@ -153,12 +154,12 @@ impl Version {
             && self.suffix == other.suffix
             && !self.build.is_empty()
             && !other.build.is_empty()
-            && suffix::is_alike(&join(&self.build), &join(&other.build));
+            && suffix::has_same_words(&join(&self.build), &join(&other.build));
         self.has_same_numbers_or_is_commit(other) && !are_builds
     }
 
     /// The first three numbers, which are all that a range compares.
-    pub fn semantic(&self) -> semver::Version {
+    pub fn to_semver(&self) -> semver::Version {
         semver::Version::new(self.major(), self.minor(), self.number(2))
     }
 
@@ -174,9 +175,9 @@ fn join<'t>(tokens: impl IntoIterator<Item = &'t Token>) -> String {
 
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.semantic().fmt(f)?;
+        self.to_semver().fmt(f)?;
 
-        // `semantic` has only the first three numbers.
+        // `to_semver` has only the first three numbers.
         for number in self.numbers.iter().skip(3) {
             write!(f, ".{number}")?;
         }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{image::is_tag, text::has_only_hex_digits};
 
 /// The name of the revision in the Releases that Belay creates.
-pub const APPLICATION: &str = "application";
+pub const APPLICATION_REVISION: &str = "application";
 
 const ALGORITHM: &str = "sha256:";
 /// A digest is shortened to this many digits, as container tools do.
@@ -70,7 +70,7 @@ impl VersionId {
 
     /// Returns the name of the Release that Belay creates for this version of a target.
     pub fn release_name(&self, target: &TargetName) -> String {
-        let signature = Signature::of(target.as_str(), [(APPLICATION, self.as_str())]);
+        let signature = Signature::of(target.as_str(), [(APPLICATION_REVISION, self.as_str())]);
         release_name(target, &signature)
     }
 }

@@ -12,7 +12,7 @@ mod template;
 
 pub use self::{
     compare::Version,
-    id::{APPLICATION, VersionId},
+    id::{APPLICATION_REVISION, VersionId},
     number::NumberKind,
     order::Rank,
     parse::TagParts,

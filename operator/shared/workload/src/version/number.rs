@@ -43,7 +43,8 @@ enum Meaning {
 }
 
 impl NumberKind {
-    pub fn of(number: u128) -> Self {
+    /// Guesses the kind of a number from its digits alone.
+    pub fn guess(number: u128) -> Self {
         if number <= MAX_COUNTER {
             return Self { meaning: Meaning::Counter, digits: COUNTER_DIGITS };
         }
@@ -63,14 +64,14 @@ impl NumberKind {
     }
 
     /// The kinds of a version's numbers, followed by those of the build numbers in its suffix.
-    pub(super) fn of_all(numbers: &[u128], builds: &[u128]) -> Vec<Self> {
+    pub(super) fn guess_all(numbers: &[u128], builds: &[u128]) -> Vec<Self> {
         let mut kinds = Vec::with_capacity(numbers.len() + builds.len());
         let mut follows_date = false;
 
         // A build number is judged as if it stood in the position of the patch number.
         let builds = builds.iter().map(|build| (PATCH_POSITION, build));
         for (position, number) in numbers.iter().enumerate().chain(builds) {
-            let mut kind = Self::of(*number);
+            let mut kind = Self::guess(*number);
             if kind.is_counter_at(position, follows_date) {
                 kind.meaning = Meaning::Counter;
             }
@@ -80,8 +81,8 @@ impl NumberKind {
         kinds
     }
 
-    /// A short number late in the version is a counter, even if it looks like a date, as `2048` and
-    /// `2310` do.
+    /// Whether the number's position makes it a counter. A short number late in the version is one,
+    /// even if it looks like a date, as `2048` and `2310` do.
     fn is_counter_at(self, position: usize, follows_date: bool) -> bool {
         if follows_date && !self.is_long() {
             return true;

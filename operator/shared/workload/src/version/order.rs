@@ -33,7 +33,7 @@ impl VersionId {
 }
 
 impl Rank {
-    pub fn of(tag: &str, pattern: &TagPattern, published: Option<Timestamp>) -> Self {
+    pub fn from_tag(tag: &str, pattern: &TagPattern, published: Option<Timestamp>) -> Self {
         VersionId::from(tag).rank(pattern, published)
     }
 
@@ -93,7 +93,7 @@ impl Rank {
 
     /// A total order for listing candidates, unlike [`Self::compare`]. The best sorts last, and
     /// releases with a version sort above those without.
-    pub fn order(&self, other: &Self) -> Ordering {
+    pub fn total_cmp(&self, other: &Self) -> Ordering {
         self.version.cmp(&other.version).then_with(|| self.published.cmp(&other.published))
     }
 }

@@ -8,13 +8,13 @@ use belay_api::limits;
 
 use super::{
     Version,
-    pattern::COMMIT,
+    pattern::COMMIT_PLACEHOLDER,
     suffix::{self, SEPARATORS, Token},
 };
 use crate::text::starts_with_digit;
 
 /// Separators between a product's name and its version.
-const AFTER_PRODUCT: [char; 5] = ['-', '_', '/', '@', '.'];
+const PRODUCT_SEPARATORS: [char; 5] = ['-', '_', '/', '@', '.'];
 /// Prefixes that mark a plain number as a build number, as in `b4600`.
 const BUILD_PREFIXES: [&str; 4] = ["b", "r", "build", "rev"];
 /// The length of a date such as `2026-01-02`.
@@ -31,15 +31,15 @@ pub struct TagParts<'t> {
 
 impl<'t> TagParts<'t> {
     /// Splits a tag at its version, if it has one.
-    pub fn of(tag: &'t str) -> Option<Self> {
+    pub fn parse(tag: &'t str) -> Option<Self> {
         if tag.len() > limits::TAG {
             return None;
         }
-        Self::after_commit(tag).or_else(|| Self::search(tag))
+        Self::search_after_commit(tag).or_else(|| Self::search(tag))
     }
 
     /// Finds the version in a tag from CI, such as `main-4f1c9a2-58`.
-    fn after_commit(tag: &'t str) -> Option<Self> {
+    fn search_after_commit(tag: &'t str) -> Option<Self> {
         let commit = tag.split(SEPARATORS).find(|word| suffix::may_be_commit(word))?;
         let (before, after) = tag.split_once(commit)?;
         let after_separator = after.get(1..)?;
@@ -103,7 +103,7 @@ impl<'t> TagParts<'t> {
             return false;
         }
 
-        let word = self.prefix.rsplit(AFTER_PRODUCT).next().unwrap_or_default();
+        let word = self.prefix.rsplit(PRODUCT_SEPARATORS).next().unwrap_or_default();
         let is_build = BUILD_PREFIXES.contains(&word)
             && !suffix::is_commit(&format!("{word}{}", self.numbers));
         self.is_separate_word() || self.is_dotted() || is_build
@@ -112,7 +112,7 @@ impl<'t> TagParts<'t> {
     /// Whether the version is a separate word, as in `web-v1.2` but not `python3.12`.
     pub fn is_separate_word(&self) -> bool {
         let name = self.prefix.strip_suffix(['v', 'V']).unwrap_or(self.prefix);
-        name.is_empty() || name.ends_with(AFTER_PRODUCT)
+        name.is_empty() || name.ends_with(PRODUCT_SEPARATORS)
     }
 
     /// Whether the version has more than one number.
@@ -126,7 +126,7 @@ impl<'t> TagParts<'t> {
             Some(without_v) if self.is_separate_word() => without_v,
             _ => self.prefix,
         };
-        name.trim_end_matches(AFTER_PRODUCT)
+        name.trim_end_matches(PRODUCT_SEPARATORS)
     }
 
     /// Parses the parts. Returns `None` if they are no version after all.
@@ -219,7 +219,7 @@ fn starts_with_date(text: &str) -> bool {
 /// the same product.
 fn replace_commit(name: &str) -> String {
     match name.split(SEPARATORS).find(|word| suffix::is_commit_in_name(word)) {
-        Some(commit) => name.replacen(commit, COMMIT, 1),
+        Some(commit) => name.replacen(commit, COMMIT_PLACEHOLDER, 1),
         None => name.to_owned(),
     }
 }
@@ -233,7 +233,7 @@ impl Version {
 
     /// Finds the version in a tag that may start with a product name: `app@2.9.2`, `b4600`.
     pub fn find(tag: &str) -> Option<Self> {
-        TagParts::of(tag)?.version()
+        TagParts::parse(tag)?.version()
     }
 }
 

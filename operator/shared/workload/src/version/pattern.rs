@@ -12,9 +12,9 @@ use super::{
 use crate::text::{is_hex_digit, starts_with_digit};
 
 const EXPECTED: &str = "a tag pattern";
-const VERSION: &str = "{version}";
-pub(super) const COMMIT: &str = "{commit}";
-const BUILD: &str = "{build}";
+const VERSION_PLACEHOLDER: &str = "{version}";
+pub(super) const COMMIT_PLACEHOLDER: &str = "{commit}";
+const BUILD_PLACEHOLDER: &str = "{build}";
 const COMMIT_LENGTHS: RangeInclusive<usize> = 6..=64;
 /// [`TagPattern::tags_of`] tries at most this many optional characters one at a time.
 const MAX_TRIED_ALONE: usize = 4;
@@ -99,7 +99,9 @@ impl TagPattern {
         let optional_count =
             pieces.filter(|piece| matches!(piece, PatternPiece::Optional(_))).count();
 
-        let mut tags = vec![self.render(version, |_| true), self.render(version, |_| false)];
+        let with_all = self.render(version, |_| true);
+        let with_none = self.render(version, |_| false);
+        let mut tags = vec![with_all, with_none];
         for alone in 0..optional_count.min(MAX_TRIED_ALONE) {
             tags.push(self.render(version, |index| index == alone));
         }
@@ -201,20 +203,21 @@ impl FromStr for TagPattern {
             return Err(invalid("it is longer than 200 characters"));
         }
 
-        let Some((before, after)) = text.split_once(VERSION) else {
+        let Some((before, after)) = text.split_once(VERSION_PLACEHOLDER) else {
             return Err(invalid("it must contain {version}"));
         };
-        if after.contains(VERSION) {
+        if after.contains(VERSION_PLACEHOLDER) {
             return Err(invalid("it must contain {version} only once"));
         }
 
-        let before = parse_pieces(before).map_err(invalid)?;
-        let after = parse_pieces(after).map_err(invalid)?;
+        let invalid_piece = |error: PieceError| InvalidRule::new(EXPECTED, text, error.to_string());
+        let before = parse_pieces(before).map_err(invalid_piece)?;
+        let after = parse_pieces(after).map_err(invalid_piece)?;
 
         if has_adjacent_placeholders(&before, &after) {
             return Err(invalid("two placeholders need a character between them"));
         }
-        if text.strip_suffix(BUILD).unwrap_or(text).contains(BUILD) {
+        if text.strip_suffix(BUILD_PLACEHOLDER).unwrap_or(text).contains(BUILD_PLACEHOLDER) {
             return Err(invalid("{build} can only be at its end"));
         }
 
@@ -232,7 +235,23 @@ fn has_adjacent_placeholders(before: &[PatternPiece], after: &[PatternPiece]) ->
         || before.windows(2).chain(after.windows(2)).any(|pair| pair.iter().all(is_placeholder))
 }
 
-fn parse_pieces(text: &str) -> Result<Vec<PatternPiece>, &'static str> {
+/// Why the text before or after `{version}` is invalid.
+#[derive(Debug, thiserror::Error)]
+enum PieceError {
+    #[error("each '?' must follow the character that may be missing")]
+    StrayQuestionMark,
+    #[error("only {{version}}, {{commit}} and {{build}} can appear in braces")]
+    UnknownPlaceholder,
+    #[error(
+        "it is not a glob or regular expression: only '?' and placeholders such as \
+         {{version}} are special, and no tag has any of * [ ] \\ ^ ~ :"
+    )]
+    ForbiddenCharacter,
+    #[error("no tag has spaces or control characters")]
+    SpaceOrControl,
+}
+
+fn parse_pieces(text: &str) -> Result<Vec<PatternPiece>, PieceError> {
     let mut pieces = Vec::new();
     let mut characters = text.chars();
     loop {
@@ -246,19 +265,14 @@ fn parse_pieces(text: &str) -> Result<Vec<PatternPiece>, &'static str> {
             None => return Ok(pieces),
             Some('?') => match pieces.pop() {
                 Some(PatternPiece::Required(character)) => PatternPiece::Optional(character),
-                _ => return Err("each '?' must follow the character that may be missing"),
+                _ => return Err(PieceError::StrayQuestionMark),
             },
-            Some('{' | '}') => {
-                return Err("only {version}, {commit} and {build} can appear in braces");
-            }
+            Some('{' | '}') => return Err(PieceError::UnknownPlaceholder),
             Some('*' | '[' | ']' | '\\' | '^' | '~' | ':') => {
-                return Err(
-                    "it is not a glob or regular expression: only '?' and placeholders such as \
-                     {version} are special, and no tag has any of * [ ] \\ ^ ~ :",
-                );
+                return Err(PieceError::ForbiddenCharacter);
             }
             Some(character) if character.is_whitespace() || character.is_control() => {
-                return Err("no tag has spaces or control characters");
+                return Err(PieceError::SpaceOrControl);
             }
             Some(character) => PatternPiece::Required(character),
         };
@@ -268,10 +282,10 @@ fn parse_pieces(text: &str) -> Result<Vec<PatternPiece>, &'static str> {
 
 /// If `text` starts with `{commit}` or `{build}`, returns that piece and the rest of the text.
 fn strip_placeholder(text: &str) -> Option<(PatternPiece, &str)> {
-    if let Some(rest) = text.strip_prefix(COMMIT) {
+    if let Some(rest) = text.strip_prefix(COMMIT_PLACEHOLDER) {
         return Some((PatternPiece::Commit, rest));
     }
-    text.strip_prefix(BUILD).map(|rest| (PatternPiece::Build, rest))
+    text.strip_prefix(BUILD_PLACEHOLDER).map(|rest| (PatternPiece::Build, rest))
 }
 
 display_as_text!(TagPattern);

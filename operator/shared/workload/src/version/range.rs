@@ -25,7 +25,7 @@ impl Range {
     /// Whether `version` is in the range. Its suffix is ignored (`2.0.0-rc.1` is in `^2` and not in
     /// `^1.9`), unless a comparator names the same version with a suffix.
     pub fn contains(&self, version: &Version) -> bool {
-        let without_suffix = version.semantic();
+        let without_suffix = version.to_semver();
         let pre = Prerelease::new(&version.dotted_suffix()).unwrap_or_default();
         let with_suffix = semver::Version { pre, ..without_suffix.clone() };
 
@@ -121,7 +121,7 @@ fn split_comparators(text: &str) -> Result<Vec<String>, AlternativeError> {
     Ok(comparators)
 }
 
-/// A comparator needs an operator or a wildcard.
+/// Checks that a comparator has an operator or a wildcard.
 fn check_comparator(comparator: &str) -> Result<(), AlternativeError> {
     let has_wildcard =
         comparator.split(['.', '-', '+']).any(|part| matches!(part, "*" | "x" | "X"));

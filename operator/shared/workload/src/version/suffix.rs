@@ -17,24 +17,24 @@ const MIN_COMMIT_LENGTH: usize = 7;
 /// Some build pipelines abbreviate it further.
 const SHORT_COMMIT_LENGTH: usize = 6;
 
-const PRERELEASES: &[&str] =
+const PRERELEASE_WORDS: &[&str] =
     &["alpha", "beta", "rc", "cr", "pre", "prerelease", "preview", "milestone", "snapshot"];
 /// These mean a prerelease only if a number follows: `-dev.3` is one, but `-dev` is often an image
 /// with a shell.
-const CHANNELS: &[&str] =
+const CHANNEL_WORDS: &[&str] =
     &["dev", "nightly", "canary", "next", "edge", "test", "unstable", "experimental", "ea"];
 /// Words that name no variant, and whose numbers count builds.
-const BUILDS: &[&str] = &[
+const BUILD_WORDS: &[&str] = &[
     "r", "rev", "p", "patch", "post", "fix", "hotfix", "security", "build", "ls", "sp", "up",
     "update",
 ];
 /// Words that name a variant, and whose numbers count its builds.
-const EDITIONS: &[&str] = &["b", "ce", "ee", "ci", "run", "eksbuild", "gke"];
+const EDITION_WORDS: &[&str] = &["b", "ce", "ee", "ci", "run", "eksbuild", "gke"];
 /// Words that name no variant, and say nothing about a number. `t` and `z` occur in timestamps.
-const FILLERS: &[&str] = &["stable", "lts", "final", "ga", "release", "t", "z"];
+const FILLER_WORDS: &[&str] = &["stable", "lts", "final", "ga", "release", "t", "z"];
 /// Words that are followed by a platform's version, as in `jdk21`, and never by a build number. So
 /// a tag with a higher number there is not reported as a possible update.
-const PLATFORMS: &[&str] = &[
+const PLATFORM_WORDS: &[&str] = &[
     "alpine", "debian", "ubuntu", "ubi", "el", "rhel", "ltsc", "arm", "armv", "amd", "x", "cpuv",
     "cu", "cuda", "rocm", "java", "jdk", "jre", "openjdk", "temurin", "corretto", "node", "php",
     "py", "python", "ruby", "scala", "pg", "postgres", "mysql", "mariadb",
@@ -106,7 +106,7 @@ pub fn may_be_commit(word: &str) -> bool {
 
     match word.parse() {
         // Counters and dates have no leading zero.
-        Ok(number) => word.starts_with('0') || NumberKind::of(number).is_commit(),
+        Ok(number) => word.starts_with('0') || NumberKind::guess(number).is_commit(),
         // Only a full hash is too long to parse.
         Err(_) => true,
     }
@@ -176,13 +176,13 @@ struct WordRoles {
 fn word_roles(before: &[Token], word: &Token, next: Option<&Token>) -> WordRoles {
     let is_numbered = matches!(next, Some(Token::Number(_) | Token::Commit));
 
-    if word.is_in(PRERELEASES) || (is_numbered && word.is_in(CHANNELS)) {
+    if word.is_in(PRERELEASE_WORDS) || (is_numbered && word.is_in(CHANNEL_WORDS)) {
         WordRoles { word: Role::Prerelease, following_numbers: Some(Role::Prerelease) }
-    } else if word.is_in(BUILDS) {
+    } else if word.is_in(BUILD_WORDS) {
         WordRoles { word: Role::Build, following_numbers: Some(Role::Build) }
-    } else if word.is_in(FILLERS) {
+    } else if word.is_in(FILLER_WORDS) {
         WordRoles { word: Role::Build, following_numbers: None }
-    } else if word.is_in(EDITIONS) || ends_k3s(before, word) {
+    } else if word.is_in(EDITION_WORDS) || ends_k3s(before, word) {
         WordRoles { word: Role::Variant, following_numbers: Some(Role::Build) }
     } else {
         WordRoles { word: Role::Variant, following_numbers: Some(Role::Variant) }
@@ -206,13 +206,14 @@ fn ends_k3s(before: &[Token], word: &Token) -> bool {
     word.is_in(&["s"]) && matches!(before, [.., letter, Token::Number(_)] if letter.is_in(&["k"]))
 }
 
-/// Commits and dates are never part of a variant, whichever word comes before them.
+/// Whether the tokens start with a commit or a date. Those are never part of a variant, whichever
+/// word comes before them.
 fn starts_with_commit_or_date(tokens: &[Token]) -> bool {
     match tokens {
         [Token::Commit, ..]
         // A year, a month and a day.
         | [Token::Number(2000..=2099), Token::Number(1..=12), Token::Number(1..=31), ..] => true,
-        [Token::Number(number), ..] => NumberKind::of(*number).is_long(),
+        [Token::Number(number), ..] => NumberKind::guess(*number).is_long(),
         _ => false,
     }
 }
@@ -233,7 +234,7 @@ fn starts_with_revision(before: &[Token], tokens: &[Token]) -> bool {
     }
 }
 
-/// A suffix has the lowest stage of any of its tokens, so `rc.1-alpine` is a prerelease.
+/// Returns the lowest stage of any of the tokens, so that `rc.1-alpine` is a prerelease.
 pub(super) fn stage(tokens: &[Token]) -> Stage {
     roles(tokens)
         .map(|(_, role)| match role {
@@ -250,25 +251,32 @@ pub(super) fn variant(tokens: &[Token]) -> impl Iterator<Item = &Token> {
     roles(tokens).filter(|(_, role)| *role == Role::Variant).map(|(token, _)| token)
 }
 
+/// A suffix, split into what stays the same between builds and what changes.
+pub(super) struct SuffixShape {
+    /// The suffix with `#` for each build number.
+    pub(super) text: String,
+    pub(super) build_numbers: Vec<u128>,
+}
+
 /// Separates what stays the same between builds from the build numbers.
 ///
 /// `rc.1-debian-12-r4` gives `debian-12-r-#` and the build number 4. The prerelease is dropped, and
 /// a commit becomes `@`.
-pub(super) fn shape(tokens: &[Token]) -> (String, Vec<u128>) {
+pub(super) fn shape(tokens: &[Token]) -> SuffixShape {
     let mut parts = Vec::new();
-    let mut builds = Vec::new();
+    let mut build_numbers = Vec::new();
     for (token, role) in roles(tokens) {
         match (token, role) {
             (_, Role::Prerelease) => {}
             (Token::Commit, _) => parts.push("@".to_owned()),
             (Token::Number(number), Role::Build) => {
                 parts.push("#".to_owned());
-                builds.push(*number);
+                build_numbers.push(*number);
             }
             _ => parts.push(token.to_string()),
         }
     }
-    (parts.join("-"), builds)
+    SuffixShape { text: parts.join("-"), build_numbers }
 }
 
 /// Whether two suffixes first differ in a number that may count builds, although Belay takes it for
@@ -280,13 +288,13 @@ pub(super) fn may_count_builds(left: &[Token], right: &[Token]) -> bool {
         matches!(first_difference, (Some(Token::Number(_)), Some(Token::Number(_))));
 
     let last_word = left.iter().take(common).rfind(|token| matches!(token, Token::Word(_)));
-    let follows_platform = last_word.is_some_and(|word| word.is_in(PLATFORMS));
+    let follows_platform = last_word.is_some_and(|word| word.is_in(PLATFORM_WORDS));
 
     differs_in_number && !follows_platform
 }
 
 /// Whether two suffixes differ only in their numbers and commits.
-pub fn is_alike(left: &str, right: &str) -> bool {
+pub fn has_same_words(left: &str, right: &str) -> bool {
     let Some(left) = tokenize(left) else { return false };
     let Some(right) = tokenize(right) else { return false };
 

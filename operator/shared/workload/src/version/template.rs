@@ -100,7 +100,7 @@ impl Placeholder {
 
 /// Removes a suffix such as `-r10`. The suffix of a prerelease or a variant stays.
 fn without_build_suffix(version: &str) -> &str {
-    let Some(parts) = TagParts::of(version) else { return version };
+    let Some(parts) = TagParts::parse(version) else { return version };
 
     let is_final = parts.version().is_some_and(|parsed| parsed.is_final());
     if is_final { version.strip_suffix(parts.suffix).unwrap_or(version) } else { version }
@@ -188,6 +188,7 @@ pub fn possible_tags(
     let mut possible = BTreeSet::new();
     for tag in guesses {
         let Some(version) = pattern.version_of(&tag) else { continue };
+        // No commit is needed, because a template with one never matches above.
         let rendered = template.render(&tag, version, None);
         if rendered.as_deref() == Some(image_tag) && possible.len() < MAX_POSSIBLE_TAGS {
             possible.insert(tag);
@@ -235,7 +236,7 @@ impl FromStr for TagTemplate {
     }
 }
 
-/// Returns `None` if a brace does not start a placeholder.
+/// Splits a template into text and placeholders. Returns `None` if a brace starts no placeholder.
 fn parse_pieces(text: &str) -> Option<Vec<TemplatePiece>> {
     let mut pieces = Vec::new();
     let mut rest = text;

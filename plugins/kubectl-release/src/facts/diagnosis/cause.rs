@@ -71,7 +71,7 @@ pub struct Cause {
     /// What happened to this target. It is empty if the reason says it all.
     pub message: String,
     /// What Belay will do by itself, and when.
-    pub wait: Option<String>,
+    pub upcoming_action: Option<String>,
     pub(super) explanation: Option<Explanation>,
 }
 
@@ -83,7 +83,7 @@ impl Cause {
             step,
             reason: reason.to_owned(),
             message: String::new(),
-            wait: None,
+            upcoming_action: None,
             explanation: None,
         }
     }
@@ -131,13 +131,13 @@ pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
         .or_else(|| from_selection(evidence))
         .or_else(|| evidence.pod.map(from_pod))
         .or_else(|| from_observe_mode(evidence))?;
-    Some(Cause { wait: describe_wait(evidence), ..cause })
+    Some(Cause { upcoming_action: describe_wait(evidence), ..cause })
 }
 
 fn from_stall(evidence: &Evidence<'_>) -> Option<Cause> {
     let stalled = evidence.state.stalled.as_ref()?;
     let step = stalled.reason.map_or(UpdateStep::Apply, StalledReason::step);
-    let cause = Cause::new(CauseOrigin::Stall, Severity::Broken, step, &stalled.word);
+    let cause = Cause::new(CauseOrigin::Stall, Severity::Broken, step, &stalled.reason_text);
     Some(cause.with_message(&stalled.message).explained_by::<StalledReason>())
 }
 
@@ -152,7 +152,7 @@ fn from_state(evidence: &Evidence<'_>) -> Option<Cause> {
         TargetReadyReason::Unknown => (Severity::Unclear, UpdateStep::Policy),
         _ => return None,
     };
-    let cause = Cause::new(CauseOrigin::State, severity, step, &state.word);
+    let cause = Cause::new(CauseOrigin::State, severity, step, &state.reason_text);
     Some(cause.with_message(&state.message).explained_by::<TargetReadyReason>())
 }
 
@@ -171,14 +171,14 @@ fn from_progress(evidence: &Evidence<'_>) -> Option<Cause> {
     }
 
     let severity = if is_held_up(evidence.state) { Severity::Broken } else { Severity::Busy };
-    let cause = Cause::new(CauseOrigin::Progress, severity, step, &progressing.word);
+    let cause = Cause::new(CauseOrigin::Progress, severity, step, &progressing.reason_text);
     Some(cause.with_message(&progressing.message).explained_by::<ProgressingReason>())
 }
 
 fn from_pod(pod: &TroubledPod) -> Cause {
     let step = if pod.cannot_pull() { UpdateStep::Image } else { UpdateStep::Rollout };
-    let cause = Cause::new(CauseOrigin::Pod, Severity::Broken, step, &pod.line.word);
-    Cause { explanation: pod.explanation(), ..cause.with_message(&pod.line.brief()) }
+    let cause = Cause::new(CauseOrigin::Pod, Severity::Broken, step, &pod.line.status);
+    Cause { explanation: pod.explanation(), ..cause.with_message(&pod.line.log_line()) }
 }
 
 fn from_hold(evidence: &Evidence<'_>) -> Option<Cause> {
@@ -188,12 +188,12 @@ fn from_hold(evidence: &Evidence<'_>) -> Option<Cause> {
 }
 
 fn from_rollback(evidence: &Evidence<'_>) -> Option<Cause> {
-    let why = evidence.rolled_back?;
+    let why = evidence.rollback_reason?;
     if waits_for_something_else(evidence) {
         return None;
     }
 
-    let reason = &evidence.state.word;
+    let reason = &evidence.state.reason_text;
     let cause = Cause::new(CauseOrigin::Rollback, Severity::Broken, UpdateStep::Rollout, reason);
     Some(cause.with_message(why).explained_by::<TargetReadyReason>())
 }
@@ -228,8 +228,10 @@ fn from_candidate(evidence: &Evidence<'_>) -> Option<Cause> {
 
     let is_paused = evidence.live.is_some_and(|live| live.is_paused);
     let explanation = match gate {
-        Some(Gate::InFlight) if is_paused => Some(Explanation::of(ProgressingReason::TargetPaused)),
-        gate => gate.map(Explanation::of),
+        Some(Gate::InFlight) if is_paused => {
+            Some(Explanation::from_reason(ProgressingReason::TargetPaused))
+        }
+        gate => gate.map(Explanation::from_reason),
     };
 
     let origin = CauseOrigin::Candidate { tag: candidate.tag.clone(), gate };
@@ -272,5 +274,5 @@ fn describe_wait(evidence: &Evidence<'_>) -> Option<String> {
         Some(explanation) => explanation.clause(),
         None => waiting.reason.to_string(),
     };
-    Some(format!("In {}: {meaning}.", age::between(evidence.now, until)))
+    Some(format!("In {}: {meaning}.", age::format_between(evidence.now, until)))
 }

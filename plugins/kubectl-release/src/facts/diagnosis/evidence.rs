@@ -19,10 +19,10 @@ pub(super) struct Evidence<'a> {
     pub prefix: &'a AnnotationPrefix,
     pub status: &'a TargetStatus,
     pub state: &'a TargetSummary,
-    /// `None` if the workload is missing or could not be read.
+    /// The workload, or `None` if it is missing or could not be read.
     pub live: Option<&'a LiveWorkload>,
     /// Why the target is `RolledBack`, if it is.
-    pub rolled_back: Option<&'a str>,
+    pub rollback_reason: Option<&'a str>,
     pub stuck: Option<&'a StuckRelease>,
     pub pod: Option<&'a TroubledPod>,
     /// The names to put into suggested commands.

@@ -23,7 +23,7 @@ pub use self::{
     remark::Remark,
 };
 use super::{
-    explanation::{Placeholders, names_in},
+    explanation::{Placeholders, collect_placeholders},
     history::rollback_cause,
     live::LiveWorkload,
     obstacle::{StuckRelease, TroubledPod},
@@ -38,16 +38,16 @@ pub struct Diagnosis {
     /// Why the target is not simply running its newest version. It is `None` if all is well.
     pub cause: Option<Cause>,
     /// Why the target is `RolledBack`. That is also the cause, unless a newer version waits.
-    pub rolled_back: Option<String>,
+    pub rollback_reason: Option<String>,
     /// A newer release that does not deploy unless somebody acts.
     pub stuck: Option<StuckRelease>,
     /// The first pod of the newest revision that has a problem.
     pub pod: Option<TroubledPod>,
     /// What the operator lacks for this target.
-    pub setup: Vec<SetupProblem>,
+    pub setup_problems: Vec<SetupProblem>,
     pub remarks: Vec<Remark>,
     /// What to do, best first. A step is either a sentence or a command that can be pasted.
-    pub next: Vec<String>,
+    pub next_steps: Vec<String>,
     /// How to deploy a blocked version again. That is a person's choice, and never a next step.
     pub retry: Option<Retry>,
 }
@@ -55,7 +55,7 @@ pub struct Diagnosis {
 impl Diagnosis {
     /// Diagnoses a target. `namespace` is set if suggested commands need `-n`. The more parts the
     /// snapshot has, the more exact the result is.
-    pub fn of(
+    pub fn new(
         snapshot: &Snapshot,
         prefix: &AnnotationPrefix,
         namespace: Option<&str>,
@@ -63,11 +63,11 @@ impl Diagnosis {
     ) -> Self {
         let no_status = TargetStatus::default();
         let status = snapshot.status().unwrap_or(&no_status);
-        let state = TargetSummary::of(snapshot.status());
-        let live = snapshot.workload().map(|workload| LiveWorkload::of(workload, prefix));
-        let pod = TroubledPod::all(snapshot).into_iter().next();
-        let stuck = StuckRelease::of(status);
-        let rolled_back = if state.reason == Some(TargetReadyReason::RolledBack) {
+        let state = TargetSummary::from_status(snapshot.status());
+        let live = snapshot.workload().map(|workload| LiveWorkload::from_object(workload, prefix));
+        let pod = TroubledPod::find_all(snapshot).into_iter().next();
+        let stuck = StuckRelease::from_status(status);
+        let rollback_reason = if state.reason == Some(TargetReadyReason::RolledBack) {
             Some(rollback_cause(snapshot).unwrap_or_else(|| state.message.clone()))
         } else {
             None
@@ -79,27 +79,37 @@ impl Diagnosis {
             status,
             state: &state,
             live: live.as_ref(),
-            rolled_back: rolled_back.as_deref(),
+            rollback_reason: rollback_reason.as_deref(),
             stuck: stuck.as_ref(),
             pod: pod.as_ref(),
             names: Placeholders {
                 pod: pod.as_ref().map(TroubledPod::name),
-                ..names_in(snapshot, prefix, namespace, now)
+                ..collect_placeholders(snapshot, prefix, namespace, now)
             },
             now,
         };
 
         let cause = cause::find(&evidence);
-        let setup = setup::problems(snapshot, prefix);
-        let remarks = remark::all(&evidence);
-        let Steps { next, retry } = steps::find(&evidence, cause.as_ref(), &setup);
+        let setup_problems = setup::find_problems(snapshot, prefix);
+        let remarks = remark::collect(&evidence);
+        let Steps { next, retry } = steps::find(&evidence, cause.as_ref(), &setup_problems);
 
-        Self { state, cause, rolled_back, stuck, pod, setup, remarks, next, retry }
+        Self {
+            state,
+            cause,
+            rollback_reason,
+            stuck,
+            pod,
+            setup_problems,
+            remarks,
+            next_steps: next,
+            retry,
+        }
     }
 
     /// The problems of the setup that are known to do harm.
     pub fn setup_faults(&self) -> impl Iterator<Item = &SetupProblem> {
-        self.setup.iter().filter(|problem| !problem.is_guess)
+        self.setup_problems.iter().filter(|problem| !problem.is_guess)
     }
 }
 

@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::evidence::Evidence;
 
-/// Updates work as they should despite these.
+/// The notes despite which updates work as they should.
 const GOOD_TO_KNOW: [Note; 6] = [
     Note::ChangedByAdmission,
     Note::ListTruncated,
@@ -17,20 +17,19 @@ const GOOD_TO_KNOW: [Note; 6] = [
     Note::Unauthenticated,
 ];
 
-/// These appear as the cause, as a next step, or beside the source.
+/// The notes that appear as the cause, as a next step, or beside the source.
 const SHOWN_ELSEWHERE: [Note; 3] =
     [Note::NextCommand, Note::NextReleaseUnclear, Note::TagFormDerived];
 
 /// A note of the status, ready to be shown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remark {
-    /// `None` if only a newer operator knows it.
+    /// The parsed reason, or `None` if only a newer operator knows it.
     pub note: Option<Note>,
     pub reason: String,
     pub message: String,
     pub is_warning: bool,
-    /// A suggested step.
-    pub next: Option<String>,
+    pub next_step: Option<String>,
 }
 
 impl Remark {
@@ -39,12 +38,17 @@ impl Remark {
     }
 }
 
-pub(super) fn all(evidence: &Evidence<'_>) -> Vec<Remark> {
-    evidence.status.conditions.iter().filter_map(|condition| remark(evidence, condition)).collect()
+pub(super) fn collect(evidence: &Evidence<'_>) -> Vec<Remark> {
+    evidence
+        .status
+        .conditions
+        .iter()
+        .filter_map(|condition| to_remark(evidence, condition))
+        .collect()
 }
 
 /// Returns `None` if the condition is not a note, or is shown elsewhere.
-fn remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
+fn to_remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
     // A note is a condition whose reason equals its type. Among the other conditions, that is true
     // only of `Ready`.
     let note = condition.type_.parse::<Note>().ok();
@@ -61,7 +65,7 @@ fn remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
         return None;
     }
 
-    let explanation = note.map(Explanation::of);
+    let explanation = note.map(Explanation::from_reason);
     let message = match explanation {
         Some(explanation) if condition.message.is_empty() => explanation.clause(),
         _ => condition.message.clone(),
@@ -72,6 +76,6 @@ fn remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
         reason: condition.type_.clone(),
         message,
         is_warning: note.is_none_or(|note| !GOOD_TO_KNOW.contains(&note)),
-        next: steps.into_iter().flatten().next(),
+        next_step: steps.into_iter().flatten().next(),
     })
 }

@@ -14,7 +14,7 @@ use crate::facts::{
     setup::SetupProblem,
 };
 
-/// Precedes an approval if the update would skip a Helm hook.
+/// The step that precedes an approval if the update would skip a Helm hook.
 const UPGRADE_WITH_HELM: &str = "if the chart's hook migrates data, set the chart's tag to the \
     new version and upgrade with --post-renderer-args=--accept-image; otherwise:";
 
@@ -34,7 +34,7 @@ pub(super) fn find(
     let adviser = Adviser {
         status: evidence.status,
         releases: &releases,
-        names: evidence.names,
+        placeholders: evidence.names,
         serves_nothing: serves_nothing(evidence),
         has_window: window.is_some(),
     };
@@ -48,7 +48,7 @@ pub(super) fn find(
     proposed.extend(for_stuck_release(evidence, &proposed));
 
     let mut steps = adviser.make_safe(proposed);
-    if let Some(approval) = steps.approval()
+    if let Some(approval) = steps.approval_position()
         && skips_a_hook(evidence)
     {
         steps.next.insert(approval, UPGRADE_WITH_HELM.to_owned());
@@ -58,19 +58,20 @@ pub(super) fn find(
 
 fn skips_a_hook(evidence: &Evidence<'_>) -> bool {
     let Some(live) = evidence.live else { return false };
-    let source = HelmRelease::of(live, &evidence.snapshot.helm);
-    review::skipped_hook(&source, live, evidence.prefix).is_some()
+    let helm_release = HelmRelease::from_records(live, &evidence.snapshot.helm_records);
+    review::skipped_hook(&helm_release, live, evidence.prefix).is_some()
 }
 
 fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> Vec<String> {
     match &cause.origin {
         CauseOrigin::Rollback => {
             let active = evidence.snapshot.active_release();
-            adviser
-                .after_block(active.and_then(|active| previous_release(adviser.releases, active)))
+            adviser.steps_after_block(
+                active.and_then(|active| previous_release(adviser.releases, active)),
+            )
         }
         CauseOrigin::Candidate { gate: Some(gate), .. } if is_block(*gate) => {
-            adviser.after_block(None)
+            adviser.steps_after_block(None)
         }
         CauseOrigin::Observing => command_to_end_observing(evidence).into_iter().collect(),
         _ => match cause.explanation {

@@ -141,7 +141,7 @@ impl Scene {
     }
 
     pub(crate) fn diagnosis(&self) -> Diagnosis {
-        Diagnosis::of(&self.snapshot(), &AnnotationPrefix::default(), None, at(NOW))
+        Diagnosis::new(&self.snapshot(), &AnnotationPrefix::default(), None, at(NOW))
     }
 
     fn cause(&self) -> Cause {
@@ -204,7 +204,7 @@ fn one_cause_applies(
 #[test]
 fn a_healthy_target_has_no_cause_and_no_step() {
     let diagnosis = ready().candidate("v0.4.0", Some(Gate::Lower)).diagnosis();
-    assert_eq!((diagnosis.cause, diagnosis.next, diagnosis.retry), (None, Vec::new(), None));
+    assert_eq!((diagnosis.cause, diagnosis.next_steps, diagnosis.retry), (None, Vec::new(), None));
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn every_stall_has_its_own_message_as_the_cause_and_a_next_step() {
     for reason in StalledReason::ALL {
         let diagnosis = Scene::stalled(*reason, "words").candidate("v0.5.1", None).diagnosis();
         assert_eq!(diagnosis.cause.unwrap().sentence(), format!("{reason}: words"));
-        assert!(!diagnosis.next.is_empty(), "{reason}");
+        assert!(!diagnosis.next_steps.is_empty(), "{reason}");
     }
 }
 
@@ -244,13 +244,13 @@ fn every_phase_of_a_crash_loop_reads_the_same(
     };
     let expected = "pod cart-1 app CrashLoopBackOff: exit code 3 (Error), 4 restarts";
     assert_eq!(scene.cause().sentence(), expected);
-    assert_eq!(scene.diagnosis().next[0], "kubectl logs cart-1 -c app --previous");
+    assert_eq!(scene.diagnosis().next_steps[0], "kubectl logs cart-1 -c app --previous");
 }
 
 #[test]
 fn the_words_of_a_message_choose_no_step() {
     let scene = Scene::progressing(ProgressingReason::Rolling).saying("the Job CrashLoopBackOff");
-    assert_eq!(scene.diagnosis().next, ["kubectl release status cart -w"]);
+    assert_eq!(scene.diagnosis().next_steps, ["kubectl release status cart -w"]);
 }
 
 #[rstest]
@@ -285,18 +285,23 @@ const RETRY: &str = "kubectl release resume cart --allow v0.5.0";
 #[case::while_pods_serve(failed().ran("v0.5.0", "Healthy"), "no Release is left")]
 #[case::if_it_never_worked(failed().without_pods().ran("v0.5.0", "Failed"), "no Release is left")]
 fn a_blocked_version_is_no_next_step(#[case] scene: Scene, #[case] first: &str) {
-    let Diagnosis { next, retry, .. } = scene.candidate("v0.5.0", Some(Gate::Blocked)).diagnosis();
-    assert!(next[0].starts_with(first), "{next:?}");
-    assert!(next.iter().all(|step| !step.contains("allow")), "{next:?}");
+    let Diagnosis { next_steps, retry, .. } =
+        scene.candidate("v0.5.0", Some(Gate::Blocked)).diagnosis();
+    assert!(next_steps[0].starts_with(first), "{next_steps:?}");
+    assert!(next_steps.iter().all(|step| !step.contains("allow")), "{next_steps:?}");
     assert_eq!(retry.unwrap().command, RETRY);
 }
 
 #[test]
 fn a_blocked_version_is_the_next_step_if_nothing_else_can_serve() {
     let scene = stalled(StalledReason::RollbackFailed).without_pods().ran("v0.5.0", "Healthy");
-    let Diagnosis { next, retry, .. } = scene.candidate("v0.5.0", Some(Gate::Blocked)).diagnosis();
-    assert!(next[0].starts_with("no pod serves") && next[0].contains("blocked v0.5.0"), "{next:?}");
-    assert_eq!((next[1].as_str(), retry), (RETRY, None));
+    let Diagnosis { next_steps, retry, .. } =
+        scene.candidate("v0.5.0", Some(Gate::Blocked)).diagnosis();
+    assert!(
+        next_steps[0].starts_with("no pod serves") && next_steps[0].contains("blocked v0.5.0"),
+        "{next_steps:?}"
+    );
+    assert_eq!((next_steps[1].as_str(), retry), (RETRY, None));
 }
 
 #[rstest]
@@ -311,7 +316,7 @@ fn nobody_is_told_to_publish_while_a_newer_version_waits(
     #[case] expected: &str,
 ) {
     let scene = scene.candidate("v0.6.0", Some(gate)).candidate("v0.5.0", Some(Gate::Blocked));
-    let next = scene.diagnosis().next;
+    let next = scene.diagnosis().next_steps;
     assert_eq!(next[0], format!("kubectl release {expected}"));
     assert!(next.iter().all(|step| !step.contains("publish")), "{next:?}");
 }

@@ -54,14 +54,14 @@ pub struct Finding {
     pub object: String,
     pub message: String,
     /// The message without this object's details, for a line about many objects.
-    pub shared: Option<&'static str>,
+    pub shared_message: Option<&'static str>,
     /// A suggested fix.
     pub fix: Option<String>,
-    /// Set for findings about the next `helm upgrade`.
+    /// The forecast, if the finding is about the next `helm upgrade`.
     pub forecast: Option<Forecast>,
-    /// Set for findings about one field. It appears in JSON and YAML output.
+    /// The field that the finding is about, as it appears in JSON and YAML output.
     pub field: Option<Value>,
-    /// Set for findings about a followed image.
+    /// The guard of the followed image that the finding is about.
     pub guard: Option<Guard>,
 }
 
@@ -77,7 +77,7 @@ impl Finding {
             level,
             object: object.into(),
             message: message.into(),
-            shared: None,
+            shared_message: None,
             fix: None,
             forecast: None,
             field: None,
@@ -86,32 +86,32 @@ impl Finding {
     }
 
     #[must_use]
-    pub fn shared(self, message: &'static str) -> Self {
-        Self { shared: Some(message), ..self }
+    pub fn with_shared_message(self, message: &'static str) -> Self {
+        Self { shared_message: Some(message), ..self }
     }
 
     /// Returns the message without the details of this particular object.
-    pub fn gist(&self) -> &str {
-        self.shared.unwrap_or(&self.message)
+    pub fn general_message(&self) -> &str {
+        self.shared_message.unwrap_or(&self.message)
     }
 
     /// Whether both findings say the same about their objects, and so can be printed as one line.
-    pub fn is_like(&self, other: &Self) -> bool {
+    pub fn can_merge_with(&self, other: &Self) -> bool {
         self.check == other.check
             && self.level == other.level
             && self.fix == other.fix
-            && self.gist() == other.gist()
+            && self.general_message() == other.general_message()
             && !self.object.is_empty()
             && !other.object.is_empty()
     }
 
     #[must_use]
-    pub fn fix(mut self, fix: impl Into<String>) -> Self {
+    pub fn with_fix(mut self, fix: impl Into<String>) -> Self {
         self.fix = Some(fix.into());
         self
     }
 
-    pub fn of_setup(check: Check, object: String, problem: SetupProblem) -> Self {
+    pub fn from_setup_problem(check: Check, object: String, problem: SetupProblem) -> Self {
         let level = if problem.is_guess { Level::Warning } else { Level::Error };
         let fix = if problem.fixes.is_empty() { None } else { Some(problem.fixes.join(" && ")) };
         Self { fix, ..Self::new(check, level, object, problem.message) }
@@ -124,7 +124,7 @@ impl Finding {
     }
 
     /// The finding in JSON and YAML output.
-    pub fn report(&self) -> Value {
+    pub fn to_json(&self) -> Value {
         let mut value = json!({
             "id": self.check.id(),
             "level": self.level.as_str(),
@@ -137,7 +137,7 @@ impl Finding {
             value["note"] = true.into();
         }
         if let Some(forecast) = &self.forecast {
-            value["forecast"] = forecast_report(forecast);
+            value["forecast"] = forecast_to_json(forecast);
         }
         if let Some(field) = &self.field {
             value["field"] = field.clone();
@@ -149,18 +149,18 @@ impl Finding {
     }
 }
 
-fn forecast_report(forecast: &Forecast) -> Value {
-    let image = &forecast.live;
+fn forecast_to_json(forecast: &Forecast) -> Value {
+    let image = &forecast.live_image;
     json!({
         "container": forecast.container,
         "image": image,
-        "helm3": outcome_report(&forecast.three, image),
-        "helm4": outcome_report(&forecast.four, image),
-        "helm3PostRenderer": outcome_report(&forecast.helm3_with_belay, image),
-        "helm4PostRenderer": outcome_report(&forecast.helm4_with_belay, image),
+        "helm3": outcome_to_json(&forecast.helm3, image),
+        "helm4": outcome_to_json(&forecast.helm4, image),
+        "helm3PostRenderer": outcome_to_json(&forecast.helm3_with_belay, image),
+        "helm4PostRenderer": outcome_to_json(&forecast.helm4_with_belay, image),
     })
 }
 
-fn outcome_report(outcome: &UpgradeOutcome, live_image: &str) -> Value {
+fn outcome_to_json(outcome: &UpgradeOutcome, live_image: &str) -> Value {
     json!({ "outcome": outcome.as_str(), "message": outcome.describe(live_image) })
 }

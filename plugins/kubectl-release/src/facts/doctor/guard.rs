@@ -80,7 +80,7 @@ impl Guards {
             return Guard::Off;
         }
 
-        let (policies, bindings) = match (self.policies.get(), self.bindings.get()) {
+        let (policies, bindings) = match (self.policies.as_result(), self.bindings.as_result()) {
             (Ok(policies), Ok(bindings)) => (policies, bindings),
             (Err(UnknownReason::NotServed(_)), _) => return Guard::Off,
             _ => return Guard::Unknown,
@@ -107,7 +107,7 @@ impl Guards {
         }
 
         let is_updated = live.annotations.contains_key(&prefix.key(AnnotationKey::Release))
-            || container.is_owned_by(&live.operator);
+            || container.is_owned_by(&live.operator_manager);
         if !is_updated {
             return Guard::Pending;
         }
@@ -180,7 +180,7 @@ mod tests {
         }));
 
         let prefix = AnnotationPrefix::default();
-        let live = LiveWorkload::of(&workload, &prefix);
+        let live = LiveWorkload::from_object(&workload, &prefix);
         let container = &live.containers[0];
         assert_eq!(guards.guard_for("shop", &live, container, &prefix), expected);
 

@@ -15,7 +15,7 @@ const VERSION_LABELS: [&str; 4] = [
 ];
 
 /// Returns the labels that name another version than `image`, each as `KEY=VALUE`.
-pub(super) fn outdated(labels: &Value, image: &str) -> Vec<String> {
+pub(super) fn find_outdated(labels: &Value, image: &str) -> Vec<String> {
     let Some(running) = version_numbers(&tag(image)) else { return Vec::new() };
 
     let mut outdated = Vec::new();
@@ -55,6 +55,6 @@ mod tests {
         #[case] image: &str,
         #[case] expected: bool,
     ) {
-        assert_eq!(outdated(&json!({ key: value }), image).len(), usize::from(expected));
+        assert_eq!(find_outdated(&json!({ key: value }), image).len(), usize::from(expected));
     }
 }

@@ -24,19 +24,19 @@ pub(super) fn check_owners(
     live: &LiveWorkload,
     container: &LiveContainer,
 ) -> Option<Finding> {
-    if !live.has_owners {
+    if !live.has_managed_fields {
         return None;
     }
 
     let field = format!("{}.image", container.name);
-    let operator = live.operator.as_str();
+    let operator = live.operator_manager.as_str();
     let others: Vec<_> =
         container.owners.iter().filter(|owner| owner.manager() != operator).collect();
 
     if let Some(gitops) = others.iter().find(|owner| is_gitops(owner.manager())) {
         let message = format!("{} owns {field}, so Belay does not update it", gitops.manager());
         let finding = target.finding(Check::GitOps, Level::Error, message);
-        return Some(finding.fix(target.command("why")));
+        return Some(finding.with_fix(target.command("why")));
     }
 
     if let Some(owner) = others.iter().find(|owner| !may_take_from(target, live, container, owner))
@@ -49,7 +49,9 @@ pub(super) fn check_owners(
             message += ", unless the operator's migrateFrom names that manager";
             level = Level::Warning;
         }
-        return Some(target.finding(Check::Owner, level, message).fix(target.command("adopt")));
+        return Some(
+            target.finding(Check::Owner, level, message).with_fix(target.command("adopt")),
+        );
     }
 
     let owners = container.managers().join(", ");
@@ -74,7 +76,7 @@ fn may_take_from(
     let take_over = setting(AnnotationKey::TakeOver).split(',');
     let take_over: Vec<_> = take_over.map(|manager| manager.trim().to_owned()).collect();
     let migrate_from = operator_of(target.snapshot)
-        .and_then(|operator| operator.values("migrate-from-field-manager").pop());
+        .and_then(|operator| operator.option_values("migrate-from-field-manager").pop());
     let tools = DeploymentTools { migrate_from, take_over: &take_over };
 
     let manager = owner.manager();
@@ -94,8 +96,8 @@ pub(super) fn check_overwritten(
     let ownership = Ownership::decode(workload.managed_fields());
     let container_path = live.workload_kind().container_path(&container.name);
     let image_path = live.workload_kind().image_path(&container.name);
-    let is_lost = has_applied(&ownership, &live.operator, &container_path)
-        && !has_applied(&ownership, &live.operator, &image_path);
+    let is_lost = has_applied(&ownership, &live.operator_manager, &container_path)
+        && !has_applied(&ownership, &live.operator_manager, &image_path);
     if !is_lost {
         return None;
     }
@@ -109,7 +111,7 @@ pub(super) fn check_overwritten(
     } else {
         target.command("why")
     };
-    Some(target.finding(Check::Overwritten, Level::Warning, message).fix(fix))
+    Some(target.finding(Check::Overwritten, Level::Warning, message).with_fix(fix))
 }
 
 /// Whether `manager` owns the field through server-side apply.

@@ -75,7 +75,8 @@ pub(super) struct SuggestedUpgrade {
 }
 
 impl SuggestedUpgrade {
-    /// `default_owners` are the managers whose images `belay` keeps without `--owner`.
+    /// Builds the command. `default_owners` are the managers whose images `belay` keeps without
+    /// `--owner`.
     pub(super) fn command(&self, record: &Record, default_owners: &[String]) -> String {
         let mut options = Vec::new();
         if self.fields.iter().any(|field| field.remedy != Remedy::Kept) {

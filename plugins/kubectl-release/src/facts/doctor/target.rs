@@ -30,13 +30,17 @@ use crate::{
 /// Runs all checks of one target.
 pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
     let status = target.snapshot.status().cloned().unwrap_or_default();
-    let diagnosis = Diagnosis::of(target.snapshot, target.prefix, target.namespace, now);
+    let diagnosis = Diagnosis::new(target.snapshot, target.prefix, target.namespace, now);
 
     let mut findings = vec![check_state(target, &diagnosis)];
     findings.extend(diagnosis.stuck.as_ref().map(|stuck| report_stuck(target, stuck)));
     findings.extend(diagnosis.remarks.iter().map(|remark| report_remark(target, remark)));
-    for problem in &diagnosis.setup {
-        findings.push(Finding::of_setup(Check::Setup, target.qualified_name(), problem.clone()));
+    for problem in &diagnosis.setup_problems {
+        findings.push(Finding::from_setup_problem(
+            Check::Setup,
+            target.qualified_name(),
+            problem.clone(),
+        ));
     }
     findings.extend(check_pause(target, &status, now));
 
@@ -61,20 +65,20 @@ fn check_workload(
     workload: &DynamicObject,
     is_image_accepted: bool,
 ) -> Vec<Finding> {
-    let live = LiveWorkload::of(workload, target.prefix);
+    let live = LiveWorkload::from_object(workload, target.prefix);
     let containers = followed_containers(target.snapshot, &live, target.prefix);
 
     let mut findings = Vec::new();
-    if !live.has_owners {
+    if !live.has_managed_fields {
         let message = "has no managedFields (they were cleared): ownership is unknown until the \
                        next server-side apply";
         findings.push(target.finding(Check::Tracking, Level::Warning, message));
     }
 
-    let source = HelmRelease::of(&live, &target.snapshot.helm);
-    if let Some(hook) = review::skipped_hook(&source, &live, target.prefix) {
+    let helm_release = HelmRelease::from_records(&live, &target.snapshot.helm_records);
+    if let Some(hook) = review::skipped_hook(&helm_release, &live, target.prefix) {
         let finding = target.finding(Check::SkippedHook, Level::Warning, hook.problem);
-        findings.push(finding.fix(hook.fix));
+        findings.push(finding.with_fix(hook.fix));
     }
     findings.extend(
         containers.iter().find_map(|container| check_version_labels(target, workload, container)),
@@ -85,7 +89,7 @@ fn check_workload(
         if !is_image_accepted {
             findings.extend(check_overwritten(target, &live, workload, container));
         }
-        findings.extend(check_helm_upgrade(target, &source, &live, container));
+        findings.extend(check_helm_upgrade(target, &helm_release, &live, container));
     }
     findings
 }
@@ -95,21 +99,26 @@ fn check_version_labels(
     workload: &DynamicObject,
     container: &LiveContainer,
 ) -> Option<Finding> {
-    let outdated = labels::outdated(&pod_metadata(workload)?["labels"], &container.image);
+    let outdated = labels::find_outdated(&pod_metadata(workload)?["labels"], &container.image);
     if outdated.is_empty() {
         return None;
     }
 
     let message = format!(
         "its pods run {}, but have the label {}, so monitoring may blame the wrong version",
-        container.tag(),
+        container.version(),
         outdated.join(" and "),
     );
     let fix = "take the version from the image's tag in your monitoring, or remove the label from \
                the chart's pod template";
     let shared = "the pods have a label with the chart's version, so monitoring may blame the \
                   wrong one";
-    Some(target.finding(Check::VersionLabel, Level::Note, message).shared(shared).fix(fix))
+    Some(
+        target
+            .finding(Check::VersionLabel, Level::Note, message)
+            .with_shared_message(shared)
+            .with_fix(fix),
+    )
 }
 
 fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
@@ -122,21 +131,21 @@ fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
         Some(TargetReadyReason::Stalled | TargetReadyReason::Failed) => Level::Error,
         Some(TargetReadyReason::RolledBack | TargetReadyReason::Unknown) => Level::Warning,
         _ if cause.is_some_and(|cause| cause.severity == Severity::Broken) => Level::Warning,
-        None if state.is_observed() => Level::Note,
+        None if state.is_in_observe_mode() => Level::Note,
         None => Level::Warning,
         Some(_) => Level::Ok,
     };
 
-    let word = match &state.stalled {
-        Some(stalled) => format!("{} ({})", state.word, stalled.word),
-        None => state.word.clone(),
+    let headline = match &state.stalled {
+        Some(stalled) => format!("{} ({})", state.reason_text, stalled.reason_text),
+        None => state.reason_text.clone(),
     };
-    let details = match (&diagnosis.rolled_back, cause) {
+    let details = match (&diagnosis.rollback_reason, cause) {
         (Some(why), _) => why.clone(),
         (None, Some(cause)) => cause.text(),
         (None, None) => state.message.clone(),
     };
-    let message = if details.is_empty() { word } else { format!("{word}: {details}") };
+    let message = if details.is_empty() { headline } else { format!("{headline}: {details}") };
     let finding = target.finding(Check::Summary, level, message);
     if level <= Level::Note {
         return finding;
@@ -145,24 +154,27 @@ fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
     // Skip the fixes that the check of the setup prints. A step that ends in a colon only
     // introduces the step after it, so it cannot stand alone.
     let step = diagnosis
-        .next
+        .next_steps
         .iter()
-        .find(|step| diagnosis.setup.iter().all(|problem| !problem.fixes.contains(step)));
+        .find(|step| diagnosis.setup_problems.iter().all(|problem| !problem.fixes.contains(step)));
     match step {
-        Some(step) if !step.ends_with(':') => finding.fix(step),
-        _ => finding.fix(target.command("why")),
+        Some(step) if !step.ends_with(':') => finding.with_fix(step),
+        _ => finding.with_fix(target.command("why")),
     }
 }
 
 fn report_stuck(target: &TargetInputs<'_>, stuck: &StuckRelease) -> Finding {
     let fix = stuck.next_step(&target.snapshot.name, target.namespace);
     let finding = target.finding(Check::Stuck, Level::Warning, &stuck.line);
-    finding.fix(fix.unwrap_or_else(|| target.command("why")))
+    finding.with_fix(fix.unwrap_or_else(|| target.command("why")))
 }
 
 fn report_remark(target: &TargetInputs<'_>, remark: &Remark) -> Finding {
     let level = if remark.is_warning { Level::Warning } else { Level::Note };
-    Finding { fix: remark.next.clone(), ..target.finding(Check::Notes, level, remark.sentence()) }
+    Finding {
+        fix: remark.next_step.clone(),
+        ..target.finding(Check::Notes, level, remark.sentence())
+    }
 }
 
 fn check_pause(
@@ -177,7 +189,7 @@ fn check_pause(
     if until < now {
         let message = format!("its pause of the ScaledObject {name} expired at {until}");
         let finding = target.finding(Check::Pause, Level::Error, message);
-        return Some(finding.fix("see whether the operator runs; it drops the pause"));
+        return Some(finding.with_fix("see whether the operator runs; it drops the pause"));
     }
     let message = format!("its pause of the ScaledObject {name} ends by itself at {until}");
     Some(target.finding(Check::Pause, Level::Ok, message))
@@ -194,39 +206,29 @@ fn is_image_accepted(
     running.is_some()
         && running == status.active.as_ref()
         && diagnosis.cause.as_ref().is_none_or(|cause| cause.step != UpdateStep::Apply)
-        && Reverted::of(&target.snapshot.name, status).is_none()
+        && Reverted::from_status(&target.snapshot.name, status).is_none()
 }
 
 /// Checks what the next `helm upgrade` does to the image.
 fn check_helm_upgrade(
     target: &TargetInputs<'_>,
-    source: &HelmRelease,
+    helm_release: &HelmRelease,
     live: &LiveWorkload,
     container: &LiveContainer,
 ) -> Option<Finding> {
-    let mut forecast = Forecast::of(source, live, container, target.prefix)?;
+    let mut forecast = Forecast::new(helm_release, live, container, target.prefix)?;
     let guard = target.guards.guard_for(&target.snapshot.namespace, live, container, target.prefix);
     let message = format!("{}.image: {}", container.name, describe_forecast(&forecast, &guard));
 
-    if guard.protects() {
-        for outcome in [&mut forecast.three, &mut forecast.four] {
-            if matches!(outcome, UpgradeOutcome::Resets(_)) {
-                *outcome = if guard == Guard::Keep {
-                    UpgradeOutcome::Keeps
-                } else {
-                    UpgradeOutcome::Denied
-                };
-            }
-        }
-    }
+    apply_guard(&mut forecast, &guard);
 
-    let plain = [&forecast.three, &forecast.four];
-    let rendered = [&forecast.helm3_with_belay, &forecast.helm4_with_belay];
-    let belay_fails = rendered
+    let plain = [&forecast.helm3, &forecast.helm4];
+    let with_belay = [&forecast.helm3_with_belay, &forecast.helm4_with_belay];
+    let belay_fails = with_belay
         .iter()
         .any(|outcome| !outcome.is_good() && !matches!(outcome, UpgradeOutcome::Unknown(_)));
-    let belay_keeps_it = rendered.iter().all(|outcome| outcome.is_good());
-    let uses_belay = matches!(source, HelmRelease::Release(record) if used_belay(record));
+    let belay_keeps_it = with_belay.iter().all(|outcome| outcome.is_good());
+    let uses_belay = matches!(helm_release, HelmRelease::Release(record) if used_belay(record));
     let is_safe = uses_belay || plain.iter().all(|outcome| outcome.is_good());
     let level = if belay_fails {
         Level::Error
@@ -238,13 +240,28 @@ fn check_helm_upgrade(
 
     let mut finding = target.finding(Check::Helm, level, message);
     if level == Level::Warning && belay_keeps_it {
-        finding = finding.fix(USE_POST_RENDERER);
-        if matches!(source, HelmRelease::Release(_)) {
-            finding = finding
-                .shared("a `helm upgrade` without the post-renderer resets the image or fails");
+        finding = finding.with_fix(USE_POST_RENDERER);
+        if matches!(helm_release, HelmRelease::Release(_)) {
+            finding = finding.with_shared_message(
+                "a `helm upgrade` without the post-renderer resets the image or fails",
+            );
         }
     }
     Some(Finding { forecast: Some(forecast), guard: Some(guard), ..finding })
+}
+
+/// Corrects the outcomes of plain Helm, which cannot reset an image that the guard protects.
+fn apply_guard(forecast: &mut Forecast, guard: &Guard) {
+    if !guard.protects() {
+        return;
+    }
+
+    for outcome in [&mut forecast.helm3, &mut forecast.helm4] {
+        if matches!(outcome, UpgradeOutcome::Resets(_)) {
+            *outcome =
+                if *guard == Guard::Keep { UpgradeOutcome::Keeps } else { UpgradeOutcome::Denied };
+        }
+    }
 }
 
 /// Puts the line about the guard between those about plain Helm and those about the post-renderer.
@@ -372,7 +389,8 @@ mod tests {
                 "metadata": { "namespace": "ops", "name": "belay-operator" },
                 "spec": { "template": { "spec": { "containers": [{ "args": args }] } } },
             });
-            snapshot.operator = Fact::Known(vec![serde_json::from_value(operator).unwrap()]);
+            snapshot.operator_deployments =
+                Fact::Known(vec![serde_json::from_value(operator).unwrap()]);
         }
         assert_eq!(level_of(&snapshot, Check::Owner), Some(level));
     }

@@ -15,10 +15,10 @@ pub(super) const USE_POST_RENDERER: &str = "run Helm with --post-renderer belay"
 /// The inputs of one target's checks.
 #[derive(Debug, Clone, Copy)]
 pub struct TargetInputs<'a> {
-    /// Includes the ReleaseTarget, the workload and Helm's records.
+    /// The target's objects, including the ReleaseTarget, the workload and Helm's records.
     pub snapshot: &'a Snapshot,
     pub prefix: &'a AnnotationPrefix,
-    /// Set if suggested commands need `-n`.
+    /// The namespace for `-n`, if suggested commands need it.
     pub namespace: Option<&'a str>,
     /// The cluster's `helmGuard` policies.
     pub guards: &'a Guards,

@@ -55,8 +55,9 @@ pub struct Upgrade<'a> {
 }
 
 impl<'a> Upgrade<'a> {
-    /// `record` is the newest revision, and `deployed` the deployed one if that is different.
-    pub fn of(
+    /// Prepares the simulation. `record` is the newest revision, and `deployed` the deployed one if
+    /// that is different.
+    pub fn new(
         record: &'a Record,
         deployed: Option<&Record>,
         prefix: &'a AnnotationPrefix,
@@ -66,8 +67,8 @@ impl<'a> Upgrade<'a> {
             ApplyMethod::ServerSide => ApplyMode::ServerSide,
             ApplyMethod::ClientSide | ApplyMethod::Unspecified => ApplyMode::ClientSide,
         };
-        let newest = chart::history(&record.namespace, Some(record));
-        let deployed = chart::history(&record.namespace, deployed);
+        let newest = chart::to_history(&record.namespace, Some(record));
+        let deployed = chart::to_history(&record.namespace, deployed);
         let settings = Settings { apply, ..Settings::default() };
         let used_belay = chart::used_belay(record);
         Self { settings, newest, deployed, used_belay, record, prefix, reported_uids }
@@ -133,7 +134,7 @@ impl<'a> Upgrade<'a> {
             findings.push(self.report_unknown(&kind_and_name(object), why.describe()));
         }
 
-        let live = LiveWorkload::of(&installed.live, self.prefix);
+        let live = LiveWorkload::from_object(&installed.live, self.prefix);
         let kept = self.containers_with_kept_image(&live);
         let reported = match &installed.live.metadata.uid {
             Some(uid) if self.reported_uids.contains(uid) => live.followed(&[], self.prefix),
@@ -168,7 +169,7 @@ impl<'a> Upgrade<'a> {
     /// then keep the chart from ever changing that image.
     fn controllers_of_changed_images(&self, live: &LiveWorkload) -> Vec<String> {
         let changed = live.containers.iter().filter(|container| {
-            ChartImage::of(self.record, chart::ContainerId::of(live, container))
+            ChartImage::infer(self.record, chart::ContainerId::new(live, container))
                 != ChartImage::Sets(container.image.clone())
         });
         let managers = changed.flat_map(|container| &container.owners).map(Identity::manager);
@@ -186,19 +187,20 @@ impl<'a> Upgrade<'a> {
         installed: &[Result<Option<InstalledObject>, UnknownReason>],
     ) -> Vec<Finding> {
         let live = installed.iter().flatten().flatten();
-        let live: Vec<_> = live.map(|object| LiveWorkload::of(&object.live, self.prefix)).collect();
-        let workloads = review::workloads(self.record, &Vec::from_iter(&live), self.prefix);
+        let live: Vec<_> =
+            live.map(|object| LiveWorkload::from_object(&object.live, self.prefix)).collect();
+        let workloads = review::chart_workloads(self.record, &Vec::from_iter(&live), self.prefix);
         let chart =
             Chart { workloads: &workloads, prefix: self.prefix, release: Some(&self.record.name) };
 
         chart
-            .hints()
+            .find_hints()
             .into_iter()
             .filter(|hint| !matches!(hint.topic, Topic::Kind | Topic::SkippedHook))
             .map(|hint| {
                 let message = format!("{}: {}", hint.workload, hint.problem);
                 let level = if hint.is_note { Level::Note } else { Level::Warning };
-                self.finding(Check::Chart, level, message).fix(hint.fix)
+                self.finding(Check::Chart, level, message).with_fix(hint.fix)
             })
             .collect()
     }
@@ -212,7 +214,9 @@ impl<'a> Upgrade<'a> {
     fn containers_with_kept_image<'l>(&self, live: &'l LiveWorkload) -> Vec<&'l LiveContainer> {
         if live.annotation(self.prefix, AnnotationKey::Release).is_none() {
             let containers = live.containers.iter();
-            return containers.filter(|container| container.is_owned_by(&live.operator)).collect();
+            return containers
+                .filter(|container| container.is_owned_by(&live.operator_manager))
+                .collect();
         }
 
         // A workload with `release` but without `repo` is not followed any more.
@@ -226,11 +230,19 @@ impl<'a> Upgrade<'a> {
         let LiveWorkload { kind, name, .. } = object;
         let Drift { path, chart, live, .. } = drift;
         let owners: Vec<_> = drift.owners.iter().map(Identity::manager).collect();
-        let (outcome, verb) = match (drift.conflicts, drift.is_refused) {
-            (true, true) => ("Conflicts", "fails on"),
-            (false, true) => ("Fails", "fails on"),
-            (true, false) => ("Conflicts", "conflicts on"),
-            (false, false) => ("Resets", "resets"),
+        let outcome = if drift.conflicts {
+            "Conflicts"
+        } else if drift.is_refused {
+            "Fails"
+        } else {
+            "Resets"
+        };
+        let verb = if drift.is_refused {
+            "fails on"
+        } else if drift.conflicts {
+            "conflicts on"
+        } else {
+            "resets"
         };
         let refusal = if !drift.is_refused {
             ""
@@ -280,21 +292,10 @@ impl<'a> Upgrade<'a> {
             _ => false,
         };
 
-        if drift.path == replicas::path()
-            && let Some(search) = &installed.autoscaler
-        {
-            match search {
-                Ok(Some(_)) if is_changed && drift.chart == 0 => return Remedy::Delivered,
-                // Only KEDA scales a workload up from zero.
-                Ok(Some(scaler)) if drift.chart == 0 && !scaler.is_keda => {
-                    return Remedy::Overwritten;
-                }
-                Ok(Some(_)) => return Remedy::Kept,
-                _ if replicas::is_left_over(&drift.owners, search) => return Remedy::Overwritten,
-                _ => {}
-            }
+        if let Some(remedy) = remedy_for_replicas(drift, installed, is_changed) {
+            return remedy;
         }
-        if !drift.owners.iter().any(|owner| self.settings.keeps(owner)) {
+        if !drift.owners.iter().any(|owner| self.settings.keeps_fields_of(owner)) {
             return Remedy::Overwritten;
         }
 
@@ -310,7 +311,7 @@ impl<'a> Upgrade<'a> {
         } else if chart_value.is_none()
             && self.record.status == "failed"
             && self.deployed.find(object).is_err()
-            && !drift.owners.iter().any(|owner| self.settings.always_kept(owner))
+            && !drift.owners.iter().any(|owner| self.settings.was_kept_without_comments(owner))
         {
             // `belay` cannot know whether the failed revision delivered the value.
             Remedy::Overwritten
@@ -326,10 +327,11 @@ impl<'a> Upgrade<'a> {
             return Vec::new();
         }
 
-        let rendered = match ChartImage::of(self.record, chart::ContainerId::of(live, container)) {
-            ChartImage::Sets(image) => Some(image),
-            _ => None,
-        };
+        let rendered =
+            match ChartImage::infer(self.record, chart::ContainerId::new(live, container)) {
+                ChartImage::Sets(image) => Some(image),
+                _ => None,
+            };
 
         let mut findings = Vec::new();
         for hook in self.record.hooks.iter().flat_map(|hook| chart::readable_objects(hook)) {
@@ -346,11 +348,11 @@ impl<'a> Upgrade<'a> {
                 kind_and_name(&hook),
                 live.kind,
                 live.name,
-                container.tag(),
+                container.version(),
             );
             let fix = "include \"belay-image.image\" in the hook's template, or upgrade with \
                        Helm 4 and --post-renderer belay";
-            findings.push(self.finding(Check::Hooks, Level::Warning, message).fix(fix));
+            findings.push(self.finding(Check::Hooks, Level::Warning, message).with_fix(fix));
         }
         findings
     }
@@ -358,13 +360,13 @@ impl<'a> Upgrade<'a> {
 
 impl Guards {
     /// Adds the guard to a Helm release's findings about the followed images of `workload`.
-    pub fn amend(
+    pub fn add_to_findings(
         &self,
         findings: &mut [Finding],
         workload: &DynamicObject,
         prefix: &AnnotationPrefix,
     ) {
-        let live = LiveWorkload::of(workload, prefix);
+        let live = LiveWorkload::from_object(workload, prefix);
         if live.annotation(prefix, AnnotationKey::Repo).is_none() {
             return;
         }
@@ -385,6 +387,28 @@ impl Guards {
                 finding.guard = Some(guard);
             }
         }
+    }
+}
+
+/// Predicts how `belay` treats `replicas`, if the search for an autoscaler settles that.
+/// `is_changed` says whether the chart has changed the field since the deployed revision.
+fn remedy_for_replicas(
+    drift: &Drift,
+    installed: &InstalledObject,
+    is_changed: bool,
+) -> Option<Remedy> {
+    if drift.path != replicas::path() {
+        return None;
+    }
+
+    let search = installed.autoscaler.as_ref()?;
+    match search {
+        Ok(Some(_)) if is_changed && drift.chart == 0 => Some(Remedy::Delivered),
+        // Only KEDA scales a workload up from zero.
+        Ok(Some(scaler)) if drift.chart == 0 && !scaler.is_keda => Some(Remedy::Overwritten),
+        Ok(Some(_)) => Some(Remedy::Kept),
+        _ if replicas::is_left_over(&drift.owners, search) => Some(Remedy::Overwritten),
+        _ => None,
     }
 }
 

@@ -7,7 +7,7 @@
 use belay_api::AnnotationPrefix;
 use belay_connect::file::{self, FileError};
 use belay_engine::{image::ImageRef, workload::WorkloadKind};
-use belay_render_rules::{chart::ChartWorkload, chart_value::MARK, history::History};
+use belay_render_rules::{chart::ChartWorkload, chart_value::COMMENT_PREFIX, history::History};
 use serde_json::Value;
 
 use super::record::Record;
@@ -40,22 +40,22 @@ pub struct ContainerId<'a> {
 }
 
 impl<'a> ContainerId<'a> {
-    pub fn of(live: &'a LiveWorkload, container: &'a LiveContainer) -> Self {
+    pub fn new(live: &'a LiveWorkload, container: &'a LiveContainer) -> Self {
         let name = &container.name;
-        Self { kind: &live.kind, workload: &live.name, list: name.list(), name: &name.name }
+        Self { kind: &live.kind, workload: &live.name, list: name.list_field(), name: &name.name }
     }
 }
 
 impl ChartImage {
     /// Infers the chart's image for one container.
-    pub fn of(record: &Record, wanted: ContainerId<'_>) -> Self {
+    pub fn infer(record: &Record, wanted: ContainerId<'_>) -> Self {
         let Some(workload) = find_workload(&record.manifest, wanted) else { return Self::Absent };
         let Some(container) = find_container(&workload, wanted) else { return Self::Absent };
         let image = container["image"].as_str().unwrap_or_default();
 
-        if let Some(rendered) = before_post_renderer(record, wanted)
+        if let Some(rendered) = image_before_post_renderer(record, wanted)
             && rendered != image
-            && (!record.looks_up() || is_from_chart(record, &rendered))
+            && (!record.looks_up_live_images() || is_from_chart(record, &rendered))
         {
             return Self::Sets(rendered);
         }
@@ -65,31 +65,32 @@ impl ChartImage {
         if is_from_chart(record, image) {
             return Self::Sets(image.to_owned());
         }
-        if record.looks_up() { Self::FollowsLive } else { Self::Hidden }
+        if record.looks_up_live_images() { Self::FollowsLive } else { Self::Hidden }
     }
 }
 
 /// The container's image as the chart rendered it. `belay` records that in a comment whenever it
 /// replaces or removes an image.
-fn before_post_renderer(record: &Record, wanted: ContainerId<'_>) -> Option<String> {
+fn image_before_post_renderer(record: &Record, wanted: ContainerId<'_>) -> Option<String> {
     if !used_belay(record) {
         return None;
     }
 
-    let history = history(&record.namespace, Some(record));
-    let stored =
-        history.current().find(|stored| find_container(stored.object(), wanted).is_some())?;
+    let history = to_history(&record.namespace, Some(record));
+    let stored = history
+        .current_objects()
+        .find(|stored| find_container(stored.object(), wanted).is_some())?;
     let workload = ChartWorkload::from_revision(stored, None, &AnnotationPrefix::default())?;
     let mut containers = workload.containers.into_iter();
     let rendered = containers.find(|container| {
-        container.name.name == wanted.name && container.name.list() == wanted.list
+        container.name.name == wanted.name && container.name.list_field() == wanted.list
     });
     Some(rendered?.image)
 }
 
 /// Whether a revision is known to have passed through `belay`, which leaves a comment in it.
 pub fn used_belay(record: &Record) -> bool {
-    record.manifest.contains(MARK)
+    record.manifest.contains(COMMENT_PREFIX)
 }
 
 /// Whether the chart could have produced the image's tag or digest.
@@ -130,19 +131,19 @@ fn find_container<'v>(object: &'v Value, wanted: ContainerId<'_>) -> Option<&'v 
 }
 
 /// One revision as the post-renderer's rules read it, or an empty history without one.
-pub fn history(namespace: &str, record: Option<&Record>) -> History {
+pub fn to_history(namespace: &str, record: Option<&Record>) -> History {
     History::new(namespace, record.cloned(), readable_objects)
 }
 
 /// Parses a manifest, and skips its malformed documents.
 pub fn readable_objects(text: &str) -> Vec<Value> {
-    let (readable, _errors) = objects(text);
+    let (readable, _errors) = parse_manifest(text);
     readable
 }
 
 /// Parses a manifest into its objects and the errors of its malformed documents. One malformed
 /// document does not hide the others.
-pub fn objects(text: &str) -> (Vec<Value>, Vec<String>) {
+pub fn parse_manifest(text: &str) -> (Vec<Value>, Vec<String>) {
     let mut documents = vec![String::new()];
     for line in text.lines() {
         if is_document_separator(line) {
@@ -156,7 +157,7 @@ pub fn objects(text: &str) -> (Vec<Value>, Vec<String>) {
     let mut objects = Vec::new();
     let mut unreadable = Vec::new();
     for document in documents {
-        match file::objects(document.as_bytes()) {
+        match file::parse_objects(document.as_bytes()) {
             Ok(parsed) => objects.extend(parsed),
             Err(FileError::Empty) => {}
             Err(why) => unreadable.push(why.to_string()),
@@ -248,7 +249,7 @@ mod tests {
         #[case] template: &str,
         #[case] expected: ChartImage,
     ) {
-        assert_eq!(ChartImage::of(&record(image, tag, template), APP), expected);
+        assert_eq!(ChartImage::infer(&record(image, tag, template), APP), expected);
     }
 
     #[rstest]
@@ -259,8 +260,8 @@ mod tests {
         let mut record = record(&image, "1.2.0", "");
         assert!(!used_belay(&record));
 
-        record.manifest += &chart_value.comment();
-        assert_eq!(ChartImage::of(&record, APP), ChartImage::Sets("acme/web:1.2.0".into()));
+        record.manifest += &chart_value.to_comment();
+        assert_eq!(ChartImage::infer(&record, APP), ChartImage::Sets("acme/web:1.2.0".into()));
         assert!(used_belay(&record));
     }
 
@@ -271,7 +272,7 @@ mod tests {
     #[case(ContainerId { list: "initContainers", ..APP })]
     fn a_container_that_the_manifest_lacks_is_absent(#[case] wanted: ContainerId<'_>) {
         let record = record(&line("acme/web:1.0.0"), "1.0.0", "");
-        assert_eq!(ChartImage::of(&record, wanted), ChartImage::Absent);
+        assert_eq!(ChartImage::infer(&record, wanted), ChartImage::Absent);
     }
 
     #[test]

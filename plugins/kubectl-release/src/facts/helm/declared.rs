@@ -7,7 +7,7 @@ use belay_api::AnnotationPrefix;
 use belay_render_rules::{chart::ChartWorkload, history::ChartChange};
 use serde_json::{Value, json};
 
-use super::{chart::history, record::Record, source::HelmRelease};
+use super::{chart::to_history, record::Record, release::HelmRelease};
 use crate::facts::live::{LiveContainer, LiveWorkload, tag};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,16 +19,16 @@ pub struct DeclaredImage {
 }
 
 impl DeclaredImage {
-    /// Returns `None` if Helm did not install the workload.
-    pub fn of(
-        source: &HelmRelease,
+    /// Finds the chart's image for a container, or `None` if Helm did not install the workload.
+    pub fn find(
+        helm_release: &HelmRelease,
         live: &LiveWorkload,
         container: &LiveContainer,
         prefix: &AnnotationPrefix,
     ) -> Option<Self> {
-        match source {
+        match helm_release {
             HelmRelease::NotHelm => None,
-            HelmRelease::Unread { name, why } => {
+            HelmRelease::Unreadable { name, why } => {
                 Some(Self { release: name.clone(), image: Err(why.clone()) })
             }
             HelmRelease::Release(record) => {
@@ -57,8 +57,8 @@ fn recorded_image(
     container: &LiveContainer,
     prefix: &AnnotationPrefix,
 ) -> Option<String> {
-    let history = history(&record.namespace, Some(record));
-    let stored = history.current().find(|stored| {
+    let history = to_history(&record.namespace, Some(record));
+    let stored = history.current_objects().find(|stored| {
         let object = stored.object();
         object["kind"] == *live.kind && object["metadata"]["name"] == *live.name
     })?;
@@ -69,7 +69,9 @@ fn recorded_image(
     // The record may hold the live image instead of the chart's, because the post-renderer kept it
     // or because the chart reads it with `lookup`.
     match stored.change_of(&live.workload_kind().image_path(&container.name), &image) {
-        ChartChange::No if !record.looks_up() || record.mentions(&tag(&image)) => Some(image),
+        ChartChange::No if !record.looks_up_live_images() || record.mentions(&tag(&image)) => {
+            Some(image)
+        }
         _ => None,
     }
 }

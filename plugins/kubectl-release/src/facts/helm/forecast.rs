@@ -9,7 +9,7 @@ use super::{
     chart::{ChartImage, ContainerId, annotation, readable_objects},
     predict::{HelmVersion, PostRenderer, UpgradeInputs, UpgradeOutcome, predict},
     record::Record,
-    source::HelmRelease,
+    release::HelmRelease,
 };
 use crate::facts::live::{LiveContainer, LiveWorkload, tag};
 
@@ -17,12 +17,11 @@ use crate::facts::live::{LiveContainer, LiveWorkload, tag};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Forecast {
     pub container: String,
-    /// The live image.
-    pub live: String,
+    pub live_image: String,
     /// Helm 3 without the post-renderer.
-    pub three: UpgradeOutcome,
+    pub helm3: UpgradeOutcome,
     /// Helm 4 without the post-renderer.
-    pub four: UpgradeOutcome,
+    pub helm4: UpgradeOutcome,
     /// Helm 3 with `--post-renderer belay`.
     pub helm3_with_belay: UpgradeOutcome,
     /// Helm 4 with `--post-renderer belay`.
@@ -31,30 +30,32 @@ pub struct Forecast {
 
 impl Forecast {
     /// Forecasts for a container with its current image and owners.
-    pub fn of(
-        source: &HelmRelease,
+    pub fn new(
+        helm_release: &HelmRelease,
         live: &LiveWorkload,
         container: &LiveContainer,
         prefix: &AnnotationPrefix,
     ) -> Option<Self> {
-        Self::after(source, live, container, &container.image, &container.owners, prefix)
+        Self::assuming(helm_release, live, container, &container.image, &container.owners, prefix)
     }
 
     /// Forecasts for a container as if it had `image` and `owners`. Returns `None` if Helm did not
     /// install the workload.
-    pub fn after(
-        source: &HelmRelease,
+    pub fn assuming(
+        helm_release: &HelmRelease,
         live: &LiveWorkload,
         container: &LiveContainer,
         image: &str,
         owners: &[Identity],
         prefix: &AnnotationPrefix,
     ) -> Option<Self> {
-        let wanted = ContainerId::of(live, container);
-        let (chart, record) = match source {
+        let wanted = ContainerId::new(live, container);
+        let (chart, record) = match helm_release {
             HelmRelease::NotHelm => return None,
-            HelmRelease::Unread { why, .. } => (Err(why.clone()), None),
-            HelmRelease::Release(record) => (Ok(ChartImage::of(record, wanted)), Some(&**record)),
+            HelmRelease::Unreadable { why, .. } => (Err(why.clone()), None),
+            HelmRelease::Release(record) => {
+                (Ok(ChartImage::infer(record, wanted)), Some(&**record))
+            }
         };
         let image_key = prefix.key(AnnotationKey::Image);
         let chart_annotation = record.and_then(|record| annotation(record, wanted, &image_key));
@@ -63,9 +64,9 @@ impl Forecast {
             has_hook: record.is_some_and(has_hook_before_upgrade),
             chart,
             method: record.map(|record| record.method),
-            live: image,
+            live_image: image,
             owners,
-            operator: &live.operator,
+            operator: &live.operator_manager,
             has_repo: live.annotation(prefix, AnnotationKey::Repo).is_some()
                 || live.annotation(prefix, AnnotationKey::Copies) == Some(COPIES_LOST),
             has_release: live.annotation(prefix, AnnotationKey::Release).is_some(),
@@ -75,9 +76,9 @@ impl Forecast {
 
         Some(Self {
             container: container.name.to_string(),
-            live: image.to_owned(),
-            three: predict(&inputs, HelmVersion::Three, PostRenderer::None),
-            four: predict(&inputs, HelmVersion::Four, PostRenderer::None),
+            live_image: image.to_owned(),
+            helm3: predict(&inputs, HelmVersion::Three, PostRenderer::None),
+            helm4: predict(&inputs, HelmVersion::Four, PostRenderer::None),
             helm3_with_belay: predict(&inputs, HelmVersion::Three, PostRenderer::Belay),
             helm4_with_belay: predict(&inputs, HelmVersion::Four, PostRenderer::Belay),
         })
@@ -85,14 +86,14 @@ impl Forecast {
 
     /// Formats the forecast, merging equal outcomes into one line.
     pub fn lines(&self) -> Vec<String> {
-        let shown = tag(&self.live);
-        let plain = [&self.three, &self.four].map(|outcome| outcome.describe(&shown));
-        let rendered = [&self.helm3_with_belay, &self.helm4_with_belay]
+        let shown = tag(&self.live_image);
+        let plain = [&self.helm3, &self.helm4].map(|outcome| outcome.describe(&shown));
+        let with_belay = [&self.helm3_with_belay, &self.helm4_with_belay]
             .map(|outcome| outcome.describe(&shown));
 
         let mut lines = command_lines("", &plain);
-        if lines.len() > 1 || plain != rendered {
-            lines.extend(command_lines(" --post-renderer belay", &rendered));
+        if lines.len() > 1 || plain != with_belay {
+            lines.extend(command_lines(" --post-renderer belay", &with_belay));
         }
         lines
     }
@@ -105,12 +106,12 @@ fn has_hook_before_upgrade(record: &Record) -> bool {
 }
 
 /// Formats one command's outcomes: one line if Helm 3 and 4 agree, otherwise two.
-fn command_lines(flag: &str, [three, four]: &[String; 2]) -> Vec<String> {
+fn command_lines(flag: &str, [helm3, helm4]: &[String; 2]) -> Vec<String> {
     let command = format!("next `helm upgrade{flag}`");
-    if three == four {
-        return vec![format!("{command} {three}")];
+    if helm3 == helm4 {
+        return vec![format!("{command} {helm3}")];
     }
-    vec![format!("{command} of Helm 3 {three}"), format!("{command} of Helm 4 {four}")]
+    vec![format!("{command} of Helm 3 {helm3}"), format!("{command} of Helm 4 {helm4}")]
 }
 
 #[cfg(test)]
@@ -121,12 +122,12 @@ mod tests {
     use UpgradeOutcome::{Conflicts, Keeps, Resets};
 
     fn forecast(outcomes: [UpgradeOutcome; 4]) -> Forecast {
-        let [three, four, helm3_with_belay, helm4_with_belay] = outcomes;
+        let [helm3, four, helm3_with_belay, helm4_with_belay] = outcomes;
         Forecast {
             container: "app".to_owned(),
-            live: "acme/web:1.9.2".to_owned(),
-            three,
-            four,
+            live_image: "acme/web:1.9.2".to_owned(),
+            helm3,
+            helm4: four,
             helm3_with_belay,
             helm4_with_belay,
         }

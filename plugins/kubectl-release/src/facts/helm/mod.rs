@@ -5,8 +5,8 @@ pub mod declared;
 pub mod forecast;
 pub mod predict;
 pub mod record;
+mod release;
 pub mod review;
-mod source;
 
 pub use self::{
     chart::ChartImage,
@@ -14,5 +14,5 @@ pub use self::{
     forecast::Forecast,
     predict::UpgradeOutcome,
     record::{ApplyMethod, Record},
-    source::{HelmRelease, RELEASE_NAME, RELEASE_NAMESPACE},
+    release::{HelmRelease, RELEASE_NAME, RELEASE_NAMESPACE},
 };

@@ -37,7 +37,7 @@ pub struct UpgradeInputs<'a> {
     pub method: Option<ApplyMethod>,
     /// Whether a hook runs before the upgrade applies, so that `belay` strips nothing.
     pub has_hook: bool,
-    pub live: &'a str,
+    pub live_image: &'a str,
     /// The field managers that own the live image.
     pub owners: &'a [Identity],
     /// The operator's field manager.
@@ -104,7 +104,7 @@ fn without_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Up
         Err(why) => return UpgradeOutcome::Unknown(why.clone()),
         Ok(ChartImage::Absent) => ManifestImage::Nothing,
         Ok(ChartImage::FollowsLive) => ManifestImage::Live,
-        Ok(ChartImage::Sets(image)) if image == inputs.live => ManifestImage::Live,
+        Ok(ChartImage::Sets(image)) if image == inputs.live_image => ManifestImage::Live,
         Ok(ChartImage::Sets(image)) => ManifestImage::Different(Some(image)),
         Ok(ChartImage::Hidden | ChartImage::Stripped) => ManifestImage::Different(None),
     };
@@ -178,7 +178,7 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Upgra
         _ => None,
     };
     let container = LiveContainer {
-        image: inputs.live.to_owned(),
+        image: inputs.live_image.to_owned(),
         owners: inputs.owners.iter().map(Owner::from).collect(),
     };
     // The names appear only in the post-renderer's messages.
@@ -192,7 +192,7 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Upgra
         has_image: inputs.chart != Ok(ChartImage::Absent),
         chart_annotation: inputs.chart_annotation,
         live: LiveState::Found(LiveObject {
-            followed: Followed::of(inputs.has_release, inputs.has_repo),
+            followed: Followed::from_annotations(inputs.has_release, inputs.has_repo),
             release_name: None,
             release_namespace: None,
             image_annotation: inputs.image_annotation.map(str::to_owned),
@@ -209,7 +209,7 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Upgra
     };
 
     match belay_render_rules::decide(&question, &settings).decision {
-        ImageDecision::Fail { why } => UpgradeOutcome::Refuses(why),
+        ImageDecision::Fail { reason } => UpgradeOutcome::Refuses(reason),
         ImageDecision::Pass { .. } => without_post_renderer(inputs, version),
         ImageDecision::Preserve { .. } if method != ApplyMode::Unknown => {
             predict_apply(inputs, version, &ManifestImage::Live)
@@ -330,7 +330,7 @@ mod tests {
             chart: Ok(sets("1.0.0")),
             method: Some(ServerSide),
             has_hook: false,
-            live: LIVE,
+            live_image: LIVE,
             owners,
             operator: OPERATOR,
             has_repo: true,
@@ -369,7 +369,7 @@ mod tests {
         assert!(matches!(predict(&moved, Four, Belay), UpgradeOutcome::Refuses(_)));
         let by_the_chart = UpgradeInputs { chart_annotation: Some("acme/other"), ..moved.clone() };
         assert_eq!(predict(&by_the_chart, Four, Belay), Keeps);
-        let spelled_out = UpgradeInputs { live: "docker.io/acme/other:2", ..moved.clone() };
+        let spelled_out = UpgradeInputs { live_image: "docker.io/acme/other:2", ..moved.clone() };
         assert_eq!(predict(&spelled_out, Four, Belay), Keeps);
         let annotated = UpgradeInputs { image_annotation: Some("acme/other"), ..moved };
         assert_eq!(predict(&annotated, Four, Belay), Keeps);

@@ -6,19 +6,19 @@ use belay_render_rules::{
     review::Hint,
 };
 
-use super::{chart, record::Record, source::HelmRelease};
+use super::{chart, record::Record, release::HelmRelease};
 use crate::facts::live::LiveWorkload;
 
 /// Returns the record's workloads and upgrade hooks. A workload that is in `live` gets its settings
 /// from there, because somebody may have changed them with kubectl.
-pub fn workloads(
+pub fn chart_workloads(
     record: &Record,
     live: &[&LiveWorkload],
     prefix: &AnnotationPrefix,
 ) -> Vec<ChartWorkload> {
-    let history = chart::history(&record.namespace, Some(record));
+    let history = chart::to_history(&record.namespace, Some(record));
     let mut workloads: Vec<_> = history
-        .current()
+        .current_objects()
         .filter_map(|previous| ChartWorkload::from_revision(previous, None, prefix))
         .collect();
 
@@ -58,16 +58,16 @@ fn add_live_state(workload: &mut ChartWorkload, live: &LiveWorkload, prefix: &An
 /// Returns a hint if `helm upgrade` runs a hook with a followed image. Belay's updates do not run
 /// that hook.
 pub fn skipped_hook(
-    source: &HelmRelease,
+    helm_release: &HelmRelease,
     live: &LiveWorkload,
     prefix: &AnnotationPrefix,
 ) -> Option<Hint> {
-    let HelmRelease::Release(record) = source else { return None };
+    let HelmRelease::Release(record) = helm_release else { return None };
     if record.upgrade_hooks.is_empty() {
         return None;
     }
 
-    let workloads = workloads(record, &[live], prefix);
+    let workloads = chart_workloads(record, &[live], prefix);
     let workload = workloads.iter().find(|workload| is_same_workload(workload, live))?;
-    Chart { workloads: &workloads, prefix, release: Some(&record.name) }.skipped_hook(workload)
+    Chart { workloads: &workloads, prefix, release: Some(&record.name) }.skipped_hook_hint(workload)
 }

@@ -16,7 +16,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::rollback::{given_reason, rollback_to};
 use crate::{
-    facts::live::{short_as, tag},
+    facts::live::{shorten_image_with_version, tag},
     print::Paint,
 };
 
@@ -31,27 +31,29 @@ pub struct HistoryEntry {
     pub label: Option<String>,
     pub digest: Option<String>,
     /// The STATUS column.
-    pub word: String,
+    pub status: String,
     /// Whether it is the active Release.
     pub is_active: bool,
     /// When it last became active, or else when it was created.
-    pub when: Option<Timestamp>,
+    pub time: Option<Timestamp>,
     /// How long its last rollout took.
-    pub took: Option<SignedDuration>,
+    pub rollout_duration: Option<SignedDuration>,
     /// Who activated it.
-    pub by: Option<String>,
+    pub activated_by: Option<String>,
     /// The NOTE column, which explains the status.
     pub note: Option<String>,
 }
 
 impl HistoryEntry {
     /// Summarizes a Release. `rollbacks` are the Rollbacks of its target.
-    pub fn of<'r>(release: &Release, rollbacks: impl Iterator<Item = &'r Rollback>) -> Self {
+    pub fn new<'r>(release: &Release, rollbacks: impl Iterator<Item = &'r Rollback>) -> Self {
         let last = last_activation(release);
         let version = history::tag(release);
         let image = images(release).first();
         let short_image = match image {
-            Some(image) => short_as(image.stored.as_deref().unwrap_or(&image.asked), version),
+            Some(image) => {
+                shorten_image_with_version(image.stored.as_deref().unwrap_or(&image.asked), version)
+            }
             None => version.to_owned(),
         };
         let created = release.metadata.creation_timestamp.as_ref().map(|time| time.0);
@@ -64,22 +66,22 @@ impl HistoryEntry {
             tag: image_tag(release),
             label: history::label(release),
             digest: image.and_then(|image| image.digest.clone()),
-            word: status_word(release),
+            status: describe_status(release),
             is_active: is_active(release),
-            when: last.map(|last| last.start_time.0).or(created),
-            took: last.and_then(|last| rollout_duration(release, last)),
-            by: initiator.map(|initiator| actor(&initiator, version)),
-            note: note(release, last, rollbacks),
+            time: last.map(|last| last.start_time.0).or(created),
+            rollout_duration: last.and_then(|last| rollout_duration(release, last)),
+            activated_by: initiator.map(|initiator| describe_initiator(&initiator, version)),
+            note: choose_note(release, last, rollbacks),
         }
     }
 
-    /// Like [`HistoryEntry::of`], but the note does not mention a Rollback.
+    /// Like [`HistoryEntry::new`], but the note does not mention a Rollback.
     pub fn without_rollbacks(release: &Release) -> Self {
-        Self::of(release, std::iter::empty())
+        Self::new(release, std::iter::empty())
     }
 
-    /// `text`, followed by the label if there is one.
-    pub fn labelled(&self, text: &str) -> String {
+    /// Returns `text`, followed by the label if there is one.
+    pub fn with_label(&self, text: &str) -> String {
         match &self.label {
             Some(label) => format!("{text} ({label})"),
             None => text.to_owned(),
@@ -88,7 +90,7 @@ impl HistoryEntry {
 
     /// The colour of the status.
     pub fn paint(&self) -> Paint {
-        match self.word.as_str() {
+        match self.status.as_str() {
             "active" => Paint::Good,
             "failed" | "blocked" | "rolled-back" => Paint::Bad,
             "migrating" | "pausing" | "rolling" | "baking" => Paint::Warn,
@@ -139,7 +141,7 @@ fn success_time(release: &Release) -> Option<Timestamp> {
 
 /// Names who activated `version`, in words for people. If Belay did, the stored initiator is the
 /// source or the occasion, such as `GitHub v1.9.2`.
-pub fn actor(initiator: &str, version: &str) -> String {
+pub fn describe_initiator(initiator: &str, version: &str) -> String {
     if initiator == github_initiator(version) || initiator == registry_initiator(version) {
         return "Belay".to_owned();
     }
@@ -162,7 +164,7 @@ fn revision_author(release: &Release) -> Option<String> {
     revision.metadata.as_ref()?.author.clone()
 }
 
-fn status_word(release: &Release) -> String {
+fn describe_status(release: &Release) -> String {
     let is_active = is_active(release);
     if !is_active && is_true(release, ReleaseCondition::Blocked) {
         return "blocked".to_owned();
@@ -175,7 +177,7 @@ fn status_word(release: &Release) -> String {
         return ready.reason.to_ascii_lowercase();
     };
 
-    let word = match reason {
+    let status = match reason {
         ReleaseReadyReason::Pausing => "pausing",
         ReleaseReadyReason::Rolling => "rolling",
         ReleaseReadyReason::Baking => "baking",
@@ -187,11 +189,11 @@ fn status_word(release: &Release) -> String {
         ReleaseReadyReason::RolledBack => "rolled-back",
         ReleaseReadyReason::Blocked => "blocked",
     };
-    word.to_owned()
+    status.to_owned()
 }
 
 /// Returns the most important thing to say about a Release's `last` activation.
-fn note<'r>(
+fn choose_note<'r>(
     release: &Release,
     last: Option<&Activation>,
     rollbacks: impl Iterator<Item = &'r Rollback>,
@@ -211,7 +213,7 @@ fn note<'r>(
         return Some(format!("changed by {manager}"));
     }
     if let Some(rollback) = rollback_to(release, last, rollbacks)
-        && let Some(from) = history::from_release(rollback)
+        && let Some(from) = history::from_release_name(rollback)
     {
         let reason = given_reason(rollback).map(|reason| format!(": {reason}"));
         return Some(format!("rolled back from {from}{}", reason.unwrap_or_default()));
@@ -233,5 +235,8 @@ fn note<'r>(
     if last.initiator.as_ref() == Some(first_initiator) {
         return None;
     }
-    Some(format!("set again; first by {}", actor(first_initiator, history::tag(release))))
+    Some(format!(
+        "set again; first by {}",
+        describe_initiator(first_initiator, history::tag(release))
+    ))
 }

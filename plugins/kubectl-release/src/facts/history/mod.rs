@@ -19,7 +19,7 @@ use belay_engine::{
 use jiff::Timestamp;
 
 pub use self::{
-    entry::{HistoryEntry, actor, image_tag, is_active},
+    entry::{HistoryEntry, describe_initiator, image_tag, is_active},
     rollback::{DEFAULT_REASON, describe_requester, given_reason, rollback_to},
 };
 use super::summary::TargetSummary;
@@ -27,27 +27,33 @@ use crate::read::Snapshot;
 
 /// Summarizes all Releases, most recently activated first.
 pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<HistoryEntry> {
-    let mut all: Vec<HistoryEntry> = releases
+    let mut entries: Vec<HistoryEntry> = releases
         .iter()
-        .map(|release| HistoryEntry::of(release, rollbacks.iter().copied()))
+        .map(|release| HistoryEntry::new(release, rollbacks.iter().copied()))
         .collect();
-    all.sort_by(|left, right| right.when.cmp(&left.when).then_with(|| left.name.cmp(&right.name)));
-    all
+    entries
+        .sort_by(|left, right| right.time.cmp(&left.time).then_with(|| left.name.cmp(&right.name)));
+    entries
+}
+
+/// What the user typed fits several Releases, which can happen with a label.
+#[derive(Debug, thiserror::Error)]
+#[error("{text} fits {}; name one of those", versions.join(" and "))]
+pub struct AmbiguousDigest {
+    text: String,
+    versions: Vec<String>,
 }
 
 /// Finds the Release whose digest the user means by `text`.
-///
-/// # Errors
-/// The text fits several Releases, which can happen with a label.
 pub fn find_digest<'r>(
     releases: impl Iterator<Item = &'r Release>,
     text: &str,
-) -> Result<Option<&'r Release>, String> {
+) -> Result<Option<&'r Release>, AmbiguousDigest> {
     let matching: Vec<_> =
         releases.filter(|release| history::is_digest_called(release, text)).collect();
     if matching.len() > 1 {
-        let versions: Vec<_> = matching.into_iter().map(history::tag).collect();
-        return Err(format!("{text} fits {}; name one of those", versions.join(" and ")));
+        let versions = matching.into_iter().map(history::tag).map(str::to_owned).collect();
+        return Err(AmbiguousDigest { text: text.to_owned(), versions });
     }
     Ok(matching.first().copied())
 }
@@ -61,7 +67,7 @@ pub fn newer_schema(status: &TargetStatus) -> Option<&str> {
 /// Adds what the target's status says about migrations. The Releases alone are not enough, because
 /// in a group only the member that runs the migration records it.
 pub fn add_migrations(entries: &mut [HistoryEntry], releases: &[&Release], status: &TargetStatus) {
-    let summary = TargetSummary::of(Some(status));
+    let summary = TargetSummary::from_status(Some(status));
 
     for entry in entries.iter_mut().filter(|entry| entry.note.is_none() && !entry.is_active) {
         let Some(release) = find_by_name(releases, &entry.name) else { continue };
@@ -70,7 +76,7 @@ pub fn add_migrations(entries: &mut [HistoryEntry], releases: &[&Release], statu
         if wanted == Some(&entry.name)
             && let Some(migration) = summary.migrating()
         {
-            "migrating".clone_into(&mut entry.word);
+            "migrating".clone_into(&mut entry.status);
             entry.note = Some(migration.message.clone());
         } else if let Some(candidate) = find_candidate(status, history::tag(release))
             && let Some(message) = &candidate.message
@@ -89,7 +95,7 @@ pub fn add_reviews(
     prefix: &AnnotationPrefix,
 ) {
     let rejections: Vec<_> =
-        releases.iter().flat_map(|release| Rejected::all(release, prefix)).collect();
+        releases.iter().flat_map(|release| Rejected::all_from_release(release, prefix)).collect();
 
     for entry in entries {
         let Some(release) = find_by_name(releases, &entry.name) else { continue };
@@ -100,10 +106,10 @@ pub fn add_reviews(
         if !entry.is_active
             && let Some(rejected) = rejections.iter().find(|rejected| rejected.tag == tag)
         {
-            "rejected".clone_into(&mut entry.word);
+            "rejected".clone_into(&mut entry.status);
             review = Some(format!("rejected by {}", rejected.by));
         } else if matches!(gate, Some(Gate::Approval | Gate::Window)) {
-            "waiting".clone_into(&mut entry.word);
+            "waiting".clone_into(&mut entry.status);
         }
 
         if let Some(review) = review {
@@ -117,9 +123,9 @@ pub fn add_reviews(
 
 /// Returns who approved a Release, if that approval has been used or is still valid.
 fn approver(release: &Release, prefix: &AnnotationPrefix) -> Option<String> {
-    let approved = Approved::read(release, prefix)?;
+    let approved = Approved::from_release(release, prefix)?;
     let is_used = activations(release).iter().any(|run| run.ordinal == approved.ordinal);
-    if is_used || Approved::read_valid(release, prefix).is_some() {
+    if is_used || Approved::from_release_if_valid(release, prefix).is_some() {
         Some(approved.by)
     } else {
         None
@@ -163,7 +169,7 @@ pub fn rollback_cause(snapshot: &Snapshot) -> Option<String> {
     let rollback = rollback_to(active, activation, snapshot.rollbacks.values().rev())?;
     Some(format!(
         "{} was rolled back {}",
-        abandoned.labelled(&abandoned.tag),
+        abandoned.with_label(&abandoned.tag),
         describe_requester(rollback)
     ))
 }
@@ -172,7 +178,7 @@ pub fn rollback_cause(snapshot: &Snapshot) -> Option<String> {
 fn previous_failure(releases: &[&Release], active: &Release) -> Option<String> {
     let previous = previous_release(releases, active)?;
     let entry = HistoryEntry::without_rollbacks(previous);
-    failure_sentence(&entry.labelled(&entry.tag), previous)
+    failure_sentence(&entry.with_label(&entry.tag), previous)
 }
 
 /// Whether the active Release still waits for its first pod, because the workload has no replicas.

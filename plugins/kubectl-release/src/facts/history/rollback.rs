@@ -15,7 +15,7 @@ pub fn rollback_to<'r>(
 ) -> Option<&'r Rollback> {
     let name = history::name(release);
     rollbacks
-        .filter(|rollback| history::to_release(rollback) == Some(name))
+        .filter(|rollback| history::to_release_name(rollback) == Some(name))
         .filter(|rollback| was_running_at(rollback, activation.start_time.0))
         .last()
 }

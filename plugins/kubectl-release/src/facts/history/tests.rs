@@ -44,8 +44,8 @@ const DAY_3: &str = "2026-01-03T00:00:00Z";
 #[case::new(json!([]), "new")]
 fn a_releases_conditions_give_its_status_word(#[case] conditions: Value, #[case] word: &str) {
     let entry =
-        HistoryEntry::of(&release("web-1", &json!({"conditions": conditions})), [].into_iter());
-    assert_eq!(entry.word, word);
+        HistoryEntry::new(&release("web-1", &json!({"conditions": conditions})), [].into_iter());
+    assert_eq!(entry.status, word);
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn the_tag_is_that_of_the_application_wherever_it_is_listed() {
     let mut release = release("web-1", &json!({}));
     let chart = json!({"name": "chart", "id": "7.0.0"});
     release.spec.config.revisions.insert(0, serde_json::from_value(chart).unwrap());
-    assert_eq!(HistoryEntry::of(&release, [].into_iter()).tag, "v1.9.2");
+    assert_eq!(HistoryEntry::new(&release, [].into_iter()).tag, "v1.9.2");
 }
 
 #[test]
@@ -66,19 +66,19 @@ fn an_entry_has_the_image_the_times_and_the_initiator() {
             "progress": {"succeededTime": "2026-01-02T00:00:48Z"},
         }),
     );
-    let entry = HistoryEntry::of(&release, [].into_iter());
+    let entry = HistoryEntry::new(&release, [].into_iter());
     assert_eq!((entry.image.as_str(), entry.tag.as_str()), ("web:1.9.2", "1.9.2"));
-    assert_eq!(entry.when.unwrap().to_string(), DAY_2);
-    assert_eq!(entry.took.unwrap().as_secs(), 48);
-    assert_eq!(entry.by.as_deref(), Some("Belay"));
+    assert_eq!(entry.time.unwrap().to_string(), DAY_2);
+    assert_eq!(entry.rollout_duration.unwrap().as_secs(), 48);
+    assert_eq!(entry.activated_by.as_deref(), Some("Belay"));
 }
 
 #[test]
 fn an_entry_without_a_status_uses_the_releases_config() {
-    let entry = HistoryEntry::of(&release("web-1", &Value::Null), [].into_iter());
+    let entry = HistoryEntry::new(&release("web-1", &Value::Null), [].into_iter());
     assert_eq!((entry.image.as_str(), entry.tag.as_str()), ("v1.9.2", "v1.9.2"));
-    assert_eq!(entry.when.unwrap().to_string(), "2026-01-01T00:00:00Z");
-    assert_eq!(entry.by.as_deref(), Some("Belay"));
+    assert_eq!(entry.time.unwrap().to_string(), "2026-01-01T00:00:00Z");
+    assert_eq!(entry.activated_by.as_deref(), Some("Belay"));
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn the_note_of_a_failed_release_is_its_cause() {
             "conditions": [condition("Healthy", "False", "ImagePullFailed", "manifest unknown")],
         }),
     );
-    let entry = HistoryEntry::of(&failed, [].into_iter());
+    let entry = HistoryEntry::new(&failed, [].into_iter());
     assert_eq!(entry.note.as_deref(), Some("manifest unknown"));
 }
 
@@ -114,7 +114,7 @@ fn the_note_after_a_rollback_names_the_release_that_was_left() {
     }))
     .unwrap();
     let back = release("web-1", &json!({"activations": [activation(DAY_2, None, None)]}));
-    let entry = HistoryEntry::of(&back, [&rollback].into_iter());
+    let entry = HistoryEntry::new(&back, [&rollback].into_iter());
     assert_eq!(entry.note.as_deref(), Some("rolled back from web-0: slow"));
 }
 
@@ -166,8 +166,8 @@ fn a_release_keeps_its_rollout_time_after_the_verdict(
     required["lastTransitionTime"] = json!(time);
     let activations = json!([activation(DAY_2, None, Some("Healthy"))]);
     let release = release("web-1", &json!({"activations": activations, "conditions": [required]}));
-    let entry = HistoryEntry::of(&release, [].into_iter());
-    assert_eq!(entry.took.map(|took| took.as_secs()), expected);
+    let entry = HistoryEntry::new(&release, [].into_iter());
+    assert_eq!(entry.rollout_duration.map(|took| took.as_secs()), expected);
 }
 
 #[test]
@@ -198,6 +198,6 @@ fn the_note_is_that_of_the_last_activation(#[case] end: Option<&str>, #[case] no
         "activations": [activation(DAY_2, Some(DAY_3), Some("Healthy")), again],
         "conditions": [condition("Blocked", "True", "RolledBack", "rolled back to v1.9.1")],
     });
-    let entry = HistoryEntry::of(&release("web-1", &status), [].into_iter());
+    let entry = HistoryEntry::new(&release("web-1", &status), [].into_iter());
     assert_eq!(entry.note.as_deref(), Some(note));
 }

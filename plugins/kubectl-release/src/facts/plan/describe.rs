@@ -11,27 +11,27 @@ use belay_engine::{
 use belay_ownership::Identity;
 use jiff::Timestamp;
 
-use super::preview::ImageChange;
+use super::preview::{DigestChange, ImageChange};
 use crate::{
     facts::{
         age,
         helm::{Forecast, HelmRelease},
         history::image_tag,
-        live::{LiveContainer, LiveWorkload, short_digest},
+        live::{LiveContainer, LiveWorkload, shorten_digest},
     },
     read::Snapshot,
 };
 
 /// Describes the Release to roll back to, such as `last healthy, ran 3d`.
-pub(super) fn destination(release: &Release, now: Timestamp) -> String {
-    let last_run = last_run(release, now);
+pub(super) fn describe_destination(release: &Release, now: Timestamp) -> String {
+    let last_run = describe_last_run(release, now);
     match history::label(release) {
         Some(label) => format!("{label}, {last_run}"),
         None => last_run,
     }
 }
 
-fn last_run(release: &Release, now: Timestamp) -> String {
+fn describe_last_run(release: &Release, now: Timestamp) -> String {
     let Some(last) = last_activation(release) else { return "it never ran".to_owned() };
 
     let mut verdict = match &last.verdict {
@@ -44,10 +44,11 @@ fn last_run(release: &Release, now: Timestamp) -> String {
     }
 
     let end = last.end_time.as_ref().map_or(now, |time| time.0);
-    format!("{verdict}, ran {}", age::between(last.start_time.0, end))
+    format!("{verdict}, ran {}", age::format_between(last.start_time.0, end))
 }
 
-/// A container that the Release does not name gets the Release's first image.
+/// Lists each container's image before and after the rollback. A container that the Release does
+/// not name gets the Release's first image.
 pub(super) fn image_changes(containers: &[&LiveContainer], to: &Release) -> Vec<ImageChange> {
     let images = images(to);
     let Some(first) = images.first() else { return Vec::new() };
@@ -61,17 +62,17 @@ pub(super) fn image_changes(containers: &[&LiveContainer], to: &Release) -> Vec<
 }
 
 /// Returns the shortened digests of both Releases, unless the version already is a digest.
-pub(super) fn digest_change(from: &Release, to: &Release) -> Option<(String, String)> {
+pub(super) fn digest_change(from: &Release, to: &Release) -> Option<DigestChange> {
     if history::version(to).is_digest() {
         return None;
     }
     let old = images(from).first()?.digest.as_deref()?;
     let new = images(to).first()?.digest.as_deref()?;
-    Some((short_digest(old), short_digest(new)))
+    Some(DigestChange { from: shorten_digest(old), to: shorten_digest(new) })
 }
 
 /// Says which update follows the rollback. `will_hold` is set if the user gave `--hold`.
-pub(super) fn next_update(
+pub(super) fn describe_next_update(
     live: &LiveWorkload,
     prefix: &AnnotationPrefix,
     from: &Release,
@@ -89,8 +90,8 @@ pub(super) fn next_update(
     let from_tag = history::tag(from);
     let to_tag = history::tag(to);
     let pattern = live.tag_pattern(prefix);
-    let from_rank = Rank::of(from_tag, &pattern, None);
-    let to_rank = Rank::of(to_tag, &pattern, None);
+    let from_rank = Rank::from_tag(from_tag, &pattern, None);
+    let to_rank = Rank::from_tag(to_tag, &pattern, None);
 
     if history::version(from).is_digest() {
         format!("{from_tag} is blocked; the next push will be applied; --hold to stay")
@@ -105,12 +106,12 @@ pub(super) fn next_update(
 }
 
 /// Says who owns the images of these containers, and what the rollback does about that.
-pub(super) fn ownership(live: &LiveWorkload, containers: &[&LiveContainer]) -> String {
-    if !live.has_owners {
+pub(super) fn describe_ownership(live: &LiveWorkload, containers: &[&LiveContainer]) -> String {
+    if !live.has_managed_fields {
         return "the workload has no managedFields: the operator takes the image over".to_owned();
     }
 
-    let operator = &live.operator;
+    let operator = &live.operator_manager;
     let is_owned_by_operator = containers.iter().all(|container| container.is_owned_by(operator));
     let managers = containers.iter().flat_map(|container| container.managers());
     let others: BTreeSet<_> = managers.filter(|manager| manager != operator).collect();
@@ -135,21 +136,21 @@ pub(super) fn ownership(live: &LiveWorkload, containers: &[&LiveContainer]) -> S
 }
 
 /// Describes what the next `helm upgrade` will do after the rollback.
-pub(super) fn helm_forecast(
+pub(super) fn describe_helm_upgrade(
     snapshot: &Snapshot,
     live: &LiveWorkload,
     prefix: &AnnotationPrefix,
     containers: &[&LiveContainer],
     changes: &[ImageChange],
 ) -> Vec<String> {
-    let source = HelmRelease::of(live, &snapshot.helm);
-    let owners = [Identity::applier(&live.operator)];
+    let helm_release = HelmRelease::from_records(live, &snapshot.helm_records);
+    let owners = [Identity::applier(&live.operator_manager)];
 
     let mut lines: Vec<String> = Vec::new();
     for container in containers {
         let name = container.name.to_string();
         let Some(change) = changes.iter().find(|change| change.container == name) else { continue };
-        let after = Forecast::after(&source, live, container, &change.to, &owners, prefix);
+        let after = Forecast::assuming(&helm_release, live, container, &change.to, &owners, prefix);
         for line in after.map(|forecast| forecast.lines()).unwrap_or_default() {
             if !lines.contains(&line) {
                 lines.push(line);

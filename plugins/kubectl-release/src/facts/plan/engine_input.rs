@@ -16,15 +16,15 @@ use jiff::Timestamp;
 
 use super::preview::RollbackPreviewError;
 use crate::{
-    facts::live::{LiveWorkload, workload},
+    facts::live::{LiveWorkload, parse_workload},
     read::{Fact, Snapshot, UnknownReason},
 };
 
 /// Returns the settings that the workload's operator is assumed to have.
-pub(super) fn settings(live: &LiveWorkload, prefix: &AnnotationPrefix) -> Settings {
+pub(super) fn assumed_settings(live: &LiveWorkload, prefix: &AnnotationPrefix) -> Settings {
     Settings {
         prefix: prefix.clone(),
-        field_manager: live.operator.clone(),
+        field_manager: live.operator_manager.clone(),
         // Enable these, so that annotations that need them count as valid. The operator checks its
         // own configuration.
         scaled_objects: true,
@@ -33,8 +33,9 @@ pub(super) fn settings(live: &LiveWorkload, prefix: &AnnotationPrefix) -> Settin
     }
 }
 
-/// `members` are all targets of the snapshot's group.
-pub(super) fn observed(
+/// Converts a snapshot into what the operator would observe. `members` are all targets of its
+/// group.
+pub(super) fn to_observed(
     snapshot: &Snapshot,
     members: &[Snapshot],
     prefix: &AnnotationPrefix,
@@ -49,18 +50,18 @@ pub(super) fn observed(
     };
     let releases = snapshot
         .releases
-        .get()
+        .as_result()
         .map_err(|why| RollbackPreviewError::Unknown(why.describe().to_owned()))?;
 
     let release_key = prefix.key(AnnotationKey::Release);
-    let facts = WorkloadFacts::from_object(&workload(object), &release_key);
+    let facts = WorkloadFacts::from_object(&parse_workload(object), &release_key);
     let record = snapshot.target().map(|target| TargetRecord {
         uid: target.metadata.uid.clone().unwrap_or_default(),
         status: target.status.clone().unwrap_or_default(),
         sightings: None,
     });
     let releases = releases.iter().map(|release| release.value.clone().into()).collect();
-    let peers = members.iter().filter_map(|member| peer(member, &release_key));
+    let peers = members.iter().filter_map(|member| to_peer(member, &release_key));
     let group = Group::new(peers.map(Into::into).collect()).into();
 
     Ok(Observed {
@@ -84,13 +85,14 @@ pub(super) fn observed(
     })
 }
 
-/// Returns `None` if the member's workload is missing or could not be read.
-fn peer(member: &Snapshot, release_key: &str) -> Option<Peer> {
-    let facts = WorkloadFacts::from_object(&workload(member.workload()?), release_key);
+/// Converts a member of the group. Returns `None` if its workload is missing or could not be read.
+fn to_peer(member: &Snapshot, release_key: &str) -> Option<Peer> {
+    let facts = WorkloadFacts::from_object(&parse_workload(member.workload()?), release_key);
     let releases = member.releases.values().cloned().map(Into::into).collect();
-    Some(Peer::new(facts, member.status().cloned(), releases, std::iter::empty()))
+    let no_rollbacks = std::iter::empty();
+    Some(Peer::new(facts, member.status().cloned(), releases, no_rollbacks))
 }
 
 fn not_read<T>(now: Timestamp) -> EngineFact<T> {
-    EngineFact::Unknown { why: UnknownReason::NotAsked.describe().to_owned(), read: now }
+    EngineFact::Unknown { reason: UnknownReason::NotAsked.describe().to_owned(), read: now }
 }

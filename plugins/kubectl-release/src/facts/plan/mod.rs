@@ -12,20 +12,26 @@ mod request;
 mod route;
 mod running;
 
-use belay_api::{AnnotationPrefix, reasons::Rejection, target::Gate};
+use belay_api::{AnnotationPrefix, reasons::Rejection};
 use belay_engine::{
     observed::Fact as EngineFact,
-    plan::{foresee_rollback, foresee_update},
+    plan::{ClosedGate, foresee_rollback, foresee_update},
     settings::Settings,
 };
 use jiff::Timestamp;
 
-use self::route::Route;
 pub(super) use self::route::choose_route;
+use self::{
+    describe::{
+        describe_destination, describe_helm_upgrade, describe_next_update, describe_ownership,
+        digest_change, image_changes,
+    },
+    route::Route,
+};
 pub use self::{
     preview::{ImageChange, RollbackPreview, RollbackPreviewError},
     request::{Destination, RollbackRequest},
-    running::{active, followed_containers, members_on_same_version, running},
+    running::{followed_containers, members_on_same_version, running_release, running_version},
 };
 use super::live::LiveWorkload;
 use crate::read::Snapshot;
@@ -36,7 +42,7 @@ pub enum RollbackMethod<'s> {
     Own(Box<RollbackPreview>),
     /// The target joined its group later and lacks the earlier Release, so it follows the rollback
     /// of the member with this name.
-    Behind(&'s str),
+    WithMember(&'s str),
 }
 
 /// Decides whether and how a target can be rolled back. Both `rollback` and every hint that
@@ -49,7 +55,7 @@ pub fn plan_rollback<'s>(
     now: Timestamp,
 ) -> Result<RollbackMethod<'s>, RollbackPreviewError> {
     // A group that cannot be read must not stop a rollback. The operator checks it again.
-    let members = snapshot.members().unwrap_or_default();
+    let members = snapshot.require_members().unwrap_or_default();
 
     let planned = plan_member(snapshot, members, live, prefix, request, now);
     let lacks_release = matches!(
@@ -63,7 +69,7 @@ pub fn plan_rollback<'s>(
         for other in members_on_same_version(snapshot).filter(|member| member.name != snapshot.name)
         {
             if plan_member(other, members, live, prefix, request, now).is_ok() {
-                return Ok(RollbackMethod::Behind(&other.name));
+                return Ok(RollbackMethod::WithMember(&other.name));
             }
         }
     }
@@ -79,24 +85,24 @@ fn plan_member(
     request: &RollbackRequest<'_>,
     now: Timestamp,
 ) -> Result<RollbackPreview, RollbackPreviewError> {
-    let settings = engine_input::settings(live, prefix);
-    let observed = engine_input::observed(snapshot, members, prefix, now)?;
-    let Route { plan, from, to } = choose_route(snapshot, request.to, |release| {
+    let settings = engine_input::assumed_settings(live, prefix);
+    let observed = engine_input::to_observed(snapshot, members, prefix, now)?;
+    let Route { preview, from, to } = choose_route(snapshot, request.to, |release| {
         foresee_rollback(&observed, &settings, now, release, request.force)
-            .map_err(RollbackPreviewError::Unknown)
+            .map_err(|error| RollbackPreviewError::Unknown(error.to_string()))
     })?;
 
     let containers = followed_containers(snapshot, live, prefix);
-    let changes = describe::image_changes(&containers, to);
-    let helm = describe::helm_forecast(snapshot, live, prefix, &containers, &changes);
+    let changes = image_changes(&containers, to);
+    let helm_forecast = describe_helm_upgrade(snapshot, live, prefix, &containers, &changes);
     Ok(RollbackPreview {
-        about: describe::destination(to, now),
+        destination_summary: describe_destination(to, now),
         changes,
-        digest: describe::digest_change(from, to),
-        next: describe::next_update(live, prefix, from, to, request.hold),
-        ownership: describe::ownership(live, &containers),
-        helm,
-        ..plan
+        digest_change: digest_change(from, to),
+        next_update: describe_next_update(live, prefix, from, to, request.hold),
+        ownership: describe_ownership(live, &containers),
+        helm_forecast,
+        ..preview
     })
 }
 
@@ -107,12 +113,12 @@ pub fn gate_after_approval(
     prefix: &AnnotationPrefix,
     version: &str,
     now: Timestamp,
-) -> Option<(Gate, String)> {
+) -> Option<ClosedGate> {
     let instance = member.status()?.instance.clone()?;
-    let live = LiveWorkload::of(member.workload()?, prefix);
-    let settings = Settings { instance, ..engine_input::settings(&live, prefix) };
+    let live = LiveWorkload::from_object(member.workload()?, prefix);
+    let settings = Settings { instance, ..engine_input::assumed_settings(&live, prefix) };
 
-    let mut observed = engine_input::observed(member, members, prefix, now).ok()?;
+    let mut observed = engine_input::to_observed(member, members, prefix, now).ok()?;
     observed.rollbacks = EngineFact::known(member.rollbacks.values().cloned().collect(), now);
     foresee_update(&observed, &settings, now, version)
 }

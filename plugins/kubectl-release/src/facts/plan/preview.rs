@@ -12,22 +12,36 @@ pub struct RollbackPreview {
     pub to: String,
     pub to_tag: String,
     /// A summary of that Release: `last healthy, ran 3d`.
-    pub about: String,
+    pub destination_summary: String,
     pub changes: Vec<ImageChange>,
     /// The old and new digests, if both are known.
-    pub digest: Option<(String, String)>,
+    pub digest_change: Option<DigestChange>,
     /// Which updates follow the rollback.
-    pub next: String,
+    pub next_update: String,
     /// Who owns the image, and whether that causes a conflict.
     pub ownership: String,
     /// What the next `helm upgrade` will do.
-    pub helm: Vec<String>,
+    pub helm_forecast: Vec<String>,
     /// Names to try for the Rollback, in order.
-    pub names: Vec<String>,
+    pub rollback_names: Vec<String>,
     /// A Rollback to the same Release that is already in progress.
-    pub joins: Option<String>,
-    /// Another Rollback in progress, and who started it.
-    pub waits_for: Option<(String, String)>,
+    pub joined_rollback: Option<String>,
+    /// Another Rollback in progress, which must end first.
+    pub waits_for: Option<OtherRollback>,
+}
+
+/// The shortened digests before and after a rollback.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DigestChange {
+    pub from: String,
+    pub to: String,
+}
+
+/// A Rollback that somebody has started already.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OtherRollback {
+    pub name: String,
+    pub started_by: String,
 }
 
 /// The image change of one container.

@@ -9,13 +9,13 @@ use crate::{
 };
 
 /// Returns the Release that has been activated and not yet replaced.
-pub fn active(member: &Snapshot) -> Option<&Release> {
+pub fn running_release(member: &Snapshot) -> Option<&Release> {
     member.releases.values().find(|release| history::open_activation(release).is_some())
 }
 
 /// Returns the version that a member runs, or `-` if that is unknown.
-pub fn running(member: &Snapshot) -> &str {
-    if let Some(release) = active(member) {
+pub fn running_version(member: &Snapshot) -> &str {
+    if let Some(release) = running_release(member) {
         return history::tag(release);
     }
     let current = member.status().and_then(|status| status.current.as_ref());
@@ -24,8 +24,8 @@ pub fn running(member: &Snapshot) -> &str {
 
 /// Returns the members of the target's group that run the same version, and so roll back with it.
 pub fn members_on_same_version(snapshot: &Snapshot) -> impl Iterator<Item = &Snapshot> {
-    let members = snapshot.members().unwrap_or_default();
-    members.iter().filter(|member| running(member) == running(snapshot))
+    let members = snapshot.require_members().unwrap_or_default();
+    members.iter().filter(|member| running_version(member) == running_version(snapshot))
 }
 
 /// Returns the containers whose images Belay updates.

@@ -7,14 +7,14 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
 use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::problem::SetupProblem;
-use crate::facts::live::{pod_metadata, workload};
+use crate::facts::live::{parse_workload, pod_metadata};
 
 /// Reports the annotations that are on the pod template, but not on the workload.
 pub fn misplaced_annotations(
     object: &DynamicObject,
     prefix: &AnnotationPrefix,
 ) -> Option<SetupProblem> {
-    let kind = workload(object).kind;
+    let kind = parse_workload(object).kind;
     let annotations = &pod_metadata(object)?["annotations"];
 
     let mut keys = Vec::new();

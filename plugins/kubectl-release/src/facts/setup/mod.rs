@@ -15,22 +15,22 @@ use kube::{ResourceExt as _, api::DynamicObject};
 use self::operator::OperatorName;
 pub use self::{
     misplaced::misplaced_annotations,
-    operator::{INSTALL, OperatorDeployment},
+    operator::{INSTALL_COMMAND, OperatorDeployment},
     problem::SetupProblem,
 };
 use crate::read::Snapshot;
 
 /// Returns the operator that follows a target, if the user may read its Deployment.
 pub fn operator_of(snapshot: &Snapshot) -> Option<OperatorDeployment<'_>> {
-    let OperatorName { namespace, name } = OperatorName::in_status(snapshot.status()?);
-    let deployment = snapshot.operator.items().iter().find(|deployment| {
+    let OperatorName { namespace, name } = OperatorName::from_status(snapshot.status()?);
+    let deployment = snapshot.operator_deployments.items().iter().find(|deployment| {
         deployment.namespace().as_deref() == Some(namespace) && deployment.name_any() == name
     });
     deployment.map(OperatorDeployment)
 }
 
 /// Returns the problems of one target.
-pub fn problems(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<SetupProblem> {
+pub fn find_problems(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<SetupProblem> {
     let (Some(object), Some(status)) = (snapshot.workload(), snapshot.status()) else {
         return Vec::new();
     };
@@ -38,13 +38,13 @@ pub fn problems(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<SetupProb
 
     let problems = [
         misplaced_annotations(object, prefix),
-        migrations_disabled(object, operator, prefix),
-        pull_secrets::problem(object, status, operator),
+        check_migrations_enabled(object, operator, prefix),
+        pull_secrets::find_problem(object, status, operator),
     ];
     problems.into_iter().flatten().collect()
 }
 
-fn migrations_disabled(
+fn check_migrations_enabled(
     object: &DynamicObject,
     operator: Option<OperatorDeployment<'_>>,
     prefix: &AnnotationPrefix,

@@ -5,11 +5,12 @@ use kube::ResourceExt as _;
 
 use crate::read::slim::Deployment;
 
-/// No cluster records where a chart came from, so commands take it from the guide's variable.
+/// The chart's reference in commands. No cluster records where a chart came from, so it is the
+/// variable that the guide uses.
 const CHART: &str = r#""${CHART:?set it to the chart of Belay}""#;
 
 /// The command that installs Belay.
-pub const INSTALL: &str = "helm install belay \"${CHART:?set it to the chart of Belay}\" \
+pub const INSTALL_COMMAND: &str = "helm install belay \"${CHART:?set it to the chart of Belay}\" \
                            -n belay-system --create-namespace";
 
 /// The namespace and name of the operator's Lease, which are also those of its Deployment.
@@ -20,8 +21,8 @@ pub(super) struct OperatorName<'s> {
 }
 
 impl<'s> OperatorName<'s> {
-    /// Both parts are empty if the status names no operator.
-    pub(super) fn in_status(status: &'s TargetStatus) -> Self {
+    /// Returns the operator that a status names. Both parts are empty if it names none.
+    pub(super) fn from_status(status: &'s TargetStatus) -> Self {
         let instance = status.instance.as_deref().unwrap_or_default();
         let (namespace, name) = instance.split_once('/').unwrap_or_default();
         Self { namespace, name }
@@ -35,7 +36,7 @@ pub struct OperatorDeployment<'d>(pub &'d Deployment);
 impl<'d> OperatorDeployment<'d> {
     /// Returns the values of an option, such as `allow-host`, from the arguments and from the
     /// environment. A flag without a value counts as `true`.
-    pub fn values(self, option: &str) -> Vec<&'d str> {
+    pub fn option_values(self, option: &str) -> Vec<&'d str> {
         let containers = &self.0.spec.template.spec.containers;
         let Some(container) = containers.first() else { return Vec::new() };
         let flag = format!("--{option}");
@@ -52,7 +53,7 @@ impl<'d> OperatorDeployment<'d> {
 
     /// Whether an option has any value other than `false`.
     pub(super) fn has_option(self, option: &str) -> bool {
-        self.values(option).iter().any(|value| *value != "false")
+        self.option_values(option).iter().any(|value| *value != "false")
     }
 
     pub(super) fn service_account(self) -> Option<&'d str> {

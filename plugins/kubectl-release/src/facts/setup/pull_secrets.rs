@@ -14,10 +14,11 @@ use super::{
     operator::{OperatorDeployment, OperatorName},
     problem::SetupProblem,
 };
-use crate::facts::live::workload;
+use crate::facts::live::parse_workload;
 
-/// `operator` is `None` if the user may not read its Deployment.
-pub(super) fn problem(
+/// Finds what the operator lacks to log in. `operator` is `None` if the user may not read its
+/// Deployment.
+pub(super) fn find_problem(
     object: &DynamicObject,
     status: &TargetStatus,
     operator: Option<OperatorDeployment<'_>>,
@@ -46,7 +47,7 @@ pub(super) fn problem(
         );
 
         let mut fixes = vec![operator.command_to_enable("registry.readPullSecrets")];
-        if !operator.values("scope").contains(&"namespace") {
+        if !operator.option_values("scope").contains(&"namespace") {
             fixes.push(command);
         }
         return Some(SetupProblem { message, fixes, is_guess: !is_denied });
@@ -86,7 +87,7 @@ impl RoleBinding {
         operator: Option<OperatorDeployment<'_>>,
     ) -> Self {
         // The chart names its roles after the operator's Lease.
-        let lease = OperatorName::in_status(status);
+        let lease = OperatorName::from_status(status);
         let role = format!("{}:{}:pull-secrets", lease.namespace, lease.name);
 
         let account = operator.and_then(OperatorDeployment::service_account).unwrap_or(lease.name);
@@ -100,7 +101,7 @@ impl RoleBinding {
 }
 
 fn pull_secret_names(object: &DynamicObject) -> Vec<String> {
-    let workload = workload(object);
+    let workload = parse_workload(object);
     let secrets = workload.spec.pod().and_then(|pod| pod.image_pull_secrets.as_ref());
     secrets.into_iter().flatten().map(|secret| secret.name.clone()).collect()
 }

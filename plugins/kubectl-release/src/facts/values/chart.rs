@@ -16,7 +16,7 @@ use super::{
 };
 use crate::facts::helm::{
     Record,
-    chart::{history, readable_objects},
+    chart::{readable_objects, to_history},
 };
 
 /// The values and templates of one revision. The values may be secret and must not be printed.
@@ -31,7 +31,7 @@ pub struct Chart {
     /// Both together, as the templates saw them.
     pub values: Value,
     pub app_version: String,
-    /// Helm does not store the templates of subcharts.
+    /// The main chart's templates. Helm does not store those of subcharts.
     pub templates: Templates,
 }
 
@@ -42,12 +42,12 @@ impl Chart {
     }
 
     /// Whether the release's values have this key, or a template names it.
-    pub fn has(&self, key: &Key) -> bool {
+    pub fn has_key(&self, key: &Key) -> bool {
         key.value_in(&self.values).is_some() || self.templates.mentions(key)
     }
 
     /// Whether the chart is known to use anything under this top-level key.
-    pub fn knows(&self, key: &Key) -> bool {
+    pub fn uses_top_level_key(&self, key: &Key) -> bool {
         key.is_global() || key.value_in(&self.defaults).is_some() || self.templates.mentions(key)
     }
 }
@@ -78,10 +78,10 @@ impl ChartContainer {
 /// All containers of a revision, with the images from before the post-renderer.
 pub fn containers(record: &Record) -> Vec<ChartContainer> {
     let template_paths = template_paths(&record.manifest);
-    let history = history(&record.namespace, Some(record));
+    let history = to_history(&record.namespace, Some(record));
 
     let mut containers = Vec::new();
-    for stored in history.current() {
+    for stored in history.current_objects() {
         let Some(workload) =
             ChartWorkload::from_revision(stored, None, &AnnotationPrefix::default())
         else {
@@ -97,7 +97,7 @@ pub fn containers(record: &Record) -> Vec<ChartContainer> {
             workload: workload.name.clone(),
             name: container.name,
             rendered: container.image.parse().ok(),
-            subchart: Key::of(charts.split("/charts/").skip(1)),
+            subchart: Key::from_names(charts.split("/charts/").skip(1)),
             template: template.trim_start_matches('/').to_owned(),
             version_label: label.as_str().map(str::to_owned),
         }));

@@ -58,7 +58,7 @@ struct SearchResult<'a> {
     candidates: Candidates,
 }
 
-/// Chooses for each container of the release.
+/// Chooses the keys for each container of the release.
 ///
 /// # Errors
 /// It is unclear which target a named key is meant for.
@@ -71,7 +71,11 @@ pub(super) fn choose<'a>(
     for image in &installation.images {
         let Some(repository) = image.repository() else { continue };
         let search = Search::new(&installation.chart, &image.container, repository);
-        results.push(SearchResult { image, candidates: search.candidates(&subcharts), search });
+        results.push(SearchResult {
+            image,
+            candidates: search.find_candidates(&subcharts),
+            search,
+        });
     }
 
     let mut keys_by_target: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -93,9 +97,9 @@ pub(super) fn choose<'a>(
 /// candidate, or else the only one that it can be for.
 fn intended_targets<'a>(
     named: &NamedKey,
-    all: &[SearchResult<'a>],
+    results: &[SearchResult<'a>],
 ) -> Result<BTreeSet<&'a str>, Error> {
-    let targets = targets_of(all.iter());
+    let targets = targets_of(results.iter());
     let list = targets.iter().copied().collect::<Vec<_>>().join(", ");
 
     if let Some(target) = &named.target {
@@ -105,12 +109,13 @@ fn intended_targets<'a>(
         return Ok([*target].into());
     }
 
-    let with_candidate = targets_of(all.iter().filter(|result| result.has_candidate(&named.key)));
+    let with_candidate =
+        targets_of(results.iter().filter(|result| result.has_candidate(&named.key)));
     if !with_candidate.is_empty() {
         return Ok(with_candidate);
     }
 
-    let unsure = targets_of(all.iter().filter(|result| !result.is_sure(all)));
+    let unsure = targets_of(results.iter().filter(|result| !result.is_sure(results)));
     if unsure.len() == 1 {
         return Ok(unsure);
     }
@@ -119,7 +124,7 @@ fn intended_targets<'a>(
     }
 
     let error = Error::usage(format!("--key {} could be meant for any of {list}", named.key));
-    Err(error.hint(format!("name the target too: {}", key_option("TARGET", &named.key))))
+    Err(error.with_hint(format!("name the target too: {}", key_option("TARGET", &named.key))))
 }
 
 fn targets_of<'r, 'a: 'r>(
@@ -130,16 +135,20 @@ fn targets_of<'r, 'a: 'r>(
 
 impl<'a> SearchResult<'a> {
     /// Prefers the keys that the user has named for the target to the candidates.
-    fn choose(&self, named_keys: &[&Key], all: &[Self]) -> ChosenKeys<'a> {
+    fn choose(&self, named_keys: &[&Key], results: &[Self]) -> ChosenKeys<'a> {
         let image = self.image;
         let slots: Vec<_> = named_keys
             .iter()
-            .filter(|key| !self.belongs_to_another_image(key, all))
+            .filter(|key| !self.belongs_to_another_image(key, results))
             .map(|key| self.search.slot_with_assumed_affixes(key))
             .collect();
 
         if slots.is_empty() {
-            ChosenKeys { image, slots: self.candidates.slots.clone(), is_sure: self.is_sure(all) }
+            ChosenKeys {
+                image,
+                slots: self.candidates.slots.clone(),
+                is_sure: self.is_sure(results),
+            }
         } else {
             ChosenKeys { image, slots, is_sure: true }
         }
@@ -151,8 +160,9 @@ impl<'a> SearchResult<'a> {
 
     /// Whether a named key belongs to another image of the same target. It then does not apply to
     /// this image.
-    fn belongs_to_another_image(&self, key: &Key, all: &[Self]) -> bool {
-        let mut neighbours = all.iter().filter(|other| other.image.target() == self.image.target());
+    fn belongs_to_another_image(&self, key: &Key, results: &[Self]) -> bool {
+        let mut neighbours =
+            results.iter().filter(|other| other.image.target() == self.image.target());
         !self.search.has_same_repository(key)
             && neighbours.any(|other| other.search.has_same_repository(key))
     }
@@ -160,7 +170,7 @@ impl<'a> SearchResult<'a> {
     /// Whether the candidates can be written without asking the user. With several candidates, it
     /// does not matter which one is right, provided that all of them are in use and that all
     /// containers that may use them get the same version.
-    fn is_sure(&self, all: &[Self]) -> bool {
+    fn is_sure(&self, results: &[Self]) -> bool {
         let Candidates { slots, certainty } = &self.candidates;
         if *certainty == Certainty::Guessed {
             return false;
@@ -169,7 +179,7 @@ impl<'a> SearchResult<'a> {
             return true;
         }
 
-        let users: Vec<_> = all
+        let users: Vec<_> = results
             .iter()
             .filter(|other| slots.iter().any(|slot| other.has_candidate(&slot.key)))
             .collect();

@@ -29,13 +29,13 @@ pub(super) fn effective_values(chart: &Chart, files: &[ValuesFile]) -> Value {
     values
 }
 
-/// Writes one value into the last file that sets its key, or else into the last file. `all` has
-/// every value that may change with it.
+/// Writes one value into the last file that sets its key, or else into the last file. `all_wanted`
+/// has every value that may change with it.
 pub(super) fn apply(
     chart: &Chart,
     files: &mut [ValuesFile],
     wanted: &WantedValue,
-    all: &[WantedValue],
+    all_wanted: &[WantedValue],
 ) -> Result<(), Error> {
     let key = &wanted.setting.key;
     let last = files.len().saturating_sub(1);
@@ -45,13 +45,13 @@ pub(super) fn apply(
 
     let changed = file.set(&wanted.setting).map_err(|why| {
         Error::other(format!("{attempt}: {why}"))
-            .hint(format!("set it to \"{}\" by hand", wanted.setting.value))
+            .with_hint(format!("set it to \"{}\" by hand", wanted.setting.value))
     })?;
 
     let unintended: Vec<_> = changed
         .iter()
-        .filter(|key| !is_wanted(key, &wanted.setting.value, all))
-        .filter(|key| !only_holds_anchors(chart, key, all))
+        .filter(|key| !is_wanted(key, &wanted.setting.value, all_wanted))
+        .filter(|key| !only_holds_anchors(chart, key, all_wanted))
         .collect();
     if !unintended.is_empty() {
         return Err(shared_anchor_error(&attempt, wanted, &unintended));
@@ -59,19 +59,22 @@ pub(super) fn apply(
 
     if key.text_in(&effective_values(chart, files)) != wanted.setting.value {
         return Err(Error::other(format!("{attempt}: Helm would still not see the new value"))
-            .hint("look for a later file or document that replaces one of the key's parents"));
+            .with_hint(
+                "look for a later file or document that replaces one of the key's parents",
+            ));
     }
     Ok(())
 }
 
-fn is_wanted(key: &Key, value: &str, all: &[WantedValue]) -> bool {
-    all.iter().any(|wanted| wanted.setting.key == *key && wanted.setting.value == value)
+fn is_wanted(key: &Key, value: &str, all_wanted: &[WantedValue]) -> bool {
+    all_wanted.iter().any(|wanted| wanted.setting.key == *key && wanted.setting.value == value)
 }
 
 /// Whether the key is under a top-level key such as `x-defaults`, which the chart never reads.
-fn only_holds_anchors(chart: &Chart, key: &Key, all: &[WantedValue]) -> bool {
-    let top = key.first(1);
-    !chart.knows(&top) && !all.iter().any(|wanted| wanted.setting.key.is_within(&top))
+fn only_holds_anchors(chart: &Chart, key: &Key, all_wanted: &[WantedValue]) -> bool {
+    let top = key.truncated(1);
+    !chart.uses_top_level_key(&top)
+        && !all_wanted.iter().any(|wanted| wanted.setting.key.is_within(&top))
 }
 
 fn shared_anchor_error(attempt: &str, wanted: &WantedValue, others: &[&Key]) -> Error {
@@ -79,7 +82,7 @@ fn shared_anchor_error(attempt: &str, wanted: &WantedValue, others: &[&Key]) -> 
     let keys = [&wanted.setting.key].into_iter().chain(others.iter().copied());
     let options: Vec<_> = keys.map(|key| key_option(&wanted.target, key)).collect();
     Error::other(format!("{attempt}: that would also change {}", names.join(", ")))
-        .cause("keys that share an anchor can only change together")
-        .hint(format!("if they all mean this version, add {}", options.join(" ")))
-        .hint("otherwise replace the alias with a value of its own")
+        .with_cause("keys that share an anchor can only change together")
+        .with_hint(format!("if they all mean this version, add {}", options.join(" ")))
+        .with_hint("otherwise replace the alias with a value of its own")
 }

@@ -8,24 +8,24 @@ use super::{key::Key, slot::Setting};
 
 #[derive(Debug, Clone)]
 pub struct ValuesFile {
-    /// As the user named it.
+    /// The file's name, as the user gave it.
     pub name: String,
     encoding: Encoding,
-    /// Without a byte order mark.
+    /// The decoded text, without a byte order mark.
     pub text: String,
     pub values: Value,
 }
 
-/// PowerShell's `>` writes UTF-16, and Notepad adds a byte order mark.
+/// The encoding of a file. PowerShell's `>` writes UTF-16, and Notepad adds a byte order mark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Encoding {
     Utf8,
-    MarkedUtf8,
+    Utf8WithBom,
     Utf16Little,
     Utf16Big,
 }
 
-/// No variant quotes the file, which may hold secrets.
+/// Why a file cannot be read or edited. No variant quotes the file, which may hold secrets.
 #[derive(Debug, thiserror::Error)]
 pub enum ValuesError {
     #[error(transparent)]
@@ -49,7 +49,7 @@ impl ValuesFile {
                 (Encoding::Utf16Little, decode_utf16(rest, u16::from_le_bytes))
             }
             [0xfe, 0xff, rest @ ..] => (Encoding::Utf16Big, decode_utf16(rest, u16::from_be_bytes)),
-            [0xef, 0xbb, 0xbf, rest @ ..] => (Encoding::MarkedUtf8, decode_utf8(rest)),
+            [0xef, 0xbb, 0xbf, rest @ ..] => (Encoding::Utf8WithBom, decode_utf8(rest)),
             _ => (Encoding::Utf8, decode_utf8(bytes)),
         };
         let text = text.filter(|text| !text.contains('\0')).ok_or(FileError::Encoding)?;
@@ -57,11 +57,11 @@ impl ValuesFile {
     }
 
     /// The file in the encoding that it came in.
-    pub fn bytes(&self) -> Vec<u8> {
+    pub fn to_bytes(&self) -> Vec<u8> {
         let marked = format!("\u{feff}{}", self.text);
         match self.encoding {
             Encoding::Utf8 => self.text.clone().into_bytes(),
-            Encoding::MarkedUtf8 => marked.into_bytes(),
+            Encoding::Utf8WithBom => marked.into_bytes(),
             Encoding::Utf16Little => marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
             Encoding::Utf16Big => marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
         }
@@ -69,7 +69,7 @@ impl ValuesFile {
 
     /// Whether Helm would take the key from this file. It takes a list from one file as a whole.
     pub fn sets(&self, key: &Key) -> bool {
-        key.list().as_ref().unwrap_or(key).value_in(&self.values).is_some()
+        key.enclosing_list().as_ref().unwrap_or(key).value_in(&self.values).is_some()
     }
 
     /// Edits the text and parses it again. Returns all keys whose values have changed, which are
@@ -102,7 +102,7 @@ fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
 }
 
 fn parse_values(text: &str) -> Result<Value, ValuesError> {
-    let mut documents = file::documents(text)?;
+    let mut documents = file::parse_documents(text)?;
     documents.retain(|document| !document.is_null());
     if documents.len() > 1 {
         return Err(ValuesError::Documents);

@@ -11,7 +11,7 @@ use belay_api::{
 };
 use belay_engine::{annotations::ContainerName, history, image::ImageRef};
 
-use crate::facts::live::short;
+use crate::facts::live::shorten_image;
 
 /// The healthy version of one container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub(super) enum Unhealthy {
 }
 
 /// Returns the Release whose images may go into Git.
-pub(super) fn release<'r>(
+pub(super) fn choose_release<'r>(
     status: &TargetStatus,
     releases: impl Iterator<Item = &'r Release>,
 ) -> Result<&'r Release, Unhealthy> {
@@ -52,7 +52,7 @@ pub(super) fn release<'r>(
         || find(&status.conditions, Note::CrashLoop.as_str()).is_some();
     let has_failed = history::must_roll_back(latest) || history::was_crashing(latest);
     if has_failed || (is_active(latest) && is_failing_now) {
-        let image = history::first_image(latest).map_or(history::tag(latest), short);
+        let image = history::first_image(latest).map_or(history::tag(latest), shorten_image);
         return Err(Unhealthy::Failing(image.to_owned()));
     }
     Ok(latest)
@@ -63,7 +63,7 @@ fn is_blocked(release: &Release, status: &TargetStatus) -> bool {
 }
 
 /// The image as Belay applied it. A webhook may have changed it afterwards, and would do so again.
-pub(super) fn version(
+pub(super) fn container_version(
     release: &Release,
     container: &ContainerName,
 ) -> Result<HealthyVersion, Unhealthy> {

@@ -14,7 +14,7 @@ use crate::{
     Error,
     facts::{
         helm::{DeclaredImage, HelmRelease, Record},
-        live::{LiveWorkload, short},
+        live::{LiveWorkload, shorten_image},
         summary::TargetSummary,
     },
     read::Snapshot,
@@ -33,7 +33,7 @@ pub struct Installation {
 #[derive(Debug)]
 pub(super) struct ContainerImage {
     pub(super) container: ChartContainer,
-    /// `None` if Belay does not update it.
+    /// What Belay knows about it, or `None` if Belay does not update it.
     pub(super) followed: Option<FollowedImage>,
 }
 
@@ -65,8 +65,9 @@ impl ContainerImage {
 }
 
 impl Installation {
-    /// `containers` are those of `record`. Each snapshot needs its workload and its Releases.
-    pub fn of(
+    /// Joins a release with its targets. `containers` are those of `record`. Each snapshot needs
+    /// its workload and its Releases.
+    pub fn new(
         record: Record,
         chart: Chart,
         containers: Vec<ChartContainer>,
@@ -78,16 +79,16 @@ impl Installation {
         let name = record.name.clone();
         let mut installation = Self { name, chart, images: images.collect(), notes: Vec::new() };
 
-        let source = HelmRelease::Release(Box::new(record));
+        let helm_release = HelmRelease::Release(Box::new(record));
         for snapshot in targets {
-            installation.add_target(snapshot, &source, &snapshot.prefix(prefix))?;
+            installation.add_target(snapshot, &helm_release, &snapshot.prefix(prefix))?;
         }
         if installation.images.iter().all(|image| image.followed.is_none()) {
             let name = &installation.name;
             let mut error =
                 Error::other(format!("Belay updates no workload of the Helm release {name}"));
             error.causes = installation.notes;
-            return Err(error.hint("kubectl release doctor says what a workload lacks"));
+            return Err(error.with_hint("kubectl release doctor says what a workload lacks"));
         }
         Ok(installation)
     }
@@ -95,31 +96,31 @@ impl Installation {
     fn add_target(
         &mut self,
         snapshot: &Snapshot,
-        source: &HelmRelease,
+        helm_release: &HelmRelease,
         prefix: &AnnotationPrefix,
     ) -> Result<(), Error> {
         let target = &snapshot.name;
         let unknown = |why: &str| Error::other(format!("read the state of {target}: {why}"));
         snapshot.required_target()?;
-        snapshot.releases.get().map_err(|why| unknown(why.describe()))?;
-        if let Some(why) = snapshot.unread.first() {
+        snapshot.releases.as_result().map_err(|why| unknown(why.describe()))?;
+        if let Some(why) = snapshot.parse_errors.first() {
             return Err(unknown(why));
         }
-        let workload = snapshot.workload.get().map_err(|why| unknown(why.describe()))?;
+        let workload = snapshot.workload.as_result().map_err(|why| unknown(why.describe()))?;
         let (Some(workload), Some(status)) = (workload, snapshot.status()) else {
             return Err(unknown("its workload does not exist"));
         };
 
-        if TargetSummary::of(Some(status)).is_observed() {
+        if TargetSummary::from_status(Some(status)).is_in_observe_mode() {
             self.notes.push(format!("{target} is left out, because Belay only observes it"));
             return Ok(());
         }
         if let Some(outage) = snapshot.outage() {
-            self.notes.push(format!("{}, so what is healthy may have changed", outage.fact));
+            self.notes.push(format!("{}, so what is healthy may have changed", outage.description));
         }
 
-        let live = LiveWorkload::of(workload, prefix);
-        let release = healthy::release(status, snapshot.releases.values());
+        let live = LiveWorkload::from_object(workload, prefix);
+        let release = healthy::choose_release(status, snapshot.releases.values());
         for running in live.followed(&status.containers, prefix) {
             let in_chart = self.images.iter_mut().find(|ContainerImage { container, .. }| {
                 container.namespace == snapshot.namespace
@@ -130,7 +131,7 @@ impl Installation {
             // A container that a webhook has added is none of the chart's.
             let Some(image) = in_chart else { continue };
 
-            let declared = DeclaredImage::of(source, &live, running, prefix);
+            let declared = DeclaredImage::find(helm_release, &live, running, prefix);
             let live_image = running.image.parse::<ImageRef>().ok();
             image.container.rendered = declared.and_then(|chart| chart.image.ok()?.parse().ok());
             image.followed = Some(FollowedImage {
@@ -138,7 +139,7 @@ impl Installation {
                 repository: live_image.map(|image| image.repository().clone()),
                 version: release
                     .clone()
-                    .and_then(|release| healthy::version(release, &running.name)),
+                    .and_then(|release| healthy::container_version(release, &running.name)),
             });
 
             if let Ok(release) = &release
@@ -146,8 +147,8 @@ impl Installation {
             {
                 self.notes.push(format!(
                     "{target} is at {}, which is not known to be healthy, so the values get {}",
-                    short(&running.image),
-                    history::first_image(release).map_or(history::tag(release), short),
+                    shorten_image(&running.image),
+                    history::first_image(release).map_or(history::tag(release), shorten_image),
                 ));
             }
         }

@@ -17,7 +17,7 @@ pub struct Key(FieldPath);
 pub struct InvalidKey;
 
 impl Key {
-    pub fn of<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
+    pub fn from_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
         Self(FieldPath::of_fields(names))
     }
 
@@ -37,12 +37,12 @@ impl Key {
 
     #[must_use]
     pub fn parent(&self) -> Self {
-        self.first(self.0.elements().len().saturating_sub(1))
+        self.truncated(self.0.elements().len().saturating_sub(1))
     }
 
     /// The key that consists of the first `count` elements of this one.
     #[must_use]
-    pub fn first(&self, count: usize) -> Self {
+    pub fn truncated(&self, count: usize) -> Self {
         Self(FieldPath::new(self.0.elements().iter().take(count).cloned().collect()))
     }
 
@@ -56,10 +56,10 @@ impl Key {
     }
 
     /// The outermost list that the key is in.
-    pub fn list(&self) -> Option<Self> {
+    pub fn enclosing_list(&self) -> Option<Self> {
         let elements = self.0.elements();
         let index = elements.iter().position(|element| matches!(element, Element::Index(_)))?;
-        Some(self.first(index))
+        Some(self.truncated(index))
     }
 
     /// Whether it is `other`, or lies below it.
@@ -75,7 +75,7 @@ impl Key {
     }
 
     pub fn is_global(&self) -> bool {
-        self.is_within(&Self::of(["global"]))
+        self.is_within(&Self::from_names(["global"]))
     }
 
     pub fn value_in<'v>(&self, values: &'v Value) -> Option<&'v Value> {

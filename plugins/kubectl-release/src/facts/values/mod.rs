@@ -46,14 +46,14 @@ impl Installation {
         files: &[ValuesFile],
         named_keys: &[NamedKey],
     ) -> Result<ValuesPlan, Error> {
-        let (mut plan, all) = self.start_plan(files.to_vec(), named_keys)?;
+        let (mut plan, all_wanted) = self.start_plan(files.to_vec(), named_keys)?;
 
         let before = edit::effective_values(&self.chart, files);
-        for wanted in &all {
+        for wanted in &all_wanted {
             let Setting { key, value } = &wanted.setting;
             let text = key.text_in(&before);
             let is_as_in_release = text == key.text_in(&self.chart.values);
-            if text == *value || (is_as_in_release && self.keeps_rendering(wanted, &all)) {
+            if text == *value || (is_as_in_release && self.keeps_rendering(wanted, &all_wanted)) {
                 continue;
             }
 
@@ -64,7 +64,7 @@ impl Installation {
                      there, or it may override this value"
                 ));
             }
-            edit::apply(&self.chart, &mut plan.files, wanted, &all)?;
+            edit::apply(&self.chart, &mut plan.files, wanted, &all_wanted)?;
             plan.changes.push(format!("{} needs {key}: \"{value}\"", wanted.target));
         }
         Ok(plan)
@@ -78,17 +78,17 @@ impl Installation {
         );
         let file = ValuesFile::parse("a new file", heading.as_bytes())
             .map_err(|why| Error::other(why.to_string()))?;
-        let (mut plan, all) = self.start_plan(vec![file], named_keys)?;
+        let (mut plan, all_wanted) = self.start_plan(vec![file], named_keys)?;
 
-        for wanted in &all {
+        for wanted in &all_wanted {
             let Setting { key, value } = &wanted.setting;
-            if let Some(list) = key.list() {
+            if let Some(list) = key.enclosing_list() {
                 let error =
                     Error::other(format!("set {key} in a new file: Helm does not merge lists"));
-                return Err(error.hint(format!("name the file that has {list} with -f")));
+                return Err(error.with_hint(format!("name the file that has {list} with -f")));
             }
             if !value.is_empty() || !key.text_in(&self.chart.values).is_empty() {
-                edit::apply(&self.chart, &mut plan.files, wanted, &all)?;
+                edit::apply(&self.chart, &mut plan.files, wanted, &all_wanted)?;
             }
         }
         Ok(plan)
@@ -96,8 +96,8 @@ impl Installation {
 
     /// Whether the release's own value goes on rendering the version. An empty tag does so until
     /// the key that it falls back to changes.
-    fn keeps_rendering(&self, wanted: &WantedValue, all: &[WantedValue]) -> bool {
-        let mut changing = all.iter().filter(|other| !other.is_rendered);
+    fn keeps_rendering(&self, wanted: &WantedValue, all_wanted: &[WantedValue]) -> bool {
+        let mut changing = all_wanted.iter().filter(|other| !other.is_rendered);
         wanted.is_rendered
             && !changing.any(|other| self.chart.falls_back(&wanted.setting.key, &other.setting.key))
     }

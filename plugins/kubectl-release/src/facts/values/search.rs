@@ -62,13 +62,15 @@ impl<'a> Search<'a> {
         container: &'a ChartContainer,
         repository: &'a Repository,
     ) -> Self {
+        // Helm does not store a subchart's templates. No template has the empty path.
         let template = if container.is_in_subchart() { "" } else { &container.template };
         let lines = chart.templates.image_lines(template);
         Self { chart, container, repository, template_keys: lines.keys(), lines }
     }
 
-    /// `subcharts` are the keys of all subcharts of the release.
-    pub(super) fn candidates(&self, subcharts: &BTreeSet<Key>) -> Candidates {
+    /// Finds the keys that may have set the image. `subcharts` are the keys of all subcharts of the
+    /// release.
+    pub(super) fn find_candidates(&self, subcharts: &BTreeSet<Key>) -> Candidates {
         let mut possible = self.keys_in_reach(subcharts);
         possible.retain(|key| self.may_be_version(key));
         let readable: Vec<_> = possible.iter().filter(|key| self.may_be_read(key)).collect();
@@ -145,7 +147,7 @@ impl<'a> Search<'a> {
             let mut others = subcharts.iter().filter(|other| !subchart.is_within(other));
             !is_copy && !others.any(|other| key.is_within(other))
         });
-        keys.extend(Key::of(["global"]).leaves(values));
+        keys.extend(Key::from_names(["global"]).leaves(values));
 
         let repositories = keys.iter().filter(|key| key.name() == "repository");
         let beside: Vec<_> = repositories.map(|key| key.parent().child("tag")).collect();
@@ -173,10 +175,11 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// A template can print a whole list of containers without an `image:` line of its own.
+    /// Whether the template may read the key. A key in a list always counts, because a template can
+    /// print a whole list of containers without an `image:` line of its own.
     fn may_be_read(&self, key: &Key) -> bool {
         let Some(template_keys) = &self.template_keys else { return true };
-        key.list().is_some() || template_keys.iter().any(|parent| key.is_within(parent))
+        key.enclosing_list().is_some() || template_keys.iter().any(|parent| key.is_within(parent))
     }
 
     /// Whether the key holds the tag or the digest that the chart rendered. If the record does not

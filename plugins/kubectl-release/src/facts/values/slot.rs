@@ -81,11 +81,11 @@ pub(super) enum SlotError {
 }
 
 impl Affixes {
-    pub fn prefix(prefix: &str) -> Self {
+    pub fn from_prefix(prefix: &str) -> Self {
         Self { prefix: prefix.to_owned(), suffix: String::new() }
     }
 
-    /// `None` if `tag` was not made from `value`.
+    /// Returns what `tag` has around `value`, or `None` if it was not made from `value`.
     pub fn between(value: &str, tag: &str) -> Option<Self> {
         let (prefix, suffix) = tag.split_once(value)?;
         let is_usual = matches!(prefix, "" | "v") && (suffix.is_empty() || suffix.starts_with('-'));
@@ -209,7 +209,7 @@ pub(super) fn names_repository(value: &str, repository: &Repository) -> bool {
     let literal = without_version(value).rsplit("}}").next().unwrap_or_default();
     let literal = literal.trim_start_matches('/');
     repository.spelled().ends_with(&format!("/{literal}"))
-        || literal.parse().is_ok_and(|named| repository.is_copy_of(&named))
+        || literal.parse().is_ok_and(|named| repository.is_mirror_ignoring_prefix(&named))
 }
 
 fn without_version(reference: &str) -> &str {

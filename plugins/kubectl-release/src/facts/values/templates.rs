@@ -12,7 +12,7 @@ const APP_VERSION: &str = ".Chart.AppVersion";
 
 #[derive(Debug, Clone, Default)]
 pub struct Templates {
-    /// By their paths in the chart.
+    /// The texts of the templates, by their paths in the chart.
     files: BTreeMap<String, String>,
     /// The texts of `define`, by name.
     definitions: BTreeMap<String, String>,
@@ -88,18 +88,18 @@ impl Templates {
     /// Returns the lines that make up the images of the template at `path`.
     pub fn image_lines(&self, path: &str) -> ImageLines<'_> {
         let file = self.files.get(path).map_or("", String::as_str);
-        let mut lines = self.with_called(file.lines().collect()).lines;
+        let mut lines = self.with_called_templates(file.lines().collect()).lines;
         lines.retain(|line| line.contains("image:") && !line.trim_start().starts_with('#'));
 
         // After one of these characters, the YAML value continues on the next line.
         let continues = lines.iter().any(|line| line.trim_end().ends_with([':', '>', '|', '-']));
         let is_partial = lines.is_empty() || continues;
-        let all = self.with_called(lines);
+        let all = self.with_called_templates(lines);
         ImageLines { is_partial: is_partial || all.is_partial, ..all }
     }
 
     /// Adds the lines of every named template that these lines call, directly or not.
-    fn with_called<'t>(&'t self, mut lines: Vec<&'t str>) -> ImageLines<'t> {
+    fn with_called_templates<'t>(&'t self, mut lines: Vec<&'t str>) -> ImageLines<'t> {
         let mut seen = BTreeSet::new();
         let mut is_partial = false;
         let mut next = 0;
@@ -171,7 +171,7 @@ impl TemplateAction<'_> {
             self.before
         };
         match before_tag.rsplit_once(':')?.1 {
-            prefix @ ("" | "v") => Some(Affixes::prefix(prefix)),
+            prefix @ ("" | "v") => Some(Affixes::from_prefix(prefix)),
             _ => None,
         }
     }
@@ -198,7 +198,7 @@ fn words(code: &str) -> impl Iterator<Item = &str> {
 
 /// The key in a word such as `$.Values.image.tag`.
 fn key_of(word: &str) -> Option<Key> {
-    Some(Key::of(word.split_once(".Values.")?.1.split('.')))
+    Some(Key::from_names(word.split_once(".Values.")?.1.split('.')))
 }
 
 /// The names of the templates that a text calls.

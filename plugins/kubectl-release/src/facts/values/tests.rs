@@ -53,7 +53,7 @@ fn installation(values: &str, workloads: &[&str]) -> Installation {
             workload: name.to_owned(),
             name: "app".parse().unwrap(),
             rendered: words[1].parse().ok(),
-            subchart: Key::of(subchart.split_terminator('.')),
+            subchart: Key::from_names(subchart.split_terminator('.')),
             template,
             version_label: None,
         };
@@ -310,7 +310,7 @@ fn a_new_file_has_the_versions_even_if_the_chart_has_them() {
 fn a_file_keeps_its_encoding(#[case] encode: fn(&str) -> Vec<u8>) {
     let file = ValuesFile::parse("values.yaml", &encode("a: ä\r\n")).unwrap();
     let plan = web().update(&[file], &[]).unwrap();
-    assert_eq!(plan.files[0].bytes(), encode("a: ä\r\nimage:\r\n  tag: \"1.10\"\r\n"));
+    assert_eq!(plan.files[0].to_bytes(), encode("a: ä\r\nimage:\r\n  tag: \"1.10\"\r\n"));
 }
 
 #[rstest]
@@ -366,7 +366,7 @@ fn only_a_healthy_version_is_handed_over(
     status["active"] = runs.rsplit(' ').next().unwrap().split('=').next().into();
     let status: TargetStatus = serde_json::from_value(status).unwrap();
     let releases = releases(runs);
-    assert_eq!(healthy::release(&status, releases.iter()).map(history::tag), expected);
+    assert_eq!(healthy::choose_release(&status, releases.iter()).map(history::tag), expected);
 }
 
 fn crashing() -> Value {

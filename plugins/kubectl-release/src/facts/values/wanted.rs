@@ -16,7 +16,7 @@ use crate::Error;
 
 /// The values that the healthy targets need.
 pub(super) struct WantedValues {
-    /// Each key appears once.
+    /// The values, with each key only once.
     pub values: Vec<WantedValue>,
     /// Lines for standard error.
     pub notes: Vec<String>,
@@ -25,7 +25,7 @@ pub(super) struct WantedValues {
 }
 
 impl WantedValues {
-    /// `in_files` are the values that the user's files set together.
+    /// Collects the values of all targets. `in_files` are those that the user's files set together.
     pub(super) fn collect(
         installation: &Installation,
         named_keys: &[NamedKey],
@@ -82,11 +82,11 @@ impl WantedValues {
 
         let rendered = choice.image.container.rendered.as_ref();
         if let Some(rendered) = rendered
-            && !rendered.repository().is_copy_of(version.image.repository())
+            && !rendered.repository().is_mirror_ignoring_prefix(version.image.repository())
         {
             let repository = rendered.repository();
             return Err(Error::other(format!("{attempt}: the chart renders {repository}"))
-                .hint("change the repository in the values, and run helm upgrade first"));
+                .with_hint("change the repository in the values, and run helm upgrade first"));
         }
         let is_rendered = rendered.is_some_and(|rendered| {
             rendered.tag() == version.image.tag() && rendered.digest() == version.image.digest()
@@ -100,13 +100,13 @@ impl WantedValues {
 
             let settings = slot.settings(version, in_files, &chart.values).map_err(|why| {
                 Error::other(format!("{attempt}: {why}"))
-                    .hint("check that these are the release's values, or change them by hand")
+                    .with_hint("check that these are the release's values, or change them by hand")
             })?;
             for setting in settings {
                 self.add(WantedValue { setting, target: target.clone(), is_rendered })?;
             }
 
-            if !chart.has(key) && key.value_in(in_files).is_none() {
+            if !chart.has_key(key) && key.value_in(in_files).is_none() {
                 self.notes
                     .push(format!("warning: the chart may not read {key}; check its spelling"));
             }
@@ -119,7 +119,7 @@ impl WantedValues {
         Ok(())
     }
 
-    /// Fails if another target needs a different value for the same key.
+    /// Adds a value. It fails if another target needs a different one for the same key.
     fn add(&mut self, wanted: WantedValue) -> Result<(), Error> {
         let key = &wanted.setting.key;
         let Some(first) = self.values.iter_mut().find(|other| other.setting.key == *key) else {
@@ -135,8 +135,9 @@ impl WantedValues {
             "set {key}: {} needs \"{}\", but {} needs \"{}\"",
             first.target, first.setting.value, wanted.target, wanted.setting.value
         );
-        Err(Error::other(message)
-            .hint("try again when both are healthy at one version, or give each a key with --key"))
+        Err(Error::other(message).with_hint(
+            "try again when both are healthy at one version, or give each a key with --key",
+        ))
     }
 
     /// Names the workloads that Belay does not update, but that Helm will move along with a key.
@@ -179,7 +180,7 @@ fn require_sure_keys(release: &str, choices: &[ChosenKeys<'_>]) -> Result<(), Er
             example.get_or_insert_with(|| key_option(target, &first.key));
         } else {
             causes.insert(format!("for {target} no value names the image or its tag"));
-            example.get_or_insert_with(|| key_option(target, &Key::of(["KEY"])));
+            example.get_or_insert_with(|| key_option(target, &Key::from_names(["KEY"])));
         }
     }
 
@@ -188,5 +189,5 @@ fn require_sure_keys(release: &str, choices: &[ChosenKeys<'_>]) -> Result<(), Er
         "cannot tell which value sets an image of the Helm release {release}"
     ));
     error.causes.extend(causes);
-    Err(error.hint(format!("name the key that takes the whole tag, such as {example}")))
+    Err(error.with_hint(format!("name the key that takes the whole tag, such as {example}")))
 }

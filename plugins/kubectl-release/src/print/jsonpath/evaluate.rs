@@ -77,7 +77,7 @@ fn apply_node<'v>(node: &'v Node, input: Selection<'v>) -> Result<Selection<'v>,
         }
         Node::Slice { start, end, step } => {
             let mut selected = Vec::new();
-            for list in lists(input)? {
+            for list in require_lists(input)? {
                 let indices = slice_indices(length(list), *start, *end, *step)?;
                 selected.extend(indices.into_iter().filter_map(|index| list.get(index)));
             }
@@ -85,7 +85,7 @@ fn apply_node<'v>(node: &'v Node, input: Selection<'v>) -> Result<Selection<'v>,
         }
         Node::Filter { left, comparison } => {
             let mut selected = Vec::new();
-            for list in lists(input)? {
+            for list in require_lists(input)? {
                 for item in children(list) {
                     if passes_filter(item, left, comparison.as_ref())? {
                         selected.push(item);
@@ -119,16 +119,16 @@ fn descendants(value: &Value) -> Vec<&Value> {
     std::iter::once(value).chain(inner.into_iter().flat_map(descendants)).collect()
 }
 
-/// Skips nulls, and fails on any other value that is not a list.
-fn lists(input: Selection<'_>) -> Result<Selection<'_>, EvaluationError> {
+/// Returns the lists in `input`. It skips nulls, and fails on any other value.
+fn require_lists(input: Selection<'_>) -> Result<Selection<'_>, EvaluationError> {
     let values: Selection<'_> = input.into_iter().filter(|value| !value.is_null()).collect();
     match values.iter().find(|value| !value.is_array()) {
-        Some(other) => Err(EvaluationError::NotAList(clipped(other))),
+        Some(other) => Err(EvaluationError::NotAList(to_short_text(other))),
         None => Ok(values),
     }
 }
 
-fn clipped(value: &Value) -> String {
+fn to_short_text(value: &Value) -> String {
     let text = to_text(value);
     let clipped: String = text.chars().take(MAX_QUOTED_CHARS).collect();
     if clipped.len() < text.len() { format!("{clipped}…") } else { clipped }
@@ -183,11 +183,14 @@ fn passes_filter(
     let Some(Comparison { operator, right }) = comparison else {
         return Ok(select(left, vec![item]).is_ok_and(|selection| !selection.is_empty()));
     };
-    let Some(left) = operand(left, item)? else { return Ok(false) };
-    let Some(right) = operand(right, item)? else { return Ok(false) };
+    let Some(left) = evaluate_operand(left, item)? else { return Ok(false) };
+    let Some(right) = evaluate_operand(right, item)? else { return Ok(false) };
 
     let Some(order) = compare(left, right, *operator) else {
-        return Err(EvaluationError::Incomparable { left: clipped(left), right: clipped(right) });
+        return Err(EvaluationError::Incomparable {
+            left: to_short_text(left),
+            right: to_short_text(right),
+        });
     };
     Ok(match operator {
         Operator::Less => order.is_lt(),
@@ -200,7 +203,10 @@ fn passes_filter(
 }
 
 /// Evaluates one side of a comparison, which may select at most one value.
-fn operand<'v>(nodes: &'v [Node], item: &'v Value) -> Result<Option<&'v Value>, EvaluationError> {
+fn evaluate_operand<'v>(
+    nodes: &'v [Node],
+    item: &'v Value,
+) -> Result<Option<&'v Value>, EvaluationError> {
     let mut selection = select(nodes, vec![item])?;
     if selection.len() > 1 {
         return Err(EvaluationError::SeveralOperands(selection.len()));
@@ -208,7 +214,8 @@ fn operand<'v>(nodes: &'v [Node], item: &'v Value) -> Result<Option<&'v Value>, 
     Ok(selection.pop())
 }
 
-/// As in Go, values of different types cannot be compared, not even an integer with a float.
+/// Orders two values. As in Go, values of different types cannot be compared, not even an integer
+/// with a float.
 fn compare(left: &Value, right: &Value, operator: Operator) -> Option<Ordering> {
     let is_equality = matches!(operator, Operator::Equal | Operator::NotEqual);
     match (left, right) {
@@ -226,6 +233,6 @@ fn compare(left: &Value, right: &Value, operator: Operator) -> Option<Ordering> 
 fn to_text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
-        other => json::compact(other),
+        other => json::to_compact_string(other),
     }
 }

@@ -38,7 +38,7 @@ enum Node {
     Descend,
     Filter {
         left: Vec<Self>,
-        /// Without a comparison, the filter tests whether the left side selects anything.
+        /// What to compare with. Without it, the filter tests whether `left` selects anything.
         comparison: Option<Comparison>,
     },
     /// Quoted text, which replaces all values.
@@ -79,7 +79,7 @@ enum SliceEnd {
 
 impl Template {
     pub fn parse(text: &str) -> Result<Self, ParseError> {
-        parse::template(text).map(Self)
+        parse::parse_template(text).map(Self)
     }
 
     pub fn evaluate(&self, value: &Value) -> Result<String, EvaluationError> {

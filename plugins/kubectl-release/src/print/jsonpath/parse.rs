@@ -38,8 +38,9 @@ pub enum ParseError {
     MissingOperand(String),
 }
 
-pub(super) fn template(text: &str) -> Result<Vec<Part>, ParseError> {
-    Ok(block(&mut &*text, 0)?.parts)
+pub(super) fn parse_template(text: &str) -> Result<Vec<Part>, ParseError> {
+    let mut rest = text;
+    Ok(parse_block(&mut rest, 0)?.parts)
 }
 
 /// The maximum nesting of ranges. It bounds the recursion.
@@ -56,7 +57,7 @@ struct Block {
 }
 
 /// Parses up to the `{end}` of the current range, or to the end of the text.
-fn block(rest: &mut &str, depth: usize) -> Result<Block, ParseError> {
+fn parse_block(rest: &mut &str, depth: usize) -> Result<Block, ParseError> {
     if depth > MAX_DEPTH {
         return Err(ParseError::TooDeep);
     }
@@ -73,7 +74,7 @@ fn block(rest: &mut &str, depth: usize) -> Result<Block, ParseError> {
         }
 
         *rest = tail;
-        let mut nodes = action(rest, Some('}'))?;
+        let mut nodes = parse_action(rest, Some('}'))?;
         match nodes.first() {
             Some(Node::Unknown(word)) if word == "end" => {
                 if depth == 0 {
@@ -83,7 +84,7 @@ fn block(rest: &mut &str, depth: usize) -> Result<Block, ParseError> {
             }
             Some(Node::Unknown(word)) if word == "range" => {
                 nodes.remove(0);
-                let body = block(rest, depth + 1)?;
+                let body = parse_block(rest, depth + 1)?;
                 parts.push(Part::Range(nodes, body.parts.clone()));
                 if !body.is_closed {
                     // Without `{end}`, kubectl evaluates the parts once more after the range.
@@ -99,13 +100,19 @@ fn block(rest: &mut &str, depth: usize) -> Result<Block, ParseError> {
     Ok(Block { parts, is_closed: false })
 }
 
+/// Parses all of `text` as one action without braces.
+fn parse_whole_action(text: &str) -> Result<Vec<Node>, ParseError> {
+    let mut rest = text;
+    parse_action(&mut rest, None)
+}
+
 /// Parses an action up to `close`, or to the end of the text.
-fn action(rest: &mut &str, close: Option<char>) -> Result<Vec<Node>, ParseError> {
+fn parse_action(rest: &mut &str, close: Option<char>) -> Result<Vec<Node>, ParseError> {
     let mut nodes = Vec::new();
     loop {
         if let Some(tail) = rest.strip_prefix("[?(") {
             *rest = tail;
-            nodes.push(filter(rest)?);
+            nodes.push(parse_filter(rest)?);
             continue;
         }
         if let Some(tail) = rest.strip_prefix("..") {
@@ -114,8 +121,8 @@ fn action(rest: &mut &str, close: Option<char>) -> Result<Vec<Node>, ParseError>
             }
             *rest = tail;
             nodes.push(Node::Descend);
-            if rest.starts_with(is_word) {
-                nodes.push(field(rest));
+            if rest.starts_with(is_word_char) {
+                nodes.push(parse_field(rest));
             }
             continue;
         }
@@ -128,11 +135,11 @@ fn action(rest: &mut &str, close: Option<char>) -> Result<Vec<Node>, ParseError>
         };
         match first {
             '+' | '-' | '0'..='9' => {
-                nodes.push(number(rest)?);
+                nodes.push(parse_number(rest)?);
                 continue;
             }
-            first if is_word(first) => {
-                nodes.push(word(rest));
+            first if is_word_char(first) => {
+                nodes.push(parse_word(rest));
                 continue;
             }
             _ => *rest = rest.get(first.len_utf8()..).unwrap_or_default(),
@@ -141,15 +148,15 @@ fn action(rest: &mut &str, close: Option<char>) -> Result<Vec<Node>, ParseError>
         match first {
             first if Some(first) == close => return Ok(nodes),
             ' ' | '@' | '$' => {}
-            '[' => nodes.append(&mut bracket(rest)?),
-            '"' | '\'' => nodes.push(quoted(rest, first)?),
-            '.' => nodes.push(field(rest)),
+            '[' => nodes.append(&mut parse_bracket(rest)?),
+            '"' | '\'' => nodes.push(parse_quoted(rest, first)?),
+            '.' => nodes.push(parse_field(rest)),
             other => return Err(ParseError::UnexpectedCharacter(other)),
         }
     }
 }
 
-fn is_word(char: char) -> bool {
+fn is_word_char(char: char) -> bool {
     char == '_' || char.is_alphanumeric()
 }
 
@@ -165,7 +172,7 @@ fn take<'t>(rest: &mut &'t str, end: usize) -> &'t str {
 }
 
 /// Parses a field name after its dot. A backslash escapes the next character.
-fn field(rest: &mut &str) -> Node {
+fn parse_field(rest: &mut &str) -> Node {
     let mut chars = rest.char_indices();
     let mut end = rest.len();
     while let Some((index, char)) = chars.next() {
@@ -182,7 +189,7 @@ fn field(rest: &mut &str) -> Node {
     }
 }
 
-fn word(rest: &mut &str) -> Node {
+fn parse_word(rest: &mut &str) -> Node {
     let end = rest.find(ends_word).unwrap_or(rest.len());
     match take(rest, end) {
         "true" => Node::Literal(Value::Bool(true)),
@@ -191,7 +198,7 @@ fn word(rest: &mut &str) -> Node {
     }
 }
 
-fn number(rest: &mut &str) -> Result<Node, ParseError> {
+fn parse_number(rest: &mut &str) -> Result<Node, ParseError> {
     let unsigned = rest.strip_prefix(['+', '-']).unwrap_or(rest);
     let after_digits =
         unsigned.trim_start_matches(|char: char| char == '.' || char.is_ascii_digit());
@@ -206,14 +213,14 @@ fn number(rest: &mut &str) -> Result<Node, ParseError> {
 }
 
 /// Parses a string up to its closing quote, with Go's escapes.
-fn quoted(rest: &mut &str, quote: char) -> Result<Node, ParseError> {
+fn parse_quoted(rest: &mut &str, quote: char) -> Result<Node, ParseError> {
     let mut text = String::new();
     let mut chars = rest.chars();
     loop {
         match chars.next() {
             None | Some('\n') => return Err(ParseError::UnclosedText(quote)),
             Some(char) if char == quote => break,
-            Some('\\') => text.push(escape_sequence(&mut chars, quote)?),
+            Some('\\') => text.push(parse_escape(&mut chars, quote)?),
             Some(char) => text.push(char),
         }
     }
@@ -222,7 +229,7 @@ fn quoted(rest: &mut &str, quote: char) -> Result<Node, ParseError> {
 }
 
 /// Parses what follows a backslash.
-fn escape_sequence(chars: &mut std::str::Chars<'_>, quote: char) -> Result<char, ParseError> {
+fn parse_escape(chars: &mut std::str::Chars<'_>, quote: char) -> Result<char, ParseError> {
     let digit_count = match chars.next() {
         Some('a') => return Ok('\u{7}'),
         Some('b') => return Ok('\u{8}'),
@@ -243,7 +250,7 @@ fn escape_sequence(chars: &mut std::str::Chars<'_>, quote: char) -> Result<char,
 }
 
 /// Parses a bracket expression that is not a filter.
-fn bracket(rest: &mut &str) -> Result<Vec<Node>, ParseError> {
+fn parse_bracket(rest: &mut &str) -> Result<Vec<Node>, ParseError> {
     let end = match rest.find(['\n', ']']) {
         Some(end) if rest[end..].starts_with(']') => end,
         _ => return Err(ParseError::UnclosedBracket((*rest).to_owned())),
@@ -251,32 +258,33 @@ fn bracket(rest: &mut &str) -> Result<Vec<Node>, ParseError> {
 
     let text = take(rest, end);
     take(rest, "]".len());
-    bracket_content(text)
+    parse_bracket_content(text)
 }
 
 /// Parses the text between brackets: a union, a quoted field name, an index or a slice.
-fn bracket_content(text: &str) -> Result<Vec<Node>, ParseError> {
+fn parse_bracket_content(text: &str) -> Result<Vec<Node>, ParseError> {
     if text.contains(',') {
-        let branches = text.split(',').map(|branch| bracket_content(branch.trim_matches(' ')));
+        let branches =
+            text.split(',').map(|branch| parse_bracket_content(branch.trim_matches(' ')));
         return Ok(vec![Node::Union(branches.collect::<Result<_, _>>()?)]);
     }
 
     let name = text.strip_prefix('\'').and_then(|text| text.strip_suffix('\''));
     if let Some(name) = name.filter(|name| !name.contains('\'')) {
-        return action(&mut format!(".{name}").as_str(), None);
+        return parse_whole_action(&format!(".{name}"));
     }
-    slice(if text == "*" { ":" } else { text }).map(|slice| vec![slice])
+    parse_slice(if text == "*" { ":" } else { text }).map(|slice| vec![slice])
 }
 
 /// Parses `[index]` or `[start:end:step]`, in which each number is optional.
-fn slice(text: &str) -> Result<Node, ParseError> {
+fn parse_slice(text: &str) -> Result<Node, ParseError> {
     let mut numbers = text.split(':');
-    let start = optional_index(numbers.next().unwrap_or_default())?;
+    let start = parse_optional_index(numbers.next().unwrap_or_default())?;
     let end = match numbers.next() {
-        Some(number) => optional_index(number)?.map_or(SliceEnd::Open, SliceEnd::Before),
+        Some(number) => parse_optional_index(number)?.map_or(SliceEnd::Open, SliceEnd::Before),
         None => SliceEnd::Index,
     };
-    let step = optional_index(numbers.next().unwrap_or_default())?;
+    let step = parse_optional_index(numbers.next().unwrap_or_default())?;
 
     if numbers.next().is_some() {
         return Err(ParseError::InvalidIndex(text.to_owned()));
@@ -284,7 +292,7 @@ fn slice(text: &str) -> Result<Node, ParseError> {
     Ok(Node::Slice { start, end, step })
 }
 
-fn optional_index(text: &str) -> Result<Option<i64>, ParseError> {
+fn parse_optional_index(text: &str) -> Result<Option<i64>, ParseError> {
     if text.is_empty() {
         return Ok(None);
     }
@@ -292,7 +300,7 @@ fn optional_index(text: &str) -> Result<Option<i64>, ParseError> {
 }
 
 /// Parses a filter after its `[?(`.
-fn filter(rest: &mut &str) -> Result<Node, ParseError> {
+fn parse_filter(rest: &mut &str) -> Result<Node, ParseError> {
     let end = match end_of_filter(rest) {
         Some(end) if rest[end..].starts_with(")]") => end,
         _ => return Err(ParseError::UnclosedFilter((*rest).to_owned())),
@@ -300,19 +308,19 @@ fn filter(rest: &mut &str) -> Result<Node, ParseError> {
 
     let text = take(rest, end);
     take(rest, ")]".len());
-    filter_content(text)
+    parse_filter_content(text)
 }
 
 /// Parses the text between a filter's parentheses, such as `@.name=="web"` or `@.name`.
-fn filter_content(text: &str) -> Result<Node, ParseError> {
+fn parse_filter_content(text: &str) -> Result<Node, ParseError> {
     const OPERATOR_CHARS: [char; 4] = ['!', '<', '>', '='];
 
-    let (mut left, tail) = match text.find(OPERATOR_CHARS) {
+    let (left, tail) = match text.find(OPERATOR_CHARS) {
         Some(start) if start > 0 => text.split_at(start),
-        _ => return Ok(Node::Filter { left: action(&mut &*text, None)?, comparison: None }),
+        _ => return Ok(Node::Filter { left: parse_whole_action(text)?, comparison: None }),
     };
 
-    let mut right = tail.trim_start_matches(OPERATOR_CHARS);
+    let right = tail.trim_start_matches(OPERATOR_CHARS);
     let operator = match &tail[..tail.len() - right.len()] {
         "<" => Operator::Less,
         ">" => Operator::Greater,
@@ -326,8 +334,8 @@ fn filter_content(text: &str) -> Result<Node, ParseError> {
         return Err(ParseError::MissingOperand(text.to_owned()));
     }
 
-    let comparison = Comparison { operator, right: action(&mut right, None)? };
-    Ok(Node::Filter { left: action(&mut left, None)?, comparison: Some(comparison) })
+    let comparison = Comparison { operator, right: parse_whole_action(right)? };
+    Ok(Node::Filter { left: parse_whole_action(left)?, comparison: Some(comparison) })
 }
 
 /// Finds the parenthesis that closes a filter, skipping quoted text.

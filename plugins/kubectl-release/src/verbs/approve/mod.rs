@@ -33,7 +33,7 @@ use crate::{
     facts::{
         chain::is_same_tag,
         helm::{HelmRelease, review::skipped_hook},
-        plan::running,
+        plan::running_version,
     },
     print::Line,
     read::{Snapshot, SnapshotParts},
@@ -64,31 +64,39 @@ struct PendingUpdate<'a> {
 }
 
 pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = SnapshotParts { rollbacks: true, lease: true, helm: true, ..approval::parts() };
-    let target = Target::read(&args.name, None, parts, session).await?;
+    let parts = SnapshotParts {
+        rollbacks: true,
+        lease: true,
+        helm_records: true,
+        ..approval::snapshot_parts()
+    };
+    let target = Target::read(&args.name, parts, session).await?;
     target.warn_of_outage(session)?;
 
     let version = match &args.tag {
         Some(text) => &target.resolve_candidate(text)?.tag,
-        None => &only_waiting(&target)?.tag,
+        None => &only_waiting_candidate(&target)?.tag,
     };
-    let members = target.snapshot.members()?;
+    let members = target.snapshot.require_members()?;
     let mut updates = Vec::new();
-    for member in members.iter().filter(|member| !is_same_tag(running(member), version)) {
-        updates.push(PendingUpdate { member, release: stored_release(&target, member, version)? });
+    for member in members.iter().filter(|member| !is_same_tag(running_version(member), version)) {
+        updates.push(PendingUpdate {
+            member,
+            release: find_release_to_approve(&target, member, version)?,
+        });
     }
-    let Some(first) = updates.first().map(|update| update.release) else {
+    let Some(first_release) = updates.first().map(|update| update.release) else {
         return Err(Error::other(format!("{} runs {version} already", args.name)));
     };
 
-    if let Some(approved) = Approved::read_valid(first, &target.prefix)
+    if let Some(approved) = Approved::from_release_if_valid(first_release, &target.prefix)
         && updates.iter().all(|update| sufficient_approval(update.release, &target, args).is_some())
     {
-        session.out.note(format!("unchanged: {version} is approved by {}", approved.by))?;
-        if !approved.now && target.annotation(AnnotationKey::Window).is_some() {
-            session.out.note(format!("hint: {}", start_now_command(&target, version)))?;
+        session.out.print_note(format!("unchanged: {version} is approved by {}", approved.by))?;
+        if !approved.starts_now && target.annotation(AnnotationKey::Window).is_some() {
+            session.out.print_note(format!("hint: {}", start_now_command(&target, version)))?;
         }
-        print_result(first, "unchanged", &args.change, session)?;
+        print_result(first_release, "unchanged", &args.change, session)?;
         return Ok(Exit::Done);
     }
     require_need_for_approval(&target, &updates, version, args)?;
@@ -99,32 +107,33 @@ pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, 
         return Ok(Exit::Done);
     }
 
-    let by = identity::principal(&target.cluster, session).await;
+    let approver = identity::look_up_principal(&target.cluster, session).await;
     let mut written = Vec::new();
     for update in &updates {
         let approval = Approved {
             members: group_names(members),
-            ..Approved::new(update.release, &target.prefix, &by, args.now)
+            ..Approved::new(update.release, &target.prefix, &approver, args.now)
         };
         written.push(write_approval(&target, update, &approval, version, args).await?);
     }
 
-    print_result(written.first().unwrap_or(first), "approved", &args.change, session)?;
-    session.out.note(format!("hint: {}", target.watch_command()))?;
+    print_result(written.first().unwrap_or(first_release), "approved", &args.change, session)?;
+    session.out.print_note(format!("hint: {}", target.watch_command()))?;
     Ok(Exit::Done)
 }
 
 /// Returns the Release's approval if it already allows all that the user asks for. With `--now`, an
 /// approval that waits for the window is not enough.
 fn sufficient_approval(release: &Release, target: &Target, args: &ApproveArgs) -> Option<Approved> {
-    Approved::read_valid(release, &target.prefix).filter(|approved| approved.now || !args.now)
+    Approved::from_release_if_valid(release, &target.prefix)
+        .filter(|approved| approved.starts_now || !args.now)
 }
 
 fn start_now_command(target: &Target, version: &str) -> String {
     format!("kubectl release approve {} {} --now", target.command_args(), quote(version))
 }
 
-/// The names of a group's members. It is empty for a target that stands alone.
+/// Returns the names of a group's members. The list is empty for a target that stands alone.
 fn group_names(members: &[Snapshot]) -> Vec<String> {
     if members.len() <= 1 {
         return Vec::new();
@@ -143,7 +152,7 @@ fn require_need_for_approval(
     let waits_for_window_only = updates.iter().all(|update| {
         let candidate = gated_candidate(update.member, version);
         candidate.and_then(CandidateStatus::known_gate) == Some(Gate::Window)
-            && Approved::read_valid(update.release, &target.prefix).is_none()
+            && Approved::from_release_if_valid(update.release, &target.prefix).is_none()
     });
     let has_window = target.annotation(AnnotationKey::Window).is_some();
     let needs_approval =
@@ -158,7 +167,7 @@ fn require_need_for_approval(
         target.why_command()
     };
     let message = format!("approve {version} for {}: it needs no approval", args.name);
-    Err(Error::other(message).hint(hint))
+    Err(Error::other(message).with_hint(hint))
 }
 
 /// Writes the approval into a member's Release, and returns that Release. If somebody else has
@@ -180,7 +189,7 @@ async fn write_approval(
         .map_err(|error| {
             let target_args = target.command_args();
             let command = format!("kubectl release approve {target_args} {}", quote(version));
-            error.hint(format!("to finish it: {command}"))
+            error.with_hint(format!("to finish it: {command}"))
         })?;
 
     // The approval names the images of the plan. If the Release has others by now, it has no
@@ -188,13 +197,14 @@ async fn write_approval(
     if pinned_images(&release, &target.prefix) != approval.images {
         let name = &update.member.name;
         let message = format!("approve {version}: its image for {name} has just changed");
-        return Err(Error::other(message).hint(target.why_command()));
+        return Err(Error::other(message).with_hint(target.why_command()));
     }
     Ok(release)
 }
 
-/// The version that waits for an approval or a window. It fails unless there is exactly one.
-fn only_waiting(target: &Target) -> Result<&CandidateStatus, Error> {
+/// Returns the version that waits for an approval or a window. It fails unless there is exactly
+/// one.
+fn only_waiting_candidate(target: &Target) -> Result<&CandidateStatus, Error> {
     let snapshot = &target.snapshot;
     let waiting: Vec<_> =
         candidates(snapshot).filter(|candidate| can_be_approved(snapshot, candidate)).collect();
@@ -205,14 +215,14 @@ fn only_waiting(target: &Target) -> Result<&CandidateStatus, Error> {
     let name = &snapshot.name;
     if waiting.is_empty() {
         let message = format!("no version of {name} waits for an approval or a window");
-        return Err(Error::other(message).hint(target.why_command()));
+        return Err(Error::other(message).with_hint(target.why_command()));
     }
 
     let target_args = target.command_args();
     let mut error = Error::usage(format!("{} versions of {name} wait; name one", waiting.len()));
     for candidate in waiting {
-        error =
-            error.hint(format!("kubectl release approve {target_args} {}", quote(&candidate.tag)));
+        error = error
+            .with_hint(format!("kubectl release approve {target_args} {}", quote(&candidate.tag)));
     }
     Err(error)
 }
@@ -227,8 +237,8 @@ fn can_be_approved(snapshot: &Snapshot, candidate: &CandidateStatus) -> bool {
     }
 }
 
-/// The member's Release of the version, with the images that the operator has checked.
-fn stored_release<'s>(
+/// Returns the member's Release of the version, with the images that the operator has checked.
+fn find_release_to_approve<'s>(
     target: &Target,
     member: &'s Snapshot,
     version: &str,
@@ -238,7 +248,7 @@ fn stored_release<'s>(
     if let Some(by) = target.rejected_by(member, version) {
         let undo =
             format!("kubectl release resume {name} -n {namespace} --allow {}", quote(version));
-        return Err(refuse(format!("{by} has rejected it")).hint(undo));
+        return Err(refuse(format!("{by} has rejected it")).with_hint(undo));
     }
 
     let candidate = gated_candidate(member, version);
@@ -264,23 +274,24 @@ fn stored_release<'s>(
     } else {
         "Belay has not stored its Release yet".to_owned()
     };
-    Err(refuse(why).hint(format!("kubectl release why {name} -n {namespace}")))
+    Err(refuse(why).with_hint(format!("kubectl release why {name} -n {namespace}")))
 }
 
 fn plan_lines(target: &Target, updates: &[PendingUpdate<'_>], starts: String) -> Vec<Line> {
     let mut lines = vec![target.heading("Approve"), Line::new()];
     for PendingUpdate { member, release } in updates {
         let label = label(release).map(|label| format!(" ({label})")).unwrap_or_default();
-        let change = format!("{} from {} to {}{label}", member.name, running(member), tag(release));
+        let change =
+            format!("{} from {} to {}{label}", member.name, running_version(member), tag(release));
         lines.push(row("updates", change));
         lines.extend(
             pinned_images(release, &target.prefix).into_iter().map(|image| row("  image", image)),
         );
     }
 
-    let notes =
+    let notes_url =
         updates.iter().find_map(|update| revision(update.release)?.metadata.as_ref()?.url.as_ref());
-    lines.extend(notes.map(|url| row("notes", url)));
+    lines.extend(notes_url.map(|url| row("notes", url)));
 
     if let Some(template) = migration_template(target)
         && !updates.iter().any(|update| has_succeeded(update.release, &target.prefix))
@@ -291,8 +302,8 @@ fn plan_lines(target: &Target, updates: &[PendingUpdate<'_>], starts: String) ->
         ));
     }
 
-    let source = HelmRelease::of(&target.live, &target.snapshot.helm);
-    if let Some(hook) = skipped_hook(&source, &target.live, &target.prefix) {
+    let helm_release = HelmRelease::from_records(&target.live, &target.snapshot.helm_records);
+    if let Some(hook) = skipped_hook(&helm_release, &target.live, &target.prefix) {
         lines.push(row("warning", format!("{}. {}", hook.problem, hook.fix)));
     }
 
@@ -300,7 +311,7 @@ fn plan_lines(target: &Target, updates: &[PendingUpdate<'_>], starts: String) ->
     lines
 }
 
-/// The CronJob whose Job runs before the update. Any member of the group may name it.
+/// Returns the CronJob whose Job runs before the update. Any member of the group may name it.
 fn migration_template(target: &Target) -> Option<&String> {
     let key = target.prefix.key(AnnotationKey::Before);
     if let Some(template) = target.live.annotations.get(&key) {

@@ -8,14 +8,14 @@ use belay_api::{
     conditions::find,
     target::{CandidateStatus, Gate, StalledReason},
 };
-use belay_engine::{annotations::Windows, history::last_activation};
+use belay_engine::{annotations::Windows, history::last_activation, plan::ClosedGate};
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 
 use crate::{
     facts::{
         chain::is_same_tag,
-        plan::{active, gate_after_approval, running},
+        plan::{gate_after_approval, running_release, running_version},
     },
     read::Snapshot,
     verbs::{approval::gated_candidate, target::Target},
@@ -64,11 +64,12 @@ fn remaining_waits(
 
     if waits.is_empty() {
         // The status shows only the first gate, so check those that come after the approval.
-        for member in members.iter().filter(|member| !is_same_tag(running(member), version)) {
-            if let Some((gate, why)) =
+        for member in members.iter().filter(|member| !is_same_tag(running_version(member), version))
+        {
+            if let Some(ClosedGate { gate, message }) =
                 gate_after_approval(member, members, &target.prefix, version, now)
             {
-                waits.push(format!("it has passed the gate {gate} on {} ({why})", member.name));
+                waits.push(format!("it has passed the gate {gate} on {} ({message})", member.name));
             }
         }
     }
@@ -78,7 +79,8 @@ fn remaining_waits(
     waits
 }
 
-/// The waits that one member's status shows: a hold, a stall or a rollout, and another gate.
+/// Returns the waits that one member's status shows: a hold, a stall or a rollout, and another
+/// gate.
 fn waits_in_status(
     target: &Target,
     member: &Snapshot,
@@ -109,7 +111,9 @@ fn waits_in_status(
     {
         waits.push(format!("{name} is no longer stalled ({})", stall.reason));
     } else if let Some(progress) = true_condition("Progressing")
-        && active(member).and_then(last_activation).is_none_or(|last| last.verdict.is_none())
+        && running_release(member)
+            .and_then(last_activation)
+            .is_none_or(|last| last.verdict.is_none())
     {
         waits.push(format!("{name} is no longer in progress ({})", progress.reason));
     }

@@ -21,10 +21,10 @@ use crate::{
 };
 
 /// The timeout for finding candidates.
-const TIMEOUT: Duration = Duration::from_millis(500);
+const CANDIDATE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Cobra's directive not to fall back to file names.
-const NO_FILES: &str = ":4\n";
+const NO_FILE_NAMES_DIRECTIVE: &str = ":4\n";
 
 const SHIM: &str = "\
 #!/bin/sh
@@ -37,8 +37,8 @@ exec kubectl-release __complete \"$@\"
 pub fn run(args: &CompletionArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let shell = match args.shell {
         Shell::Kubectl => {
-            session.out.raw(SHIM)?;
-            session.out.note(
+            session.out.write_raw(SHIM)?;
+            session.out.print_note(
                 "hint: save it as kubectl_complete-release in a folder on the PATH, such as \
                  ~/.krew/bin, and make it executable",
             )?;
@@ -54,28 +54,31 @@ pub fn run(args: &CompletionArgs, session: &mut Session<'_>) -> Result<Exit, Err
     let mut command = Cli::command();
     clap_complete::generate(shell, &mut command, "kubectl-release", &mut script);
     let script = String::from_utf8(script).map_err(|error| io::Error::other(error.to_string()))?;
-    session.out.raw(&script)?;
+    session.out.write_raw(&script)?;
     Ok(Exit::Done)
 }
 
 /// Prints the candidates for kubectl.
 pub async fn complete(args: &CompleteArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let candidates = tokio::time::timeout(TIMEOUT, candidates(&args.words, session)).await;
+    let candidates =
+        tokio::time::timeout(CANDIDATE_TIMEOUT, find_candidates(&args.words, session)).await;
     for Completion { value, description } in candidates.unwrap_or_default() {
         // Skip a candidate that would not fit on one line.
         if value.chars().any(char::is_control) {
             continue;
         }
         match description {
-            Some(text) => session.out.raw(&format!("{value}\t{}\n", one_line(&text)))?,
-            None => session.out.raw(&format!("{value}\n"))?,
+            Some(text) => {
+                session.out.write_raw(&format!("{value}\t{}\n", printable_first_line(&text)))?;
+            }
+            None => session.out.write_raw(&format!("{value}\n"))?,
         }
     }
-    session.out.raw(NO_FILES)?;
+    session.out.write_raw(NO_FILE_NAMES_DIRECTIVE)?;
     Ok(Exit::Done)
 }
 
-fn one_line(text: &str) -> String {
+fn printable_first_line(text: &str) -> String {
     let first = text.lines().next().unwrap_or_default();
     first.chars().map(|char| if char.is_control() { ' ' } else { char }).collect()
 }
@@ -87,18 +90,18 @@ struct Completion {
 }
 
 impl Completion {
-    fn bare(value: String) -> Self {
+    fn without_description(value: String) -> Self {
         Self { value, description: None }
     }
 }
 
-async fn candidates(words: &[OsString], session: &mut Session<'_>) -> Vec<Completion> {
+async fn find_candidates(words: &[OsString], session: &mut Session<'_>) -> Vec<Completion> {
     let current = words.last().and_then(|word| word.to_str()).unwrap_or_default().to_owned();
     let mut before: Vec<_> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     before.pop();
 
     if let Some(partial) = PartialName::parse(&before, &current)
-        && let Some(mut candidates) = dynamic_candidates(&partial, &before, session).await
+        && let Some(mut candidates) = read_dynamic_candidates(&partial, &before, session).await
     {
         candidates.retain(|candidate| candidate.value.starts_with(&partial.typed));
         for candidate in &mut candidates {
@@ -131,12 +134,13 @@ fn static_candidates(words: &[OsString]) -> Vec<Completion> {
 }
 
 /// Returns candidates from the cluster or the kubeconfig.
-async fn dynamic_candidates(
+async fn read_dynamic_candidates(
     partial: &PartialName,
     before: &[String],
     session: &mut Session<'_>,
 ) -> Option<Vec<Completion>> {
-    // The flags typed so far select the cluster and the namespace.
+    // The flags typed so far select the cluster and the namespace. The parser also demands a verb,
+    // so they are followed by one that takes no arguments.
     let flags = names::cluster_flags(before);
     let words =
         ["kubectl-release".to_owned()].into_iter().chain(flags).chain(["version".to_owned()]);
@@ -145,7 +149,7 @@ async fn dynamic_candidates(
     let environment = session.out.environment.clone();
     if let NameKind::Config(entry) = partial.kind {
         let names = kubeconfig_names(&session.global.cluster, &environment, entry).ok()?;
-        return Some(names.into_iter().map(Completion::bare).collect());
+        return Some(names.into_iter().map(Completion::without_description).collect());
     }
 
     // This may run a credential plugin, which can block for longer than the timeout.

@@ -12,7 +12,7 @@ use crate::{
     cli::{Cli, cluster},
     connect::KubeconfigEntry,
     facts::history,
-    read::{SnapshotParts, api::kind_of, fleet::Depth},
+    read::{SnapshotParts, api::api_resource, fleet::Depth},
 };
 
 /// A kind of name.
@@ -74,7 +74,7 @@ impl PartialName {
     /// a name from the cluster or the kubeconfig.
     pub(super) fn parse(before: &[String], current: &str) -> Option<Self> {
         let flags = Flags::collect();
-        let positional = positional(before, &flags);
+        let positional = positional_words(before, &flags);
         let target = positional.get(1).cloned();
 
         let kind = match before.last() {
@@ -94,7 +94,7 @@ impl PartialName {
     }
 }
 
-/// The first of the words is the verb.
+/// Returns the kind of name that follows these positional words, of which the first is the verb.
 fn kind_after_positional(words: &[String]) -> Option<NameKind> {
     let (verb, arguments) = words.split_first()?;
     match (verb.as_str(), arguments) {
@@ -123,7 +123,7 @@ fn kind_after_flag(flag: &str, target: Option<String>) -> Option<NameKind> {
 }
 
 /// Returns the words that are neither flags nor their values.
-fn positional(words: &[String], flags: &Flags) -> Vec<String> {
+fn positional_words(words: &[String], flags: &Flags) -> Vec<String> {
     let mut positional = Vec::new();
     let mut words = words.iter();
     while let Some(word) = words.next() {
@@ -162,25 +162,30 @@ pub(super) fn cluster_flags(words: &[String]) -> Vec<String> {
 pub(super) async fn list(kind: &NameKind, cluster: &Cluster) -> Vec<Completion> {
     match kind {
         NameKind::Config(_) => Vec::new(),
-        NameKind::Namespace => namespaces(cluster).await,
-        NameKind::Target => targets(cluster).await,
-        NameKind::Release(target) => releases(cluster, target, |entry| entry.name).await,
-        NameKind::Tag(target) => releases(cluster, target, |entry| entry.tag).await,
-        NameKind::Manager(target) => managers(cluster, target).await,
+        NameKind::Namespace => list_namespaces(cluster).await,
+        NameKind::Target => list_targets(cluster).await,
+        NameKind::Release(target) => list_releases(cluster, target, |entry| entry.name).await,
+        NameKind::Tag(target) => list_releases(cluster, target, |entry| entry.tag).await,
+        NameKind::Manager(target) => list_managers(cluster, target).await,
     }
 }
 
-async fn namespaces(cluster: &Cluster) -> Vec<Completion> {
-    let listed = cluster.list(&kind_of::<Namespace>(), None, &ListParams::default()).await;
-    listed.unwrap_or_default().iter().map(ResourceExt::name_any).map(Completion::bare).collect()
+async fn list_namespaces(cluster: &Cluster) -> Vec<Completion> {
+    let listed = cluster.list(&api_resource::<Namespace>(), None, &ListParams::default()).await;
+    listed
+        .unwrap_or_default()
+        .iter()
+        .map(ResourceExt::name_any)
+        .map(Completion::without_description)
+        .collect()
 }
 
-async fn targets(cluster: &Cluster) -> Vec<Completion> {
-    let listed = cluster.fleet(Some(&cluster.namespace), None, Depth::Target, None).await;
+async fn list_targets(cluster: &Cluster) -> Vec<Completion> {
+    let fleet = cluster.read_fleet(Some(&cluster.namespace), None, Depth::Target, None).await;
 
     let mut candidates = Vec::new();
-    for member in listed.map(|fleet| fleet.members).unwrap_or_default() {
-        let target = &member.target.value;
+    for listed in fleet.map(|fleet| fleet.targets).unwrap_or_default() {
+        let target = &listed.target.value;
         let image =
             target.status.as_ref().and_then(|status| status.current.as_ref()?.image.clone());
         candidates.push(Completion { value: target.name_any(), description: image });
@@ -188,29 +193,30 @@ async fn targets(cluster: &Cluster) -> Vec<Completion> {
     candidates
 }
 
-/// Lists a target's Releases. `value` chooses the word that stands for each.
-async fn releases(
+/// Lists a target's Releases. `word_for` chooses the word that stands for each.
+async fn list_releases(
     cluster: &Cluster,
     target: &str,
-    value: fn(history::HistoryEntry) -> String,
+    word_for: fn(history::HistoryEntry) -> String,
 ) -> Vec<Completion> {
     let parts = SnapshotParts { releases: true, ..SnapshotParts::default() };
-    let snapshot = cluster.snapshot(&cluster.namespace, target, parts).await;
+    let snapshot = cluster.read_snapshot(&cluster.namespace, target, parts).await;
     let releases: Vec<_> = snapshot.releases.values().collect();
 
     let mut candidates = Vec::new();
     for entry in history::entries(&releases, &[]) {
-        let description = Some(format!("{}, {}", entry.image, entry.word));
-        candidates.push(Completion { value: value(entry), description });
+        let description = Some(format!("{}, {}", entry.image, entry.status));
+        candidates.push(Completion { value: word_for(entry), description });
     }
     candidates
 }
 
-async fn managers(cluster: &Cluster, target: &str) -> Vec<Completion> {
-    let snapshot = cluster.snapshot(&cluster.namespace, target, SnapshotParts::default()).await;
+async fn list_managers(cluster: &Cluster, target: &str) -> Vec<Completion> {
+    let snapshot =
+        cluster.read_snapshot(&cluster.namespace, target, SnapshotParts::default()).await;
     let entries = snapshot.workload().map(ResourceExt::managed_fields).unwrap_or_default();
     let names: BTreeSet<_> = entries.iter().filter_map(|entry| entry.manager.clone()).collect();
-    names.into_iter().map(Completion::bare).collect()
+    names.into_iter().map(Completion::without_description).collect()
 }
 
 #[cfg(test)]

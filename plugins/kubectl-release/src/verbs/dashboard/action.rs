@@ -160,7 +160,7 @@ impl Action {
         }
     }
 
-    /// The words after `kubectl release`.
+    /// Returns the words after `kubectl release`.
     fn arguments(&self, reason: &str) -> Vec<String> {
         let TargetId { namespace, name } = &self.target;
         let mut words = [self.verb.command(), name, "-n", namespace].map(str::to_owned).to_vec();
@@ -184,13 +184,15 @@ impl Action {
         words
     }
 
-    /// Without a confirmation, this only works out the plan.
+    /// Runs the verb, and returns the page with its result. Without a confirmation, the verb only
+    /// works out its plan.
     pub(super) async fn run(
         self,
         dashboard: &Dashboard,
         confirmation: Option<Confirmation>,
     ) -> ActionPage {
-        let agreed = confirmation.as_ref().and_then(|form| serde_json::from_str(&form.plan).ok());
+        let agreed_plan =
+            confirmation.as_ref().and_then(|form| serde_json::from_str(&form.plan).ok());
         let was_confirmed = confirmation.is_some();
         let reason = confirmation.map(|form| form.reason).unwrap_or_default();
         let arguments = self.arguments(&reason);
@@ -198,7 +200,8 @@ impl Action {
         let environment = dashboard.environment.clone();
         let (mut out, captured) =
             Console::captured(Timestamp::now(), Terminal::default(), environment, "");
-        let mut session = self.session(dashboard, &mut out, Review { agreed, plan: None });
+        let mut session =
+            self.start_session(dashboard, &mut out, Review { agreed_plan, plan: None });
         let result = run_verb(&arguments, &mut session).await;
         let review = session.review.unwrap_or_default();
 
@@ -221,7 +224,7 @@ impl Action {
     }
 
     /// Starts a session in the target's namespace, as if it had been given with `-n`.
-    fn session<'o>(
+    fn start_session<'o>(
         &self,
         dashboard: &Dashboard,
         out: &'o mut Console,
@@ -245,8 +248,8 @@ impl ActionPage {
     }
 }
 
-/// The options with which the dashboard chose its cluster. Without them, a pasted command could
-/// reach another one. `--server` is left out, because its URL may hold a password.
+/// Returns the options with which the dashboard chose its cluster. Without them, a pasted command
+/// could reach another one. `--server` is left out, because its URL may hold a password.
 fn cluster_options(args: &ClusterArgs) -> Vec<String> {
     let options = [
         args.kubeconfig.as_ref().map(|path| format!("--kubeconfig={}", path.display())),
@@ -256,7 +259,7 @@ fn cluster_options(args: &ClusterArgs) -> Vec<String> {
     options.into_iter().flatten().collect()
 }
 
-fn parse(arguments: &[String]) -> Result<cli::Verb, Error> {
+fn parse_verb(arguments: &[String]) -> Result<cli::Verb, Error> {
     let words = ["kubectl-release"].into_iter().chain(arguments.iter().map(String::as_str));
     match Cli::try_parse_from(words) {
         Ok(parsed) => Ok(parsed.verb),
@@ -268,8 +271,9 @@ fn parse(arguments: &[String]) -> Result<cli::Verb, Error> {
     }
 }
 
+/// Parses and runs a command line. The verbs' futures are boxed because they are large.
 async fn run_verb(arguments: &[String], session: &mut Session<'_>) -> Result<Exit, Error> {
-    match parse(arguments)? {
+    match parse_verb(arguments)? {
         cli::Verb::Approve(args) => Box::pin(approve::run(&args, session)).await,
         cli::Verb::Reject(args) => Box::pin(reject::run(&args, session)).await,
         cli::Verb::Hold(args) => Box::pin(hold::run(&args, session)).await,
@@ -305,7 +309,7 @@ mod tests {
         let arguments = action.arguments(reason);
 
         assert_eq!(arguments.join(" "), expected);
-        parse(&arguments).unwrap();
+        parse_verb(&arguments).unwrap();
     }
 
     #[test]

@@ -15,7 +15,7 @@ use http::{
 use crate::Error;
 
 const HOST_NAMES: [&str; 2] = ["127.0.0.1", "localhost"];
-/// Browsers leave this port out of `Host`.
+/// The default port of HTTP, which browsers leave out of `Host`.
 const HTTP_PORT: u16 = 80;
 
 pub(super) struct RequestGuard {

@@ -8,7 +8,7 @@ use crate::{
     Error,
     facts::age,
     print::{Icon, Paint, clean},
-    verbs::display::{DisplayOptions, rfc3339},
+    verbs::display::{DisplayOptions, format_rfc3339},
 };
 
 /// Renders a template as one line. The template escapes markup. This also spells out the characters
@@ -39,7 +39,7 @@ impl Frame {
     }
 }
 
-/// The class that gives a state its colour and its symbol.
+/// Returns the class that gives a state its colour and its symbol.
 pub(super) fn tone(icon: Icon) -> &'static str {
     match icon {
         Icon::Good => "good",
@@ -50,7 +50,7 @@ pub(super) fn tone(icon: Icon) -> &'static str {
     }
 }
 
-/// The icon for a row of the history, which has only a colour.
+/// Returns the icon for a row of the history, which has only a colour.
 pub(super) fn icon_of(paint: Paint) -> Icon {
     match paint {
         Paint::Bad => Icon::Bad,
@@ -78,18 +78,18 @@ pub(super) struct Moment {
 impl askama::filters::HtmlSafe for Moment {}
 
 impl Moment {
-    /// Ages count whole minutes, so that a page at rest does not flicker.
+    /// Formats a time. Ages count whole minutes, so that a page at rest does not flicker.
     pub(super) fn new(time: Timestamp, options: &DisplayOptions) -> Self {
         let minutes = options.now.duration_since(time).as_mins();
-        let text = if options.absolute_time {
-            rfc3339(time)
+        let text = if options.uses_absolute_time {
+            format_rfc3339(time)
         } else if minutes < 1 {
             "just now".to_owned()
         } else if minutes == 1 {
             "1m ago".to_owned()
         } else {
-            format!("{} ago", age::human(SignedDuration::from_mins(minutes)))
+            format!("{} ago", age::format_duration(SignedDuration::from_mins(minutes)))
         };
-        Self { exact: rfc3339(time), text }
+        Self { exact: format_rfc3339(time), text }
     }
 }

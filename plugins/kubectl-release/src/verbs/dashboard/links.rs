@@ -27,7 +27,7 @@ pub(super) struct InvalidTargetId;
 impl TryFrom<String> for TargetId {
     type Error = InvalidTargetId;
 
-    /// Both names become part of a path on the API server, so nothing else may pass.
+    /// Accepts only valid names, because both become part of a path on the API server.
     fn try_from(text: String) -> Result<Self, Self::Error> {
         match text.split_once('/') {
             Some((namespace, name))
@@ -54,7 +54,7 @@ pub(super) fn encode(text: &str) -> String {
 
 /// Returns the URL if it is `http` or `https`.
 pub(super) fn web_link(url: &str) -> Option<String> {
-    origin(url).map(|_| url.to_owned())
+    if origin(url).is_some() { Some(url.to_owned()) } else { None }
 }
 
 /// Returns the scheme and host of an `http` or `https` URL.
@@ -72,8 +72,8 @@ pub(super) struct VersionLinks<'r> {
 }
 
 impl<'r> VersionLinks<'r> {
-    /// Only the operator knows whether the source is github.com or a company's own server, so the
-    /// host comes from the release notes that it has recorded.
+    /// Finds the repository's page. Only the operator knows whether the source is github.com or a
+    /// company's own server, so the host comes from the release notes that it has recorded.
     pub(super) fn new(source: Option<&Source>, releases: Vec<&'r Release>) -> Self {
         let host = releases.iter().filter_map(|release| recorded_url(release)).find_map(origin);
         let repository = match (source, host) {
@@ -83,7 +83,7 @@ impl<'r> VersionLinks<'r> {
         Self { releases, repository }
     }
 
-    pub(super) fn notes(&self, version: &str) -> Option<String> {
+    pub(super) fn notes_url(&self, version: &str) -> Option<String> {
         let release = self.releases.iter().find(|release| tag(release) == version);
         if let Some(url) = release.and_then(|release| recorded_url(release)) {
             return web_link(url);
@@ -93,7 +93,7 @@ impl<'r> VersionLinks<'r> {
         Some(format!("{repository}/releases/tag/{}", encode(version)))
     }
 
-    pub(super) fn comparison(&self, from: &str, to: &str) -> Option<String> {
+    pub(super) fn comparison_url(&self, from: &str, to: &str) -> Option<String> {
         let repository = self.repository.as_ref()?;
         Some(format!("{repository}/compare/{}...{}", encode(from), encode(to)))
     }
@@ -146,16 +146,19 @@ mod tests {
         let registry: Source = "oci://images.example/cart".parse().unwrap();
 
         let links = VersionLinks::new(Some(&github), vec![&release]);
-        assert_eq!(links.notes("v1.0.0").unwrap(), notes);
+        assert_eq!(links.notes_url("v1.0.0").unwrap(), notes);
         assert_eq!(
-            links.notes("v1.1.0+a").unwrap(),
+            links.notes_url("v1.1.0+a").unwrap(),
             "https://git.example/acme/cart/releases/tag/v1.1.0%2Ba"
         );
         assert_eq!(
-            links.comparison("v1.0.0", "v1.1.0").unwrap(),
+            links.comparison_url("v1.0.0", "v1.1.0").unwrap(),
             "https://git.example/acme/cart/compare/v1.0.0...v1.1.0"
         );
-        assert_eq!(VersionLinks::new(Some(&github), Vec::new()).notes("v1.1.0"), None);
-        assert_eq!(VersionLinks::new(Some(&registry), vec![&release]).comparison("1", "2"), None);
+        assert_eq!(VersionLinks::new(Some(&github), Vec::new()).notes_url("v1.1.0"), None);
+        assert_eq!(
+            VersionLinks::new(Some(&registry), vec![&release]).comparison_url("1", "2"),
+            None
+        );
     }
 }

@@ -23,10 +23,10 @@ use super::{
 };
 use crate::{
     Error, ErrorClass,
-    read::{Fact, Snapshot, UnknownReason, api::kind_of, fleet::ListedTarget},
+    read::{Fact, Snapshot, UnknownReason, api::api_resource, fleet::ListedTarget},
     verbs::status::{
         parts,
-        refresh::{Rate, Refresh, Signal, Tick, changes, target_signals},
+        refresh::{Rate, Refresh, Signal, Tick, watch_changes, watch_target},
     },
 };
 
@@ -42,7 +42,7 @@ enum PageData {
 
 pub(super) struct LivePage {
     dashboard: Arc<Dashboard>,
-    /// `None` for the list.
+    /// The target that the page shows, or `None` for the list of all targets.
     target: Option<TargetId>,
     /// The result of the last read that succeeded.
     data: Option<PageData>,
@@ -80,8 +80,8 @@ impl LivePage {
         page
     }
 
-    pub(super) fn html(&self) -> Result<String, Error> {
-        let options = self.dashboard.options();
+    pub(super) fn render_html(&self) -> Result<String, Error> {
+        let options = self.dashboard.display_options();
         let mut content = Content {
             failure: self.failure.as_ref(),
             confirmed_at: Moment::new(self.confirmed_at, &options),
@@ -90,8 +90,8 @@ impl LivePage {
         };
 
         match &self.data {
-            Some(PageData::Overview(targets)) => {
-                content.overview = Some(Overview::new(targets, &options));
+            Some(PageData::Overview(data)) => {
+                content.overview = Some(Overview::new(data, &options));
             }
             Some(PageData::Target(snapshot)) => {
                 let can_act = !self.dashboard.args.read_only && self.failure.is_none();
@@ -105,7 +105,7 @@ impl LivePage {
     /// Sends the event `content` whenever the HTML changes. The event `state` goes out each second,
     /// so that the browser notices when this program stops or hangs.
     pub(super) async fn follow(mut self, browser: &Sender<Event>) -> Result<(), PageClosed> {
-        let mut refresh = Refresh::new(self.signals(), RATE, None);
+        let mut refresh = Refresh::new(self.start_watches(), RATE);
         let mut watch_key = self.watch_key();
         let mut watching_since = Instant::now();
         let mut last_read = Instant::now();
@@ -118,10 +118,11 @@ impl LivePage {
             }
 
             // Only the page of one target counts seconds.
-            if tick != Tick::Interval || self.target.is_some() {
-                let html = self.html().map_err(|_| PageClosed)?;
+            if tick != Tick::UpdateAges || self.target.is_some() {
+                // A page that cannot be rendered ends the stream, as if it had been closed.
+                let html = self.render_html().map_err(|_| PageClosed)?;
                 if html != last_html {
-                    send(browser, "content", &html).await?;
+                    send_event(browser, "content", &html).await?;
                     last_html = html;
                 }
             }
@@ -130,7 +131,7 @@ impl LivePage {
                 None if refresh.is_polling() => "polling",
                 None => "watching",
             };
-            send(browser, "state", state).await?;
+            send_event(browser, "state", state).await?;
 
             tick = refresh.next().await;
             match tick {
@@ -139,13 +140,13 @@ impl LivePage {
                     self.read().await;
                     last_read = Instant::now();
                 }
-                Tick::Lease => self.check_operators().await,
-                Tick::Interval | Tick::Timeout => {}
+                Tick::ReadLease => self.check_operators().await,
+                Tick::UpdateAges | Tick::Timeout => {}
             }
 
             let should_retry = refresh.is_polling() && watching_since.elapsed() > WATCH_AGAIN_AFTER;
             if should_retry || watch_key != self.watch_key() {
-                refresh = Refresh::new(self.signals(), RATE, None);
+                refresh = Refresh::new(self.start_watches(), RATE);
                 watch_key = self.watch_key();
                 watching_since = Instant::now();
             }
@@ -177,19 +178,19 @@ impl LivePage {
     async fn read_target(&self, target: &TargetId) -> Result<PageData, Error> {
         let Dashboard { cluster, global, .. } = &*self.dashboard;
         // Read what `status NAME` reads, so that both come to the same diagnosis.
-        let snapshot = cluster.snapshot(&target.namespace, &target.name, parts::FULL).await;
+        let snapshot = cluster.read_snapshot(&target.namespace, &target.name, parts::FULL).await;
         if !snapshot.is_from_pipeline(global.annotation_prefix.as_ref()) {
             snapshot.required_target()?;
         }
         Ok(PageData::Target(Box::new(snapshot)))
     }
 
-    /// A Lease runs out without any event. Reading it also shows whether the API server still
-    /// answers, which a silent watch does not.
+    /// Reads the operators' Leases, which run out without any event. That also shows whether the
+    /// API server still answers, which a silent watch does not.
     async fn check_operators(&mut self) {
         let statuses: Vec<&TargetStatus> = match &self.data {
             Some(PageData::Overview(overview)) => {
-                overview.fleet.members.iter().filter_map(ListedTarget::status).collect()
+                overview.fleet.targets.iter().filter_map(ListedTarget::status).collect()
             }
             Some(PageData::Target(snapshot)) => snapshot.status().into_iter().collect(),
             None => return,
@@ -198,11 +199,11 @@ impl LivePage {
             // There is no Lease to read, so only reading the page again can show that.
             return self.read().await;
         }
-        let operators = self.dashboard.cluster.operators_of(statuses.iter().copied()).await;
+        let operators = self.dashboard.cluster.read_leases(statuses.iter().copied()).await;
 
         for status in statuses {
             if let Some(UnknownReason::Unreachable(error)) =
-                operators.of(Some(status)).and_then(Fact::why)
+                operators.for_status(Some(status)).and_then(Fact::unknown_reason)
             {
                 self.failure = Some(error.clone());
                 return;
@@ -212,6 +213,9 @@ impl LivePage {
         if self.failure.is_none() {
             self.confirmed_at = Timestamp::now();
         }
+
+        // The page shows outages itself, so it drops the notes that `update` returns for a
+        // terminal.
         match &mut self.data {
             Some(PageData::Overview(overview)) => drop(overview.fleet.operators.update(operators)),
             Some(PageData::Target(snapshot)) => drop(snapshot.lease.update(operators)),
@@ -222,14 +226,14 @@ impl LivePage {
     /// Whether a read has failed. No watch reports when it would work again, so the page must poll.
     fn is_incomplete(&self) -> bool {
         let Some(PageData::Target(snapshot)) = &self.data else { return self.failure.is_some() };
-        let whys = [
-            snapshot.workload.why(),
-            snapshot.releases.why(),
-            snapshot.rollbacks.why(),
-            snapshot.pods.why(),
+        let reasons = [
+            snapshot.workload.unknown_reason(),
+            snapshot.releases.unknown_reason(),
+            snapshot.rollbacks.unknown_reason(),
+            snapshot.pods.unknown_reason(),
         ];
         self.failure.is_some()
-            || whys.iter().any(|why| matches!(why, Some(UnknownReason::Unreachable(_))))
+            || reasons.iter().any(|reason| matches!(reason, Some(UnknownReason::Unreachable(_))))
     }
 
     fn watch_key(&self) -> WatchKey {
@@ -240,21 +244,24 @@ impl LivePage {
         }
     }
 
-    fn signals(&self) -> BoxStream<'static, Signal> {
+    fn start_watches(&self) -> BoxStream<'static, Signal> {
         let cluster = &self.dashboard.cluster;
         let namespace = match &self.target {
             Some(target) => Some(target.namespace.as_str()),
             None => self.dashboard.scope(),
         };
-        let targets = cluster.api(&kind_of::<ReleaseTarget>(), namespace);
-        let releases = cluster.api(&kind_of::<Release>(), namespace);
-        let rollbacks = cluster.api(&kind_of::<Rollback>(), namespace);
+        let targets = cluster.api(&api_resource::<ReleaseTarget>(), namespace);
+        let releases = cluster.api(&api_resource::<Release>(), namespace);
+        let rollbacks = cluster.api(&api_resource::<Rollback>(), namespace);
 
         let Some(TargetId { namespace, name }) = &self.target else {
             let prefix = self.dashboard.global.annotation_prefix.clone().unwrap_or_default();
-            let of_pipelines = Config::default().labels(&pipeline_label(&prefix));
-            let both = [changes(targets, Config::default()), changes(releases, of_pipelines)];
-            return futures::stream::select_all(both).boxed();
+            let pipelines_only = Config::default().labels(&pipeline_label(&prefix));
+            let streams = [
+                watch_changes(targets, Config::default()),
+                watch_changes(releases, pipelines_only),
+            ];
+            return futures::stream::select_all(streams).boxed();
         };
 
         let no_snapshot = Snapshot::default();
@@ -263,20 +270,20 @@ impl LivePage {
             _ => &no_snapshot,
         };
         let mut streams = vec![
-            target_signals(cluster, namespace, name, snapshot),
-            changes(releases, Config::default().fields(&format!("config.targetName={name}"))),
-            changes(
+            watch_target(cluster, namespace, name, snapshot),
+            watch_changes(releases, Config::default().fields(&format!("config.targetName={name}"))),
+            watch_changes(
                 rollbacks,
                 Config::default().fields(&format!("spec.toReleaseRef.target={name}")),
             ),
         ];
         if snapshot.group.is_some() {
-            streams.push(changes(targets, Config::default()));
+            streams.push(watch_changes(targets, Config::default()));
         }
         futures::stream::select_all(streams).boxed()
     }
 }
 
-async fn send(browser: &Sender<Event>, name: &str, data: &str) -> Result<(), PageClosed> {
+async fn send_event(browser: &Sender<Event>, name: &str, data: &str) -> Result<(), PageClosed> {
     browser.send(Event::default().event(name).data(data)).await.map_err(|_| PageClosed)
 }

@@ -33,12 +33,12 @@ struct Dashboard {
 }
 
 impl Dashboard {
-    /// The namespace of the list, or `None` for all.
+    /// Returns the namespace of the list, or `None` for all.
     fn scope(&self) -> Option<&str> {
         self.cluster.scope(self.args.all_namespaces)
     }
 
-    fn options(&self) -> DisplayOptions {
+    fn display_options(&self) -> DisplayOptions {
         DisplayOptions::new(&self.global, Timestamp::now())
     }
 }
@@ -54,9 +54,13 @@ pub async fn run(args: &DashboardArgs, session: &mut Session<'_>) -> Result<Exit
     let guard = RequestGuard::new(address.port())?;
 
     // Only the address goes to standard output, so that a script can open it.
-    session.out.note(format!("Open this address to see the targets of {}:", cluster.describe()))?;
-    session.out.line(guard.address())?;
-    session.out.note("It works with your permissions, so do not share it. Ctrl-C stops it.")?;
+    session
+        .out
+        .print_note(format!("Open this address to see the targets of {}:", cluster.describe()))?;
+    session.out.print_line(guard.address())?;
+    session
+        .out
+        .print_note("It works with your permissions, so do not share it. Ctrl-C stops it.")?;
     session.out.flush()?;
 
     let dashboard = Dashboard {
@@ -74,5 +78,5 @@ pub async fn run(args: &DashboardArgs, session: &mut Session<'_>) -> Result<Exit
 
 fn listen_error(port: u16, error: &io::Error) -> Error {
     Error::other(format!("listen on 127.0.0.1:{port}: {error}"))
-        .hint("choose another --port, or leave it out to get a free one")
+        .with_hint("choose another --port, or leave it out to get a free one")
 }

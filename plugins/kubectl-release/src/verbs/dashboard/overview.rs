@@ -41,16 +41,16 @@ impl OverviewData {
         let pipeline_prefix = prefix.cloned().unwrap_or_default();
 
         let (fleet, pipelines) = futures::join!(
-            cluster.fleet(scope, None, Depth::Target, prefix),
-            cluster.active_pipeline_releases(scope, &pipeline_prefix),
+            cluster.read_fleet(scope, None, Depth::Target, prefix),
+            cluster.list_active_pipeline_releases(scope, &pipeline_prefix),
         );
         let mut fleet = fleet.map_err(explain_not_installed)?;
 
         // Workloads are far larger than ReleaseTargets, and every change reads the list again.
-        let mut unclear: Vec<_> =
-            fleet.members.extract_if(.., |member| needs_workload(member)).collect();
-        cluster.workloads(scope, &mut unclear, prefix).await;
-        fleet.members.append(&mut unclear);
+        let mut incomplete: Vec<_> =
+            fleet.targets.extract_if(.., |listed| needs_workload(listed)).collect();
+        cluster.read_workloads(scope, &mut incomplete, prefix).await;
+        fleet.targets.append(&mut incomplete);
 
         cluster.check_operators(&mut fleet).await;
         Ok(Self { fleet, pipelines: pipelines.into(), has_all_namespaces: scope.is_none() })
@@ -58,9 +58,9 @@ impl OverviewData {
 }
 
 /// Whether the row depends on the workload: on its pods, or on its `tag-pattern`.
-fn needs_workload(member: &ListedTarget) -> bool {
-    let Some(status) = member.status() else { return false };
-    TargetSummary::of(Some(status)).is_first_rollout()
+fn needs_workload(listed: &ListedTarget) -> bool {
+    let Some(status) = listed.status() else { return false };
+    TargetSummary::from_status(Some(status)).is_first_rollout()
         || status.candidates.iter().any(|candidate| candidate.known_gate() == Some(Gate::Range))
 }
 
@@ -124,11 +124,13 @@ struct TargetRow {
 }
 
 impl Overview {
-    pub(super) fn new(targets: &OverviewData, options: &DisplayOptions) -> Self {
-        let OverviewData { fleet, pipelines, has_all_namespaces } = targets;
-        let followed = fleet.members.iter().map(|member| TargetRow::new(fleet, member, options));
-        let deployed =
-            pipelines.items().iter().map(|release| TargetRow::of_pipeline(release, options));
+    pub(super) fn new(data: &OverviewData, options: &DisplayOptions) -> Self {
+        let OverviewData { fleet, pipelines, has_all_namespaces } = data;
+        let followed = fleet.targets.iter().map(|listed| TargetRow::new(fleet, listed, options));
+        let deployed = pipelines
+            .items()
+            .iter()
+            .map(|release| TargetRow::from_pipeline_release(release, options));
         let mut rows: Vec<_> = followed.chain(deployed).collect();
         rows.sort_by_cached_key(|row| (row.icon != Icon::Bad, row.target.to_string()));
 
@@ -137,15 +139,17 @@ impl Overview {
             rows: rows.extract_if(.., |row| row.urgency == urgency).collect(),
         });
 
-        let mut notices: Vec<_> = fleet.operators.unchecked().collect();
-        if let Some(why) = pipelines.why() {
+        let mut notices: Vec<_> = fleet.operators.notes_on_failed_reads().collect();
+        if let Some(why) = pipelines.unknown_reason() {
             let why = why.describe();
             notices.push(format!("Targets that a pipeline deploys are unknown: {why}"));
         }
-        if let Some(why) = fleet.members.iter().find_map(unread_workload) {
+        if let Some(why) = fleet.targets.iter().find_map(workload_read_error) {
             notices.push(format!("Workloads are unknown: {why}"));
         }
-        notices.extend(fleet.unread.iter().map(|why| format!("An object cannot be parsed: {why}")));
+        notices.extend(
+            fleet.parse_errors.iter().map(|why| format!("An object cannot be parsed: {why}")),
+        );
 
         Self {
             sections: sections.into(),
@@ -160,36 +164,38 @@ impl Overview {
     }
 }
 
-fn unread_workload(member: &ListedTarget) -> Option<&str> {
-    let why = member.live.why()?;
+fn workload_read_error(listed: &ListedTarget) -> Option<&str> {
+    let why = listed.live.unknown_reason()?;
     if why.should_report() { Some(why.describe()) } else { None }
 }
 
 impl TargetRow {
-    fn new(fleet: &Fleet, member: &ListedTarget, options: &DisplayOptions) -> Self {
-        let summary = fleet.summary(member);
-        let problem = backlog::problem(member, &summary);
-        let newer = backlog::newer_versions(member, options);
+    fn new(fleet: &Fleet, listed: &ListedTarget, options: &DisplayOptions) -> Self {
+        let summary = fleet.summary(listed);
+        let problem = backlog::describe_problem(listed, &summary);
+        let newer = backlog::newer_versions(listed, options);
         // A blocked version asks nothing of a person. Either somebody wanted the block, or the
         // target's state already shows the failure.
-        let request =
+        let actionable =
             newer.iter().find(|version| needs_person(version.gate) && !is_block(version.gate));
 
-        let urgency = if problem.is_some() || request.is_some() {
+        let urgency = if problem.is_some() || actionable.is_some() {
             Urgency::NeedsPerson
         } else if summary.progressing.is_some() {
             Urgency::InProgress
-        } else if !summary.is_ready() || backlog::is_behind(member, &summary, options) {
+        } else if !summary.is_ready() || backlog::is_behind(listed, &summary, options) {
             Urgency::Waiting
         } else {
             Urgency::UpToDate
         };
 
-        let waiting = backlog::waiting_version(member, &summary, options);
+        let waiting = backlog::waiting_version(listed, &summary, options);
         // The message of `RolledBack` says only what runs. The blocked version says why.
         let is_rolled_back = summary.reason == Some(TargetReadyReason::RolledBack);
-        let message = match (problem, request.or(waiting.as_ref())) {
+        let message = match (problem, actionable.or(waiting.as_ref())) {
+            // The target's own problem comes first.
             (Some(problem), newer) if newer.is_none() || !is_rolled_back => problem,
+            // Otherwise the row explains the newer version, or else the target's state.
             (_, Some(NewerVersion { gate: Gate::Approval, tag, .. })) => {
                 format!("{tag} waits for an approval")
             }
@@ -198,7 +204,7 @@ impl TargetRow {
             (_, None) => summary.sentence(),
         };
 
-        let status = member.status();
+        let status = listed.status();
         let current = status.and_then(|status| status.current.clone()).unwrap_or_default();
         let version = current.tag.or(current.image).unwrap_or_default();
         let next = match waiting {
@@ -207,8 +213,8 @@ impl TargetRow {
             None => status.and_then(|status| status.wanted.as_ref()?.tag.clone()),
         };
 
-        let is_waiting = request.is_some() && summary.is_ready();
-        let target = &member.target.value;
+        let is_waiting = actionable.is_some() && summary.is_ready();
+        let target = &listed.target.value;
         Self {
             urgency,
             target: TargetId {
@@ -220,12 +226,12 @@ impl TargetRow {
             version,
             message,
             since: summary.since.map(|since| Moment::new(since, options)),
-            state: if is_waiting { "Waiting".to_owned() } else { summary.word },
+            state: if is_waiting { "Waiting".to_owned() } else { summary.reason_text },
         }
     }
 
-    fn of_pipeline(release: &Release, options: &DisplayOptions) -> Self {
-        let entry = HistoryEntry::of(release, [].into_iter());
+    fn from_pipeline_release(release: &Release, options: &DisplayOptions) -> Self {
+        let entry = HistoryEntry::without_rollbacks(release);
         let (urgency, icon) = match icon_of(entry.paint()) {
             Icon::Bad => (Urgency::NeedsPerson, Icon::Bad),
             Icon::Warn => (Urgency::InProgress, Icon::Busy),
@@ -238,11 +244,11 @@ impl TargetRow {
                 name: release.spec.config.target_name.clone(),
             },
             icon,
-            state: entry.word,
+            state: entry.status,
             version: entry.tag,
             next: None,
             message: entry.note.unwrap_or_else(|| "A pipeline deploys this target.".to_owned()),
-            since: entry.when.map(|when| Moment::new(when, options)),
+            since: entry.time.map(|when| Moment::new(when, options)),
         }
     }
 

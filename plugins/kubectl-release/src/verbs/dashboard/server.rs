@@ -29,7 +29,7 @@ const STYLE: &str = include_str!("../../../assets/style.css");
 const SCRIPT: &str = include_str!("../../../assets/live.js");
 const ICON: &str = include_str!("../../../assets/icon.svg");
 
-const HEADERS: [(HeaderName, &str); 4] = [
+const SECURITY_HEADERS: [(HeaderName, &str); 4] = [
     (
         header::CONTENT_SECURITY_POLICY,
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
@@ -46,8 +46,8 @@ type DashboardState = State<Arc<Dashboard>>;
 pub(super) fn router(dashboard: Arc<Dashboard>) -> Router {
     let router = Router::new()
         .route("/{token}", get(add_slash))
-        .route("/{token}/", get(page))
-        .route("/{token}/events", get(events))
+        .route("/{token}/", get(show_page))
+        .route("/{token}/events", get(stream_events))
         .route("/{token}/style.css", get(asset("text/css; charset=utf-8", STYLE)))
         .route("/{token}/live.js", get(asset("text/javascript; charset=utf-8", SCRIPT)))
         .route("/{token}/icon.svg", get(asset("image/svg+xml", ICON)));
@@ -65,7 +65,8 @@ pub(super) fn router(dashboard: Arc<Dashboard>) -> Router {
         .with_state(dashboard)
 }
 
-/// Refuses the requests that the guard does not allow, and adds [`HEADERS`] to every response.
+/// Refuses the requests that the guard does not allow, and adds [`SECURITY_HEADERS`] to every
+/// response.
 async fn protect(State(dashboard): DashboardState, request: Request, next: Next) -> Response {
     let verdict = dashboard.guard.check(request.method(), request.uri().path(), request.headers());
     let mut response = match verdict {
@@ -73,7 +74,7 @@ async fn protect(State(dashboard): DashboardState, request: Request, next: Next)
         Err(refusal) => (StatusCode::FORBIDDEN, refusal.to_string()).into_response(),
     };
 
-    for (name, value) in HEADERS {
+    for (name, value) in SECURITY_HEADERS {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     response
@@ -90,7 +91,7 @@ async fn add_slash(uri: Uri) -> Redirect {
     Redirect::temporary(&format!("{}/", uri.path()))
 }
 
-/// Without a target, a page lists all of them.
+/// The query of a page's address. Without a target, the page lists all of them.
 #[derive(Deserialize)]
 struct PageQuery {
     target: Option<TargetId>,
@@ -106,7 +107,7 @@ struct PageTemplate {
     content: String,
 }
 
-async fn page(
+async fn show_page(
     State(dashboard): DashboardState,
     Query(PageQuery { target }): Query<PageQuery>,
 ) -> Response {
@@ -116,12 +117,12 @@ async fn page(
     let frame = Frame::new(&dashboard, title);
     let namespace = dashboard.scope().map(str::to_owned);
     let html = live_page
-        .html()
+        .render_html()
         .and_then(|content| render(&PageTemplate { frame, target, namespace, content }));
     respond(StatusCode::OK, html)
 }
 
-async fn events(
+async fn stream_events(
     State(dashboard): DashboardState,
     Query(PageQuery { target }): Query<PageQuery>,
 ) -> Response {
@@ -163,15 +164,17 @@ async fn run_action(
     let task = spawn_blocking(move || runtime.block_on(action.run(&dashboard, confirmation)));
     match task.await {
         Ok(page) => respond(page.status(), render(&page)),
-        Err(error) => {
-            respond(StatusCode::OK, Err(Error::other(format!("run the action: {error}"))))
-        }
+        Err(error) => internal_error(&Error::other(format!("run the action: {error}"))),
     }
 }
 
 fn respond(status: StatusCode, html: Result<String, Error>) -> Response {
     match html {
         Ok(html) => (status, Html(html)).into_response(),
-        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+        Err(error) => internal_error(&error),
     }
+}
+
+fn internal_error(error: &Error) -> Response {
+    (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response()
 }

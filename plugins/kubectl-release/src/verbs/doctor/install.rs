@@ -16,39 +16,39 @@ use kube::{
     api::{ApiResource, ListParams, PostParams},
 };
 
-use super::notifications;
+use super::{NO_OBJECT, notifications};
 use crate::{
     Cluster, Error,
     facts::{
         doctor::{Check, Finding, Level},
-        setup::INSTALL,
+        setup::INSTALL_COMMAND,
         version::{Build, Skew, skew},
     },
     read::{
         Fact, UnknownReason,
-        api::{kind_of, resource_name},
+        api::{api_resource, resource_name},
         slim::Deployment,
     },
-    verbs::version::{PLUGIN, operator_build, plugin_build},
+    verbs::version::{PLUGIN_VERSION, plugin_build, read_operator_build},
 };
 
 /// The findings, and the versions for the heading.
 pub(super) struct InstallationReport {
     pub(super) findings: Vec<Finding>,
     pub(super) operators: Fact<Vec<Deployment>>,
-    pub(super) server: Fact<String>,
+    pub(super) server_version: Fact<String>,
 }
 
 fn warning(check: Check, message: impl Into<String>) -> Finding {
-    Finding::new(check, Level::Warning, "", message)
+    Finding::new(check, Level::Warning, NO_OBJECT, message)
 }
 
 fn belay_kinds() -> [ApiResource; 4] {
     [
-        kind_of::<ReleaseTarget>(),
-        kind_of::<Release>(),
-        kind_of::<Rollback>(),
-        kind_of::<AutomatedRollbackPolicy>(),
+        api_resource::<ReleaseTarget>(),
+        api_resource::<Release>(),
+        api_resource::<Rollback>(),
+        api_resource::<AutomatedRollbackPolicy>(),
     ]
 }
 
@@ -58,11 +58,11 @@ pub(super) async fn check(
     prefix: &AnnotationPrefix,
     namespace: Option<&str>,
 ) -> InstallationReport {
-    let (served, schema, operators, server, permissions) = futures::join!(
+    let (served, schema, operators, server_version, permissions) = futures::join!(
         check_served(cluster),
         check_schemas(cluster, prefix),
-        cluster.operators(),
-        cluster.server_version(),
+        cluster.list_operators(),
+        cluster.read_server_version(),
         check_permissions(cluster, namespace),
     );
 
@@ -70,7 +70,7 @@ pub(super) async fn check(
     findings.extend(schema);
     findings.extend(check_operators(&operators));
     for operator in operators.items() {
-        if let Some(build) = operator_build(cluster, operator).await {
+        if let Some(build) = read_operator_build(cluster, operator).await {
             findings.extend(check_skew(&build));
         }
     }
@@ -78,7 +78,7 @@ pub(super) async fn check(
     for operator in operators.items() {
         findings.extend(notifications::check(cluster, operator).await);
     }
-    InstallationReport { findings, operators, server }
+    InstallationReport { findings, operators, server_version }
 }
 
 /// Checks that the API server serves Belay's kinds.
@@ -103,12 +103,13 @@ async fn check_served(cluster: &Cluster) -> Finding {
 
     if !missing.is_empty() {
         let message = format!("not served in {VERSION}: {}", missing.join(", "));
-        return Finding::new(Check::Served, Level::Error, "", message).fix(INSTALL);
+        return Finding::new(Check::Served, Level::Error, NO_OBJECT, message)
+            .with_fix(INSTALL_COMMAND);
     }
     if !unknown.is_empty() {
         return warning(Check::Served, unknown.join("; "));
     }
-    Finding::new(Check::Served, Level::Ok, "", format!("CRDs installed, served {VERSION}"))
+    Finding::new(Check::Served, Level::Ok, NO_OBJECT, format!("CRDs installed, served {VERSION}"))
 }
 
 /// Checks that no CRD is older than this plugin.
@@ -123,7 +124,7 @@ async fn check_schemas(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<F
     });
 
     let mut older = Vec::new();
-    let mut unread = None;
+    let mut read_error = None;
     for (name, metadata) in join_all(reads).await {
         match metadata {
             Ok(crd) => {
@@ -132,16 +133,16 @@ async fn check_schemas(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<F
                     older.push(name);
                 }
             }
-            Err(error) => unread = Some(UnknownReason::from(error)),
+            Err(error) => read_error = Some(UnknownReason::from(error)),
         }
     }
 
     if !older.is_empty() {
         let message = format!("older than this version of Belay: {}", older.join(", "));
         let finding = warning(Check::Schema, message);
-        return Some(finding.fix("upgrade Belay's chart, with crds.install: true"));
+        return Some(finding.with_fix("upgrade Belay's chart, with crds.install: true"));
     }
-    match unread {
+    match read_error {
         // The check for served kinds has already reported these.
         Some(UnknownReason::Failed(_) | UnknownReason::NotServed(_)) => None,
         Some(why) => {
@@ -150,7 +151,7 @@ async fn check_schemas(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<F
         }
         None => {
             let message = format!("schemas of the CRDs in version {SCHEMA_VERSION}");
-            Some(Finding::new(Check::Schema, Level::Ok, "", message))
+            Some(Finding::new(Check::Schema, Level::Ok, NO_OBJECT, message))
         }
     }
 }
@@ -159,7 +160,10 @@ fn check_operators(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
     match operators {
         Fact::Known(deployments) if deployments.is_empty() => {
             let finding = warning(Check::Operator, "no Deployment of the operator was found");
-            vec![finding.fix("look for it: kubectl get deploy -A -l app.kubernetes.io/name=belay")]
+            vec![
+                finding
+                    .with_fix("look for it: kubectl get deploy -A -l app.kubernetes.io/name=belay"),
+            ]
         }
         Fact::Known(deployments) => deployments.iter().map(check_readiness).collect(),
         Fact::Unknown(why) => {
@@ -175,7 +179,7 @@ fn check_readiness(operator: &Deployment) -> Finding {
     let ready = operator.status.ready_replicas;
     let message = format!("operator {namespace}/{name} {ready}/{wanted} ready");
     if ready > 0 {
-        return Finding::new(Check::Operator, Level::Ok, "", message);
+        return Finding::new(Check::Operator, Level::Ok, NO_OBJECT, message);
     }
 
     let fix = if wanted == 0 {
@@ -183,19 +187,19 @@ fn check_readiness(operator: &Deployment) -> Finding {
     } else {
         format!("kubectl logs deploy/{name} -n {namespace}")
     };
-    Finding::new(Check::Operator, Level::Error, "", message).fix(fix)
+    Finding::new(Check::Operator, Level::Error, NO_OBJECT, message).with_fix(fix)
 }
 
 fn check_skew(operator: &Build) -> Option<Finding> {
     let plugin = plugin_build();
-    let (relation, fix) = match skew(PLUGIN, &operator.version) {
+    let (relation, fix) = match skew(PLUGIN_VERSION, &operator.version) {
         Skew::PluginIsOlder => ("older", "update the plugin"),
         Skew::PluginIsNewer => ("newer", "update the operator"),
         Skew::None if plugin.differs_from(operator) => ("another build", "update the older one"),
         Skew::None => return None,
     };
     let message = format!("the plugin ({plugin}) is {relation} than the operator ({operator})");
-    Some(warning(Check::Skew, message).fix(fix))
+    Some(warning(Check::Skew, message).with_fix(fix))
 }
 
 /// A permission that the plugin uses.
@@ -203,7 +207,7 @@ struct Permission {
     verb: &'static str,
     group: &'static str,
     resource: &'static str,
-    /// Without an optional permission, commands work, but parts of their answers are unknown.
+    /// Whether commands work without the permission, although parts of their answers are unknown.
     is_optional: bool,
 }
 
@@ -248,14 +252,19 @@ async fn check_permissions(cluster: &Cluster, namespace: Option<&str>) -> Findin
         let message = format!("you may not: {} ({scope})", denied.join(", "));
         let fix = "ask for a RoleBinding to the role edit; to roll back, it also needs the chart's \
                    rbac.editCanRollback";
-        return warning(Check::Permissions, message).fix(fix);
+        return warning(Check::Permissions, message).with_fix(fix);
     }
     if !denied_optional.is_empty() {
         let actions = denied_optional.join(", ");
         let message = format!("you may not: {actions} ({scope}): parts of answers will be unknown");
         return warning(Check::Permissions, message);
     }
-    Finding::new(Check::Permissions, Level::Ok, "", format!("you may run every command ({scope})"))
+    Finding::new(
+        Check::Permissions,
+        Level::Ok,
+        NO_OBJECT,
+        format!("you may run every command ({scope})"),
+    )
 }
 
 async fn is_allowed(

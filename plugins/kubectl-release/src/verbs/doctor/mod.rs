@@ -19,7 +19,7 @@ use self::{
     args::DoctorArgs, install::InstallationReport, releases::ReleaseChecker,
     targets::CheckedTargets, text::Detail,
 };
-use super::version::PLUGIN;
+use super::version::PLUGIN_VERSION;
 use crate::{
     Cluster, Error, Exit, Session,
     facts::{
@@ -27,8 +27,11 @@ use crate::{
         version::operator_version,
     },
     print::{Line, object},
-    read::api::kind_of,
+    read::api::api_resource,
 };
+
+/// The object of a finding that concerns the installation as a whole.
+const NO_OBJECT: &str = "";
 
 pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
@@ -39,14 +42,20 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
 
     if let Some(name) = &args.release {
         let namespace = &cluster.namespace;
-        let findings = release_checker.check(namespace, name, &BTreeSet::new()).await?;
-        return conclude(findings, &format!("Helm release {namespace}/{name}"), args, session);
+        let reported_uids = BTreeSet::new();
+        let findings = release_checker.check_release(namespace, name, &reported_uids).await?;
+        return report_findings(
+            findings,
+            &format!("Helm release {namespace}/{name}"),
+            args,
+            session,
+        );
     }
 
     let now = session.out.now();
     let namespace = cluster.scope(args.all_namespaces);
     let installation = install::check(&cluster, &prefix, namespace).await;
-    let heading = heading(&cluster, &installation);
+    let heading = format_heading(&cluster, &installation);
     let InstallationReport { mut findings, operators, .. } = installation;
     let lacks_crds = findings
         .iter()
@@ -59,29 +68,29 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
         // be a Helm release.
         Err(_) if lacks_crds => {
             if let Some(name) = &args.name {
-                checked.releases.insert((cluster.namespace.clone(), name.clone()));
+                checked.helm_releases.insert((cluster.namespace.clone(), name.clone()));
             }
         }
         Err(error) if args.name.is_some() || error.exit() == Exit::Usage => return Err(error),
         Err(error) => {
             let message = format!("targets: unknown: {}", error.message);
-            findings.push(Finding::new(Check::Summary, Level::Error, "", message));
+            findings.push(Finding::new(Check::Summary, Level::Error, NO_OBJECT, message));
         }
     }
     findings.append(&mut checked.findings);
 
     findings.extend(release_checker.check_selected(args, &checked).await);
-    conclude(findings, &heading, args, session)
+    report_findings(findings, &heading, args, session)
 }
 
 /// Names the cluster, and the versions of the operator, the plugin and Kubernetes.
-fn heading(cluster: &Cluster, installation: &InstallationReport) -> String {
+fn format_heading(cluster: &Cluster, installation: &InstallationReport) -> String {
     let operator = match installation.operators.items().first().and_then(operator_version) {
         Some(version) => format!("operator v{version}"),
         None => "operator not found".to_owned(),
     };
-    let server = installation.server.value().map_or("version unknown", String::as_str);
-    format!("{}, {operator} (plugin v{PLUGIN}), Kubernetes {server}", cluster.describe())
+    let server = installation.server_version.value().map_or("version unknown", String::as_str);
+    format!("{}, {operator} (plugin v{PLUGIN_VERSION}), Kubernetes {server}", cluster.describe())
 }
 
 /// Reads the admission policies with which the chart guards images against Helm.
@@ -89,14 +98,14 @@ async fn read_guards(cluster: &Cluster) -> Guards {
     let params = ListParams::default().labels("app.kubernetes.io/name=belay");
     let list = async |kind| cluster.list(&kind, None, &params).await.into();
     let (policies, bindings) = futures::join!(
-        list(kind_of::<ValidatingAdmissionPolicy>()),
-        list(kind_of::<ValidatingAdmissionPolicyBinding>()),
+        list(api_resource::<ValidatingAdmissionPolicy>()),
+        list(api_resource::<ValidatingAdmissionPolicyBinding>()),
     );
     Guards { policies, bindings }
 }
 
 /// Prints the findings, and returns the exit code that they call for.
-fn conclude(
+fn report_findings(
     mut findings: Vec<Finding>,
     heading: &str,
     args: &DoctorArgs,
@@ -107,14 +116,14 @@ fn conclude(
     let warnings = findings.iter().filter(|finding| finding.level == Level::Warning).count();
 
     if let Some(format) = args.output.machine_format() {
-        let value = findings.iter().map(Finding::report).collect::<Value>();
+        let value = findings.iter().map(Finding::to_json).collect::<Value>();
         let names: Vec<String> = findings
             .iter()
             .map(|finding| format!("{} {}", finding.check.id(), finding.object))
             .collect();
         object::print(&value, &names, format, session.out)?;
     } else {
-        session.out.line(Line::from(heading).hanging(0))?;
+        session.out.print_line(Line::from(heading).with_hanging_indent(0))?;
         let detail = if args.output.is_wide() || args.release.is_some() {
             Detail::Full
         } else if args.name.is_some() {
@@ -124,15 +133,15 @@ fn conclude(
         };
         text::print(&findings, detail, session)?;
 
-        session.out.line(format!(
+        session.out.print_line(format!(
             "{}, {}.",
-            counted(errors, "error"),
-            counted(warnings, "warning")
+            pluralize(errors, "error"),
+            pluralize(warnings, "warning")
         ))?;
     }
     Ok(if errors > 0 { Exit::Bad } else { Exit::Done })
 }
 
-fn counted(count: usize, noun: &str) -> String {
+fn pluralize(count: usize, noun: &str) -> String {
     if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
 }

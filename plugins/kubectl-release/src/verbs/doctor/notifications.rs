@@ -7,6 +7,7 @@ use http::Uri;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 
+use super::NO_OBJECT;
 use crate::{
     Cluster,
     facts::{
@@ -17,7 +18,7 @@ use crate::{
 };
 
 /// The lengths that the Standard Webhooks specification allows for a signing key.
-const KEY_BYTES: RangeInclusive<usize> = 24..=64;
+const SIGNING_KEY_LENGTHS: RangeInclusive<usize> = 24..=64;
 
 /// The server that an address names.
 #[derive(Debug)]
@@ -31,10 +32,10 @@ pub(super) async fn check(cluster: &Cluster, operator: &Deployment) -> Vec<Findi
     let namespace = operator.namespace().unwrap_or_default();
     let secrets = cluster.namespaced::<Secret>(&namespace);
     let operator = OperatorDeployment(operator);
-    let allowed_hosts = operator.values("allow-host");
+    let allowed_hosts = operator.option_values("allow-host");
 
     let mut findings = Vec::new();
-    for folder in operator.values("notify-dir") {
+    for folder in operator.option_values("notify-dir") {
         // The chart mounts each Secret in a folder of its name.
         let name = folder.rsplit('/').next().unwrap_or(folder);
         let attempt = format!("get secrets \"{name}\"");
@@ -47,15 +48,15 @@ pub(super) async fn check(cluster: &Cluster, operator: &Deployment) -> Vec<Findi
         };
 
         let message = format!("the Secret {namespace}/{name} for notifications {state}");
-        let finding = Finding::new(Check::Notifications, level, "", message);
+        let finding = Finding::new(Check::Notifications, level, NO_OBJECT, message);
         let fix = "it needs the webhook's address as url, and 24 to 64 bytes in base64 as key";
-        findings.push(if level == Level::Error { finding.fix(fix) } else { finding });
+        findings.push(if level == Level::Error { finding.with_fix(fix) } else { finding });
     }
     findings
 }
 
-/// What the operator would refuse in a Secret. A name that looks public may still resolve to a
-/// private address, which only the operator can tell.
+/// Describes what the operator would refuse in a Secret. A name that looks public may still resolve
+/// to a private address, which only the operator can tell.
 fn find_flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<&'static str> {
     let Some(secret) = secret else { return Some("does not exist") };
     let Some(endpoint) = text_of(secret, "url").and_then(Endpoint::parse) else {
@@ -84,11 +85,12 @@ fn text_of<'s>(secret: &'s Secret, key: &str) -> Option<&'s str> {
 
 fn is_signing_key(line: &str) -> bool {
     let bytes = STANDARD.decode(line.strip_prefix("whsec_").unwrap_or(line));
-    bytes.is_ok_and(|bytes| KEY_BYTES.contains(&bytes.len()))
+    bytes.is_ok_and(|bytes| SIGNING_KEY_LENGTHS.contains(&bytes.len()))
 }
 
 impl Endpoint {
-    /// Returns `None` for an address with a user or a password, which the operator refuses.
+    /// Parses an address. Returns `None` for one with a user or a password, which the operator
+    /// refuses.
     fn parse(address: &str) -> Option<Self> {
         let uri: Uri = address.parse().ok()?;
         if uri.authority()?.as_str().contains('@') {
@@ -115,7 +117,8 @@ impl Endpoint {
             || [".svc", ".local"].iter().any(|suffix| self.host.ends_with(suffix))
     }
 
-    /// `entry` is an item of the chart's `allowHosts`. Only one with `http://` allows plain HTTP.
+    /// Whether an entry of the chart's `allowHosts` allows this server. Only an entry with
+    /// `http://` allows plain HTTP.
     fn is_allowed_by(&self, entry: &str) -> bool {
         let allowed = Self::parse(entry).or_else(|| Self::parse(&format!("https://{entry}")));
         allowed.is_some_and(|allowed| {

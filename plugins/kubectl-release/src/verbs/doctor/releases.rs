@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use belay_api::{AnnotationPrefix, shell::quote};
 use futures::{StreamExt as _, stream};
 
-use super::{args::DoctorArgs, targets::CheckedTargets};
+use super::{NO_OBJECT, args::DoctorArgs, targets::CheckedTargets};
 use crate::{
     Cluster, Error,
     error::ErrorClass,
@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// How many releases are read concurrently.
-const CONCURRENCY: usize = 4;
+const MAX_CONCURRENT_READS: usize = 4;
 
 /// What the checks of all Helm releases share.
 pub(super) struct ReleaseChecker<'a> {
@@ -42,52 +42,59 @@ impl<'a> ReleaseChecker<'a> {
         args: &DoctorArgs,
         checked: &CheckedTargets,
     ) -> Vec<Finding> {
-        let mut releases = checked.releases.clone();
+        let mut releases = checked.helm_releases.clone();
         if args.name.is_none() && args.selector.is_none() {
-            match self.cluster.helm_releases(self.cluster.scope(args.all_namespaces)).await {
+            match self.cluster.list_helm_releases(self.cluster.scope(args.all_namespaces)).await {
                 Ok(listed) => releases.extend(listed),
-                Err(error) => return vec![unknown_forecast(String::new(), &error)],
+                Err(error) => return vec![unknown_forecast(NO_OBJECT.to_owned(), &error)],
             }
         }
 
         let checks = releases.into_iter().map(|(namespace, name)| async move {
-            match self.check(&namespace, &name, &checked.workloads).await {
+            match self.check_release(&namespace, &name, &checked.workload_uids).await {
                 Ok(findings) => findings,
                 Err(error) => vec![unknown_forecast(format!("{namespace}/{name}"), &error)],
             }
         });
-        stream::iter(checks).buffered(CONCURRENCY).concat().await
+        stream::iter(checks).buffered(MAX_CONCURRENT_READS).concat().await
     }
 
     /// Checks one Helm release. It skips the followed images of the workloads with the given UIDs,
     /// which already have findings.
-    pub(super) async fn check(
+    pub(super) async fn check_release(
         &self,
         namespace: &str,
         name: &str,
         reported_uids: &BTreeSet<String>,
     ) -> Result<Vec<Finding>, Error> {
-        let secrets = self.cluster.helm_records(namespace, name).await?;
-        let records = secrets.iter().map(record::read).collect::<Result<Vec<_>, _>>();
-        let records = records.map_err(|why| {
-            Error::other(format!("read a record of the Helm release {name}: {why}"))
+        let secrets = self.cluster.read_helm_records(namespace, name).await?;
+        let records = secrets.iter().map(record::decode).collect::<Result<Vec<_>, _>>();
+        let records = records.map_err(|error| {
+            Error::other(format!("read a record of the Helm release {name}: {error}"))
         })?;
         let Some(newest) = records.first().filter(|record| record.status != "uninstalled") else {
             let message = format!("Helm release \"{name}\" not found in namespace {namespace}");
             let hint = format!("helm list -n {}", quote(namespace));
-            return Err(Error::new(ErrorClass::NotFound, message).hint(hint));
+            return Err(Error::new(ErrorClass::NotFound, message).with_hint(hint));
         };
 
-        let (objects, unreadable) = chart::objects(&newest.manifest);
-        let upgrade = Upgrade::of(newest, records.get(1), self.prefix, reported_uids);
+        let (objects, unreadable) = chart::parse_manifest(&newest.manifest);
+        let upgrade = Upgrade::new(newest, records.get(1), self.prefix, reported_uids);
         let installed = self
             .cluster
-            .installed(&objects, namespace, &upgrade.newest, &upgrade.settings, &self.autoscalers)
+            .read_installed_objects(
+                &objects,
+                namespace,
+                &upgrade.newest,
+                &upgrade.settings,
+                &self.autoscalers,
+            )
             .await;
 
         let mut findings = upgrade.findings(&objects, &installed, &unreadable);
+        // Skip the objects that could not be read, or do not exist.
         for object in installed.iter().flatten().flatten() {
-            self.guards.amend(&mut findings, &object.live, self.prefix);
+            self.guards.add_to_findings(&mut findings, &object.live, self.prefix);
         }
         Ok(findings)
     }

@@ -13,7 +13,7 @@ use kube::{
     api::{DynamicObject, ListParams},
 };
 
-use super::args::DoctorArgs;
+use super::{NO_OBJECT, args::DoctorArgs};
 use crate::{
     Cluster, Error,
     error::ErrorClass,
@@ -23,31 +23,37 @@ use crate::{
     },
     read::{
         Fact, Snapshot, SnapshotParts,
-        api::{kind_of, typed},
+        api::{api_resource, deserialize_object},
         slim::Deployment,
         unsupported::UnfollowedWorkload,
     },
 };
 
 /// How many targets are read concurrently.
-const CONCURRENCY: usize = 8;
+const MAX_CONCURRENT_READS: usize = 8;
 
 /// The findings, and the objects that they cover.
 #[derive(Default)]
 pub(super) struct CheckedTargets {
     pub(super) findings: Vec<Finding>,
     /// The UIDs of the targets' workloads.
-    pub(super) workloads: BTreeSet<String>,
+    pub(super) workload_uids: BTreeSet<String>,
     /// The namespace and name of each target's Helm release, if it has records.
-    pub(super) releases: BTreeSet<(String, String)>,
+    pub(super) helm_releases: BTreeSet<(String, String)>,
 }
 
 impl CheckedTargets {
     fn add(&mut self, other: Self) {
         self.findings.extend(other.findings);
-        self.workloads.extend(other.workloads);
-        self.releases.extend(other.releases);
+        self.workload_uids.extend(other.workload_uids);
+        self.helm_releases.extend(other.helm_releases);
     }
+}
+
+/// Identifies a ReleaseTarget.
+struct TargetKey {
+    namespace: String,
+    name: String,
 }
 
 /// Checks the targets that `args` select.
@@ -64,34 +70,35 @@ pub(super) async fn check(
     let prefix = prefix_flag.cloned().unwrap_or_default();
     let targets = match &args.name {
         Some(name) => {
-            let kind = kind_of::<ReleaseTarget>();
+            let kind = api_resource::<ReleaseTarget>();
             let Some(target) = cluster.get(&kind, Some(default_namespace), name).await? else {
                 return explain_missing_target(cluster, name, &prefix).await;
             };
             vec![target]
         }
-        None => cluster.targets(scope, args.selector.as_deref()).await?,
+        None => cluster.list_targets(scope, args.selector.as_deref()).await?,
     };
-    let names: Vec<(String, String)> = targets
+    let keys: Vec<TargetKey> = targets
         .iter()
-        .map(|target| {
-            (target.namespace().unwrap_or_else(|| default_namespace.to_owned()), target.name_any())
+        .map(|target| TargetKey {
+            namespace: target.namespace().unwrap_or_else(|| default_namespace.to_owned()),
+            name: target.name_any(),
         })
         .collect();
 
     let findings = check_operators(cluster, &targets).await;
     let mut checked = CheckedTargets { findings, ..CheckedTargets::default() };
-    let checks = names.iter().map(|(namespace, name)| async move {
+    let checks = keys.iter().map(|TargetKey { namespace, name }| async move {
         let mut snapshot = read_target(cluster, namespace, name).await;
-        snapshot.operator = operators.clone();
+        snapshot.operator_deployments = operators.clone();
         check_snapshot(cluster, &snapshot, prefix_flag, guards, now)
     });
-    for target in stream::iter(checks).buffered(CONCURRENCY).collect::<Vec<_>>().await {
+    for target in stream::iter(checks).buffered(MAX_CONCURRENT_READS).collect::<Vec<_>>().await {
         checked.add(target);
     }
 
     if args.name.is_none() && args.selector.is_none() {
-        checked.findings.extend(find_unfollowed(cluster, scope, &names, &prefix).await);
+        checked.findings.extend(find_unfollowed(cluster, scope, &keys, &prefix).await);
         checked.findings.extend(find_unsupported(cluster, scope, &prefix).await);
     }
     Ok(checked)
@@ -104,12 +111,12 @@ async fn explain_missing_target(
     prefix: &AnnotationPrefix,
 ) -> Result<CheckedTargets, Error> {
     let namespace = cluster.namespace.as_str();
-    let (mut workloads, _) = cluster.unsupported(Some(namespace), Some(name), prefix).await;
-    workloads.extend(cluster.misplaced(Some(namespace), Some(name), prefix).await);
+    let (mut workloads, _) = cluster.find_unsupported(Some(namespace), Some(name), prefix).await;
+    workloads.extend(cluster.find_misplaced(Some(namespace), Some(name), prefix).await);
     if workloads.is_empty() {
         let message =
             format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}");
-        return Err(Error::new(ErrorClass::NotFound, message).reason("NotFound"));
+        return Err(Error::new(ErrorClass::NotFound, message).with_reason("NotFound"));
     }
 
     let findings = workloads.into_iter().map(unsupported_finding).collect();
@@ -118,21 +125,23 @@ async fn explain_missing_target(
 
 /// Returns a finding for each operator of these targets that does not run.
 async fn check_operators(cluster: &Cluster, targets: &[DynamicObject]) -> Vec<Finding> {
-    let statuses: Vec<TargetStatus> =
-        targets.iter().filter_map(|target| typed(&target.data["status"]).ok()).collect();
+    let statuses: Vec<TargetStatus> = targets
+        .iter()
+        .filter_map(|target| deserialize_object(&target.data["status"]).ok())
+        .collect();
 
     let mut findings = Vec::new();
-    for outage in cluster.operators_of(&statuses).await.outages() {
-        let finding = Finding::new(Check::Operator, Level::Error, "", &outage.fact);
-        findings.push(finding.fix(&outage.command));
+    for outage in cluster.read_leases(&statuses).await.outages() {
+        let finding = Finding::new(Check::Operator, Level::Error, NO_OBJECT, &outage.description);
+        findings.push(finding.with_fix(&outage.command));
     }
     findings
 }
 
 async fn read_target(cluster: &Cluster, namespace: &str, name: &str) -> Snapshot {
-    let parts = SnapshotParts { helm: true, ..SnapshotParts::default() };
-    let snapshot = cluster.snapshot(namespace, name, parts).await;
-    if TargetSummary::of(snapshot.status()).is_ready() {
+    let parts = SnapshotParts { helm_records: true, ..SnapshotParts::default() };
+    let snapshot = cluster.read_snapshot(namespace, name, parts).await;
+    if TargetSummary::from_status(snapshot.status()).is_ready() {
         return snapshot;
     }
 
@@ -142,11 +151,11 @@ async fn read_target(cluster: &Cluster, namespace: &str, name: &str) -> Snapshot
         pods: true,
         releases: true,
         rollbacks: true,
-        members: true,
+        member_snapshots: true,
         surroundings: true,
         ..parts
     };
-    cluster.snapshot(namespace, name, parts).await
+    cluster.read_snapshot(namespace, name, parts).await
 }
 
 fn check_snapshot(
@@ -162,14 +171,14 @@ fn check_snapshot(
         check_target(&TargetInputs { snapshot, prefix: &prefix, namespace, guards }, now);
 
     let uid = snapshot.workload().and_then(|workload| workload.metadata.uid.clone());
-    let release = snapshot.helm.items().first().and_then(|record| {
+    let release = snapshot.helm_records.items().first().and_then(|record| {
         let name = record.labels().get("name")?;
         Some((record.namespace()?, name.clone()))
     });
     CheckedTargets {
         findings,
-        workloads: uid.into_iter().collect(),
-        releases: release.into_iter().collect(),
+        workload_uids: uid.into_iter().collect(),
+        helm_releases: release.into_iter().collect(),
     }
 }
 
@@ -179,38 +188,39 @@ async fn find_unsupported(
     namespace: Option<&str>,
     prefix: &AnnotationPrefix,
 ) -> Vec<Finding> {
-    let (mut workloads, errors) = cluster.unsupported(namespace, None, prefix).await;
-    workloads.extend(cluster.misplaced(namespace, None, prefix).await);
+    let (mut workloads, errors) = cluster.find_unsupported(namespace, None, prefix).await;
+    workloads.extend(cluster.find_misplaced(namespace, None, prefix).await);
 
     let mut findings: Vec<_> = workloads.into_iter().map(unsupported_finding).collect();
     if let Some(error) = errors.first() {
         let message = format!("annotated workloads of other kinds: unknown: {}", error.message);
-        findings.push(Finding::new(Check::Unfollowed, Level::Warning, "", message));
+        findings.push(Finding::new(Check::Unfollowed, Level::Warning, NO_OBJECT, message));
     }
     findings
 }
 
 fn unsupported_finding(workload: UnfollowedWorkload) -> Finding {
     let UnfollowedWorkload { namespace, name, message, fix } = workload;
-    Finding::new(Check::Unfollowed, Level::Error, format!("{namespace}/{name}"), message).fix(fix)
+    Finding::new(Check::Unfollowed, Level::Error, format!("{namespace}/{name}"), message)
+        .with_fix(fix)
 }
 
 /// Finds Deployments that have the `repo` annotation but no ReleaseTarget.
 async fn find_unfollowed(
     cluster: &Cluster,
     namespace: Option<&str>,
-    targets: &[(String, String)],
+    targets: &[TargetKey],
     prefix: &AnnotationPrefix,
 ) -> Vec<Finding> {
     let known: BTreeSet<(&str, &str)> =
-        targets.iter().map(|(namespace, name)| (namespace.as_str(), name.as_str())).collect();
-    let kind = kind_of::<Deployment>();
+        targets.iter().map(|key| (key.namespace.as_str(), key.name.as_str())).collect();
+    let kind = api_resource::<Deployment>();
     let deployments = match cluster.list(&kind, namespace, &ListParams::default()).await {
         Ok(deployments) => deployments,
         Err(error) => {
             let message =
                 format!("Deployments without a ReleaseTarget: unknown: {}", error.message);
-            return vec![Finding::new(Check::Unfollowed, Level::Warning, "", message)];
+            return vec![Finding::new(Check::Unfollowed, Level::Warning, NO_OBJECT, message)];
         }
     };
 
@@ -231,7 +241,7 @@ async fn find_unfollowed(
         let object = format!("{namespace}/{name}");
         let message = format!("has {repo_key}, but no ReleaseTarget");
         let finding = Finding::new(Check::Unfollowed, Level::Error, object, message);
-        findings.push(finding.fix("see whether the operator runs and watches this namespace"));
+        findings.push(finding.with_fix("see whether the operator runs and watches this namespace"));
     }
     findings
 }

@@ -6,13 +6,13 @@ use crate::{
     print::{Line, Paint, width},
 };
 
-/// A fix that would make its line wider than this goes on the next line.
+/// The width that is assumed without a terminal. A fix that does not fit goes on the next line.
 const MAX_LINE_WIDTH: usize = 160;
 /// Where a finding continues on the next line.
 const FIX_COLUMN: usize = 9;
 /// What separates a finding from a fix on the same line.
 const FIX_GAP: &str = "    ";
-/// A finding that at least this many objects have is printed only once.
+/// How many objects must have a finding before it is printed only once for all of them.
 const MIN_GROUP_SIZE: usize = 3;
 
 /// Which findings are printed.
@@ -38,9 +38,9 @@ pub(super) fn print(
     detail: Detail,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let groups = groups(findings, detail);
-    let single = groups.iter().filter(|group| group.objects.len() == 1);
-    let name_width = single.map(|group| width(&group.finding.object)).max().unwrap_or_default();
+    let groups = group_findings(findings, detail);
+    let ungrouped = groups.iter().filter(|group| group.objects.len() == 1);
+    let name_width = ungrouped.map(|group| width(&group.finding.object)).max().unwrap_or_default();
     let max_width = session.out.columns().unwrap_or(MAX_LINE_WIDTH);
 
     for (index, group) in groups.iter().enumerate() {
@@ -61,14 +61,16 @@ pub(super) fn print(
             && finding.field.is_none()
             && width(&line.plain_text(session.out.style)) + FIX_GAP.len() + width(fix) <= max_width
         {
-            session.out.line(line.plain(FIX_GAP).plain(fix.as_str()))?;
+            session.out.print_line(line.plain(FIX_GAP).plain(fix.as_str()))?;
             continue;
         }
 
-        session.out.line(line)?;
+        session.out.print_line(line)?;
         let names = if group.objects.len() > 1 { Some(group.objects.join(", ")) } else { None };
         for text in names.into_iter().chain(fix) {
-            session.out.line(Line::from(" ".repeat(FIX_COLUMN) + &text).hanging(FIX_COLUMN))?;
+            session.out.print_line(
+                Line::from(" ".repeat(FIX_COLUMN) + &text).with_hanging_indent(FIX_COLUMN),
+            )?;
         }
     }
     Ok(())
@@ -76,12 +78,13 @@ pub(super) fn print(
 
 fn first_line(group: &FindingGroup<'_>, name_width: usize) -> Line {
     let finding = group.finding;
-    let line = Line::new().hanging(FIX_COLUMN).plain(" ").icon(finding.level.icon(), "");
+    let line =
+        Line::new().with_hanging_indent(FIX_COLUMN).plain(" ").icon(finding.level.icon(), "");
     let line = line.dim(format!(" {} ", finding.check.id()));
 
     if group.objects.len() > 1 {
         let count = format!("{} targets", group.objects.len());
-        return line.with(Paint::Bold, count).plain(format!("  {}", finding.gist()));
+        return line.with(Paint::Bold, count).plain(format!("  {}", finding.general_message()));
     }
     if finding.object.is_empty() {
         return line.plain(finding.message.clone());
@@ -105,16 +108,19 @@ impl Detail {
     }
 }
 
-fn groups(findings: &[Finding], detail: Detail) -> Vec<FindingGroup<'_>> {
+fn group_findings(findings: &[Finding], detail: Detail) -> Vec<FindingGroup<'_>> {
     let shown: Vec<_> = findings.iter().filter(|finding| detail.shows(finding)).collect();
 
     let mut groups: Vec<FindingGroup<'_>> = Vec::new();
     for finding in shown.iter().copied() {
-        if groups.iter().any(|group| group.objects.len() > 1 && group.finding.is_like(finding)) {
+        if groups
+            .iter()
+            .any(|group| group.objects.len() > 1 && group.finding.can_merge_with(finding))
+        {
             continue;
         }
 
-        let alike = shown.iter().filter(|other| other.is_like(finding));
+        let alike = shown.iter().filter(|other| other.can_merge_with(finding));
         let mut objects: Vec<_> = alike.map(|other| other.object.as_str()).collect();
         // A target has some findings once for each container.
         objects.dedup();
@@ -137,18 +143,20 @@ mod tests {
     #[case(Detail::Brief, &["a b d", "c", "e", "f"])]
     #[case(Detail::Full, &["a", "b", "c", "d", "e", "f", "g"])]
     fn finding_of_many_targets_is_printed_once(#[case] detail: Detail, #[case] expected: &[&str]) {
-        let label = |name| Finding::new(Check::VersionLabel, Level::Note, name, name).shared("old");
+        let label = |name| {
+            Finding::new(Check::VersionLabel, Level::Note, name, name).with_shared_message("old")
+        };
         let stall = |name| Finding::new(Check::Summary, Level::Error, name, "Stalled");
         let findings = [
             label("a"),
             label("b"),
-            label("c").fix("its own fix"),
+            label("c").with_fix("its own fix"),
             label("d"),
             stall("e"),
             stall("f"),
             Finding::new(Check::Summary, Level::Ok, "g", "Ready"),
         ];
-        let groups = groups(&findings, detail);
+        let groups = group_findings(&findings, detail);
         let objects: Vec<_> = groups.iter().map(|group| group.objects.join(" ")).collect();
         assert_eq!(objects, expected);
     }

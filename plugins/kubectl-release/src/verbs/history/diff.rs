@@ -23,7 +23,7 @@ const HASH_LABEL: &str = "pod-template-hash";
 
 /// One side of the diff.
 struct Side<'a> {
-    release: &'a str,
+    release_name: &'a str,
     yaml: String,
 }
 
@@ -47,14 +47,15 @@ pub(super) fn run(
     let first = index_of(first.trim(), entries)?;
     let second = index_of(second.trim(), entries)?;
 
-    // A diff reads from old to new, whatever the order of the arguments.
+    // A diff reads from old to new, whatever the order of the arguments. The entries are sorted
+    // newest first.
     let old = &entries[first.max(second)];
     let new = &entries[first.min(second)];
-    let Sides { old, new, has_templates } = sides(snapshot, old, new)?;
+    let Sides { old, new, has_templates } = build_sides(snapshot, old, new)?;
     if !has_templates {
-        session
-            .out
-            .note("note: a Release has no ReplicaSet any more, so only the images are compared")?;
+        session.out.print_note(
+            "note: a Release has no ReplicaSet any more, so only the images are compared",
+        )?;
     }
 
     let differs = old.yaml != new.yaml;
@@ -64,36 +65,38 @@ pub(super) fn run(
             Error::other(format!("run KUBECTL_EXTERNAL_DIFF {program:?}: {error}"))
         })?;
     } else if differs {
-        print(session, &old, &new)?;
+        print_diff(session, &old, &new)?;
     } else {
-        session.out.note(format!("{} and {} do not differ", old.release, new.release))?;
+        session
+            .out
+            .print_note(format!("{} and {} do not differ", old.release_name, new.release_name))?;
     }
     Ok(if differs && args.exit_code { Exit::Error } else { Exit::Done })
 }
 
 /// Returns the index of the Release that an argument names. `-1` is the newest.
-fn index_of(word: &str, entries: &[HistoryEntry]) -> Result<usize, Error> {
-    if let Some(back) = word.strip_prefix('-').and_then(|back| back.parse::<usize>().ok()) {
+fn index_of(argument: &str, entries: &[HistoryEntry]) -> Result<usize, Error> {
+    if let Some(back) = argument.strip_prefix('-').and_then(|back| back.parse::<usize>().ok()) {
         if back == 0 || back > entries.len() {
             let count = entries.len();
-            return Err(Error::usage(format!("--diff {word}: there are {count} Releases")));
+            return Err(Error::usage(format!("--diff {argument}: there are {count} Releases")));
         }
         return Ok(back - 1);
     }
 
     let index = entries.iter().position(|entry| {
-        entry.name == word
-            || entry.tag == word
-            || VersionId::from(entry.tag.as_str()).matches_typed_digest(word)
+        entry.name == argument
+            || entry.tag == argument
+            || VersionId::from(entry.tag.as_str()).matches_typed_digest(argument)
     });
     index.ok_or_else(|| {
         let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();
-        Error::new(ErrorClass::NotFound, format!("no Release {word:?}"))
-            .hint(format!("known: {}", names.join(", ")))
+        Error::new(ErrorClass::NotFound, format!("no Release {argument:?}"))
+            .with_hint(format!("known: {}", names.join(", ")))
     })
 }
 
-fn sides<'e>(
+fn build_sides<'e>(
     snapshot: &Snapshot,
     old: &'e HistoryEntry,
     new: &'e HistoryEntry,
@@ -110,8 +113,8 @@ fn sides<'e>(
     };
 
     Ok(Sides {
-        old: Side { release: &old.name, yaml: object::yaml(&old_value)? },
-        new: Side { release: &new.name, yaml: object::yaml(&new_value)? },
+        old: Side { release_name: &old.name, yaml: object::format_yaml(&old_value)? },
+        new: Side { release_name: &new.name, yaml: object::format_yaml(&new_value)? },
         has_templates,
     })
 }
@@ -153,13 +156,13 @@ fn find_template(images: &[ContainerImage], sets: &[ReplicaSet]) -> Option<Value
     Some(json!({ "template": template }))
 }
 
-fn print(session: &mut Session<'_>, old: &Side<'_>, new: &Side<'_>) -> Result<(), Error> {
-    session.out.line(Line::styled(Paint::Bold, format!("--- {}", old.release)))?;
-    session.out.line(Line::styled(Paint::Bold, format!("+++ {}", new.release)))?;
+fn print_diff(session: &mut Session<'_>, old: &Side<'_>, new: &Side<'_>) -> Result<(), Error> {
+    session.out.print_line(Line::styled(Paint::Bold, format!("--- {}", old.release_name)))?;
+    session.out.print_line(Line::styled(Paint::Bold, format!("+++ {}", new.release_name)))?;
 
     let diff = TextDiff::from_lines(old.yaml.as_str(), new.yaml.as_str());
     for hunk in diff.unified_diff().context_radius(3).iter_hunks() {
-        session.out.line(Line::new().dim(hunk.header().to_string()))?;
+        session.out.print_line(Line::new().dim(hunk.header().to_string()))?;
         for change in hunk.iter_changes() {
             let (sign, paint) = match change.tag() {
                 ChangeTag::Delete => ('-', Paint::Bad),
@@ -167,7 +170,7 @@ fn print(session: &mut Session<'_>, old: &Side<'_>, new: &Side<'_>) -> Result<()
                 ChangeTag::Equal => (' ', Paint::Plain),
             };
             let text = change.value().trim_end_matches('\n');
-            session.out.line(Line::styled(paint, format!("{sign}{text}")))?;
+            session.out.print_line(Line::styled(paint, format!("{sign}{text}")))?;
         }
     }
     Ok(())
@@ -183,7 +186,7 @@ fn run_external(program: &str, old: &Side<'_>, new: &Side<'_>) -> io::Result<()>
     let mut command = Command::new(executable);
     command.args(words);
     for side in [old, new] {
-        let path = folder.path().join(format!("{}.yaml", side.release));
+        let path = folder.path().join(format!("{}.yaml", side.release_name));
         fs::write(&path, &side.yaml)?;
         command.arg(path);
     }

@@ -16,7 +16,7 @@ use crate::{
     Cluster,
     facts::{live::LiveWorkload, timeline::TimelineRow},
     read::{
-        api::kind_of,
+        api::api_resource,
         fleet::{Fleet, prefix_of},
     },
 };
@@ -25,21 +25,22 @@ use crate::{
 pub(super) struct CurrentHolds {
     pub(super) rows: Vec<TimelineRow>,
     /// What could not be read, and why.
-    pub(super) unknown: Vec<String>,
+    pub(super) read_failures: Vec<String>,
 }
 
 /// Returns the row for a target's own hold, if it has one.
-pub(crate) fn own_hold(
+pub(crate) fn own_hold_row(
     namespace: &str,
     name: &str,
     status: &TargetStatus,
     workload: Option<&LiveWorkload>,
     prefix: &AnnotationPrefix,
 ) -> Option<TimelineRow> {
+    // A freeze also sets the condition `Held`, but only a target's own hold sets this field.
     status.hold.as_ref()?;
     let since = held_since(status)?;
     let record = workload.and_then(|workload| workload.hold_record(prefix));
-    Some(TimelineRow::of_hold(namespace.to_owned(), Some(name.to_owned()), record, since))
+    Some(TimelineRow::from_hold(namespace.to_owned(), Some(name.to_owned()), record, since))
 }
 
 fn held_since(status: &TargetStatus) -> Option<Timestamp> {
@@ -57,42 +58,46 @@ impl CurrentHolds {
         // A freeze shows as a hold on every target, so only a namespace with a held target can be
         // frozen.
         let mut namespaces = BTreeMap::new();
-        for member in &fleet.members {
-            let Some(status) = member.status() else { continue };
+        for listed in &fleet.targets {
+            let Some(status) = listed.status() else { continue };
             let Some(since) = held_since(status) else { continue };
-            let target = &member.target.value;
+            let target = &listed.target.value;
             let namespace = target.namespace().unwrap_or_default();
             let prefix = prefix_of(target, prefix_flag);
 
             if let Some(row) =
-                own_hold(&namespace, &target.name_any(), status, member.live(), &prefix)
+                own_hold_row(&namespace, &target.name_any(), status, listed.live(), &prefix)
             {
                 let version = status.current.as_ref().and_then(|current| current.tag.clone());
                 holds.rows.push(TimelineRow { version, ..row });
-                if let Some(why) = member.live.why() {
-                    holds.unknown.push(format!("who set a hold is unknown: {}", why.describe()));
+                if let Some(why) = listed.live.unknown_reason() {
+                    holds
+                        .read_failures
+                        .push(format!("who set a hold is unknown: {}", why.describe()));
                 }
             }
             namespaces.insert(namespace, (prefix, since));
         }
 
-        let kind = kind_of::<Namespace>();
+        let kind = api_resource::<Namespace>();
         let reads = join_all(namespaces.keys().map(|name| cluster.get(&kind, None, name))).await;
         for ((name, (prefix, since)), read) in namespaces.into_iter().zip(reads) {
             match read {
                 Ok(Some(namespace)) => {
                     let hold = annotation(&namespace.metadata, &prefix, AnnotationKey::Hold);
                     if hold.is_some_and(|hold| hold != "false") {
-                        let record = HoldRecord::of_namespace(&namespace.metadata, &prefix);
-                        holds.rows.push(TimelineRow::of_hold(name, None, record, since));
+                        let record = HoldRecord::from_namespace(&namespace.metadata, &prefix);
+                        holds.rows.push(TimelineRow::from_hold(name, None, record, since));
                     }
                 }
                 Ok(None) => {}
-                Err(error) => holds.unknown.push(format!("a freeze is unknown: {}", error.message)),
+                Err(error) => {
+                    holds.read_failures.push(format!("a freeze is unknown: {}", error.message));
+                }
             }
         }
 
-        holds.unknown.dedup();
+        holds.read_failures.dedup();
         holds
     }
 }

@@ -9,7 +9,7 @@ use belay_api::Release;
 use kube::ResourceExt as _;
 
 use self::args::HistoryArgs;
-pub(super) use self::holds::own_hold;
+pub(super) use self::holds::own_hold_row;
 use super::display::{DisplayOptions, note_unparsed};
 use crate::{
     Error, Exit, Session,
@@ -40,9 +40,9 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         rollbacks: true,
         ..SnapshotParts::default()
     };
-    let snapshot = cluster.snapshot(&namespace, name, parts).await;
+    let snapshot = cluster.read_snapshot(&namespace, name, parts).await;
 
-    let releases = match snapshot.releases.get() {
+    let releases = match snapshot.releases.as_result() {
         Ok(releases) => releases,
         Err(why) => {
             // If the ReleaseTarget is unreadable too, its error explains more.
@@ -52,18 +52,18 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     };
     if releases.is_empty() {
         snapshot.required_target()?;
-        session.out.note(format!("No Releases of {name} found in {namespace} namespace."))?;
+        session.out.print_note(format!("No Releases of {name} found in {namespace} namespace."))?;
         return Ok(Exit::Done);
     }
 
     let parsed: Vec<_> = snapshot.releases.values().collect();
-    let mut rows = rows(&snapshot, &parsed, session);
+    let mut rows = build_entries(&snapshot, &parsed, session);
 
     if let Some(pair) = &args.diff {
         return diff::run(pair, args, &snapshot, &rows, session);
     }
-    if let Some(schema) = snapshot.status().and_then(newer_schema) {
-        note_newer_schema(&mut rows, schema);
+    if let Some(message) = snapshot.status().and_then(newer_schema) {
+        note_newer_schema(&mut rows, message);
     }
 
     rows.truncate(args.limit.unwrap_or(usize::MAX));
@@ -78,21 +78,25 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         print_table(args, &rows, session)?;
     }
 
-    if let Some(why) = snapshot.rollbacks.why().filter(|why| why.should_report()) {
-        session.out.note(format!("note: Rollbacks are unknown: {}", why.describe()))?;
+    if let Some(why) = snapshot.rollbacks.unknown_reason().filter(|why| why.should_report()) {
+        session.out.print_note(format!("note: Rollbacks are unknown: {}", why.describe()))?;
     }
-    note_unparsed(&snapshot.unread, session)?;
+    note_unparsed(&snapshot.parse_errors, session)?;
     let shown = rows.len();
     let count = releases.len();
     if shown < count {
-        session.out.note(format!("note: {shown} of {count} Releases (--limit)"))?;
+        session.out.print_note(format!("note: {shown} of {count} Releases (--limit)"))?;
     } else if let Some(name) = pruned_release(&parsed) {
-        session.out.note(format!("note: older releases were removed: {name} is gone"))?;
+        session.out.print_note(format!("note: older releases were removed: {name} is gone"))?;
     }
     Ok(Exit::Done)
 }
 
-fn rows(snapshot: &Snapshot, releases: &[&Release], session: &Session<'_>) -> Vec<HistoryEntry> {
+fn build_entries(
+    snapshot: &Snapshot,
+    releases: &[&Release],
+    session: &Session<'_>,
+) -> Vec<HistoryEntry> {
     // Reverse to oldest first, because an entry's note uses the last Rollback that matches.
     let rollbacks: Vec<_> = snapshot.rollbacks.values().rev().collect();
     let mut rows = entries(releases, &rollbacks);
@@ -121,17 +125,17 @@ fn print_table(
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     let options = DisplayOptions::new(&session.global, session.out.now());
-    let wide = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
-    let mut table = Table::new(&[COLUMNS, wide].concat()).with_headers(!args.no_headers);
+    let wide_columns = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
+    let mut table = Table::new(&[COLUMNS, wide_columns].concat()).with_headers(!args.no_headers);
 
     for entry in rows {
         table.push_row([
             entry.name.clone().into(),
-            entry.labelled(&entry.image).into(),
-            Line::styled(entry.paint(), entry.word.clone()),
-            entry.when.map(|time| options.age(time)).unwrap_or_default().into(),
-            entry.took.map(age::human).unwrap_or_default().into(),
-            entry.by.clone().unwrap_or_default().into(),
+            entry.with_label(&entry.image).into(),
+            Line::styled(entry.paint(), entry.status.clone()),
+            entry.time.map(|time| options.format_age(time)).unwrap_or_default().into(),
+            entry.rollout_duration.map(age::format_duration).unwrap_or_default().into(),
+            entry.activated_by.clone().unwrap_or_default().into(),
             entry.note.clone().unwrap_or_default().into(),
             entry.digest.clone().unwrap_or_default().into(),
         ]);

@@ -13,7 +13,7 @@ use crate::{
     Cluster, Error, Exit, Session,
     facts::{
         age,
-        history::actor,
+        history::describe_initiator,
         timeline::{TimelineRow, timeline},
     },
     print::{
@@ -22,7 +22,7 @@ use crate::{
     },
     read::{
         Object,
-        api::kind_of,
+        api::api_resource,
         fleet::{Depth, prefix_of},
         snapshot::explain_not_installed,
     },
@@ -37,9 +37,9 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
     let scope = cluster.scope(args.all_namespaces);
     let prefix_flag = session.global.annotation_prefix.clone();
     let (fleet, releases, rollbacks) = join!(
-        cluster.fleet(scope, None, Depth::Workload, prefix_flag.as_ref()),
-        list::<Release>(&cluster, scope),
-        list::<Rollback>(&cluster, scope),
+        cluster.read_fleet(scope, None, Depth::Workload, prefix_flag.as_ref()),
+        list_and_parse::<Release>(&cluster, scope),
+        list_and_parse::<Rollback>(&cluster, scope),
     );
 
     let fleet = fleet.map_err(explain_not_installed)?;
@@ -48,15 +48,15 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
     let holds = CurrentHolds::read(&cluster, &fleet, prefix_flag.as_ref()).await;
 
     let mut prefixes = BTreeMap::new();
-    for member in &fleet.members {
-        let target = &member.target.value;
+    for listed in &fleet.targets {
+        let target = &listed.target.value;
         let key = (target.namespace().unwrap_or_default(), target.name_any());
         prefixes.insert(key, prefix_of(target, prefix_flag.as_ref()));
     }
     let mut changes =
         timeline(&releases.items, &rollbacks.items, holds.rows, |namespace, target| {
-            let of_target = prefixes.get(&(namespace.to_owned(), target.to_owned()));
-            of_target.or(prefix_flag.as_ref()).cloned().unwrap_or_default()
+            let recorded = prefixes.get(&(namespace.to_owned(), target.to_owned()));
+            recorded.or(prefix_flag.as_ref()).cloned().unwrap_or_default()
         });
 
     if args.name.is_some() {
@@ -70,19 +70,19 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
         let report = json!({ "apiVersion": REPORT_VERSION, "kind": "Timeline", "items": changes });
         object::print(&report, &names, format, session.out)?;
     } else if count == 0 {
-        session.out.note("No changes found.")?;
+        session.out.print_note("No changes found.")?;
     } else {
         print_table(args, &changes, session)?;
     }
 
-    for why in holds.unknown {
-        session.out.note(format!("note: {why}"))?;
+    for why in holds.read_failures {
+        session.out.print_note(format!("note: {why}"))?;
     }
-    for errors in [&fleet.unread, &releases.unparsed, &rollbacks.unparsed] {
+    for errors in [&fleet.parse_errors, &releases.unparsed, &rollbacks.unparsed] {
         note_unparsed(errors, session)?;
     }
     if changes.len() < count {
-        session.out.note(format!("note: {} of {count} changes (--limit)", changes.len()))?;
+        session.out.print_note(format!("note: {} of {count} changes (--limit)", changes.len()))?;
     }
     Ok(Exit::Done)
 }
@@ -94,15 +94,15 @@ struct Listed<K> {
     unparsed: Vec<String>,
 }
 
-async fn list<K: Resource<DynamicType = ()> + DeserializeOwned>(
+async fn list_and_parse<K: Resource<DynamicType = ()> + DeserializeOwned>(
     cluster: &Cluster,
     namespace: Option<&str>,
 ) -> Result<Listed<K>, Error> {
     let mut items = Vec::new();
     let mut unparsed = Vec::new();
-    for object in cluster.pages(&kind_of::<K>(), namespace, None).await? {
+    for object in cluster.list_all(&api_resource::<K>(), namespace, None).await? {
         let name = object.name_any();
-        match Object::<K>::read(object) {
+        match Object::<K>::parse(object) {
             Ok(object) => items.push(object.value),
             Err(error) => unparsed.push(format!("{} {name}: {}", K::kind(&()), error.message)),
         }
@@ -117,20 +117,22 @@ fn print_table(
 ) -> Result<(), Error> {
     let options = DisplayOptions::new(&session.global, session.out.now());
     // The first column is the namespace, which only `-A` shows.
-    let skip = usize::from(!args.all_namespaces);
-    let wide = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
-    let mut table = Table::new(&[&COLUMNS[skip..], wide].concat()).with_headers(!args.no_headers);
+    let hidden_columns = usize::from(!args.all_namespaces);
+    let wide_columns = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
+    let mut table = Table::new(&[&COLUMNS[hidden_columns..], wide_columns].concat())
+        .with_headers(!args.no_headers);
 
     for change in changes {
         let version = change.version.as_deref().unwrap_or_default();
-        let by = change.by.as_ref().map(|by| actor(by, version));
-        let ended =
-            change.until.map(|end| format!("ended after {}", age::between(change.time, end)));
+        let by = change.by.as_ref().map(|by| describe_initiator(by, version));
+        let ended = change
+            .until
+            .map(|end| format!("ended after {}", age::format_between(change.time, end)));
         let notes: Vec<_> = change.note.iter().cloned().chain(ended).collect();
 
         let cells = [
             change.namespace.clone().into(),
-            options.age(change.time).into(),
+            options.format_age(change.time).into(),
             change.target.as_deref().unwrap_or_default().into(),
             Line::styled(change.paint(), change.event),
             version.into(),
@@ -139,7 +141,7 @@ fn print_table(
             change.object.clone().into(),
             change.url.as_deref().unwrap_or_default().into(),
         ];
-        table.push_row(cells.into_iter().skip(skip));
+        table.push_row(cells.into_iter().skip(hidden_columns));
     }
     Ok(table.print(session.out)?)
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{
     args::OwnersArgs,
-    field::{is_unowned_replicas, one_line},
+    field::{format_on_one_line, is_unowned_replicas},
     object::OwnedObject,
 };
 use crate::{
@@ -17,6 +17,9 @@ use crate::{
 
 /// The maximum width to which the column of manager names is padded.
 const MAX_NAME_WIDTH: usize = 30;
+
+/// The spaces by which each level of YAML is indented.
+const INDENT: usize = 2;
 
 const UNOWNED_REPLICAS: &str =
     "no owner is recorded: an autoscaler or `kubectl scale` may have set it";
@@ -37,19 +40,19 @@ struct Gutter {
     operation: &'static str,
     time: Option<Timestamp>,
     /// How many other managers own the line too.
-    others: usize,
+    other_owners: usize,
 }
 
 impl Gutter {
     fn name(&self) -> String {
-        match self.others {
+        match self.other_owners {
             0 => self.manager.clone(),
             others => format!("{} +{others}", self.manager),
         }
     }
 
     fn age(&self, now: Timestamp) -> String {
-        self.time.map(|time| age::between(time, now)).unwrap_or_default()
+        self.time.map(|time| age::format_between(time, now)).unwrap_or_default()
     }
 }
 
@@ -62,7 +65,7 @@ pub(super) fn print(
     let mut walk = Walk { object, lines: Vec::new() };
     let template = FieldPath::of_fields(["spec", "template"]);
     match template.value_in(&object.value) {
-        Some(value) if !args.all => walk.add_field(&template, "template", value, 2),
+        Some(value) if !args.all => walk.add_field(&template, "template", value, INDENT),
         _ => walk.add_fields(&FieldPath::root(), &object.value, 0),
     }
     let lines = walk.lines;
@@ -86,7 +89,7 @@ pub(super) fn print(
         if !comment.is_empty() {
             line = line.dim(format!("  # {comment}"));
         }
-        session.out.line(line)?;
+        session.out.print_line(line)?;
     }
     Ok(())
 }
@@ -106,7 +109,7 @@ impl Walk<'_> {
 
     /// Adds the lines for `name: value`.
     fn add_field(&mut self, path: &FieldPath, name: &str, value: &Value, indent: usize) {
-        let key = format!("{}{}:", " ".repeat(indent), scalar(&Value::from(name)));
+        let key = format!("{}{}:", " ".repeat(indent), format_scalar(&Value::from(name)));
         self.add_value(path, &key, value, indent);
     }
 
@@ -115,7 +118,7 @@ impl Walk<'_> {
         match value {
             Value::Object(fields) if !fields.is_empty() => {
                 self.add_parent(path, key);
-                self.add_fields(path, value, indent + 2);
+                self.add_fields(path, value, indent + INDENT);
             }
             Value::Array(items) if items.iter().any(|item| item.is_object() || item.is_array()) => {
                 self.add_parent(path, key);
@@ -132,7 +135,7 @@ impl Walk<'_> {
                     line.comment = "atomic: one owner for the whole list";
                 }
             }
-            value => self.add_leaf(path, format!("{key} {}", scalar(value))),
+            value => self.add_leaf(path, format!("{key} {}", format_scalar(value))),
         }
     }
 
@@ -146,9 +149,10 @@ impl Walk<'_> {
             };
             for (index, (name, value)) in fields.iter().enumerate() {
                 let path = path.clone().join(Element::field(name));
-                let lead = if index == 0 { format!("{dash} ") } else { " ".repeat(indent + 2) };
-                let key = format!("{lead}{}:", scalar(&Value::from(name.as_str())));
-                self.add_value(&path, &key, value, indent + 2);
+                let lead =
+                    if index == 0 { format!("{dash} ") } else { " ".repeat(indent + INDENT) };
+                let key = format!("{lead}{}:", format_scalar(&Value::from(name.as_str())));
+                self.add_value(&path, &key, value, indent + INDENT);
             }
         }
     }
@@ -176,7 +180,7 @@ impl Walk<'_> {
             answer.owners.iter().map(|owner| owner.entry).collect()
         };
         let comment = if is_unowned_replicas(&answer) { UNOWNED_REPLICAS } else { "" };
-        self.lines.push(BlameLine { owner: gutter(entries), text: key.to_owned(), comment });
+        self.lines.push(BlameLine { owner: gutter_for(entries), text: key.to_owned(), comment });
     }
 
     fn add_leaf(&mut self, path: &FieldPath, text: String) {
@@ -189,11 +193,11 @@ impl Walk<'_> {
         } else {
             ""
         };
-        self.lines.push(BlameLine { owner: gutter(entries), text, comment });
+        self.lines.push(BlameLine { owner: gutter_for(entries), text, comment });
     }
 }
 
-fn gutter(mut entries: Vec<Entry<'_>>) -> Gutter {
+fn gutter_for(mut entries: Vec<Entry<'_>>) -> Gutter {
     // Show appliers first: they own the field on purpose, whereas an updater may not.
     entries
         .sort_by_key(|entry| (entry.operation() != Operation::Apply, entry.manager().to_owned()));
@@ -208,13 +212,13 @@ fn gutter(mut entries: Vec<Entry<'_>>) -> Gutter {
             Operation::Update => "U",
         },
         time: first.time(),
-        others: entries.len() - 1,
+        other_owners: entries.len() - 1,
     }
 }
 
 /// Formats a scalar as one line of YAML. A string is quoted if YAML would read it as anything else.
-fn scalar(value: &Value) -> String {
-    let Value::String(text) = value else { return one_line(value) };
+fn format_scalar(value: &Value) -> String {
+    let Value::String(text) = value else { return format_on_one_line(value) };
     let is_plain = text.starts_with(|char: char| char.is_ascii_alphanumeric() || char == '/')
         && !text.ends_with(':')
         && text.chars().all(|char| char.is_ascii_alphanumeric() || "._/-:@+".contains(char))
@@ -244,7 +248,7 @@ mod tests {
     #[case(json!(null), "null")]
     #[case(json!({}), "{}")]
     fn a_scalar_is_read_back_as_it_was(#[case] value: Value, #[case] expected: &str) {
-        let text = scalar(&value);
+        let text = format_scalar(&value);
         assert_eq!(text, expected);
         assert_eq!(serde_yaml::from_str::<Value>(&text).unwrap(), value);
     }

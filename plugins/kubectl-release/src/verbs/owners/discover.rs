@@ -14,16 +14,16 @@ use crate::{Cluster, Error, error::ErrorClass};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServedKind {
     pub resource: ApiResource,
-    pub namespaced: bool,
+    pub is_namespaced: bool,
 }
 
-/// Resolves `word`: a kind, a resource or a short name, optionally with `.GROUP` or
-/// `.VERSION.GROUP`.
+/// Resolves a resource type. That is a kind, a resource or a short name, optionally with `.GROUP`
+/// or `.VERSION.GROUP`.
 ///
 /// # Errors
 /// Discovery failed, or the server has no such kind.
-pub async fn discover(cluster: &Cluster, word: &str) -> Result<ServedKind, Error> {
-    if let Some(kind) = workload_kind(word) {
+pub async fn discover(cluster: &Cluster, resource_type: &str) -> Result<ServedKind, Error> {
+    if let Some(kind) = workload_kind(resource_type) {
         return Ok(kind);
     }
 
@@ -33,18 +33,18 @@ pub async fn discover(cluster: &Cluster, word: &str) -> Result<ServedKind, Error
     let (core, groups) = futures::future::join(core, groups).await;
     let groups = groups?;
     let core = core?;
-    find(word, &[&core, &groups]).ok_or_else(|| {
+    find_kind(resource_type, &[&core, &groups]).ok_or_else(|| {
         Error::new(
             ErrorClass::NotFound,
-            format!("the server does not have a resource type \"{word}\""),
+            format!("the server does not have a resource type \"{resource_type}\""),
         )
-        .hint("kubectl api-resources lists them")
+        .with_hint("kubectl api-resources lists them")
     })
 }
 
 /// Resolves the built-in workload kinds without a request.
-fn workload_kind(word: &str) -> Option<ServedKind> {
-    let (kind, plural) = match word.to_ascii_lowercase().as_str() {
+fn workload_kind(resource_type: &str) -> Option<ServedKind> {
+    let (kind, plural) = match resource_type.to_ascii_lowercase().as_str() {
         "deploy" | "deployment" | "deployments" | "deployment.apps" | "deployments.apps" => {
             ("Deployment", "deployments")
         }
@@ -57,19 +57,22 @@ fn workload_kind(word: &str) -> Option<ServedKind> {
         _ => return None,
     };
     let gvk = GroupVersionKind::gvk("apps", "v1", kind);
-    Some(ServedKind { resource: ApiResource::from_gvk_with_plural(&gvk, plural), namespaced: true })
+    Some(ServedKind {
+        resource: ApiResource::from_gvk_with_plural(&gvk, plural),
+        is_namespaced: true,
+    })
 }
 
 /// Returns the first match in the API server's order of preference, with the core group first.
-fn find(word: &str, lists: &[&APIGroupDiscoveryList]) -> Option<ServedKind> {
-    let word = word.to_ascii_lowercase();
-    let (name, qualifier) = match word.split_once('.') {
+fn find_kind(resource_type: &str, lists: &[&APIGroupDiscoveryList]) -> Option<ServedKind> {
+    let resource_type = resource_type.to_ascii_lowercase();
+    let (name, qualifier) = match resource_type.split_once('.') {
         Some((name, qualifier)) => (name, Some(qualifier)),
-        None => (word.as_str(), None),
+        None => (resource_type.as_str(), None),
     };
 
-    // A short name counts only if no kind has the word as its full name.
-    let mut fallback = None;
+    // A short name counts only if no kind has it as its full name.
+    let mut by_short_name = None;
     for list in lists {
         for group in &list.items {
             let group_name = group.metadata.as_ref().and_then(|metadata| metadata.name.clone());
@@ -84,21 +87,21 @@ fn find(word: &str, lists: &[&APIGroupDiscoveryList]) -> Option<ServedKind> {
                 }
 
                 for resource in &version.resources {
-                    let Some(kind) = kind_of(resource, &group_name, &version_name) else {
+                    let Some(kind) = to_served_kind(resource, &group_name, &version_name) else {
                         continue;
                     };
                     if is_called(resource, &kind.resource.kind, name) {
                         return Some(kind);
                     }
                     let is_short_name = resource.short_names.iter().any(|short| short == name);
-                    if is_short_name && fallback.is_none() {
-                        fallback = Some(kind);
+                    if is_short_name && by_short_name.is_none() {
+                        by_short_name = Some(kind);
                     }
                 }
             }
         }
     }
-    fallback
+    by_short_name
 }
 
 fn is_called(resource: &APIResourceDiscovery, kind: &str, name: &str) -> bool {
@@ -107,7 +110,11 @@ fn is_called(resource: &APIResourceDiscovery, kind: &str, name: &str) -> bool {
         || kind.eq_ignore_ascii_case(name)
 }
 
-fn kind_of(resource: &APIResourceDiscovery, group: &str, version: &str) -> Option<ServedKind> {
+fn to_served_kind(
+    resource: &APIResourceDiscovery,
+    group: &str,
+    version: &str,
+) -> Option<ServedKind> {
     let plural = resource.resource.as_deref()?;
     let kind = resource.response_kind.as_ref()?.kind.as_deref()?;
     if !resource.verbs.iter().any(|verb| verb == "get") {
@@ -116,7 +123,7 @@ fn kind_of(resource: &APIResourceDiscovery, group: &str, version: &str) -> Optio
     let gvk = GroupVersionKind::gvk(group, version, kind);
     Some(ServedKind {
         resource: ApiResource::from_gvk_with_plural(&gvk, plural),
-        namespaced: resource.scope.as_deref() == Some("Namespaced"),
+        is_namespaced: resource.scope.as_deref() == Some("Namespaced"),
     })
 }
 
@@ -170,9 +177,9 @@ mod tests {
         #[case] namespaced: bool,
     ) {
         let (core, others) = lists();
-        let kind = find(word, &[&core, &others]).unwrap();
+        let kind = find_kind(word, &[&core, &others]).unwrap();
         assert_eq!(kind.resource.api_version, version);
-        assert_eq!((kind.resource.plural.as_str(), kind.namespaced), (plural, namespaced));
+        assert_eq!((kind.resource.plural.as_str(), kind.is_namespaced), (plural, namespaced));
     }
 
     #[rstest]
@@ -180,6 +187,6 @@ mod tests {
         #[values("", "x", "widget.v3.example.com", ".v1")] word: &str,
     ) {
         let (core, others) = lists();
-        assert_eq!(find(word, &[&core, &others]), None);
+        assert_eq!(find_kind(word, &[&core, &others]), None);
     }
 }

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Returns the path of the pod spec in an object of this kind.
-fn pod_spec(kind: &str) -> Option<&'static str> {
+fn pod_spec_path(kind: &str) -> Option<&'static str> {
     match kind {
         "Pod" => Some("spec"),
         "CronJob" => Some("spec.jobTemplate.spec.template.spec"),
@@ -36,10 +36,10 @@ fn pod_spec(kind: &str) -> Option<&'static str> {
 /// none are named.
 pub(super) fn look_up<'s>(object: &'s OwnedObject, path: &str) -> Result<Vec<Answer<'s>>, Error> {
     let mut answers = Vec::new();
-    for path in expand(object, path)? {
+    for path in expand_shorthand(object, path)? {
         let query: Query = path.parse().map_err(|error: belay_ownership::PathError| {
             Error::usage(format!("read the path {path:?}: {error}"))
-                .hint("a path looks like .spec.template.spec.containers[name=\"app\"].image")
+                .with_hint("a path looks like .spec.template.spec.containers[name=\"app\"].image")
         })?;
         answers.extend(object.ownership.lookup(&query, Some(&object.value)).answers);
     }
@@ -47,7 +47,7 @@ pub(super) fn look_up<'s>(object: &'s OwnedObject, path: &str) -> Result<Vec<Ans
 }
 
 /// Replaces the shorthands `replicas` and `image` with whole paths.
-fn expand(object: &OwnedObject, path: &str) -> Result<Vec<String>, Error> {
+fn expand_shorthand(object: &OwnedObject, path: &str) -> Result<Vec<String>, Error> {
     if path == "replicas" {
         return Ok(vec!["spec.replicas".to_owned()]);
     }
@@ -55,9 +55,9 @@ fn expand(object: &OwnedObject, path: &str) -> Result<Vec<String>, Error> {
         return Ok(vec![path.to_owned()]);
     }
 
-    let Some(spec) = pod_spec(object.text("/kind")) else {
+    let Some(spec) = pod_spec_path(object.text_at("/kind")) else {
         return Err(Error::usage(format!("{} has no containers", object.name()))
-            .hint("name the field with its whole path"));
+            .with_hint("name the field with its whole path"));
     };
     let Some(named) = object.annotation(AnnotationKey::Container) else {
         return Ok(vec![format!("{spec}.containers[*].image")]);
@@ -79,18 +79,18 @@ pub(super) fn print(
 ) -> Result<(), Error> {
     for (index, answer) in answers.iter().enumerate() {
         if index > 0 {
-            session.out.line("")?;
+            session.out.print_line("")?;
         }
 
         let path = answer.path.to_string();
         let path = path.strip_prefix('.').unwrap_or(&path);
-        let value = answer.value.map(|value| format!(" = {}", one_line(value)));
+        let value = answer.value.map(|value| format!(" = {}", format_on_one_line(value)));
         let line = Line::styled(Paint::Bold, object.name());
-        session.out.line(line.plain(format!("  {path}{}", value.unwrap_or_default())))?;
+        session.out.print_line(line.plain(format!("  {path}{}", value.unwrap_or_default())))?;
         for hint in &answer.hints {
-            session.out.note(format!("hint: {hint}"))?;
+            session.out.print_note(format!("hint: {hint}"))?;
         }
-        session.out.line("")?;
+        session.out.print_line("")?;
 
         match answer.state {
             State::Owned => {
@@ -99,12 +99,18 @@ pub(super) fn print(
             }
             State::Unowned if answer.value.is_none() => {
                 let text = "The object has no such field. A path starts at its top: .spec";
-                session.out.line(text)?;
+                session.out.print_line(text)?;
             }
-            State::Unowned => session.out.line(explain_unowned(object, answer, autoscaler))?,
-            State::Untracked => session.out.line("The API server does not track this field.")?,
+            State::Unowned => {
+                session.out.print_line(explain_unowned(object, answer, autoscaler))?;
+            }
+            State::Untracked => {
+                session.out.print_line("The API server does not track this field.")?;
+            }
             State::NoManagedFields => {
-                session.out.line("Nobody is known to own it: the object has no managedFields.")?;
+                session
+                    .out
+                    .print_line("Nobody is known to own it: the object has no managedFields.")?;
             }
         }
         print_partial_owners("Owners of a parent field only", &answer.parents, session)?;
@@ -121,8 +127,8 @@ fn owners_table(object: &OwnedObject, answer: &Answer<'_>, session: &Session<'_>
             Line::styled(Paint::manager(entry.manager()), entry.manager()),
             entry.operation().as_str().into(),
             entry.subresource().into(),
-            entry_time(entry.time(), session).into(),
-            note(object, answer, owner).into(),
+            format_entry_time(entry.time(), session).into(),
+            describe_owner(object, answer, owner).into(),
         ]);
     }
     table
@@ -165,12 +171,12 @@ fn print_partial_owners(
     }
 
     let names: Vec<String> = entries.iter().map(|entry| entry.identity().to_string()).collect();
-    session.out.line("")?;
-    Ok(session.out.line(format!("{label}: {}", names.join(", ")))?)
+    session.out.print_line("")?;
+    Ok(session.out.print_line(format!("{label}: {}", names.join(", ")))?)
 }
 
 /// Formats a value on one line.
-pub(super) fn one_line(value: &Value) -> String {
+pub(super) fn format_on_one_line(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         other => other.to_string(),
@@ -178,19 +184,19 @@ pub(super) fn one_line(value: &Value) -> String {
 }
 
 /// Formats the time of a `managedFields` entry. The field itself may have been written earlier.
-fn entry_time(time: Option<Timestamp>, session: &Session<'_>) -> String {
+fn format_entry_time(time: Option<Timestamp>, session: &Session<'_>) -> String {
     match time {
         None => "unknown".to_owned(),
         Some(time) if session.global.style.absolute_time => format!("≤ {time}"),
         Some(time) => {
             let day = time.strftime("%Y-%m-%d");
-            format!("≤ {} ({day})", age::between(time, session.out.now()))
+            format!("≤ {} ({day})", age::format_between(time, session.out.now()))
         }
     }
 }
 
 /// Returns the NOTE column for an owner.
-fn note(object: &OwnedObject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
+fn describe_owner(object: &OwnedObject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
     if let Some(note) = &owner.note {
         return note.to_string();
     }
@@ -223,13 +229,13 @@ fn note(object: &OwnedObject, answer: &Answer<'_>, owner: &Owner<'_>) -> String 
 }
 
 /// Builds the JSON and YAML output.
-pub(super) fn report(object: &OwnedObject, answers: &[Answer<'_>]) -> Value {
+pub(super) fn build_report(object: &OwnedObject, answers: &[Answer<'_>]) -> Value {
     json!({
         "apiVersion": REPORT_VERSION,
         "kind": "FieldOwnership",
-        "object": object.reference(),
+        "object": object.reference_json(),
         "fields": answers.iter().map(field_json).collect::<Vec<_>>(),
-        "undecodable": object.undecodable(),
+        "undecodable": object.undecodable_json(),
     })
 }
 
@@ -288,7 +294,7 @@ pub(super) fn check_expected_owner(
             }
         };
         is_met = false;
-        session.out.note(line)?;
+        session.out.print_note(line)?;
     }
     Ok(is_met)
 }

@@ -18,7 +18,7 @@ use crate::{
     Error, Session,
     error::ErrorClass,
     read::{
-        api::{kind_of, resource_name},
+        api::{api_resource, resource_name},
         helm_release::AutoscalerCache,
     },
 };
@@ -48,22 +48,24 @@ pub(super) async fn load_objects(
 ///
 /// The API server records a write to `/scale` only if the replicas already had an owner. So the
 /// autoscaler of a chart that leaves them out never appears in `managedFields`.
-pub(super) async fn unrecorded_autoscaler(
+pub(super) async fn find_unrecorded_autoscaler(
     object: &OwnedObject,
     answers: &[Answer<'_>],
     session: &mut Session<'_>,
 ) -> Option<Autoscaler> {
-    let is_workload =
-        object.source == ObjectSource::ApiServer && object.text("/apiVersion").starts_with("apps/");
+    let is_workload = object.source == ObjectSource::ApiServer
+        && object.text_at("/apiVersion").starts_with("apps/");
     if !is_workload || !answers.iter().any(is_unowned_replicas) {
         return None;
     }
 
     let cluster = session.cluster().ok()?;
-    let namespace = object.text("/metadata/namespace");
-    let kind = object.text("/kind");
-    let name = object.text("/metadata/name");
-    cluster.autoscaler(namespace, kind, name, &AutoscalerCache::default()).await?.ok()?
+    let namespace = object.text_at("/metadata/namespace");
+    let kind = object.text_at("/kind");
+    let name = object.text_at("/metadata/name");
+
+    // The autoscaler only improves a message, so a failed search counts as having found none.
+    cluster.find_autoscaler(namespace, kind, name, &AutoscalerCache::default()).await?.ok()?
 }
 
 fn read_file(path: &Path, session: &mut Session<'_>) -> Result<Vec<Value>, FileError> {
@@ -72,7 +74,7 @@ fn read_file(path: &Path, session: &mut Session<'_>) -> Result<Vec<Value>, FileE
     } else {
         file::read(path)?
     };
-    let objects = file::objects(&bytes)?;
+    let objects = file::parse_objects(&bytes)?;
     if objects.is_empty() {
         return Err(FileError::Empty);
     }
@@ -84,7 +86,7 @@ async fn load_live(words: &[String], session: &mut Session<'_>) -> Result<OwnedO
     let (given_kind, name) = match words {
         [] => {
             return Err(Error::usage("name an object: NAME, KIND/NAME, or a file with -f")
-                .hint("kubectl release owners web --path image"));
+                .with_hint("kubectl release owners web --path image"));
         }
         [argument] => match argument.split_once('/') {
             Some((kind, name)) => (Some(kind), name),
@@ -98,29 +100,33 @@ async fn load_live(words: &[String], session: &mut Session<'_>) -> Result<OwnedO
     // If there is no readable ReleaseTarget, a bare name means a Deployment.
     let target = match given_kind {
         Some(_) => None,
-        None => {
-            cluster.get(&kind_of::<ReleaseTarget>(), Some(namespace), name).await.ok().flatten()
-        }
+        None => cluster
+            .get(&api_resource::<ReleaseTarget>(), Some(namespace), name)
+            .await
+            .ok()
+            .flatten(),
     };
-    let status = |pointer: &str| target.as_ref()?.data.pointer(pointer)?.as_str();
-    let (kind, name) = match (status("/status/workload/kind"), status("/status/workload/name")) {
+    let target_field = |pointer: &str| target.as_ref()?.data.pointer(pointer)?.as_str();
+    let recorded_kind = target_field("/status/workload/kind");
+    let recorded_name = target_field("/status/workload/name");
+    let (kind, name) = match (recorded_kind, recorded_name) {
         (Some(kind), Some(name)) => (kind, name),
         _ => ("Deployment", name),
     };
     let kind = discover(&cluster, given_kind.unwrap_or(&kind.to_ascii_lowercase())).await?;
 
-    let scope = if kind.namespaced { Some(namespace) } else { None };
+    let scope = if kind.is_namespaced { Some(namespace) } else { None };
     let Some(object) = cluster.get(&kind.resource, scope, name).await? else {
         let message = format!("{} \"{name}\" not found", resource_name(&kind.resource));
-        let error = Error::new(ErrorClass::NotFound, message).reason("NotFound");
+        let error = Error::new(ErrorClass::NotFound, message).with_reason("NotFound");
         return Err(match given_kind {
             Some(_) => error,
-            None => error.hint("for another kind: kubectl release owners KIND/NAME"),
+            None => error.with_hint("for another kind: kubectl release owners KIND/NAME"),
         });
     };
 
     let recorded_prefix: Option<AnnotationPrefix> =
-        status("/status/annotationPrefix").and_then(|text| text.parse().ok());
+        target_field("/status/annotationPrefix").and_then(|text| text.parse().ok());
     let prefix = session.global.annotation_prefix.clone().or(recorded_prefix).unwrap_or_default();
     OwnedObject::new(json!(object), ObjectSource::ApiServer, prefix)
 }

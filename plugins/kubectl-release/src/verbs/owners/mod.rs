@@ -30,10 +30,10 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
     let mut reports = Vec::new();
     for (index, object) in objects.iter().enumerate() {
         for warning in object.warnings() {
-            session.out.note(Line::styled(Paint::Warn, "warning: ").plain(warning))?;
+            session.out.print_note(Line::styled(Paint::Warn, "warning: ").plain(warning))?;
         }
         if args.output.machine_format().is_none() && index > 0 {
-            session.out.line("")?;
+            session.out.print_line("")?;
         }
 
         if args.blame {
@@ -42,7 +42,7 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
         }
         let Some(path) = &args.path else {
             match args.output.machine_format() {
-                Some(_) => reports.push(summary::report(object)),
+                Some(_) => reports.push(summary::build_report(object)),
                 None => summary::print(object, args, session)?,
             }
             continue;
@@ -50,9 +50,9 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
 
         let answers = field::look_up(object, path)?;
         if args.output.machine_format().is_some() {
-            reports.push(field::report(object, &answers));
+            reports.push(field::build_report(object, &answers));
         } else {
-            let autoscaler = load::unrecorded_autoscaler(object, &answers, session).await;
+            let autoscaler = load::find_unrecorded_autoscaler(object, &answers, session).await;
             field::print(object, &answers, autoscaler.as_ref(), args, session)?;
         }
         if let Some(expected) = &expected

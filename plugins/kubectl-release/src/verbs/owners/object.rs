@@ -12,7 +12,7 @@ use crate::{
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ObjectSource {
     ApiServer,
-    /// A file may simply have been saved without `managedFields`.
+    /// A file, which may simply have been saved without `managedFields`.
     File,
 }
 
@@ -33,14 +33,14 @@ impl OwnedObject {
         let entries = value.pointer("/metadata/managedFields").cloned().unwrap_or_default();
         let ownership = Ownership::from_value(&entries).map_err(|error| {
             Error::other(format!("{}: {error}", name_of(&value)))
-                .hint("its metadata.managedFields must be a list")
+                .with_hint("its metadata.managedFields must be a list")
         })?;
         let mut value = object::without_managed_fields(value);
         hide_secrets(&mut value);
         Ok(Self { value, ownership, source, prefix })
     }
 
-    pub(super) fn text(&self, pointer: &str) -> &str {
+    pub(super) fn text_at(&self, pointer: &str) -> &str {
         self.value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
     }
 
@@ -54,18 +54,18 @@ impl OwnedObject {
     }
 
     /// Identifies the object in a report.
-    pub(super) fn reference(&self) -> Value {
+    pub(super) fn reference_json(&self) -> Value {
         json!({
-            "apiVersion": self.text("/apiVersion"),
-            "kind": self.text("/kind"),
-            "namespace": self.text("/metadata/namespace"),
-            "name": self.text("/metadata/name"),
-            "resourceVersion": self.text("/metadata/resourceVersion"),
+            "apiVersion": self.text_at("/apiVersion"),
+            "kind": self.text_at("/kind"),
+            "namespace": self.text_at("/metadata/namespace"),
+            "name": self.text_at("/metadata/name"),
+            "resourceVersion": self.text_at("/metadata/resourceVersion"),
         })
     }
 
     /// Lists the entries of `managedFields` that cannot be decoded, for a report.
-    pub(super) fn undecodable(&self) -> Value {
+    pub(super) fn undecodable_json(&self) -> Value {
         let entries = self.ownership.undecodable().iter().map(|entry| {
             json!({
                 "manager": entry.manager,

@@ -13,10 +13,10 @@ use crate::{
 };
 
 /// The maximum number of items in the WRITES column.
-const MAX_WORDS: usize = 4;
+const MAX_SUMMARY_ITEMS: usize = 4;
 
-/// With more fields than this, a container is shown as `NAME.*`.
-const MAX_FIELDS: usize = 3;
+/// The most fields of a container that are named. With more, it is shown as `NAME.*`.
+const MAX_CONTAINER_FIELDS: usize = 3;
 
 /// Prints the summary as a table.
 pub(super) fn print(
@@ -36,7 +36,7 @@ pub(super) fn print(
         let time = match entry.time() {
             None => String::new(),
             Some(time) if absolute => time.to_string(),
-            Some(time) => age::between(time, now),
+            Some(time) => age::format_between(time, now),
         };
         table.push_row([
             Line::styled(Paint::manager(entry.manager()), entry.manager()),
@@ -52,7 +52,7 @@ pub(super) fn print(
 }
 
 /// Builds the JSON and YAML output.
-pub(super) fn report(object: &OwnedObject) -> Value {
+pub(super) fn build_report(object: &OwnedObject) -> Value {
     let managers = object.ownership.entries().map(|entry| {
         json!({
             "manager": entry.manager(),
@@ -66,9 +66,9 @@ pub(super) fn report(object: &OwnedObject) -> Value {
     json!({
         "apiVersion": REPORT_VERSION,
         "kind": "OwnershipSummary",
-        "object": object.reference(),
+        "object": object.reference_json(),
         "managers": managers.collect::<Vec<_>>(),
-        "undecodable": object.undecodable(),
+        "undecodable": object.undecodable_json(),
     })
 }
 
@@ -92,30 +92,30 @@ pub(crate) fn summarize_fields(paths: &[FieldPath]) -> String {
         }
     }
 
-    let mut words = Vec::new();
+    let mut items = Vec::new();
     for (group, mut fields) in groups {
         match group {
             FieldGroup::Container(container) => {
                 // Every manager of a container owns the item and its name, so omit those.
                 fields.retain(|field| !matches!(field.as_str(), "" | "name"));
                 match fields.len() {
-                    0 => words.push(container),
-                    1..=MAX_FIELDS => {
-                        words.extend(fields.iter().map(|field| format!("{container}.{field}")));
+                    0 => items.push(container),
+                    1..=MAX_CONTAINER_FIELDS => {
+                        items.extend(fields.iter().map(|field| format!("{container}.{field}")));
                     }
-                    _ => words.push(format!("{container}.*")),
+                    _ => items.push(format!("{container}.*")),
                 }
             }
-            FieldGroup::Other(name) => words.push(match fields.as_slice() {
+            FieldGroup::Other(name) => items.push(match fields.as_slice() {
                 [only] if !only.is_empty() => only.clone(),
                 _ => name,
             }),
         }
     }
 
-    let more = words.len().saturating_sub(MAX_WORDS);
-    let text = words.into_iter().take(MAX_WORDS).collect::<Vec<_>>().join(", ");
-    if more > 0 { format!("{text}, +{more}") } else { text }
+    let omitted = items.len().saturating_sub(MAX_SUMMARY_ITEMS);
+    let text = items.into_iter().take(MAX_SUMMARY_ITEMS).collect::<Vec<_>>().join(", ");
+    if omitted > 0 { format!("{text}, +{omitted}") } else { text }
 }
 
 /// Returns the group that a field belongs to, and its name in that group.

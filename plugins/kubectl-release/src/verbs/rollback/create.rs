@@ -11,7 +11,7 @@ use crate::{
     Error, Session,
     cli::change::DryRun,
     facts::{history::DEFAULT_REASON, plan::RollbackPreview},
-    read::api::kind_of,
+    read::api::api_resource,
     verbs::{change::post_params, identity, target::TargetRef},
 };
 
@@ -31,15 +31,15 @@ pub(super) async fn create(
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<StartedRollback, Error> {
-    if let Some(name) = &plan.joins
-        && let Some(started) = join(target, plan, name).await?
+    if let Some(name) = &plan.joined_rollback
+        && let Some(started) = join_existing(target, plan, name).await?
     {
         return Ok(started);
     }
 
-    let principal = identity::principal(target.cluster, session).await;
-    for name in &plan.names {
-        let body = body(target, plan, args, name, &principal);
+    let principal = identity::look_up_principal(target.cluster, session).await;
+    for name in &plan.rollback_names {
+        let body = build_body(target, plan, args, name, &principal);
         if args.change.dry_run == DryRun::Client {
             return Ok(StartedRollback { name: name.clone(), object: body, started_by: None });
         }
@@ -47,7 +47,7 @@ pub(super) async fn create(
         let sent = DynamicObject::deserialize(&body)
             .map_err(|error| Error::other(format!("make the Rollback: {error}")))?;
         let params = post_params(args.change.dry_run);
-        let kind = kind_of::<Rollback>();
+        let kind = api_resource::<Rollback>();
         let api = target.cluster.api(&kind, Some(&target.snapshot.namespace));
         let attempt = format!("create rollbacks.belay.dev \"{name}\"");
         match target.cluster.request(&attempt, api.create(&params, &sent)).await {
@@ -59,7 +59,7 @@ pub(super) async fn create(
                 });
             }
             Err(error) if error.has_reason("AlreadyExists") => {
-                if let Some(started) = join(target, plan, name).await? {
+                if let Some(started) = join_existing(target, plan, name).await? {
                     return Ok(started);
                 }
                 // That Rollback cannot be joined, so try the next name.
@@ -68,16 +68,16 @@ pub(super) async fn create(
         }
     }
     Err(Error::other(format!("every name for a Rollback to {} is taken", plan.to))
-        .hint("delete Rollbacks that have ended: kubectl get rollbacks"))
+        .with_hint("delete Rollbacks that have ended: kubectl get rollbacks"))
 }
 
 /// Returns the Rollback called `name`, if it is in progress and goes to the same Release.
-async fn join(
+async fn join_existing(
     target: TargetRef<'_>,
     plan: &RollbackPreview,
     name: &str,
 ) -> Result<Option<StartedRollback>, Error> {
-    let kind = kind_of::<Rollback>();
+    let kind = api_resource::<Rollback>();
     let namespace = Some(target.snapshot.namespace.as_str());
     let Some(rollback) = target.cluster.get(&kind, namespace, name).await? else { return Ok(None) };
     let object = json!(rollback);
@@ -98,7 +98,7 @@ async fn join(
     Ok(Some(StartedRollback { name: name.to_owned(), object, started_by: Some(principal) }))
 }
 
-fn body(
+fn build_body(
     target: TargetRef<'_>,
     plan: &RollbackPreview,
     args: &RollbackArgs,

@@ -16,7 +16,7 @@ use crate::{
     Error, Exit, Session,
     error::ErrorClass,
     facts::explanation::explain,
-    read::{Object, Snapshot, api::kind_of},
+    read::{Object, Snapshot, api::api_resource},
     verbs::target::TargetRef,
 };
 
@@ -33,7 +33,7 @@ pub(super) async fn follow(
 
     let message = format!("rollback.belay.dev/{name} has not ended within {}s", timeout.as_secs());
     Err(Error::new(ErrorClass::Timeout, message)
-        .hint(format!("it goes on: {}", target.watch_command())))
+        .with_hint(format!("it goes on: {}", target.watch_command())))
 }
 
 async fn watch(
@@ -41,7 +41,7 @@ async fn watch(
     name: &str,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let api = target.cluster.api(&kind_of::<Rollback>(), Some(&target.snapshot.namespace));
+    let api = target.cluster.api(&api_resource::<Rollback>(), Some(&target.snapshot.namespace));
     let mut changes = pin!(watcher::watch_object(api, name).default_backoff());
     let mut last_line = String::new();
     let mut has_existed = false;
@@ -70,23 +70,23 @@ async fn watch(
         };
         has_existed = true;
 
-        let status = Object::<Rollback>::read(rollback)?.value.status.unwrap_or_default();
-        let line = describe(&status);
+        let status = Object::<Rollback>::parse(rollback)?.value.status.unwrap_or_default();
+        let line = describe_status(&status);
         if line != last_line {
             let time = session.out.now();
             let Snapshot { namespace, name, .. } = target.snapshot;
-            session.out.line(format!("{time:.0} {namespace}/{name} {line}"))?;
+            session.out.print_line(format!("{time:.0} {namespace}/{name} {line}"))?;
             session.out.flush()?;
             last_line = line;
         }
         if status.is_terminal() {
-            return conclude(target, &status, session);
+            return report_outcome(target, &status, session);
         }
     }
 }
 
 /// Formats a status as one line.
-fn describe(status: &RollbackStatus) -> String {
+fn describe_status(status: &RollbackStatus) -> String {
     let kind = if status.is_terminal() {
         RollbackCondition::Succeeded
     } else {
@@ -102,7 +102,7 @@ fn describe(status: &RollbackStatus) -> String {
 }
 
 /// Returns the exit code for a finished Rollback, and prints hints if it has failed.
-fn conclude(
+fn report_outcome(
     target: TargetRef<'_>,
     status: &RollbackStatus,
     session: &mut Session<'_>,
@@ -113,8 +113,10 @@ fn conclude(
     }
 
     let explanation = succeeded.and_then(|condition| explain::<SucceededReason>(&condition.reason));
-    for command in explanation.into_iter().flat_map(|explanation| target.commands(explanation)) {
-        session.out.note(format!("hint: {command}"))?;
+    for command in
+        explanation.into_iter().flat_map(|explanation| target.suggested_commands(explanation))
+    {
+        session.out.print_note(format!("hint: {command}"))?;
     }
     Ok(Exit::Bad)
 }

@@ -20,7 +20,7 @@ use crate::{
     cli::change::DryRun,
     facts::{
         explanation::Explanation,
-        live::version,
+        live::describe_version,
         pipeline,
         plan::{
             Destination, RollbackMethod, RollbackPreview, RollbackPreviewError, RollbackRequest,
@@ -34,16 +34,20 @@ use crate::{
 const REFUSAL: &str = "refusing to roll back without confirmation; pass --yes";
 
 pub async fn run(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let destination = Destination::read(args.to.as_deref()).map_err(Error::usage)?;
-    let names = target_names(args, session).await?;
+    let destination =
+        Destination::parse(args.to.as_deref()).map_err(|error| Error::usage(error.to_string()))?;
+    let names = select_targets(args, session).await?;
+
+    // The futures of a rollback are boxed because they are large, and `roll_back` calls itself.
     let [name] = names.as_slice() else {
         return Box::pin(roll_back_several(args, &destination, &names, session)).await;
     };
-    Box::pin(roll_back(args, &destination, name, &mut Vec::new(), session)).await
+    let mut followers = Vec::new();
+    Box::pin(roll_back(args, &destination, name, &mut followers, session)).await
 }
 
 /// Returns the selected targets. More than one needs `--yes`.
-async fn target_names(
+async fn select_targets(
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<Vec<String>, Error> {
@@ -52,8 +56,9 @@ async fn target_names(
         + usize::from(args.selector.is_some());
     match ways_to_select {
         0 => {
-            return Err(Error::usage("name a target")
-                .hint("kubectl release status lists them; --all or -l with --yes for several"));
+            return Err(Error::usage("name a target").with_hint(
+                "kubectl release status lists them; --all or -l with --yes for several",
+            ));
         }
         1 => {}
         _ => return Err(Error::usage("names, --all and -l exclude each other")),
@@ -66,7 +71,7 @@ async fn target_names(
         return Ok(args.names.clone());
     }
     let cluster = session.cluster()?;
-    let targets = cluster.targets(Some(&cluster.namespace), args.selector.as_deref()).await?;
+    let targets = cluster.list_targets(Some(&cluster.namespace), args.selector.as_deref()).await?;
     Ok(targets.iter().map(kube::ResourceExt::name_any).collect())
 }
 
@@ -78,7 +83,7 @@ async fn roll_back_several(
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     if names.is_empty() {
-        session.out.note("No targets found.")?;
+        session.out.print_note("No targets found.")?;
     }
 
     let mut exit = Exit::Done;
@@ -87,7 +92,7 @@ async fn roll_back_several(
         // This target already follows another member's Rollback. A Rollback of its own could take
         // the whole group back by a second version.
         if followers.contains(name) {
-            print_line(format!("{name} goes back with its group"), args, session)?;
+            print_outcome(format!("{name} goes back with its group"), args, session)?;
             continue;
         }
         let result = Box::pin(roll_back(args, destination, name, &mut followers, session)).await;
@@ -107,13 +112,13 @@ async fn roll_back(
     let parts = SnapshotParts {
         releases: true,
         rollbacks: true,
-        helm: true,
-        members: true,
+        helm_records: true,
+        member_snapshots: true,
         lease: true,
         ..SnapshotParts::default()
     };
     let cluster = session.cluster()?;
-    let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
+    let snapshot = cluster.read_snapshot(&cluster.namespace, name, parts).await;
     let request = RollbackRequest { to: destination, force: args.force, hold: args.hold };
 
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
@@ -131,30 +136,32 @@ async fn roll_back(
     let now = session.out.now();
     let plan = match plan_rollback(&target.snapshot, &target.live, &target.prefix, &request, now) {
         Ok(RollbackMethod::Own(plan)) => plan,
-        Ok(RollbackMethod::Behind(other)) => {
-            session.out.note(format!(
+        Ok(RollbackMethod::WithMember(other)) => {
+            session.out.print_note(format!(
                 "note: {name} has no such earlier Release, so {other} leads its group back"
             ))?;
             return Box::pin(roll_back(args, destination, other, followers, session)).await;
         }
         Err(RollbackPreviewError::Unchanged(tag)) => {
-            print_line(unchanged(name, &tag), args, session)?;
+            print_outcome(unchanged_message(name, &tag), args, session)?;
             if args.hold {
-                hold(&target, &tag, args, session).await?;
+                hold_at(&target, &tag, args, session).await?;
             }
             return Ok(Exit::Done);
         }
         Err(
-            why @ RollbackPreviewError::Rejected(
+            error @ RollbackPreviewError::Rejected(
                 Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound,
                 _,
             ),
         ) if matches!(destination, Destination::Named(_)) => {
-            return Err(plan_error(target.to_ref(), why)
-                .hint("to run a version that never ran, hold updates and use `kubectl set image`")
-                .hint(format!("kubectl release hold {}", target.command_args())));
+            return Err(plan_error(target.to_ref(), error)
+                .with_hint(
+                    "to run a version that never ran, hold updates and use `kubectl set image`",
+                )
+                .with_hint(format!("kubectl release hold {}", target.command_args())));
         }
-        Err(why) => return Err(plan_error(target.to_ref(), why)),
+        Err(error) => return Err(plan_error(target.to_ref(), error)),
     };
 
     carry_out(&target, &plan, args, followers, session).await
@@ -171,7 +178,7 @@ async fn carry_out(
     if target.snapshot.outage().is_some() {
         target.warn_of_outage(session)?;
         let command = set_image_command(target, plan);
-        session.out.note(format!("hint: to go back without it: {command}"))?;
+        session.out.print_note(format!("hint: to go back without it: {command}"))?;
     }
 
     let prompt = Prompt::unless(args.yes, REFUSAL);
@@ -184,15 +191,15 @@ async fn carry_out(
     print_started(&started, args, session)?;
 
     if args.hold {
-        hold(target, &plan.to_tag, args, session).await.map_err(|error| {
-            error.hint(format!(
+        hold_at(target, &plan.to_tag, args, session).await.map_err(|error| {
+            error.with_hint(format!(
                 "the Rollback was created; hold it with: kubectl release hold {} {}",
                 target.command_args(),
                 quote(&plan.to_tag)
             ))
         })?;
     }
-    finish(target.to_ref(), &started, &target.watch_command(), args, session).await
+    wait_or_print_hint(target.to_ref(), &started, &target.watch_command(), args, session).await
 }
 
 /// Returns the command with which users can roll back by hand while no operator runs.
@@ -229,6 +236,7 @@ async fn roll_back_pipeline(
         template.filter(|template| args.driver.is_none() || args.driver == template.driver)
     {
         args.driver = template.driver;
+        // The policy's options come first, so that the user's override them.
         args.option.splice(..0, template.deployment_options);
     }
     let Some(driver) = args.driver.filter(|driver| *driver != Driver::Native) else {
@@ -238,16 +246,16 @@ async fn roll_back_pipeline(
     };
 
     let prefix = target.snapshot.prefix(session.global.annotation_prefix.as_ref());
-    let plan = match pipeline::plan(target.snapshot, prefix, request) {
+    let plan = match pipeline::preview_rollback(target.snapshot, prefix, request) {
         Ok(plan) => plan,
         Err(RollbackPreviewError::Unchanged(tag)) => {
-            print_line(unchanged(name, &tag), &args, session)?;
+            print_outcome(unchanged_message(name, &tag), &args, session)?;
             return Ok(Exit::Done);
         }
-        Err(why) => return Err(plan_error(target, why)),
+        Err(error) => return Err(plan_error(target, error)),
     };
 
-    warn_of_outages(&target.cluster.outage_of_all().await, session)?;
+    warn_of_outages(&target.cluster.find_outage_by_pods().await, session)?;
     let lines = [
         target.heading("Roll back"),
         row(
@@ -264,11 +272,11 @@ async fn roll_back_pipeline(
     let started = create::create(target, &plan, &args, session).await?;
     print_started(&started, &args, session)?;
     let status_command = format!("kubectl release status {}", target.command_args());
-    finish(target, &started, &status_command, &args, session).await
+    wait_or_print_hint(target, &started, &status_command, &args, session).await
 }
 
 /// Waits for the Rollback if `--wait` is given. Otherwise suggests `status_command`.
-async fn finish(
+async fn wait_or_print_hint(
     target: TargetRef<'_>,
     started: &StartedRollback,
     status_command: &str,
@@ -282,33 +290,38 @@ async fn finish(
         return follow::follow(target, &started.name, timeout, session).await;
     }
 
-    session.out.note(format!("hint: {status_command}"))?;
+    session.out.print_note(format!("hint: {status_command}"))?;
     Ok(Exit::Done)
 }
 
 /// Prints a result line, on standard error if the output is machine-readable.
-fn print_line(line: String, args: &RollbackArgs, session: &mut Session<'_>) -> Result<(), Error> {
+fn print_outcome(
+    line: String,
+    args: &RollbackArgs,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
     match args.change.output.machine_format() {
-        None => session.out.line(line)?,
-        Some(_) => session.out.note(line)?,
+        None => session.out.print_line(line)?,
+        Some(_) => session.out.print_note(line)?,
     }
     Ok(())
 }
 
-fn unchanged(name: &str, tag: &str) -> String {
+fn unchanged_message(name: &str, tag: &str) -> String {
     format!("unchanged: {name} already runs {tag}")
 }
 
-fn plan_error(target: TargetRef<'_>, why: RollbackPreviewError) -> Error {
+fn plan_error(target: TargetRef<'_>, failure: RollbackPreviewError) -> Error {
     let name = &target.snapshot.name;
-    match why {
+    match failure {
         RollbackPreviewError::Unchanged(tag) => Error::other(format!("{name} already runs {tag}")),
         RollbackPreviewError::Unknown(why) => Error::other(format!("roll back {name}: {why}")),
         RollbackPreviewError::Rejected(rejection, detail) => {
-            let explanation = Explanation::of(rejection);
+            let explanation = Explanation::from_reason(rejection);
             let error = Error::other(format!("roll back {name}: {}", explanation.clause()));
-            let error = if detail == rejection.describe() { error } else { error.cause(detail) };
-            target.commands(explanation).into_iter().fold(error, Error::hint)
+            let error =
+                if detail == rejection.describe() { error } else { error.with_cause(detail) };
+            target.suggested_commands(explanation).into_iter().fold(error, Error::with_hint)
         }
     }
 }
@@ -319,21 +332,21 @@ fn plan_lines(target: &Target, plan: &RollbackPreview) -> Vec<Line> {
     let source = target.live.source(&target.prefix);
     for (index, change) in plan.changes.iter().enumerate() {
         let releases = match index {
-            0 => format!("  ({} → {}, {})", plan.from, plan.to, plan.about),
+            0 => format!("  ({} → {}, {})", plan.from, plan.to, plan.destination_summary),
             _ => String::new(),
         };
         let line = label(&format!("container {}", change.container))
-            .with(Paint::Warn, format!("  {}", version(&change.from, source.as_ref())))
+            .with(Paint::Warn, format!("  {}", describe_version(&change.from, source.as_ref())))
             .plain("  →  ")
-            .with(Paint::Good, version(&change.to, source.as_ref()))
+            .with(Paint::Good, describe_version(&change.to, source.as_ref()))
             .plain(releases);
         lines.push(line);
     }
 
-    if let Some((from, to)) = &plan.digest {
-        lines.push(row("digest", format!("  {from}  →  {to}")));
+    if let Some(digest) = &plan.digest_change {
+        lines.push(row("digest", format!("  {}  →  {}", digest.from, digest.to)));
     }
-    if let Some(others) = target.other_members() {
+    if let Some(others) = target.describe_other_members() {
         let tag = &plan.from_tag;
         lines.push(row("also", format!("  rolls back {others}, if they run {tag}")));
     }
@@ -341,13 +354,13 @@ fn plan_lines(target: &Target, plan: &RollbackPreview) -> Vec<Line> {
         lines.push(row("migration", "  is neither run nor undone"));
     }
     lines.push(row("only image", "  chart values and configuration stay as they are"));
-    lines.push(row("next", format!("  {}", plan.next)));
+    lines.push(row("next", format!("  {}", plan.next_update)));
     lines.push(row("ownership", format!("  {}", plan.ownership)));
-    for line in &plan.helm {
+    for line in &plan.helm_forecast {
         lines.push(row("helm", format!("  {line}")));
     }
-    if let Some((name, principal)) = &plan.waits_for {
-        lines.push(row("waits for", format!("  {name}, which {principal} began")));
+    if let Some(other) = &plan.waits_for {
+        lines.push(row("waits for", format!("  {}, which {} began", other.name, other.started_by)));
     }
     lines.push(Line::new());
     lines
@@ -360,20 +373,22 @@ fn print_started(
 ) -> Result<(), Error> {
     let name = object::name_of(&started.object);
     if let Some(by) = &started.started_by {
-        session.out.note(format!("{name} is already in progress, started by {by}; joining"))?;
+        session
+            .out
+            .print_note(format!("{name} is already in progress, started by {by}; joining"))?;
     }
     let verb = if started.started_by.is_some() { "joined" } else { "created" };
     print_result(&started.object, verb, &args.change, session)
 }
 
-async fn hold(
+async fn hold_at(
     target: &Target,
     tag: &str,
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    target.hold(tag, args.reason.as_deref(), args.change.dry_run, session).await?;
+    target.set_hold(tag, args.reason.as_deref(), args.change.dry_run, session).await?;
     let line =
         format!("{} held at {tag}{}", target.live.resource, dry_run_suffix(args.change.dry_run));
-    print_line(line, args, session)
+    print_outcome(line, args, session)
 }

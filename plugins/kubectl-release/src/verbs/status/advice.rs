@@ -8,18 +8,21 @@ use crate::{
     facts::{
         diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
         explanation::Placeholders,
-        obstacle::{outside_range, waiting},
+        obstacle::{outside_range, versions_at_gates},
     },
     print::{Line, Paint},
-    verbs::display::{DisplayOptions, field, unknown},
+    verbs::display::{DisplayOptions, field, unknown_value},
 };
 
-/// `status` shows at most this many next steps. `why` shows them all.
-const MAX_STEPS: usize = 3;
+/// The most next steps that `status` shows. `why` shows them all.
+const MAX_NEXT_STEPS: usize = 3;
+
+/// What separates two commands on one line.
+const COMMAND_GAP: &str = "        ";
 
 impl TargetView<'_> {
     pub(super) fn diagnosis(&self, options: &DisplayOptions) -> Diagnosis {
-        Diagnosis::of(self.snapshot, &self.prefix, options.namespace.as_deref(), options.now)
+        Diagnosis::new(self.snapshot, &self.prefix, options.namespace_flag.as_deref(), options.now)
     }
 
     pub(super) fn advice_lines(
@@ -48,9 +51,9 @@ impl TargetView<'_> {
     }
 
     fn step_lines(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<Line> {
-        let mut steps = diagnosis.next.clone();
+        let mut steps = diagnosis.next_steps.clone();
         steps.retain(|step| plugin_verb(step) != Some("status"));
-        steps.truncate(MAX_STEPS);
+        steps.truncate(MAX_NEXT_STEPS);
 
         let mut lines = Vec::new();
         for (index, step) in steps.iter().enumerate() {
@@ -61,14 +64,15 @@ impl TargetView<'_> {
             lines.extend(optional_field("To retry", &retry.command));
         }
         if diagnosis.state.is_bad() {
-            let mut more = self.further_reading(diagnosis, options);
-            more.retain(|command| !steps.contains(command));
-            lines.extend(optional_field("See", &more.join("        ")));
+            let mut commands = self.commands_for_details(diagnosis, options);
+            commands.retain(|command| !steps.contains(command));
+            lines.extend(optional_field("See", &commands.join(COMMAND_GAP)));
         }
         lines
     }
 
-    /// The label of the line that shows the cause. It is `None` if another line already shows it.
+    /// Returns the label of the line that shows the cause. It is `None` if another line already
+    /// shows it.
     fn cause_label(&self, cause: &Cause) -> Option<&'static str> {
         match cause.origin {
             CauseOrigin::Candidate { .. } | CauseOrigin::Selection | CauseOrigin::Observing => None,
@@ -82,7 +86,7 @@ impl TargetView<'_> {
         }
     }
 
-    /// A line for each newer version that does not run.
+    /// Returns a line for each newer version that does not run.
     fn describe_newer_versions(&self, diagnosis: &Diagnosis) -> Vec<String> {
         let mut lines = Vec::new();
         if self.summary.stalled.is_none() {
@@ -93,7 +97,7 @@ impl TargetView<'_> {
         let group = self.snapshot.group.as_ref();
         let has_table = group.is_some_and(|group| group.members.value().is_some());
         if !has_table && self.summary.migrating().is_none() {
-            lines.extend(waiting(&self.status).map(|version| version.line));
+            lines.extend(versions_at_gates(&self.status).map(|version| version.line));
         }
 
         let outside = outside_range(&self.status, self.live.as_ref(), &self.prefix);
@@ -101,8 +105,8 @@ impl TargetView<'_> {
         lines
     }
 
-    fn further_reading(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<String> {
-        let namespace = options.namespace.as_deref();
+    fn commands_for_details(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<String> {
+        let namespace = options.namespace_flag.as_deref();
         let names =
             Placeholders { target: &self.snapshot.name, namespace, ..Placeholders::default() };
         let first = match diagnosis.cause.as_ref().map(|cause| cause.step) {
@@ -124,12 +128,12 @@ impl TargetView<'_> {
         notes.extend(self.stale_note().map(|text| Line::styled(Paint::Warn, text)));
 
         for (part, why) in [
-            ("Releases", self.snapshot.releases.why()),
-            ("pods", self.snapshot.pods.why()),
-            ("ReplicaSets", self.snapshot.replica_sets.why()),
+            ("Releases", self.snapshot.releases.unknown_reason()),
+            ("pods", self.snapshot.pods.unknown_reason()),
+            ("ReplicaSets", self.snapshot.replica_sets.unknown_reason()),
         ] {
             if let Some(why) = why.filter(|why| why.should_report()) {
-                notes.push(Line::from(format!("{part}: ")).append(unknown(why.describe())));
+                notes.push(Line::from(format!("{part}: ")).append(unknown_value(why.describe())));
             }
         }
         notes.into_iter().map(|note| field("Note", note)).collect()
@@ -151,15 +155,19 @@ fn optional_field(label: &str, text: &str) -> Option<Line> {
     if text.is_empty() { None } else { Some(field(label, text)) }
 }
 
-/// The label of the next steps. They are called a fix only if something is wrong.
+/// Returns the label of the next steps. They are called a fix only if something is wrong.
 fn step_label(diagnosis: &Diagnosis) -> &'static str {
     let Some(cause) = &diagnosis.cause else { return "Fix" };
-    let has_fault = diagnosis.setup_faults().next().is_some();
-    match (&cause.origin, cause.severity) {
-        (_, Severity::Broken | Severity::Unclear) => "Fix",
-        _ if has_fault => "Fix",
-        (CauseOrigin::Progress, _) if diagnosis.stuck.is_some() => "Fix",
-        (CauseOrigin::Candidate { gate: Some(Gate::Window), .. }, _) => "Or now",
+
+    let is_wrong = matches!(cause.severity, Severity::Broken | Severity::Unclear)
+        || diagnosis.setup_faults().next().is_some()
+        || (cause.origin == CauseOrigin::Progress && diagnosis.stuck.is_some());
+    if is_wrong {
+        return "Fix";
+    }
+
+    match cause.origin {
+        CauseOrigin::Candidate { gate: Some(Gate::Window), .. } => "Or now",
         _ => "Next",
     }
 }

@@ -85,9 +85,9 @@ impl StatusArgs {
 
     pub(super) fn display_options(&self, session: &Session<'_>) -> DisplayOptions {
         DisplayOptions {
-            all_revisions: self.all_revisions || self.output.is_wide(),
-            wide: self.output.is_wide(),
-            namespace: session.global.namespace_flag().map(str::to_owned),
+            shows_all_revisions: self.all_revisions || self.output.is_wide(),
+            is_wide: self.output.is_wide(),
+            namespace_flag: session.global.namespace_flag().map(str::to_owned),
             style: session.out.style,
             columns: session.out.columns(),
             ..DisplayOptions::new(&session.global, session.out.now())

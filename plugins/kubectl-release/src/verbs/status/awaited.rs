@@ -39,10 +39,11 @@ use crate::{
     read::Fact,
 };
 
-/// A poll from just before the push may appear in the status this long after the wait began.
-const LATE_POLL: Duration = Duration::from_secs(5);
+/// How long after the start of a wait a poll from just before the push may still appear in the
+/// status.
+const LATE_POLL_ALLOWANCE: Duration = Duration::from_secs(5);
 /// The time allowed for a slow poll, or for a push that was still under way when the wait began.
-const SLOW_POLL: Duration = Duration::from_secs(30);
+const SLOW_POLL_ALLOWANCE: Duration = Duration::from_secs(30);
 /// The chart's default `pollInterval`. It is assumed if the operator's Lease names none.
 const DEFAULT_POLL_INTERVAL: Duration = Duration::from_mins(1);
 
@@ -76,7 +77,7 @@ struct OtherMember<'a> {
 pub(super) struct AwaitedVersion {
     /// A tag, or a digest with or without its algorithm.
     text: String,
-    until_rolled_out: bool,
+    ends_when_rolled_out: bool,
     is_fixed_tag: bool,
     is_in_group: bool,
     has_range: bool,
@@ -104,9 +105,13 @@ impl WaitProgress {
     /// Release may just have been pushed again, so only a poll can rule it out.
     fn has_polled(self, release: Option<&Release>) -> bool {
         let needed = match (release, self.deadline) {
+            // The version is known, and there is no time left to wait for another poll.
             (Some(_), Deadline::Passed) => Duration::ZERO,
-            (Some(_), Deadline::Ahead) | (None, Deadline::Passed) => self.poll_interval + LATE_POLL,
-            (None, Deadline::Ahead) => self.poll_interval + SLOW_POLL,
+            (Some(_), Deadline::Ahead) | (None, Deadline::Passed) => {
+                self.poll_interval + LATE_POLL_ALLOWANCE
+            }
+            // Belay has never seen the version, so its push may still be under way.
+            (None, Deadline::Ahead) => self.poll_interval + SLOW_POLL_ALLOWANCE,
         };
         self.elapsed >= needed
     }
@@ -121,13 +126,13 @@ enum Replacement {
 }
 
 impl AwaitedVersion {
-    /// Returns `None` without `--for`.
+    /// Reads the value of `--for`. Returns `None` if that option is not given.
     pub(super) fn from_args(
         args: &StatusArgs,
         view: &TargetView<'_>,
     ) -> Result<Option<Self>, Error> {
         let Some(given) = &args.awaited else { return Ok(None) };
-        let text = tag_or_digest(given);
+        let text = extract_tag_or_digest(given);
         if args.until == Some(Until::Held) || text.is_empty() {
             return Err(Error::usage(
                 "--for needs a tag or digest, and --until ready or rolled-out",
@@ -135,24 +140,24 @@ impl AwaitedVersion {
         }
 
         let source = view.live.as_ref().and_then(|live| live.source(&view.prefix));
-        let fixed = source.as_ref().and_then(Source::fixed_tag);
+        let fixed_tag = source.as_ref().and_then(Source::fixed_tag);
         let digits = text.trim_start_matches("sha256:");
         let is_digest = digits.len() >= MIN_DIGEST_DIGITS
             && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
-        if let Some(fixed) = fixed
-            && (!is_digest || fixed == text)
+        if let Some(fixed_tag) = fixed_tag
+            && (!is_digest || fixed_tag == text)
         {
             let name = &view.snapshot.name;
             return Err(Error::usage(format!(
-                "--for {given}: {name} follows the tag {fixed}, so only a digest names one push"
+                "--for {given}: {name} follows the tag {fixed_tag}, so only a digest names one push"
             )));
         }
 
         let pattern = view.annotation(AnnotationKey::TagPattern).and_then(|text| text.parse().ok());
         Ok(Some(Self {
             text,
-            until_rolled_out: args.until == Some(Until::RolledOut),
-            is_fixed_tag: fixed.is_some(),
+            ends_when_rolled_out: args.until == Some(Until::RolledOut),
+            is_fixed_tag: fixed_tag.is_some(),
             is_in_group: view.annotation(AnnotationKey::Group).is_some(),
             has_range: view.annotation(AnnotationKey::Range).is_some(),
             pattern: pattern.unwrap_or_default(),
@@ -161,6 +166,7 @@ impl AwaitedVersion {
         }))
     }
 
+    /// Judges the current reading of the target, and remembers what later readings need.
     pub(super) fn check(
         &mut self,
         view: &TargetView<'_>,
@@ -173,7 +179,7 @@ impl AwaitedVersion {
             self.polled_since = None;
         }
 
-        let operator = snapshot.lease.of(Some(status)).and_then(Fact::value);
+        let operator = snapshot.lease.for_status(Some(status)).and_then(Fact::value);
         let progress = WaitProgress {
             elapsed: now - *self.polled_since.get_or_insert(now),
             poll_interval: operator
@@ -203,7 +209,7 @@ impl AwaitedVersion {
     pub(super) fn describe_wait(&self, view: &TargetView<'_>) -> String {
         let status = &view.status;
         let release = view.snapshot.releases.values().find(|release| self.matches_release(release));
-        let candidate = self.candidate(status, release);
+        let candidate = self.find_candidate(status, release);
         if let Some(candidate) = candidate
             && let Some(gate) = candidate.gate()
             && candidate.known_gate().is_none_or(|gate| gate.step().is_some())
@@ -226,7 +232,7 @@ impl AwaitedVersion {
         self.matches_version(history::tag(release))
             || self.matches_version(&image_tag(release))
             || images(release).iter().any(|image| self.matches_digest(image.digest.as_ref()))
-            || Digests::read(release, &self.prefix)
+            || Digests::from_release(release, &self.prefix)
                 .indexes
                 .iter()
                 .any(|index| self.matches_index(index))
@@ -241,7 +247,7 @@ impl AwaitedVersion {
         self.matches_version(tag) || release.is_some_and(|release| history::tag(release) == tag)
     }
 
-    fn candidate<'s>(
+    fn find_candidate<'s>(
         &self,
         status: &'s TargetStatus,
         release: Option<&Release>,
@@ -252,8 +258,8 @@ impl AwaitedVersion {
     /// Says why a target has blocked the version. While the version is a candidate, its gate
     /// decides, because the list of blocks does not show that `resume --allow` has lifted one.
     fn describe_block(&self, status: &TargetStatus, release: Option<&Release>) -> Option<String> {
-        if let Some(candidate) = self.candidate(status, release) {
-            return refusal_at(candidate, Gate::Blocked);
+        if let Some(candidate) = self.find_candidate(status, release) {
+            return describe_refusal_at(candidate, Gate::Blocked);
         }
 
         let block = status.blocked.iter().find(|block| self.matches_tag(&block.from, release))?;
@@ -282,13 +288,13 @@ impl AwaitedVersion {
         others: &[OtherMember<'_>],
         progress: WaitProgress,
     ) -> Arrival {
-        let summary = TargetSummary::of(Some(status));
+        let summary = TargetSummary::from_status(Some(status));
         let mut matching = releases.iter().copied().filter(|release| self.matches_release(release));
         let is_active =
             |release: &&Release| status.active.as_deref() == Some(history::name(release));
         let active = matching.clone().find(is_active);
         let release = matching.next();
-        if let Some(why) = self.refusal_in_group(others, release, active) {
+        if let Some(why) = self.describe_refusal_in_group(others, release, active) {
             return Arrival::Never(why);
         }
 
@@ -302,8 +308,9 @@ impl AwaitedVersion {
             return self.judge_rollout(&summary, active);
         }
 
-        let candidate = self.candidate(status, release);
-        let refused = candidate.and_then(refusal).or_else(|| self.describe_block(status, release));
+        let candidate = self.find_candidate(status, release);
+        let refused =
+            candidate.and_then(describe_refusal).or_else(|| self.describe_block(status, release));
         if let Some(why) = refused.or_else(|| describe_stall(&summary, candidate)) {
             return Arrival::Never(why);
         }
@@ -333,15 +340,15 @@ impl AwaitedVersion {
     }
 
     /// Says which other member has blocked the version, or is on hold before the version is active.
-    fn refusal_in_group(
+    fn describe_refusal_in_group(
         &self,
         others: &[OtherMember<'_>],
         release: Option<&Release>,
         active: Option<&Release>,
     ) -> Option<String> {
         for OtherMember { name, status } in others {
-            let hold = match self.candidate(status, release) {
-                Some(candidate) if active.is_none() => refusal_at(candidate, Gate::Hold),
+            let hold = match self.find_candidate(status, release) {
+                Some(candidate) if active.is_none() => describe_refusal_at(candidate, Gate::Hold),
                 _ => None,
             };
             if let Some(why) = self.describe_block(status, release).or(hold) {
@@ -351,8 +358,9 @@ impl AwaitedVersion {
         None
     }
 
-    /// Digests have no order. So the awaited one counts as replaced if the fixed tag has moved
-    /// away from it during this wait, or has moved to a third digest.
+    /// Tells whether the awaited digest was replaced. Digests have no order, so it counts as
+    /// replaced if the fixed tag has moved away from it during this wait, or has moved to a third
+    /// digest.
     fn replacement_of_digest(
         &mut self,
         status: &TargetStatus,
@@ -361,7 +369,7 @@ impl AwaitedVersion {
     ) -> Replacement {
         let newest = status.candidates.first().map(|candidate| candidate.tag.clone());
         self.was_seen |= is_coming;
-        if progress.elapsed < LATE_POLL || self.digest_before_push.is_none() {
+        if progress.elapsed < LATE_POLL_ALLOWANCE || self.digest_before_push.is_none() {
             self.digest_before_push.clone_from(&newest);
         }
 
@@ -375,7 +383,8 @@ impl AwaitedVersion {
         }
     }
 
-    /// The awaited tag counts as replaced if it ran earlier in this wait, or if a higher one runs.
+    /// Tells whether the awaited tag was replaced. It was if it ran earlier in this wait, or if a
+    /// higher one runs.
     fn replacement_of_tag(
         &self,
         status: &TargetStatus,
@@ -417,7 +426,7 @@ impl AwaitedVersion {
                 )
         });
         let is_healthy = active.is_some_and(is_healthy) && !is_unfinished;
-        let is_rolled_out = self.until_rolled_out && summary.is_rolled_out();
+        let is_rolled_out = self.ends_when_rolled_out && summary.is_rolled_out();
         if summary.is_ready() || is_healthy || is_rolled_out {
             return Arrival::Arrived;
         }
@@ -429,7 +438,7 @@ impl AwaitedVersion {
 }
 
 /// Returns the tag or digest in the value of `--for`, which may also be a whole image.
-fn tag_or_digest(given: &str) -> String {
+fn extract_tag_or_digest(given: &str) -> String {
     if let Some((_, digest)) = given.rsplit_once('@')
         && digest.starts_with("sha256:")
     {
@@ -443,13 +452,13 @@ fn tag_or_digest(given: &str) -> String {
     image.as_ref().and_then(ImageRef::tag).unwrap_or(given).to_owned()
 }
 
-/// Like [`refusal`], but only for a candidate that waits at `gate`.
-fn refusal_at(candidate: &CandidateStatus, gate: Gate) -> Option<String> {
-    if candidate.known_gate() == Some(gate) { refusal(candidate) } else { None }
+/// Works like [`describe_refusal`], but only for a candidate that waits at `gate`.
+fn describe_refusal_at(candidate: &CandidateStatus, gate: Gate) -> Option<String> {
+    if candidate.known_gate() == Some(gate) { describe_refusal(candidate) } else { None }
 }
 
 /// Describes the gate of a candidate that will not be deployed unless somebody acts.
-fn refusal(candidate: &CandidateStatus) -> Option<String> {
+fn describe_refusal(candidate: &CandidateStatus) -> Option<String> {
     let gate = candidate.known_gate()?;
     let is_final =
         matches!(gate, Gate::Blocked | Gate::FailedElsewhere | Gate::Hold | Gate::TagMoved)

@@ -5,7 +5,9 @@ use belay_api::target::{Attention, Gate, Note};
 
 use crate::{
     facts::{
-        obstacle::{GatedVersion, StuckRelease, is_held_up, note_message, outside_range, waiting},
+        obstacle::{
+            GatedVersion, StuckRelease, is_held_up, note_message, outside_range, versions_at_gates,
+        },
         summary::TargetSummary,
     },
     print::Icon,
@@ -35,39 +37,39 @@ pub(crate) fn needs_person(gate: Gate) -> bool {
 
 /// Whether a newer version does not run, or a person must act. A rollout that goes well is neither.
 pub(crate) fn is_behind(
-    member: &ListedTarget,
+    listed: &ListedTarget,
     summary: &TargetSummary,
     options: &DisplayOptions,
 ) -> bool {
-    let Some(status) = member.status() else { return true };
+    let Some(status) = listed.status() else { return true };
     let current = status.current.as_ref().and_then(|current| current.tag.as_ref());
     let wanted = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_ref());
 
-    problem(member, summary).is_some()
+    describe_problem(listed, summary).is_some()
         || (summary.progressing.is_none() && wanted.is_some() && wanted != current)
-        || !newer_versions(member, options).is_empty()
+        || !newer_versions(listed, options).is_empty()
 }
 
 /// Describes what is wrong with the target itself, whatever newer versions there are.
-pub(crate) fn problem(member: &ListedTarget, summary: &TargetSummary) -> Option<String> {
-    const URGENT: [Note; 4] =
+pub(crate) fn describe_problem(listed: &ListedTarget, summary: &TargetSummary) -> Option<String> {
+    const URGENT_NOTES: [Note; 4] =
         [Note::CrashLoop, Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue];
 
     if matches!(summary.icon(), Icon::Bad | Icon::Warn) || is_held_up(summary) {
         return Some(summary.sentence());
     }
-    let status = member.status()?;
-    let urgent_note = URGENT.into_iter().find_map(|note| note_message(status, note));
-    incomplete_first_rollout(member, summary).or(urgent_note.map(str::to_owned))
+    let status = listed.status()?;
+    let urgent_note = URGENT_NOTES.into_iter().find_map(|note| note_message(status, note));
+    describe_incomplete_first_rollout(listed, summary).or(urgent_note.map(str::to_owned))
 }
 
 /// Describes a first rollout that lacks pods. Belay has no Release to judge it by, and no earlier
 /// version may be serving.
-pub(super) fn incomplete_first_rollout(
-    member: &ListedTarget,
+pub(super) fn describe_incomplete_first_rollout(
+    listed: &ListedTarget,
     summary: &TargetSummary,
 ) -> Option<String> {
-    let live = member.live()?;
+    let live = listed.live()?;
     if !live.has_replicas() || !summary.is_first_rollout() {
         return None;
     }
@@ -80,45 +82,49 @@ pub(super) fn incomplete_first_rollout(
     Some(format!("its first rollout has {running} of {wanted} pods"))
 }
 
-/// The newer versions that do not run. Those that wait for a person come first.
-pub(crate) fn newer_versions(member: &ListedTarget, options: &DisplayOptions) -> Vec<NewerVersion> {
-    let Some(status) = member.status() else { return Vec::new() };
-    let prefix = prefix_of(&member.target.value, options.prefix.as_ref());
+/// Returns the newer versions that do not run. Those that wait for a person come first.
+pub(crate) fn newer_versions(listed: &ListedTarget, options: &DisplayOptions) -> Vec<NewerVersion> {
+    let Some(status) = listed.status() else { return Vec::new() };
+    let prefix = prefix_of(&listed.target.value, options.prefix_flag.as_ref());
 
-    let mut versions: Vec<_> = waiting(status).map(NewerVersion::from).collect();
+    let mut versions: Vec<_> = versions_at_gates(status).map(NewerVersion::from).collect();
     versions.sort_by_key(|version| version.gate.attention() != Attention::Requested);
-    if let Some(stuck) = StuckRelease::of(status)
-        && let Some((gate, tag)) = stuck.gated
+    if let Some(stuck) = StuckRelease::from_status(status)
+        && let Some(gated) = stuck.gated
     {
-        versions.push(NewerVersion { gate, tag, message: stuck.line });
+        versions.push(NewerVersion { gate: gated.gate, tag: gated.tag, message: stuck.line });
     }
-    versions.extend(outside_range(status, member.live(), &prefix).map(NewerVersion::from));
+    versions.extend(outside_range(status, listed.live(), &prefix).map(NewerVersion::from));
     versions
 }
 
-/// The version that the column WANTED shows in place of the one that runs. A rollout or a stall
-/// matters more than most gates, so it usually hides that version.
+/// Returns the version that the column WANTED shows in place of the one that runs. A rollout or a
+/// stall matters more than most gates, so it usually hides that version.
 pub(crate) fn waiting_version(
-    member: &ListedTarget,
+    listed: &ListedTarget,
     summary: &TargetSummary,
     options: &DisplayOptions,
 ) -> Option<NewerVersion> {
-    let first = newer_versions(member, options).into_iter().next()?;
+    let first = newer_versions(listed, options).into_iter().next()?;
     let is_shown = match first.gate {
         Gate::WaitingForMigration if summary.migrating().is_some() => summary.stalled.is_none(),
         _ if summary.progressing.is_some() => false,
-        Gate::Range if observed_update(member, summary).is_some() => false,
+        Gate::Range if observed_update(listed, summary).is_some() => false,
         Gate::Approval => true,
         _ => summary.stalled.is_none(),
     };
     is_shown.then_some(first)
 }
 
-/// The tag that Belay would deploy, if it did not only observe the target.
+/// Returns the tag that Belay would deploy, if it did not only observe the target.
 pub(super) fn observed_update<'m>(
-    member: &'m ListedTarget,
+    listed: &'m ListedTarget,
     summary: &TargetSummary,
 ) -> Option<&'m str> {
-    let wanted = member.status()?.wanted.as_ref()?;
-    if summary.is_observed() && wanted.release.is_none() { wanted.tag.as_deref() } else { None }
+    let wanted = listed.status()?.wanted.as_ref()?;
+    if summary.is_in_observe_mode() && wanted.release.is_none() {
+        wanted.tag.as_deref()
+    } else {
+        None
+    }
 }

@@ -6,21 +6,21 @@ use kube::ResourceExt as _;
 use super::view::TargetView;
 use crate::{
     facts::{
-        live::short_as,
-        obstacle::{StuckRelease, waiting},
+        live::shorten_image_with_version,
+        obstacle::{StuckRelease, versions_at_gates},
         summary::TargetSummary,
     },
     print::{Line, Paint, Table},
-    verbs::display::{DisplayOptions, field, unknown},
+    verbs::display::{DisplayOptions, field, unknown_value},
 };
 
 impl TargetView<'_> {
     pub(super) fn group_lines(&self, options: &DisplayOptions) -> Vec<Line> {
         let Some(group) = &self.snapshot.group else { return Vec::new() };
-        let members = match group.members.get() {
+        let members = match group.members.as_result() {
             Ok(members) => members,
             Err(why) => {
-                let detail = unknown(why.describe());
+                let detail = unknown_value(why.describe());
                 return vec![options.field_with_detail("Group", group.name.as_str(), detail)];
             }
         };
@@ -31,8 +31,8 @@ impl TargetView<'_> {
             let target = &member.target.value;
             let status = target.status.clone().unwrap_or_default();
             let summary = match self.snapshot.lease.outage(Some(&status)) {
-                Some(outage) => TargetSummary::unknown(&outage.fact),
-                None => TargetSummary::of(Some(&status)),
+                Some(outage) => TargetSummary::unknown(&outage.description),
+                None => TargetSummary::from_status(Some(&status)),
             };
             let current = status.current.clone().unwrap_or_default();
             let tag = current.tag.unwrap_or_default();
@@ -40,9 +40,9 @@ impl TargetView<'_> {
             table.push_row([
                 target.name_any().into(),
                 kind.into(),
-                Line::styled(summary.icon().paint(), summary.word.clone()),
-                short_as(&current.image.unwrap_or_default(), &tag).into(),
-                message(&status, &summary).into(),
+                Line::styled(summary.icon().paint(), summary.reason_text.clone()),
+                shorten_image_with_version(&current.image.unwrap_or_default(), &tag).into(),
+                describe_member(&status, &summary).into(),
             ]);
             tags.push(tag);
         }
@@ -61,12 +61,12 @@ impl TargetView<'_> {
 }
 
 /// Says what a member is doing or waiting for.
-fn message(status: &TargetStatus, summary: &TargetSummary) -> String {
+fn describe_member(status: &TargetStatus, summary: &TargetSummary) -> String {
     if summary.stalled.is_some() || summary.progressing.is_some() {
         return summary.sentence();
     }
-    if let Some(version) = waiting(status).next() {
+    if let Some(version) = versions_at_gates(status).next() {
         return version.line;
     }
-    StuckRelease::of(status).map(|stuck| stuck.line).unwrap_or_default()
+    StuckRelease::from_status(status).map(|stuck| stuck.line).unwrap_or_default()
 }

@@ -14,19 +14,19 @@ use super::view::TargetView;
 use crate::{
     facts::age,
     print::{Icon, Line, Paint},
-    verbs::display::{DisplayOptions, rfc3339},
+    verbs::display::{DisplayOptions, format_rfc3339},
 };
 
 /// Kubernetes' default for `progressDeadlineSeconds`.
 const DEFAULT_DEADLINE_SECONDS: i64 = 600;
 
 impl TargetView<'_> {
-    pub(super) fn header(&self, options: &DisplayOptions) -> Line {
+    pub(super) fn header_line(&self, options: &DisplayOptions) -> Line {
         let summary = &self.summary;
         let name = format!("{}/{}", self.snapshot.namespace, self.snapshot.name);
         if self.snapshot.outage().is_some() {
             let state = Line::styled(Paint::Warn, "Unknown ⚠");
-            let state = state.plain(format!("  it was {}", summary.word));
+            let state = state.plain(format!("  it was {}", summary.reason_text));
             return options.field_with_detail("Target", name, state);
         }
 
@@ -35,27 +35,28 @@ impl TargetView<'_> {
             if reverted.is_some() && summary.is_ready() { Icon::Warn } else { summary.icon() };
         let detail = match reverted {
             Some(reverted) if summary.is_ready() => reverted.line,
-            Some(reverted) => format!("{}  {}", self.state_detail(options), reverted.line),
-            None => self.state_detail(options),
+            Some(reverted) => format!("{}  {}", self.describe_state(options), reverted.line),
+            None => self.describe_state(options),
         };
 
-        let mut state = Line::styled(icon.paint(), format!("{} {}", summary.word, icon.as_str()));
+        let mut state =
+            Line::styled(icon.paint(), format!("{} {}", summary.reason_text, icon.as_str()));
         if !detail.is_empty() {
             state = state.plain(format!("  {detail}"));
         }
         options.field_with_detail("Target", name, state)
     }
 
-    fn state_detail(&self, options: &DisplayOptions) -> String {
+    fn describe_state(&self, options: &DisplayOptions) -> String {
         let summary = &self.summary;
         match summary.reason {
             Some(TargetReadyReason::Ready) => match summary.since {
-                Some(time) => format!("(since {})", options.age(time)),
+                Some(time) => format!("(since {})", options.format_age(time)),
                 None => String::new(),
             },
-            Some(TargetReadyReason::Progressing) => self.progress(options),
+            Some(TargetReadyReason::Progressing) => self.describe_progress(options),
             Some(TargetReadyReason::Stalled) => {
-                let reason = summary.stalled.as_ref().map_or("", |cause| &cause.word);
+                let reason = summary.stalled.as_ref().map_or("", |cause| &cause.reason_text);
                 self.with_age(&format!("{reason}  "), options)
             }
             Some(TargetReadyReason::Held) => {
@@ -66,7 +67,7 @@ impl TargetView<'_> {
                 if summary.progressing.is_none() {
                     return hold;
                 }
-                format!("{hold}, {}", self.progress(options))
+                format!("{hold}, {}", self.describe_progress(options))
             }
             _ => self.with_age("", options),
         }
@@ -75,24 +76,26 @@ impl TargetView<'_> {
     /// Appends for how long the target has been in its state.
     fn with_age(&self, text: &str, options: &DisplayOptions) -> String {
         match self.summary.since {
-            Some(since) if options.absolute_time => format!("{text}(since {})", options.age(since)),
-            Some(since) => format!("{text}({})", options.age(since)),
+            Some(since) if options.uses_absolute_time => {
+                format!("{text}(since {})", options.format_age(since))
+            }
+            Some(since) => format!("{text}({})", options.format_age(since)),
             None => text.trim_end().to_owned(),
         }
     }
 
     /// Describes a rollout's progress: `2 of 4 updated, 41s of 10m`.
-    pub(crate) fn progress(&self, options: &DisplayOptions) -> String {
+    pub(crate) fn describe_progress(&self, options: &DisplayOptions) -> String {
         let updated = self.live.as_ref().map(|live| {
             let replicas = live.replicas;
-            let updated = if replicas.is_observed { replicas.updated } else { 0 };
+            let updated = if replicas.are_up_to_date { replicas.updated } else { 0 };
             format!("{updated} of {} updated", replicas.wanted)
         });
 
         let cause = self.summary.progressing.as_ref();
-        let word = cause.map(|cause| cause.word.clone());
+        let reason_text = cause.map(|cause| cause.reason_text.clone());
         let stage = match cause.and_then(|cause| cause.reason) {
-            Some(ProgressingReason::Rolling) => updated.or(word),
+            Some(ProgressingReason::Rolling) => updated.or(reason_text),
             Some(ProgressingReason::FirstSight) => Some("new to Belay".to_owned()),
             // The Rollback's timeout would look like the time that is left to bake.
             Some(ProgressingReason::RollingBack) if self.is_baking() => {
@@ -105,13 +108,14 @@ impl TargetView<'_> {
                 | ProgressingReason::AdmissionDenied
                 | ProgressingReason::RollingBack,
             ) => {
-                let parts: Vec<String> = word.into_iter().chain(updated).collect();
+                let parts: Vec<String> = reason_text.into_iter().chain(updated).collect();
                 Some(parts.join(", "))
             }
-            _ => word,
+            _ => reason_text,
         };
 
-        let parts: Vec<String> = stage.into_iter().chain(self.remaining_time(options)).collect();
+        let parts: Vec<String> =
+            stage.into_iter().chain(self.describe_remaining_time(options)).collect();
         parts.join(", ")
     }
 
@@ -122,20 +126,21 @@ impl TargetView<'_> {
         wanted == self.status.active.as_ref() && healthy == Some(HealthyReason::Baking)
     }
 
-    fn remaining_time(&self, options: &DisplayOptions) -> Option<String> {
+    fn describe_remaining_time(&self, options: &DisplayOptions) -> Option<String> {
         let waiting = self.status.waiting.as_ref()?;
         let until = waiting.until.as_ref()?.0;
-        if options.absolute_time {
-            return Some(format!("{} until {}", waiting.reason, rfc3339(until)));
+        if options.uses_absolute_time {
+            return Some(format!("{} until {}", waiting.reason, format_rfc3339(until)));
         }
 
-        let left = age::human(until.duration_since(options.now).max(SignedDuration::ZERO));
+        let left =
+            age::format_duration(until.duration_since(options.now).max(SignedDuration::ZERO));
         Some(match waiting.reason.known() {
             Some(WaitReason::Deadline) => {
                 let deadline = self.deadline();
                 let started = until.saturating_sub(deadline).unwrap_or(until);
                 let elapsed = options.now.duration_since(started).max(SignedDuration::ZERO);
-                format!("{} of {}", age::human(elapsed), age::human(deadline))
+                format!("{} of {}", age::format_duration(elapsed), age::format_duration(deadline))
             }
             Some(WaitReason::RollbackTimeout) => format!("times out in {left}"),
             _ => format!("{left} left"),

@@ -12,35 +12,35 @@ use crate::{
     },
     print::{Icon, Line, Paint},
     read::{Fact, UnknownReason},
-    verbs::display::{DisplayOptions, field, unknown},
+    verbs::display::{DisplayOptions, field, unknown_value},
 };
 
 impl TargetView<'_> {
-    /// Returns `None` if the workload is not in a Helm release, or its records were not requested.
-    /// Unless the target is idle, only a failed or pending revision is shown.
+    /// Returns the `Helm:` line, unless the workload is not in a Helm release or its records were
+    /// not requested. While the target is not idle, only a failed or pending revision is shown.
     pub(super) fn helm_line(&self, options: &DisplayOptions) -> Option<Line> {
         let live = self.live.as_ref()?;
         // A watch reads Helm's records only for its last frame.
-        if matches!(self.snapshot.helm, Fact::Unknown(UnknownReason::NotAsked)) {
+        if matches!(self.snapshot.helm_records, Fact::Unknown(UnknownReason::NotAsked)) {
             return None;
         }
 
-        let source = HelmRelease::of(live, &self.snapshot.helm);
-        let (release, detail) = match &source {
+        let helm_release = HelmRelease::from_records(live, &self.snapshot.helm_records);
+        let (release, detail) = match &helm_release {
             HelmRelease::Release(record)
                 if record.status == "failed" || record.status.starts_with("pending") =>
             {
                 let Record { name, namespace, revision, status, .. } = &**record;
                 let detail = warning(&format!("revision {revision} {status}"))
                     .plain(format!("  (see helm history {name} -n {namespace})"));
-                (record.chart_name(), detail)
+                (record.chart_and_version(), detail)
             }
             _ if !self.is_idle() => return None,
             HelmRelease::NotHelm => return None,
-            HelmRelease::Unread { name, why } => (name.clone(), unknown(why)),
+            HelmRelease::Unreadable { name, why } => (name.clone(), unknown_value(why)),
             HelmRelease::Release(record) => (
-                format!("{}, revision {}", record.chart_name(), record.revision),
-                next_upgrade(self, &source, record).unwrap_or_default(),
+                format!("{}, revision {}", record.chart_and_version(), record.revision),
+                describe_next_upgrade(self, &helm_release, record).unwrap_or_default(),
             ),
         };
         Some(options.field_with_detail("Helm", release, detail))
@@ -48,58 +48,64 @@ impl TargetView<'_> {
 
     /// Shows the image that a new install of the chart would start.
     pub(super) fn chart_line(&self) -> Option<Line> {
-        Some(match self.declared()?.image {
+        Some(match self.declared_image()?.image {
             Ok(image) => field("Chart", image),
-            Err(why) => field("Chart", unknown(&why)),
+            Err(why) => field("Chart", unknown_value(&why)),
         })
     }
 
-    pub(super) fn declared(&self) -> Option<DeclaredImage> {
-        if matches!(self.snapshot.helm, Fact::Unknown(UnknownReason::NotAsked)) {
+    pub(super) fn declared_image(&self) -> Option<DeclaredImage> {
+        if matches!(self.snapshot.helm_records, Fact::Unknown(UnknownReason::NotAsked)) {
             return None;
         }
         let live = self.live.as_ref()?;
-        let source = HelmRelease::of(live, &self.snapshot.helm);
-        DeclaredImage::of(&source, live, self.first_followed()?, &self.prefix)
+        let helm_release = HelmRelease::from_records(live, &self.snapshot.helm_records);
+        DeclaredImage::find(&helm_release, live, self.first_followed()?, &self.prefix)
     }
 }
 
 /// Says whether the next `helm upgrade` keeps the image.
-fn next_upgrade(view: &TargetView<'_>, source: &HelmRelease, record: &Record) -> Option<Line> {
+fn describe_next_upgrade(
+    view: &TargetView<'_>,
+    helm_release: &HelmRelease,
+    record: &Record,
+) -> Option<Line> {
     let live = view.live.as_ref()?;
     let container = view.first_followed()?;
-    let forecast = Forecast::of(source, live, container, &view.prefix)?;
+    let forecast = Forecast::new(helm_release, live, container, &view.prefix)?;
     // Only Helm 4 records how it applied a revision.
-    let (helm, without_belay, with_belay) = match record.method {
-        ApplyMethod::Unspecified => ("Helm 3", &forecast.three, &forecast.helm3_with_belay),
+    let (helm_version, without_belay, with_belay) = match record.method {
+        ApplyMethod::Unspecified => ("Helm 3", &forecast.helm3, &forecast.helm3_with_belay),
         ApplyMethod::ClientSide | ApplyMethod::ServerSide => {
-            ("Helm 4", &forecast.four, &forecast.helm4_with_belay)
+            ("Helm 4", &forecast.helm4, &forecast.helm4_with_belay)
         }
     };
 
-    if view.reverted().is_some_and(|reverted| reverted.by_helm) {
-        let line = warning(&format!("{helm} put the older image back"));
+    if view.reverted().is_some_and(|reverted| reverted.is_by_helm) {
+        let line = warning(&format!("{helm_version} put the older image back"));
         return Some(line.plain("  (unless that was meant, use --post-renderer belay)"));
     }
 
-    let chart = ChartImage::of(record, ContainerId::of(live, container));
+    let chart = ChartImage::infer(record, ContainerId::new(live, container));
     if without_belay.is_good() {
         let icon = Icon::Good;
         let good = format!("compatible {}", icon.as_str());
-        return Some(Line::styled(icon.paint(), good).plain(why_kept(&chart, container)));
+        return Some(Line::styled(icon.paint(), good).plain(explain_why_kept(&chart, container)));
     }
 
     let is_edited = matches!(chart, ChartImage::Hidden | ChartImage::Stripped);
     if with_belay.is_good() && (is_edited || used_belay(record)) {
-        return Some(Line::from(format!("{helm} keeps the image with --post-renderer belay")));
+        return Some(Line::from(format!(
+            "{helm_version} keeps the image with --post-renderer belay"
+        )));
     }
 
-    let words = match without_belay {
-        UpgradeOutcome::Unknown(why) => return Some(unknown(why)),
+    let outcome = match without_belay {
+        UpgradeOutcome::Unknown(why) => return Some(unknown_value(why)),
         UpgradeOutcome::Resets(Some(image)) => format!("resets it to {}", tag(image)),
         _ => without_belay.describe(&tag(&container.image)),
     };
-    Some(warning(&format!("helm upgrade {words}")).plain("  (use --post-renderer belay)"))
+    Some(warning(&format!("helm upgrade {outcome}")).plain("  (use --post-renderer belay)"))
 }
 
 fn warning(text: &str) -> Line {
@@ -107,7 +113,7 @@ fn warning(text: &str) -> Line {
 }
 
 /// Explains why the next upgrade keeps the image.
-fn why_kept(chart: &ChartImage, container: &LiveContainer) -> String {
+fn explain_why_kept(chart: &ChartImage, container: &LiveContainer) -> String {
     let field = format!("{}.image", container.name);
     match chart {
         ChartImage::Absent => format!("  (chart does not set {field})"),

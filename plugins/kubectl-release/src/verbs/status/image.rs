@@ -7,11 +7,11 @@ use super::view::TargetView;
 use crate::{
     facts::{
         history,
-        live::{self, LiveContainer, LiveWorkload, short_digest},
+        live::{self, LiveContainer, LiveWorkload, shorten_digest},
     },
     print::{Line, Paint},
     read::Fact,
-    verbs::display::{DisplayOptions, field, unknown},
+    verbs::display::{DisplayOptions, field, unknown_value},
 };
 
 /// The versions that a rollout goes between.
@@ -37,7 +37,7 @@ impl TargetView<'_> {
         for (index, container) in followed.into_iter().enumerate() {
             let label = if index == 0 { "Image" } else { "" };
             let image = format!("{}  {}", container.name, self.describe_image(container, options));
-            lines.push(options.field_with_detail(label, image, owners(live, container)));
+            lines.push(options.field_with_detail(label, image, describe_owners(live, container)));
         }
         lines
     }
@@ -51,7 +51,7 @@ impl TargetView<'_> {
         let current = self.status.current.as_ref()?;
         let image = current.image.as_ref()?;
         let image = match &current.digest {
-            Some(digest) if !image.contains('@') => format!("{image} @{}", short_digest(digest)),
+            Some(digest) if !image.contains('@') => format!("{image} @{}", shorten_digest(digest)),
             _ => image.clone(),
         };
         let owner = Line::from("owner: ").with(Paint::Warn, "unknown");
@@ -61,53 +61,64 @@ impl TargetView<'_> {
     /// Formats the image as `ghcr.io/acme/web:1.9.2 @sha256:4f1c…a9`, or as a change of tags.
     fn describe_image(&self, container: &LiveContainer, options: &DisplayOptions) -> String {
         if let Some(VersionChange { from, to }) = self.version_change(container) {
-            return format!("{} → {}", self.labelled(&from, &from), self.labelled(&to, &to));
+            return format!("{} → {}", self.labelled_version(&from), self.labelled_version(&to));
         }
 
-        let running = container.tag();
+        let running = container.version();
         if self.summary.progressing.is_none()
-            && let Some(wanted) = self.wanted_instead(container)
+            && let Some(wanted) = self.other_wanted_tag(container)
         {
-            let wanted = self.labelled(wanted, wanted);
-            return format!("wanted {wanted}, live {}", self.labelled(&running, &running));
+            let wanted = self.labelled_version(wanted);
+            return format!("wanted {wanted}, live {}", self.labelled_version(&running));
         }
 
         let image = &container.image;
         let recorded = self.status.current.as_ref().and_then(|current| current.digest.as_ref());
         match (image.split_once('@'), recorded) {
+            // The version of a fixed tag is its digest, which gets a label.
             (Some((name, _)), _) if VersionId::from(running.as_str()).is_digest() => {
                 let digest = running.split_once('@').map_or("", |(_, digest)| digest);
                 let short = format!("{name}@{digest}");
-                self.labelled(&running, if options.wide { image } else { &short })
+                self.append_label(&running, if options.is_wide { image } else { &short })
             }
-            (Some((name, digest)), _) if !options.wide => {
-                format!("{name} @{}", short_digest(digest))
+            // Any other image that is pinned to a digest.
+            (Some((name, digest)), _) if !options.is_wide => {
+                format!("{name} @{}", shorten_digest(digest))
             }
-            (None, Some(digest)) if options.wide => format!("{image} @{digest}"),
-            (None, Some(digest)) => format!("{image} @{}", short_digest(digest)),
+            // The image names no digest, but the status records one.
+            (None, Some(digest)) if options.is_wide => format!("{image} @{digest}"),
+            (None, Some(digest)) => format!("{image} @{}", shorten_digest(digest)),
             _ => image.clone(),
         }
     }
 
-    /// `text`, followed by the label of `version` if it has one.
-    fn labelled(&self, version: &str, text: &str) -> String {
+    /// Returns `version`, followed by its label if it has one.
+    fn labelled_version(&self, version: &str) -> String {
+        self.append_label(version, version)
+    }
+
+    /// Returns `text`, followed by the label of `version` if it has one.
+    fn append_label(&self, version: &str, text: &str) -> String {
         let mut releases = self.snapshot.releases.values();
         match releases.find(|release| belay_engine::history::tag(release) == version) {
-            Some(release) => history::HistoryEntry::of(release, [].into_iter()).labelled(text),
+            Some(release) => history::HistoryEntry::without_rollbacks(release).with_label(text),
             None => text.to_owned(),
         }
     }
 
-    fn wanted_instead(&self, container: &LiveContainer) -> Option<&str> {
-        self.status.wanted.as_ref()?.tag.as_deref().filter(|wanted| *wanted != container.tag())
+    fn other_wanted_tag(&self, container: &LiveContainer) -> Option<&str> {
+        self.status.wanted.as_ref()?.tag.as_deref().filter(|wanted| *wanted != container.version())
     }
 
-    /// The old and the new version of the rollout in progress. It is `None` if there is no rollout,
-    /// or if it is unclear which version is the new one.
+    /// Returns the old and the new version of the rollout in progress. It is `None` if there is no
+    /// rollout, or if it is unclear which version is the new one.
     pub(super) fn version_change(&self, container: &LiveContainer) -> Option<VersionChange> {
         let progress = self.summary.progressing.as_ref()?.reason;
-        let Some(wanted) = self.wanted_instead(container) else {
-            return Some(VersionChange { from: self.tag_before(container)?, to: container.tag() });
+        let Some(wanted) = self.other_wanted_tag(container) else {
+            return Some(VersionChange {
+                from: self.tag_before(container)?,
+                to: container.version(),
+            });
         };
 
         // The operator changes the image before the status. For a moment, the status therefore
@@ -122,7 +133,7 @@ impl TargetView<'_> {
         if is_status_behind || self.stale_note().is_some() {
             return None;
         }
-        Some(VersionChange { from: container.tag(), to: wanted.to_owned() })
+        Some(VersionChange { from: container.version(), to: wanted.to_owned() })
     }
 
     /// Returns the container's tag before the rollout. That is the tag of the active Release until
@@ -142,15 +153,18 @@ impl TargetView<'_> {
         let image = images.iter().find(|image| image.container == name)?;
 
         let source = self.live.as_ref()?.source(&self.prefix);
-        let tag = live::version(image.stored.as_deref().unwrap_or(&image.asked), source.as_ref());
-        if tag == container.tag() { None } else { Some(tag) }
+        let tag = live::describe_version(
+            image.stored.as_deref().unwrap_or(&image.asked),
+            source.as_ref(),
+        );
+        if tag == container.version() { None } else { Some(tag) }
     }
 }
 
-fn owners(live: &LiveWorkload, container: &LiveContainer) -> Line {
+fn describe_owners(live: &LiveWorkload, container: &LiveContainer) -> Line {
     let mut line = Line::from("owner: ");
-    if !live.has_owners {
-        return line.append(unknown("the object has no managedFields"));
+    if !live.has_managed_fields {
+        return line.append(unknown_value("the object has no managedFields"));
     }
     if container.owners.is_empty() {
         return line.with(Paint::Warn, "nobody");
@@ -162,8 +176,8 @@ fn owners(live: &LiveWorkload, container: &LiveContainer) -> Line {
         }
         line = line.with(Paint::manager(manager), manager);
     }
-    if container.is_owned_by(&live.operator) {
+    if container.is_owned_by(&live.operator_manager) {
         return line;
     }
-    line.plain(format!(", not {}", live.operator))
+    line.plain(format!(", not {}", live.operator_manager))
 }

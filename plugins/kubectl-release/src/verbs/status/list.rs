@@ -7,15 +7,15 @@ use kube::ResourceExt as _;
 use super::{
     args::StatusArgs,
     backlog::{
-        incomplete_first_rollout, is_behind, needs_person, newer_versions, observed_update,
-        waiting_version,
+        describe_incomplete_first_rollout, is_behind, needs_person, newer_versions,
+        observed_update, waiting_version,
     },
     view::recorded_workload,
 };
 use crate::{
     facts::{
         helm::{DeclaredImage, RELEASE_NAME},
-        live::{LiveContainer, LiveWorkload, short_as, tag},
+        live::{LiveContainer, LiveWorkload, shorten_image_with_version, tag},
         obstacle::StuckRelease,
     },
     print::{Line, Paint, Table, table::Shrink},
@@ -31,8 +31,8 @@ const COLUMNS: &[&str] =
 const WIDE_COLUMNS: &[&str] =
     &["TARGET", "CONTAINER", "DIGEST", "HELM-RELEASE", "CHART-TAG", "MESSAGE"];
 
-/// Marks a value that could not be read. The reason goes to standard error.
-const UNKNOWN: &str = "?";
+/// The cell of a value that could not be read. The reason goes to standard error.
+const UNKNOWN_CELL: &str = "?";
 
 /// The order in which columns shrink on a narrow terminal.
 const SHRINK_STEPS: &[Shrink] = &[
@@ -46,38 +46,39 @@ const SHRINK_STEPS: &[Shrink] = &[
     Shrink::Remove("IMAGE"),
 ];
 
-/// Keeps the members that the arguments ask for.
-pub(super) fn select(fleet: &mut Fleet, args: &StatusArgs, options: &DisplayOptions) {
-    let mut members = std::mem::take(&mut fleet.members);
-    members.retain(|member| {
-        let summary = fleet.summary(member);
-        let name = member.target.value.name_any();
+/// Keeps the targets that the arguments ask for.
+pub(super) fn retain_selected(fleet: &mut Fleet, args: &StatusArgs, options: &DisplayOptions) {
+    let mut members = std::mem::take(&mut fleet.targets);
+    members.retain(|listed| {
+        let summary = fleet.summary(listed);
+        let name = listed.target.value.name_any();
         args.status_selector.as_ref().is_none_or(|selector| selector.shows(&summary))
             && (args.name.is_none() || args.names().any(|given| *given == name))
-            && (!args.behind || is_behind(member, &summary, options))
+            && (!args.behind || is_behind(listed, &summary, options))
     });
-    fleet.members = members;
+    fleet.targets = members;
 }
 
-pub(super) fn table(fleet: &Fleet, args: &StatusArgs, options: &DisplayOptions) -> Table {
+pub(super) fn build_table(fleet: &Fleet, args: &StatusArgs, options: &DisplayOptions) -> Table {
     // The first column is the namespace, which only `-A` shows.
-    let skip = usize::from(!args.all_namespaces);
-    let wide = if options.wide { WIDE_COLUMNS } else { &[] };
-    let mut table = Table::new(&[&COLUMNS[skip..], wide].concat()).with_headers(!args.no_headers);
+    let hidden_columns = usize::from(!args.all_namespaces);
+    let wide_columns = if options.is_wide { WIDE_COLUMNS } else { &[] };
+    let mut table = Table::new(&[&COLUMNS[hidden_columns..], wide_columns].concat())
+        .with_headers(!args.no_headers);
     if let Some(columns) = options.columns
-        && !options.wide
+        && !options.is_wide
     {
         table.fit(columns, SHRINK_STEPS);
     }
 
-    for member in &fleet.members {
-        table.push_row(row(fleet, member, options).into_iter().skip(skip));
+    for listed in &fleet.targets {
+        table.push_row(row_cells(fleet, listed, options).into_iter().skip(hidden_columns));
     }
     table
 }
 
-/// What a version waits for, in one word.
-fn gate_word(gate: Gate) -> &'static str {
+/// Says what a version waits for, in one word.
+fn gate_label(gate: Gate) -> &'static str {
     match gate {
         Gate::Approval => "approve",
         Gate::Hold => "hold",
@@ -95,23 +96,23 @@ fn gate_word(gate: Gate) -> &'static str {
 /// Returns a note for each newer release that needs a person, or that the table has no room for.
 pub(super) fn notes(fleet: &Fleet, options: &DisplayOptions) -> Vec<String> {
     let mut notes = Vec::new();
-    for member in &fleet.members {
-        let summary = fleet.summary(member);
-        let namespace = member.target.value.namespace().unwrap_or_default();
-        let name = member.target.value.name_any();
+    for listed in &fleet.targets {
+        let summary = fleet.summary(listed);
+        let namespace = listed.target.value.namespace().unwrap_or_default();
+        let name = listed.target.value.name_any();
         let heading = format!("note: {namespace}/{name}:");
 
-        let in_table = waiting_version(member, &summary, options);
-        for version in newer_versions(member, options) {
+        let in_table = waiting_version(listed, &summary, options);
+        for version in newer_versions(listed, options) {
             if needs_person(version.gate) || in_table.as_ref() != Some(&version) {
                 notes.push(format!("{heading} {}", version.message));
             }
         }
-        if let Some(text) = incomplete_first_rollout(member, &summary) {
+        if let Some(text) = describe_incomplete_first_rollout(listed, &summary) {
             notes.push(format!("{heading} {text}; run: kubectl release why {name} -n {namespace}"));
         }
         // Without a gate, Belay is unsure which version is next, so none of the above names it.
-        if let Some(stuck) = member.status().and_then(StuckRelease::of)
+        if let Some(stuck) = listed.status().and_then(StuckRelease::from_status)
             && stuck.gated.is_none()
         {
             notes.push(format!("{heading} {}", stuck.line));
@@ -121,24 +122,31 @@ pub(super) fn notes(fleet: &Fleet, options: &DisplayOptions) -> Vec<String> {
 }
 
 /// Returns all cells of a target's row, including the wide ones.
-pub(super) fn row(fleet: &Fleet, member: &ListedTarget, options: &DisplayOptions) -> Vec<Line> {
-    let target = &member.target.value;
+pub(super) fn row_cells(
+    fleet: &Fleet,
+    listed: &ListedTarget,
+    options: &DisplayOptions,
+) -> Vec<Line> {
+    let target = &listed.target.value;
     let status = target.status.clone().unwrap_or_default();
-    let summary = fleet.summary(member);
-    let prefix = prefix_of(target, options.prefix.as_ref());
-    let live = member.live();
-    let waiting = waiting_version(member, &summary, options);
+    let summary = fleet.summary(listed);
+    let prefix = prefix_of(target, options.prefix_flag.as_ref());
+    let live = listed.live();
+    let waiting = waiting_version(listed, &summary, options);
 
     let container =
         live.and_then(|live| live.followed(&status.containers, &prefix).into_iter().next());
     let current = status.current.clone().unwrap_or_default();
     let image = match container {
-        Some(container) => short_as(&container.image, &container.tag()),
-        None => short_as(&current.image.unwrap_or_default(), &current.tag.unwrap_or_default()),
+        Some(container) => shorten_image_with_version(&container.image, &container.version()),
+        None => shorten_image_with_version(
+            &current.image.unwrap_or_default(),
+            &current.tag.unwrap_or_default(),
+        ),
     };
-    let wanted = match (&waiting, observed_update(member, &summary)) {
+    let wanted = match (&waiting, observed_update(listed, &summary)) {
         (Some(version), _) => {
-            Line::styled(Paint::Warn, format!("{}:{}", gate_word(version.gate), version.tag))
+            Line::styled(Paint::Warn, format!("{}:{}", gate_label(version.gate), version.tag))
         }
         (None, Some(tag)) => format!("observe:{tag}").into(),
         (None, None) => status.wanted.clone().unwrap_or_default().tag.unwrap_or_default().into(),
@@ -149,7 +157,7 @@ pub(super) fn row(fleet: &Fleet, member: &ListedTarget, options: &DisplayOptions
     };
     let owner = match (live, container) {
         (Some(live), Some(container)) => owner_cell(live, container),
-        _ => missing_cell(member),
+        _ => missing_cell(listed),
     };
     let message = match waiting {
         Some(version) if !summary.is_bad() => version.message,
@@ -159,26 +167,27 @@ pub(super) fn row(fleet: &Fleet, member: &ListedTarget, options: &DisplayOptions
     vec![
         target.namespace().unwrap_or_default().into(),
         target.name_any().into(),
-        Line::styled(summary.icon().paint(), summary.word.clone()),
+        Line::styled(summary.icon().paint(), summary.reason_text.clone()),
         image.into(),
         wanted,
-        live.map_or_else(|| missing_cell(member), ready_cell),
+        live.map_or_else(|| missing_cell(listed), ready_cell),
         owner,
-        summary.since.map(|since| options.age(since)).unwrap_or_default().into(),
+        summary.since.map(|since| options.format_age(since)).unwrap_or_default().into(),
         workload.into(),
         status.containers.join(",").into(),
         current.digest.unwrap_or_default().into(),
-        live.map_or_else(|| missing_cell(member), helm_release_cell),
-        member.chart.as_ref().map_or_else(|| missing_cell(member), chart_tag_cell),
+        live.map_or_else(|| missing_cell(listed), helm_release_cell),
+        listed.chart.as_ref().map_or_else(|| missing_cell(listed), chart_tag_cell),
         message.into(),
     ]
 }
 
-/// A value is empty if the workload has none, but unknown if the workload could not be read.
-fn missing_cell(member: &ListedTarget) -> Line {
-    match member.live {
+/// Returns the cell for a missing value. It is empty if the workload has no such value, and unknown
+/// if the workload could not be read.
+fn missing_cell(listed: &ListedTarget) -> Line {
+    match listed.live {
         Fact::Known(_) => Line::new(),
-        Fact::Unknown(_) => Line::styled(Paint::Warn, UNKNOWN),
+        Fact::Unknown(_) => Line::styled(Paint::Warn, UNKNOWN_CELL),
     }
 }
 
@@ -189,7 +198,7 @@ fn helm_release_cell(live: &LiveWorkload) -> Line {
 fn chart_tag_cell(chart: &DeclaredImage) -> Line {
     match &chart.image {
         Ok(image) => tag(image).into(),
-        Err(_) => Line::styled(Paint::Warn, UNKNOWN),
+        Err(_) => Line::styled(Paint::Warn, UNKNOWN_CELL),
     }
 }
 
@@ -205,14 +214,18 @@ fn ready_cell(live: &LiveWorkload) -> Line {
 
 /// Returns the OWNER cell: the operator if it owns the image, otherwise the first other owner.
 fn owner_cell(live: &LiveWorkload, container: &LiveContainer) -> Line {
-    let shown = if container.is_owned_by(&live.operator) {
-        Some(live.operator.as_str())
+    let shown = if container.is_owned_by(&live.operator_manager) {
+        Some(live.operator_manager.as_str())
     } else {
-        container.owners.iter().map(Identity::manager).find(|manager| *manager != live.operator)
+        container
+            .owners
+            .iter()
+            .map(Identity::manager)
+            .find(|manager| *manager != live.operator_manager)
     };
     match shown {
         Some(name) => Line::styled(Paint::manager(name), name),
-        None if live.has_owners => Line::styled(Paint::Warn, "nobody"),
-        None => Line::styled(Paint::Warn, UNKNOWN),
+        None if live.has_managed_fields => Line::styled(Paint::Warn, "nobody"),
+        None => Line::styled(Paint::Warn, UNKNOWN_CELL),
     }
 }

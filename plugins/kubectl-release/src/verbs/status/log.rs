@@ -6,7 +6,7 @@ use super::{image::VersionChange, tree, view::TargetView};
 use crate::{
     facts::summary::TargetSummary,
     print::Line,
-    verbs::display::{DisplayOptions, rfc3339},
+    verbs::display::{DisplayOptions, format_rfc3339},
 };
 
 /// The width of the longest common status, `Progressing`.
@@ -22,10 +22,15 @@ pub(super) struct ChangeLog {
 
 impl ChangeLog {
     /// Returns the next line, unless it repeats the previous one.
-    pub(super) fn next(&mut self, view: &TargetView<'_>, options: &DisplayOptions) -> Option<Line> {
-        let unknown = view.snapshot.outage().map(|outage| TargetSummary::unknown(&outage.fact));
-        let change = if unknown.is_none() { describe_change(view) } else { None };
-        let summary = unknown.as_ref().unwrap_or(&view.summary);
+    pub(super) fn next_line(
+        &mut self,
+        view: &TargetView<'_>,
+        options: &DisplayOptions,
+    ) -> Option<Line> {
+        let outage_summary =
+            view.snapshot.outage().map(|outage| TargetSummary::unknown(&outage.description));
+        let change = if outage_summary.is_none() { describe_change(view) } else { None };
+        let summary = outage_summary.as_ref().unwrap_or(&view.summary);
         let text = describe(view, summary);
         let content = format!("{} {text}", change.as_deref().unwrap_or_default());
         if self.last_content.as_ref() == Some(&content) {
@@ -40,10 +45,10 @@ impl ChangeLog {
             None => text,
         };
         let snapshot = view.snapshot;
-        let word = &summary.word;
+        let word = &summary.reason_text;
         let line = format!(
             "{} {}/{} {word:STATUS_WIDTH$} {shown}",
-            rfc3339(options.now),
+            format_rfc3339(options.now),
             snapshot.namespace,
             snapshot.name
         );
@@ -67,7 +72,7 @@ fn describe(view: &TargetView<'_>, summary: &TargetSummary) -> String {
         if !text.is_empty() {
             text.push_str("; ");
         }
-        text.push_str(&pod.brief());
+        text.push_str(&pod.log_line());
     }
     text
 }
@@ -79,7 +84,7 @@ fn describe_state(view: &TargetView<'_>, summary: &TargetSummary) -> String {
     if let Some(cause) = &summary.progressing {
         return match cause.reason {
             Some(ProgressingReason::Rolling) => updated_replicas(view),
-            _ => format!("{} {}", cause.word, updated_replicas(view)),
+            _ => format!("{} {}", cause.reason_text, updated_replicas(view)),
         };
     }
     if !summary.is_ready() {
@@ -104,6 +109,6 @@ fn describe_state(view: &TargetView<'_>, summary: &TargetSummary) -> String {
 fn updated_replicas(view: &TargetView<'_>) -> String {
     let Some(live) = &view.live else { return String::new() };
     let replicas = live.replicas;
-    let updated = if replicas.is_observed { replicas.updated } else { 0 };
+    let updated = if replicas.are_up_to_date { replicas.updated } else { 0 };
     format!("{updated}/{} updated", replicas.wanted)
 }

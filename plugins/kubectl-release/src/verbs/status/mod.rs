@@ -47,6 +47,7 @@ pub async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, E
         return Err(Error::usage("--timeout ends a watch: it needs --watch or --until"));
     }
 
+    // The futures are boxed because they are large.
     match &args.name {
         Some(name) if is_watch => Box::pin(watch::run(args, name, session)).await,
         Some(name) if args.others.is_empty() => Box::pin(show_target(args, name, session)).await,
@@ -62,28 +63,28 @@ async fn show_target(
 ) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let parts = if args.output.machine_format().is_some() {
-        SnapshotParts { lease: true, helm: args.shows_chart(), ..SnapshotParts::default() }
+        SnapshotParts { lease: true, helm_records: args.shows_chart(), ..SnapshotParts::default() }
     } else {
         parts::FULL
     };
 
-    let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
+    let snapshot = cluster.read_snapshot(&cluster.namespace, name, parts).await;
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
         return pipelines::show_target(args, &snapshot, session);
     }
     cluster.require_target(&snapshot, session.global.annotation_prefix.as_ref()).await?;
 
-    let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
+    let view = TargetView::new(&snapshot, session.global.annotation_prefix.as_ref());
     if let Some(format) = args.output.machine_format() {
-        session.out.notes(snapshot.outage().into_iter().flat_map(Outage::notes))?;
-        let target = with_chart(raw_target(&snapshot), view.declared().as_ref());
+        session.out.print_notes(snapshot.outage().into_iter().flat_map(Outage::notes))?;
+        let target = with_chart(raw_target(&snapshot), view.declared_image().as_ref());
         object::print_one(target, format, session.out)?;
     } else {
-        session.out.lines(view.lines(&args.display_options(session)))?;
+        session.out.print_lines(view.lines(&args.display_options(session)))?;
         super::automation::print(&automation::rows(&snapshot), &snapshot, session)?;
     }
 
-    note_unparsed(&snapshot.unread, session)?;
+    note_unparsed(&snapshot.parse_errors, session)?;
     warn_of_skew(&snapshot, session)?;
     warn_unchecked(&snapshot.lease, args, session)?;
 
@@ -100,35 +101,35 @@ async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit,
     let labels = args.selector.as_deref();
 
     let mut fleet = cluster
-        .fleet(scope, labels, args.depth(), prefix.as_ref())
+        .read_fleet(scope, labels, args.depth(), prefix.as_ref())
         .await
         .map_err(explain_not_installed)?;
-    session.out.notes(cluster.check_operators(&mut fleet).await)?;
+    session.out.print_notes(cluster.check_operators(&mut fleet).await)?;
     // Check this before selecting, because a selector must not turn an outage into success.
     let is_down = fleet.operators.outages().next().is_some();
 
-    list::select(&mut fleet, args, &options);
+    list::retain_selected(&mut fleet, args, &options);
     // A name that is not in the list may be filtered out or missing. Only the latter is an error.
     if let Some(name) = args.names().find(|name| !is_listed(&fleet, name)) {
         cluster
-            .snapshot(&cluster.namespace, name, SnapshotParts::default())
+            .read_snapshot(&cluster.namespace, name, SnapshotParts::default())
             .await
             .required_target()?;
     }
 
-    let pipelines = pipelines::table(args, &cluster, session).await?;
+    let pipelines = pipelines::read_table(args, &cluster, session).await?;
     if let Some(format) = args.output.machine_format() {
-        let items: Vec<_> = fleet.members.iter().map(list_item).collect();
+        let items: Vec<_> = fleet.targets.iter().map(list_item).collect();
         object::print_list(&items.iter().collect::<Vec<_>>(), format, session.out)?;
-    } else if fleet.members.is_empty() && pipelines.is_empty() {
-        session.out.note(empty_list_message(args, scope))?;
-    } else if !fleet.members.is_empty() {
-        list::table(&fleet, args, &options).print(session.out)?;
-        session.out.notes(list::notes(&fleet, &options))?;
+    } else if fleet.targets.is_empty() && pipelines.is_empty() {
+        session.out.print_note(empty_list_message(args, scope))?;
+    } else if !fleet.targets.is_empty() {
+        list::build_table(&fleet, args, &options).print(session.out)?;
+        session.out.print_notes(list::notes(&fleet, &options))?;
     }
     if !pipelines.is_empty() {
-        if !fleet.members.is_empty() {
-            session.out.line("")?;
+        if !fleet.targets.is_empty() {
+            session.out.print_line("")?;
         }
         pipelines.print(session.out)?;
     }
@@ -139,16 +140,16 @@ async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit,
     }
 
     warn_unchecked(&fleet.operators, args, session)?;
-    let is_ready = !is_down && fleet.members.iter().all(|member| fleet.summary(member).is_ready());
+    let is_ready = !is_down && fleet.targets.iter().all(|listed| fleet.summary(listed).is_ready());
     Ok(if args.exit_code && !is_ready { Exit::Bad } else { Exit::Done })
 }
 
 fn is_listed(fleet: &Fleet, name: &str) -> bool {
-    fleet.members.iter().any(|member| member.target.value.metadata.name.as_deref() == Some(name))
+    fleet.targets.iter().any(|listed| listed.target.value.metadata.name.as_deref() == Some(name))
 }
 
-fn list_item(member: &ListedTarget) -> Value {
-    with_chart(member.target.raw.clone(), member.chart.as_ref())
+fn list_item(listed: &ListedTarget) -> Value {
+    with_chart(listed.target.raw.clone(), listed.chart.as_ref())
 }
 
 /// Names the workloads that a user would expect in the list, but that Belay does not follow.
@@ -159,15 +160,15 @@ async fn note_unfollowed(
 ) -> Result<(), Error> {
     let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
     // `doctor` reports the kinds that cannot be listed.
-    let (unsupported, _) = cluster.unsupported(scope, None, &prefix).await;
+    let (unsupported, _) = cluster.find_unsupported(scope, None, &prefix).await;
     for workload in unsupported {
         let name = format!("{}/{}", workload.namespace, workload.name);
-        session.out.note(format!("note: {name}: {}", workload.message))?;
+        session.out.print_note(format!("note: {name}: {}", workload.message))?;
     }
 
     if let Some(namespace) = scope {
-        for workload in cluster.left_behind(namespace, &prefix).await {
-            session.out.note(format!("note: {workload}"))?;
+        for workload in cluster.find_left_behind(namespace, &prefix).await {
+            session.out.print_note(format!("note: {workload}"))?;
         }
     }
     Ok(())
@@ -181,7 +182,7 @@ fn warn_unchecked(
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     if args.exit_code || args.until.is_some() {
-        session.out.notes(operators.unchecked())?;
+        session.out.print_notes(operators.notes_on_failed_reads())?;
     }
     Ok(())
 }
@@ -197,18 +198,18 @@ fn empty_list_message(args: &StatusArgs, namespace: Option<&str>) -> String {
 
 /// Prints what could not be read, each cause once.
 fn note_unreadable(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error> {
-    let whys = fleet.members.iter().filter_map(|member| member.live.why());
-    let whys: BTreeSet<&str> =
-        whys.filter(|why| why.should_report()).map(UnknownReason::describe).collect();
-    for why in whys {
-        session.out.note(format!("note: READY and OWNER are unknown (?): {why}"))?;
+    let reasons = fleet.targets.iter().filter_map(|listed| listed.live.unknown_reason());
+    let reasons: BTreeSet<&str> =
+        reasons.filter(|reason| reason.should_report()).map(UnknownReason::describe).collect();
+    for reason in reasons {
+        session.out.print_note(format!("note: READY and OWNER are unknown (?): {reason}"))?;
     }
 
-    let charts = fleet.members.iter().filter_map(|member| member.chart.as_ref());
+    let charts = fleet.targets.iter().filter_map(|listed| listed.chart.as_ref());
     for why in charts.filter_map(|chart| chart.image.as_ref().err()).collect::<BTreeSet<_>>() {
-        session.out.note(format!("note: a chart's tag is unknown: {why}"))?;
+        session.out.print_note(format!("note: a chart's tag is unknown: {why}"))?;
     }
-    note_unparsed(&fleet.unread, session)
+    note_unparsed(&fleet.parse_errors, session)
 }
 
 /// Warns about version skew between the plugin and the target's operator.
@@ -218,7 +219,7 @@ fn warn_of_skew(snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Er
     };
 
     let namespace = instance.split_once('/').map(|(namespace, _)| namespace);
-    let mut operators = snapshot.operator.items().iter();
+    let mut operators = snapshot.operator_deployments.items().iter();
     let operator = operators.find(|operator| operator.metadata.namespace.as_deref() == namespace);
     match operator.and_then(operator_version) {
         Some(version) => super::version::warn_of_skew(&version, session),

@@ -17,13 +17,13 @@ use crate::{
         history, pause,
     },
     print::{Line, Paint},
-    verbs::display::{DisplayOptions, field, outage_lines, rfc3339, unknown},
+    verbs::display::{DisplayOptions, field, format_rfc3339, outage_lines, unknown_value},
 };
 
 impl TargetView<'_> {
     pub(super) fn lines(&self, options: &DisplayOptions) -> Vec<Line> {
         let mut lines = outage_lines(&self.snapshot.lease);
-        lines.extend([self.header(options), self.workload_line(options)]);
+        lines.extend([self.header_line(options), self.workload_line(options)]);
         lines.extend(self.image_lines(options));
         lines.extend(self.autoscaler_line(options));
         lines.extend(self.pause_line(options));
@@ -32,7 +32,7 @@ impl TargetView<'_> {
             lines.extend(self.source_line());
         }
         lines.extend(self.helm_line(options));
-        if options.wide {
+        if options.is_wide {
             lines.extend(self.chart_line());
         }
         lines.extend(self.group_lines(options));
@@ -54,8 +54,8 @@ impl TargetView<'_> {
 
     fn workload_line(&self, options: &DisplayOptions) -> Line {
         let Some(live) = &self.live else {
-            let state = match self.snapshot.workload.why() {
-                Some(why) => unknown(why.describe()),
+            let state = match self.snapshot.workload.unknown_reason() {
+                Some(why) => unknown_value(why.describe()),
                 None => Line::styled(Paint::Bad, "does not exist"),
             };
             return options.field_with_detail("Workload", recorded_workload(&self.status), state);
@@ -82,11 +82,11 @@ impl TargetView<'_> {
     /// Returns the line about the KEDA pause, if there is one.
     fn pause_line(&self, options: &DisplayOptions) -> Option<Line> {
         let claim = self.status.pause.as_ref()?;
-        let (end, is_over) = pause::describe_expiry(claim, options.now);
-        let detail = if is_over {
+        let end = pause::describe_expiry(claim, options.now);
+        let detail = if pause::is_overdue(claim, options.now) {
             Line::styled(Paint::Bad, end)
-        } else if options.absolute_time {
-            format!("expires at {}", rfc3339(claim.expires.0)).into()
+        } else if options.uses_absolute_time {
+            format!("expires at {}", format_rfc3339(claim.expires.0)).into()
         } else {
             end.into()
         };
@@ -107,10 +107,11 @@ impl TargetView<'_> {
         Some(field("Source", text + mode))
     }
 
-    /// Who asked for the Rollback that is under way or brought the active Release back, and why.
+    /// Says who asked for the Rollback that is under way or brought the active Release back, and
+    /// why.
     fn rollback_line(&self, diagnosis: &Diagnosis) -> Option<Line> {
         let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
-        if let Some(why) = &diagnosis.rolled_back
+        if let Some(why) = &diagnosis.rollback_reason
             && origin != Some(&CauseOrigin::Rollback)
         {
             return Some(field("Rollback", why.as_str()));
@@ -123,30 +124,32 @@ impl TargetView<'_> {
             history::rollback_to(active, last_activation(active)?, rollbacks.values().rev())
         })?;
 
-        let signature = history::describe_requester(rollback);
+        let requester = history::describe_requester(rollback);
         // Leave the line out if the line with the cause already says the same.
-        if let Some(cause) = &diagnosis.rolled_back
-            && (is_system(rollback) || cause.ends_with(&signature))
+        if let Some(cause) = &diagnosis.rollback_reason
+            && (is_system(rollback) || cause.ends_with(&requester))
         {
             return None;
         }
-        Some(field("Rollback", signature))
+        Some(field("Rollback", requester))
     }
 
     fn last_change_line(&self, options: &DisplayOptions) -> Option<Line> {
         let active = self.snapshot.active_release()?;
         let started = last_activation(active)?.start_time.0;
-        let entry = history::HistoryEntry::of(active, [].into_iter());
+        let entry = history::HistoryEntry::without_rollbacks(active);
         let tag_before = history::previous_release(&self.releases(), active)
-            .map(|before| history::HistoryEntry::of(before, [].into_iter()).tag);
+            .map(|before| history::HistoryEntry::without_rollbacks(before).tag);
 
         let change = match tag_before {
             Some(before) if before != entry.tag => format!("{before} → {}", entry.tag),
             _ => format!("{} found running", entry.tag),
         };
-        let when = options.ago(started);
-        let took =
-            entry.took.map(|took| format!("   took {}", age::human(took))).unwrap_or_default();
+        let when = options.format_ago(started);
+        let took = entry
+            .rollout_duration
+            .map(|took| format!("   took {}", age::format_duration(took)))
+            .unwrap_or_default();
         let name = active.metadata.name.as_deref().unwrap_or_default();
         Some(field("Last change", format!("{change}   {when}{took}   by release {name}")))
     }

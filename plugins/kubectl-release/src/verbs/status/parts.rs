@@ -9,10 +9,10 @@ pub(super) const BASIC: SnapshotParts = SnapshotParts {
     policies: false,
     replica_sets: true,
     pods: true,
-    helm: true,
+    helm_records: true,
     operator: false,
     group: true,
-    members: false,
+    member_snapshots: false,
     surroundings: false,
     lease: true,
 };
@@ -22,7 +22,7 @@ pub(crate) const FULL: SnapshotParts = SnapshotParts {
     operator: true,
     rollbacks: true,
     policies: true,
-    members: true,
+    member_snapshots: true,
     surroundings: true,
     ..BASIC
 };

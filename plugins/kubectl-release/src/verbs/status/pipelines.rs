@@ -19,11 +19,11 @@ pub(super) fn show_target(
 ) -> Result<Exit, Error> {
     let rows = pipeline::rows(snapshot, session.global.annotation_prefix.as_ref());
     if let Some(format) = args.output.machine_format() {
-        let active = automation::active(snapshot)
+        let active = automation::release_marked_active(snapshot)
             .ok_or_else(|| Error::other(format!("no Release of {} is active", snapshot.name)))?;
         object::print_one(serde_json::json!(active), format, session.out)?;
     } else {
-        session.out.line(verbs::automation::pipeline_title(snapshot))?;
+        session.out.print_line(verbs::automation::pipeline_title(snapshot))?;
         verbs::automation::print(&rows, snapshot, session)?;
     }
 
@@ -34,32 +34,35 @@ pub(super) fn show_target(
 
 /// Lists the active Release of each target. The table is empty if a script may be reading the
 /// output, or a selector is given.
-pub(super) async fn table(
+pub(super) async fn read_table(
     args: &StatusArgs,
     cluster: &Cluster,
     session: &mut Session<'_>,
 ) -> Result<Table, Error> {
     // The first column is the namespace, which only `-A` shows.
-    let skip = usize::from(!args.all_namespaces);
-    let mut table = Table::new(&["NAMESPACE", "PIPELINE", "STATUS", "REVISION", "RELEASE"][skip..]);
+    let hidden_columns = usize::from(!args.all_namespaces);
+    let mut table =
+        Table::new(&["NAMESPACE", "PIPELINE", "STATUS", "REVISION", "RELEASE"][hidden_columns..]);
     if args.no_headers || args.output.machine_format().is_some() || args.is_narrowed() {
         return Ok(table);
     }
 
     let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
     let scope = cluster.scope(args.all_namespaces);
-    let listed = cluster.active_pipeline_releases(scope, &prefix).await;
+    let listed = cluster.list_active_pipeline_releases(scope, &prefix).await;
     if let Err(error) = &listed {
-        session.out.note(format!("note: targets of pipelines are unknown: {}", error.message))?;
+        session
+            .out
+            .print_note(format!("note: targets of pipelines are unknown: {}", error.message))?;
     }
 
     for release in listed.into_iter().flatten() {
-        let entry = HistoryEntry::of(&release, [].into_iter());
+        let entry = HistoryEntry::without_rollbacks(&release);
         let namespace = release.namespace().unwrap_or_default();
         let target = release.spec.config.target_name;
-        let status = Line::styled(entry.paint(), entry.word);
+        let status = Line::styled(entry.paint(), entry.status);
         let cells = [namespace.into(), target.into(), status, entry.tag.into(), entry.name.into()];
-        table.push_row(cells.into_iter().skip(skip));
+        table.push_row(cells.into_iter().skip(hidden_columns));
     }
     Ok(table)
 }

@@ -15,20 +15,20 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 
 use crate::{
     Cluster,
-    read::{Snapshot, api::kind_of, collect::selector_of},
+    read::{Snapshot, api::api_resource, collect::selector_of},
 };
 
 /// How often ages are updated.
-const TICK: Duration = Duration::from_secs(1);
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How many ticks pass between two reads of a Lease.
-const LEASE_TICKS: u32 = 3;
+const TICKS_PER_LEASE_READ: u32 = 3;
 
-/// An object changed, or a watch failed.
+/// What a watch reports: that an object has changed, or that the watch has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Signal {
     Changed,
-    Refused,
+    WatchFailed,
 }
 
 /// What the watch should do next.
@@ -39,9 +39,9 @@ pub(crate) enum Tick {
     /// Read again.
     Read,
     /// Read only the operator's Lease, which runs out without any event.
-    Lease,
+    ReadLease,
     /// Update the ages.
-    Interval,
+    UpdateAges,
 }
 
 /// How often a watch reads.
@@ -52,31 +52,33 @@ pub(crate) struct Rate {
     pub(crate) poll_seconds: u32,
 }
 
+/// Tells a watch when to read the cluster again.
 pub(crate) struct Refresh {
     signals: BoxStream<'static, Signal>,
     rate: Rate,
     /// Whether to poll, because changes may go unreported.
     is_polling: bool,
-    tick: Interval,
-    ticks: u32,
+    timer: Interval,
+    tick_count: u32,
     deadline: Option<Instant>,
 }
 
 impl Refresh {
-    /// Follows `signals` until `timeout` expires.
-    pub(crate) fn new(
-        signals: BoxStream<'static, Signal>,
-        rate: Rate,
-        timeout: Option<Duration>,
-    ) -> Self {
-        let mut tick = interval(TICK);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        tick.reset();
-        let deadline = timeout.map(|timeout| Instant::now() + timeout);
-        Self { signals, rate, is_polling: false, tick, ticks: 0, deadline }
+    pub(crate) fn new(signals: BoxStream<'static, Signal>, rate: Rate) -> Self {
+        let mut timer = interval(TICK_INTERVAL);
+        timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // A new interval would tick at once.
+        timer.reset();
+        Self { signals, rate, is_polling: false, timer, tick_count: 0, deadline: None }
     }
 
-    /// Nothing turns polling off again.
+    /// Makes [`Self::next`] return [`Tick::Timeout`] once `timeout` has passed, if there is one.
+    pub(crate) fn with_timeout(mut self, timeout: Option<Duration>) -> Self {
+        self.deadline = timeout.map(|timeout| Instant::now() + timeout);
+        self
+    }
+
+    /// Starts to poll, in addition to watching. Nothing turns polling off again.
     pub(crate) fn start_polling(&mut self) {
         self.is_polling = true;
     }
@@ -102,15 +104,15 @@ impl Refresh {
                 self.is_polling |= signal != Some(Signal::Changed);
                 Tick::Read
             }
-            _ = self.tick.tick() => {
-                self.ticks = self.ticks.wrapping_add(1);
-                let is_due = self.is_polling && self.ticks.is_multiple_of(self.rate.poll_seconds);
+            _ = self.timer.tick() => {
+                self.tick_count = self.tick_count.wrapping_add(1);
+                let is_due = self.is_polling && self.tick_count.is_multiple_of(self.rate.poll_seconds);
                 if is_due {
                     Tick::Read
-                } else if self.ticks.is_multiple_of(LEASE_TICKS) {
-                    Tick::Lease
+                } else if self.tick_count.is_multiple_of(TICKS_PER_LEASE_READ) {
+                    Tick::ReadLease
                 } else {
-                    Tick::Interval
+                    Tick::UpdateAges
                 }
             }
         }
@@ -128,7 +130,7 @@ impl Refresh {
 }
 
 /// Returns a signal for every event or error of a watch.
-pub(crate) fn changes(
+pub(crate) fn watch_changes(
     api: Api<DynamicObject>,
     config: watcher::Config,
 ) -> BoxStream<'static, Signal> {
@@ -136,29 +138,30 @@ pub(crate) fn changes(
         .default_backoff()
         .map(|event| match event {
             Ok(_) => Signal::Changed,
-            Err(_) => Signal::Refused,
+            Err(_) => Signal::WatchFailed,
         })
         .boxed()
 }
 
 /// Watches a target, its workload and its pods.
-pub(crate) fn target_signals(
+pub(crate) fn watch_target(
     cluster: &Cluster,
     namespace: &str,
     name: &str,
     snapshot: &Snapshot,
 ) -> BoxStream<'static, Signal> {
-    let target = cluster.api(&kind_of::<ReleaseTarget>(), Some(namespace));
-    let mut streams = vec![changes(target, by_name(name))];
+    let target = cluster.api(&api_resource::<ReleaseTarget>(), Some(namespace));
+    let mut streams = vec![watch_changes(target, by_name(name))];
     if let Some(workload) = snapshot.workload() {
         let types = workload.types.clone().unwrap_or_default();
         let kind = snapshot.resource.clone().filter(|kind| kind.kind == types.kind);
         if let (Some(kind), Some(name)) = (kind, &workload.metadata.name) {
-            streams.push(changes(cluster.api(&kind, Some(namespace)), by_name(name)));
+            streams.push(watch_changes(cluster.api(&kind, Some(namespace)), by_name(name)));
         }
         if let Ok(selector) = selector_of(workload) {
             let config = watcher::Config::default().labels(&selector.to_string());
-            streams.push(changes(cluster.api(&kind_of::<Pod>(), Some(namespace)), config));
+            streams
+                .push(watch_changes(cluster.api(&api_resource::<Pod>(), Some(namespace)), config));
         }
     }
     futures::stream::select_all(streams).boxed()

@@ -3,6 +3,7 @@
 
 use belay_api::{
     annotations::AnnotationKey,
+    reasons::TargetReadyReason,
     target::{Gate, StalledReason, TargetStatus},
 };
 
@@ -24,7 +25,7 @@ impl TargetView<'_> {
 
         // The hold of another member shows only as a gate. The group is read only by a wait that
         // looks at gates.
-        let is_reported = self.summary.word == "Held"
+        let is_reported = self.summary.reason == Some(TargetReadyReason::Held)
             || self.status.hold.is_some()
             || members.clone().filter_map(|member| member.status()).any(has_hold_gate);
         if !is_reported {

@@ -53,7 +53,7 @@ impl FromStr for StatusSelector {
 
 impl StatusSelector {
     pub(super) fn shows(&self, summary: &TargetSummary) -> bool {
-        self.statuses.contains(&summary.word.as_str()) != self.is_excluding
+        self.statuses.contains(&summary.reason_text.as_str()) != self.is_excluding
     }
 }
 
@@ -75,7 +75,7 @@ mod tests {
         #[case] word: &str,
         #[case] shown: bool,
     ) {
-        let summary = TargetSummary { word: word.to_owned(), ..TargetSummary::unknown("") };
+        let summary = TargetSummary { reason_text: word.to_owned(), ..TargetSummary::unknown("") };
         assert_eq!(selector.parse::<StatusSelector>().unwrap().shows(&summary), shown);
     }
 

@@ -28,13 +28,13 @@ struct TreeRow {
 
 /// Returns the pods of the newest revision that have a problem.
 pub(super) fn troubled_pods(view: &TargetView<'_>) -> Vec<PodLine> {
-    TroubledPod::all(view.snapshot).into_iter().map(|pod| pod.line).collect()
+    TroubledPod::find_all(view.snapshot).into_iter().map(|pod| pod.line).collect()
 }
 
 /// Returns the table. It is empty for a healthy, idle target unless older revisions were requested.
 pub(super) fn lines(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<Line> {
     let is_wanted = view.summary.progressing.is_some()
-        || options.all_revisions
+        || options.shows_all_revisions
         || !troubled_pods(view).is_empty();
     if view.live.is_none() || !is_wanted {
         return Vec::new();
@@ -46,7 +46,7 @@ pub(super) fn lines(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<Line
             Line::new().dim(row.prefix).plain(row.name),
             row.kind.into(),
             Line::new().icon(row.icon, &row.status),
-            row.created.map(|time| options.age(time)).unwrap_or_default().into(),
+            row.created.map(|time| options.format_age(time)).unwrap_or_default().into(),
             row.info.into(),
         ]);
     }
@@ -62,7 +62,7 @@ fn rows(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<TreeRow> {
         name: live.name.clone(),
         kind: live.workload_kind().as_str(),
         icon: summary.icon(),
-        status: summary.word.clone(),
+        status: summary.reason_text.clone(),
         created: created.map(|time| time.0),
         info: String::new(),
     }];
@@ -78,7 +78,7 @@ fn rows(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<TreeRow> {
         let is_last = index + 1 == sets.len();
         let is_new = index == 0;
         rows.push(replica_set_row(set, is_new, is_last));
-        if is_new || options.all_revisions {
+        if is_new || options.shows_all_revisions {
             let pods_of_set = pods.iter().filter(|pod| is_owned_by_replica_set(pod, set));
             rows.extend(pod_rows(pods_of_set, if is_last { "   " } else { "│  " }));
         }
@@ -91,7 +91,7 @@ fn shown_replica_sets<'s>(view: &TargetView<'s>, options: &DisplayOptions) -> Ve
     let sets = view.snapshot.replica_sets.items();
     let mut shown = Vec::new();
     for (index, set) in sets.iter().enumerate() {
-        if index == 0 || options.all_revisions || set.status.replicas > 0 {
+        if index == 0 || options.shows_all_revisions || set.status.replicas > 0 {
             shown.push(set);
         }
     }
@@ -102,16 +102,13 @@ fn replica_set_row(set: &ReplicaSet, is_new: bool, is_last: bool) -> TreeRow {
     let current = set.status.replicas;
     let wanted = set.spec.replicas.unwrap_or(1);
     let ready = set.status.ready_replicas;
-    let icon = match (is_new, current) {
-        (true, _) if wanted > 0 && ready >= wanted => Icon::Good,
-        (true, _) => Icon::Busy,
-        (false, 0) => Icon::None,
-        (false, _) => Icon::Idle,
-    };
-    let status = match (is_new, current) {
-        (true, _) => format!("{ready}/{wanted} ready"),
-        (false, 0) => "no pods".to_owned(),
-        (false, _) => format!("{current} left"),
+    let (icon, status) = if is_new {
+        let icon = if wanted > 0 && ready >= wanted { Icon::Good } else { Icon::Busy };
+        (icon, format!("{ready}/{wanted} ready"))
+    } else if current == 0 {
+        (Icon::None, "no pods".to_owned())
+    } else {
+        (Icon::Idle, format!("{current} left"))
     };
 
     TreeRow {
@@ -133,14 +130,14 @@ fn branch(indent: &str, is_last: bool) -> String {
 }
 
 fn pod_rows<'p>(pods: impl Iterator<Item = &'p Pod>, indent: &str) -> Vec<TreeRow> {
-    let mut pods: Vec<_> = pods.map(PodLine::of).collect();
+    let mut pods: Vec<_> = pods.map(PodLine::from_pod).collect();
     pods.sort_by_key(|pod| (pod.created, pod.name.clone()));
     let count = pods.len();
 
     let mut rows = Vec::new();
-    for (index, PodLine { name, icon, word, created, info, .. }) in pods.into_iter().enumerate() {
+    for (index, PodLine { name, icon, status, created, info, .. }) in pods.into_iter().enumerate() {
         let prefix = branch(indent, index + 1 == count);
-        rows.push(TreeRow { prefix, name, kind: "Pod", icon, status: word, created, info });
+        rows.push(TreeRow { prefix, name, kind: "Pod", icon, status, created, info });
     }
     rows
 }

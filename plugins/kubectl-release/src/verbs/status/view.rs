@@ -22,13 +22,13 @@ pub(crate) struct TargetView<'s> {
 }
 
 impl<'s> TargetView<'s> {
-    /// The snapshot should contain a ReleaseTarget.
-    pub(crate) fn of(snapshot: &'s Snapshot, prefix: Option<&AnnotationPrefix>) -> Self {
+    /// Derives the shared values from a snapshot, which should contain a ReleaseTarget.
+    pub(crate) fn new(snapshot: &'s Snapshot, prefix: Option<&AnnotationPrefix>) -> Self {
         let status = snapshot.status().cloned();
         let prefix = snapshot.prefix(prefix);
         Self {
-            summary: TargetSummary::of(status.as_ref()),
-            live: snapshot.workload().map(|workload| LiveWorkload::of(workload, &prefix)),
+            summary: TargetSummary::from_status(status.as_ref()),
+            live: snapshot.workload().map(|workload| LiveWorkload::from_object(workload, &prefix)),
             status: status.unwrap_or_default(),
             snapshot,
             prefix,
@@ -49,7 +49,7 @@ impl<'s> TargetView<'s> {
     }
 
     pub(super) fn reverted(&self) -> Option<Reverted> {
-        Reverted::of(&self.snapshot.name, &self.status)
+        Reverted::from_status(&self.snapshot.name, &self.status)
     }
 
     /// Whether no rollout is in progress, and nothing is wrong.
@@ -65,7 +65,9 @@ impl<'s> TargetView<'s> {
 /// Names the workload that a status records, for when the workload itself cannot be read.
 pub(super) fn recorded_workload(status: &TargetStatus) -> String {
     match &status.workload {
-        Some(workload) => object::name(&workload.api_version, &workload.kind, &workload.name),
+        Some(workload) => {
+            object::format_name(&workload.api_version, &workload.kind, &workload.name)
+        }
         None => String::new(),
     }
 }

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use belay_api::reasons::TargetReadyReason;
 use tokio::time::Instant;
 
 use super::{
@@ -12,7 +13,7 @@ use super::{
     log::ChangeLog,
     parts::BASIC,
     raw_target,
-    refresh::{Rate, Refresh, Tick, target_signals},
+    refresh::{Rate, Refresh, Tick, watch_target},
     screen::Screen,
     view::TargetView,
     warn_unchecked,
@@ -26,7 +27,7 @@ use crate::{
     read::{Fact, Snapshot, SnapshotParts, lease::Outage},
 };
 
-/// At most five frames a second.
+/// A watch of one target shows at most five frames a second.
 const RATE: Rate = Rate { min_interval: Duration::from_millis(200), poll_seconds: 2 };
 
 /// How long a wait gives the operator to notice a `resume`.
@@ -53,16 +54,16 @@ pub(super) async fn run(
 ) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.clone();
-    let parts = SnapshotParts { helm: false, group: args.awaited.is_some(), ..BASIC };
-    let mut snapshot = cluster.snapshot(&namespace, name, parts).await;
+    let parts = SnapshotParts { helm_records: false, group: args.awaited.is_some(), ..BASIC };
+    let mut snapshot = cluster.read_snapshot(&namespace, name, parts).await;
     snapshot.required_target()?;
     warn_unchecked(&snapshot.lease, args, session)?;
 
     let mut presentation = Presentation::choose(args, session)?;
     let prefix = session.global.annotation_prefix.as_ref();
-    let mut awaited = AwaitedVersion::from_args(args, &TargetView::of(&snapshot, prefix))?;
-    let signals = target_signals(&cluster, &namespace, name, &snapshot);
-    let mut refresh = Refresh::new(signals, RATE, args.timeout);
+    let mut awaited = AwaitedVersion::from_args(args, &TargetView::new(&snapshot, prefix))?;
+    let signals = watch_target(&cluster, &namespace, name, &snapshot);
+    let mut refresh = Refresh::new(signals, RATE).with_timeout(args.timeout);
     if snapshot.workload().is_none() {
         refresh.start_polling();
     }
@@ -73,12 +74,12 @@ pub(super) async fn run(
     let mut deadline = Deadline::Ahead;
 
     loop {
-        let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
+        let view = TargetView::new(&snapshot, session.global.annotation_prefix.as_ref());
         let is_resuming = args.until != Some(Until::Held)
             && started.elapsed() < RESUME_GRACE
             && view.predates_resume(&cluster).await;
         let ending =
-            if is_resuming { None } else { ending(&view, awaited.as_mut(), deadline, args) };
+            if is_resuming { None } else { decide_ending(&view, awaited.as_mut(), deadline, args) };
         if deadline == Deadline::Passed && ending.is_none() {
             let diagnosis = view.diagnosis(&args.display_options(session));
             return Err(timeout_error(args, &view, &diagnosis, awaited.as_ref()));
@@ -87,20 +88,24 @@ pub(super) async fn run(
         if ending.is_some() && matches!(presentation, Presentation::Frames(_)) {
             // The final frame includes the parts that earlier frames skip, because its advice
             // depends on the other members and on a freeze.
-            let parts =
-                SnapshotParts { members: true, surroundings: true, rollbacks: true, ..BASIC };
-            let whole = cluster.snapshot(&namespace, name, parts).await;
-            if whole.target().is_some() {
-                snapshot = whole;
+            let parts = SnapshotParts {
+                member_snapshots: true,
+                surroundings: true,
+                rollbacks: true,
+                ..BASIC
+            };
+            let complete = cluster.read_snapshot(&namespace, name, parts).await;
+            if complete.target().is_some() {
+                snapshot = complete;
             }
         }
 
         if !matches!(presentation, Presentation::Frames(_)) {
-            session.out.notes(outage_notes.drain(..))?;
+            session.out.print_notes(outage_notes.drain(..))?;
         }
         presentation.show(&snapshot, ending.as_ref(), args, session)?;
         if let Some(Ending { exit, note }) = ending {
-            session.out.notes(note)?;
+            session.out.print_notes(note)?;
             return Ok(exit);
         }
 
@@ -109,21 +114,21 @@ pub(super) async fn run(
                 deadline = Deadline::Passed;
                 continue;
             }
-            Tick::Interval => continue,
+            Tick::UpdateAges => continue,
             // Usually it is enough to read the Lease. But no watch reports what happens to the
             // other members of a group, or that a Release has recorded the awaited digest as a
             // rebuild.
-            Tick::Lease if snapshot.group.is_none() && awaited.is_none() => {
-                let later = cluster.operators_of(snapshot.status()).await;
+            Tick::ReadLease if snapshot.group.is_none() && awaited.is_none() => {
+                let later = cluster.read_leases(snapshot.status()).await;
                 outage_notes = snapshot.lease.update(later);
                 continue;
             }
-            Tick::Lease | Tick::Read => {}
+            Tick::ReadLease | Tick::Read => {}
         }
 
         refresh.throttle(last_read).await;
         last_read = Instant::now();
-        let next = cluster.snapshot(&namespace, name, parts).await;
+        let next = cluster.read_snapshot(&namespace, name, parts).await;
         match &next.target {
             Fact::Known(Some(_)) => {
                 if next.workload().is_none() {
@@ -149,7 +154,7 @@ impl Presentation {
         match args.output.machine_format() {
             Some(Format::Json) => Ok(Self::Json { last: None }),
             Some(_) => Err(Error::usage("-w supports only -o json and -o wide")),
-            None if session.out.terminal.stdout => Ok(Self::Frames(Screen::default())),
+            None if session.out.terminal.stdout_is_tty => Ok(Self::Frames(Screen::default())),
             None => Ok(Self::Log(ChangeLog::default())),
         }
     }
@@ -161,7 +166,7 @@ impl Presentation {
         args: &StatusArgs,
         session: &mut Session<'_>,
     ) -> Result<(), Error> {
-        let view = TargetView::of(snapshot, session.global.annotation_prefix.as_ref());
+        let view = TargetView::new(snapshot, session.global.annotation_prefix.as_ref());
         let options = args.display_options(session);
         match self {
             Self::Frames(screen) if ending.is_some() => {
@@ -169,15 +174,15 @@ impl Presentation {
             }
             Self::Frames(screen) => screen.draw(&view.lines(&options), session.out)?,
             Self::Log(log) => {
-                if let Some(line) = log.next(&view, &options) {
-                    session.out.line(line)?;
+                if let Some(line) = log.next_line(&view, &options) {
+                    session.out.print_line(line)?;
                     session.out.flush()?;
                 }
             }
             Self::Json { last } => {
-                let text = object::compact(&raw_target(snapshot));
+                let text = object::format_json_line(&raw_target(snapshot));
                 if last.as_ref() != Some(&text) {
-                    session.out.raw(&text)?;
+                    session.out.write_raw(&text)?;
                     session.out.flush()?;
                     *last = Some(text);
                 }
@@ -187,8 +192,8 @@ impl Presentation {
     }
 }
 
-/// Returns `None` while the watch goes on.
-fn ending(
+/// Decides how the watch ends. Returns `None` while it goes on.
+fn decide_ending(
     view: &TargetView<'_>,
     awaited: Option<&mut AwaitedVersion>,
     deadline: Deadline,
@@ -218,7 +223,7 @@ fn ending(
 
 /// Returns the exit code if the target's state ends the watch.
 fn exit_code(summary: &TargetSummary, until: Option<Until>) -> Option<Exit> {
-    let is_held = summary.word == "Held" && summary.progressing.is_none();
+    let is_held = summary.reason == Some(TargetReadyReason::Held) && summary.progressing.is_none();
     match until {
         Some(Until::Ready) if summary.is_ready() => Some(Exit::Done),
         Some(Until::Held) if is_held => Some(Exit::Done),
@@ -239,18 +244,18 @@ fn timeout_error(
 ) -> Error {
     let Snapshot { namespace, name, .. } = view.snapshot;
     let outage = view.snapshot.outage();
-    let word = if outage.is_some() { "Unknown" } else { &view.summary.word };
+    let state = if outage.is_some() { "Unknown" } else { &view.summary.reason_text };
     let seconds = args.timeout.unwrap_or_default().as_secs();
     let running = view.status.current.as_ref().and_then(|current| current.tag.as_ref());
     let message = match (&args.awaited, running) {
         (Some(awaited), Some(running)) => {
-            format!("waited {seconds}s for {awaited}; {namespace}/{name} is {word} at {running}")
+            format!("waited {seconds}s for {awaited}; {namespace}/{name} is {state} at {running}")
         }
-        _ => format!("{namespace}/{name} is still {word} after {seconds}s"),
+        _ => format!("{namespace}/{name} is still {state} after {seconds}s"),
     };
 
     let cause = match (outage, awaited) {
-        (Some(outage), _) => outage.fact.clone(),
+        (Some(outage), _) => outage.description.clone(),
         (None, Some(awaited)) => awaited.describe_wait(view),
         (None, None) => match &diagnosis.cause {
             Some(cause) => cause.sentence(),
@@ -258,8 +263,8 @@ fn timeout_error(
         },
     };
     let error = Error::new(ErrorClass::Timeout, message);
-    let error = if cause.is_empty() { error } else { error.cause(cause) };
-    error.hint(format!("kubectl release why {name} -n {namespace}"))
+    let error = if cause.is_empty() { error } else { error.with_cause(cause) };
+    error.with_hint(format!("kubectl release why {name} -n {namespace}"))
 }
 
 #[cfg(test)]
@@ -278,7 +283,9 @@ mod tests {
         };
         let mut conditions = vec![condition("Ready", "Unknown", word)];
         conditions.extend(progressing.map(|reason| condition("Progressing", "True", reason)));
-        TargetSummary::of(Some(&serde_json::from_value(json!({"conditions": conditions})).unwrap()))
+        TargetSummary::from_status(Some(
+            &serde_json::from_value(json!({"conditions": conditions})).unwrap(),
+        ))
     }
 
     #[rstest]

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{
     args::StatusArgs,
     empty_list_message, list, note_unreadable,
-    refresh::{Rate, Refresh, Tick, changes},
+    refresh::{Rate, Refresh, Tick, watch_changes},
     screen::Screen,
 };
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
     cli::output::Format,
     print::object,
     read::{
-        api::kind_of,
+        api::api_resource,
         fleet::{Fleet, ListedTarget},
         snapshot::explain_not_installed,
     },
@@ -40,12 +40,12 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
 
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
-    let targets = cluster.api(&kind_of::<ReleaseTarget>(), scope);
-    let mut refresh =
-        Refresh::new(changes(targets, watcher::Config::default()), RATE, args.timeout);
+    let targets = cluster.api(&api_resource::<ReleaseTarget>(), scope);
+    let signals = watch_changes(targets, watcher::Config::default());
+    let mut refresh = Refresh::new(signals, RATE).with_timeout(args.timeout);
     let mut printer = ListPrinter {
         is_json,
-        redraws: args.refresh && session.out.terminal.stdout && !is_json,
+        redraws: args.refresh && session.out.terminal.stdout_is_tty && !is_json,
         ..ListPrinter::default()
     };
     let prefix = session.global.annotation_prefix.clone();
@@ -53,7 +53,10 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
     let mut latest = Fleet::default();
     loop {
         let read_started = Instant::now();
-        match cluster.fleet(scope, args.selector.as_deref(), args.depth(), prefix.as_ref()).await {
+        match cluster
+            .read_fleet(scope, args.selector.as_deref(), args.depth(), prefix.as_ref())
+            .await
+        {
             Ok(fleet) => latest = Fleet { operators: latest.operators, ..fleet },
             Err(error) if !printer.has_printed => return Err(explain_not_installed(error)),
             // Keep the last output until a read succeeds again.
@@ -67,8 +70,8 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
             match refresh.next().await {
                 Tick::Timeout => return Ok(Exit::Timeout),
                 Tick::Read => break,
-                Tick::Interval => {}
-                Tick::Lease => {
+                Tick::UpdateAges => {}
+                Tick::ReadLease => {
                     let outage_notes = cluster.check_operators(&mut latest).await;
                     if !outage_notes.is_empty() {
                         printer.print(&latest, outage_notes, scope, args, session)?;
@@ -104,16 +107,16 @@ impl ListPrinter {
     ) -> Result<(), Error> {
         // A table that is redrawn shows the outages above it.
         if !self.redraws {
-            session.out.notes(outage_notes)?;
+            session.out.print_notes(outage_notes)?;
         }
 
         let mut fleet = fleet.clone();
-        list::select(&mut fleet, args, &args.display_options(session));
+        list::retain_selected(&mut fleet, args, &args.display_options(session));
         if !self.has_printed {
             self.has_printed = true;
             note_unreadable(&fleet, session)?;
-            if fleet.members.is_empty() {
-                session.out.note(empty_list_message(args, scope))?;
+            if fleet.targets.is_empty() {
+                session.out.print_note(empty_list_message(args, scope))?;
             }
         }
 
@@ -135,28 +138,28 @@ impl ListPrinter {
         let style = options.style;
         let mut changed = Fleet { operators: fleet.operators.clone(), ..Fleet::default() };
 
-        for member in &fleet.members {
-            let target = &member.target.value;
+        for listed in &fleet.targets {
+            let target = &listed.target.value;
             let key = (target.namespace().unwrap_or_default(), target.name_any());
-            let text = self.comparable_row(fleet, member, args, session);
+            let text = self.comparable_row(fleet, listed, args, session);
             if self.last_rows.get(&key) != Some(&text) {
                 self.last_rows.insert(key, text);
-                changed.members.push(member.clone());
+                changed.targets.push(listed.clone());
             }
         }
 
         if self.is_json {
-            for member in &changed.members {
-                session.out.raw(&object::compact(&member.target.raw))?;
+            for listed in &changed.targets {
+                session.out.write_raw(&object::format_json_line(&listed.target.raw))?;
             }
             return Ok(session.out.flush()?);
         }
-        if changed.members.is_empty() {
+        if changed.targets.is_empty() {
             return Ok(());
         }
 
         let has_headers = self.widths.is_none() && !args.no_headers;
-        let table = list::table(&changed, args, &options).with_headers(has_headers);
+        let table = list::build_table(&changed, args, &options).with_headers(has_headers);
         let widths = self.widths.get_or_insert_with(|| {
             let mut widths = table.widths(style);
             // Leave room for any status in later rows.
@@ -166,7 +169,7 @@ impl ListPrinter {
             }
             widths
         });
-        session.out.lines(table.lines_with_widths(style, widths))?;
+        session.out.print_lines(table.lines_with_widths(style, widths))?;
         Ok(session.out.flush()?)
     }
 
@@ -174,17 +177,17 @@ impl ListPrinter {
     fn comparable_row(
         &self,
         fleet: &Fleet,
-        member: &ListedTarget,
+        listed: &ListedTarget,
         args: &StatusArgs,
         session: &Session<'_>,
     ) -> String {
         if self.is_json {
-            return member.target.raw.to_string();
+            return listed.target.raw.to_string();
         }
 
         let mut options = args.display_options(session);
-        options.absolute_time = true;
-        let cells = list::row(fleet, member, &options);
+        options.uses_absolute_time = true;
+        let cells = list::row_cells(fleet, listed, &options);
         cells.iter().map(|cell| cell.plain_text(options.style)).collect::<Vec<_>>().join("\u{0}")
     }
 
@@ -196,7 +199,7 @@ impl ListPrinter {
     ) -> Result<(), Error> {
         let options = args.display_options(session);
         let mut lines = outage_lines(&fleet.operators);
-        lines.extend(list::table(fleet, args, &options).lines(options.style));
+        lines.extend(list::build_table(fleet, args, &options).lines(options.style));
         Ok(self.screen.draw(&lines, session.out)?)
     }
 }

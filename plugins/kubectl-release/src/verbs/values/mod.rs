@@ -50,7 +50,8 @@ pub struct ValuesArgs {
 #[error("the name of a Helm release has only letters, digits, '-' and '.'")]
 struct InvalidReleaseName;
 
-/// The name goes into a label selector, where other characters have a meaning.
+/// Checks the name of a Helm release. It goes into a label selector, where other characters have a
+/// meaning.
 fn parse_release_name(text: &str) -> Result<String, InvalidReleaseName> {
     let has_valid_chars =
         text.chars().all(|char| char.is_ascii_alphanumeric() || "-.".contains(char));
@@ -61,10 +62,11 @@ fn parse_release_name(text: &str) -> Result<String, InvalidReleaseName> {
 }
 
 pub async fn run(args: &ValuesArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let files = args.files.iter().map(|path| read(path)).collect::<Result<Vec<_>, _>>()?;
+    let files =
+        args.files.iter().map(|path| read_values_file(path)).collect::<Result<Vec<_>, _>>()?;
     let cluster = session.cluster()?;
     let prefix = session.global.annotation_prefix.as_ref();
-    let installation = cluster.installation(&args.release, prefix).await?;
+    let installation = cluster.read_installation(&args.release, prefix).await?;
 
     let plan = if files.is_empty() {
         installation.new_file(&args.keys)?
@@ -73,10 +75,10 @@ pub async fn run(args: &ValuesArgs, session: &mut Session<'_>) -> Result<Exit, E
     };
 
     let out = &mut *session.out;
-    out.notes(plan.notes.iter().map(String::as_str))?;
+    out.print_notes(plan.notes.iter().map(String::as_str))?;
     let exit = if plan.is_complete { Exit::Done } else { Exit::Bad };
     if files.is_empty() {
-        plan.files.iter().try_for_each(|file| out.raw(&file.text))?;
+        plan.files.iter().try_for_each(|file| out.write_raw(&file.text))?;
         return Ok(exit);
     }
 
@@ -88,7 +90,7 @@ pub async fn run(args: &ValuesArgs, session: &mut Session<'_>) -> Result<Exit, E
     }
     if edits.is_empty() {
         if plan.is_complete {
-            out.note(format!("The values of {} are up to date.", args.release))?;
+            out.print_note(format!("The values of {} are up to date.", args.release))?;
         }
         return Ok(exit);
     }
@@ -100,40 +102,45 @@ pub async fn run(args: &ValuesArgs, session: &mut Session<'_>) -> Result<Exit, E
     for edit in &edits {
         print_diff(out, edit)?;
     }
-    out.notes(plan.changes.iter().map(String::as_str))?;
+    out.print_notes(plan.changes.iter().map(String::as_str))?;
 
     let names: Vec<_> = edits.iter().map(|edit| edit.after.name.as_str()).collect();
     if args.write {
-        out.note(format!("Wrote {}.", names.join(" and ")))?;
+        out.print_note(format!("Wrote {}.", names.join(" and ")))?;
     } else {
         let option = if args.check { "--write instead of --check" } else { "--write" };
-        out.note(format!("Run this command with {option} to change {}.", names.join(" and ")))?;
+        out.print_note(format!(
+            "Run this command with {option} to change {}.",
+            names.join(" and ")
+        ))?;
     }
     Ok(if args.check { Exit::Bad } else { exit })
 }
 
-fn read(path: &Path) -> Result<ValuesFile, Error> {
+fn read_values_file(path: &Path) -> Result<ValuesFile, Error> {
     let name = path.display().to_string();
     let parsed = file::read(path).map_err(Into::into);
-    parsed.and_then(|bytes| ValuesFile::parse(&name, &bytes)).map_err(|why| {
-        Error::other(format!("read the values file {name}: {why}"))
-            .hint("correct the file, or leave -f out to get the versions as a file of their own")
+    parsed.and_then(|bytes| ValuesFile::parse(&name, &bytes)).map_err(|error| {
+        Error::other(format!("read the values file {name}: {error}")).with_hint(
+            "correct the file, or leave -f out to get the versions as a file of their own",
+        )
     })
 }
 
-/// The diff has no lines of context, because they may hold passwords and end up in a job's log.
+/// Prints the diff of a file. It has no lines of context, because they may hold passwords and end
+/// up in a job's log.
 fn print_diff(out: &mut Console, edit: &FileEdit<'_>) -> Result<(), Error> {
     let before: Vec<_> = edit.before.text.lines().collect();
     let after: Vec<_> = edit.after.text.lines().collect();
-    out.line(format!("--- {}", edit.before.name))?;
-    out.line(format!("+++ {}", edit.after.name))?;
+    out.print_line(format!("--- {}", edit.before.name))?;
+    out.print_line(format!("+++ {}", edit.after.name))?;
 
     let diff = TextDiff::from_slices(&before, &after);
     for hunk in diff.unified_diff().context_radius(0).iter_hunks() {
-        out.line(Line::new().dim(hunk.header().to_string()))?;
+        out.print_line(Line::new().dim(hunk.header().to_string()))?;
         for change in hunk.iter_changes() {
             let paint = if change.tag() == ChangeTag::Delete { Paint::Bad } else { Paint::Good };
-            out.line(Line::styled(paint, format!("{}{}", change.tag(), change.value())))?;
+            out.print_line(Line::styled(paint, format!("{}{}", change.tag(), change.value())))?;
         }
     }
     Ok(())

@@ -18,11 +18,11 @@ pub(super) struct FileEdit<'a> {
 
 /// The new content, in a file beside the one that it will replace.
 struct PreparedFile {
-    new: NamedTempFile,
-    old: PathBuf,
+    temp_file: NamedTempFile,
+    destination: PathBuf,
 }
 
-/// Prepares all files before it replaces the first.
+/// Replaces the files. It prepares all of them before it replaces the first.
 pub(super) fn replace_all(edits: &[FileEdit<'_>]) -> Result<(), Error> {
     let mut prepared = Vec::new();
     for edit in edits {
@@ -30,7 +30,9 @@ pub(super) fn replace_all(edits: &[FileEdit<'_>]) -> Result<(), Error> {
     }
 
     for (edit, file) in edits.iter().zip(prepared) {
-        file.new.persist(file.old).map_err(|failure| write_error(edit, &failure.error))?;
+        file.temp_file
+            .persist(file.destination)
+            .map_err(|failure| write_error(edit, &failure.error))?;
     }
     Ok(())
 }
@@ -41,30 +43,30 @@ fn write_error(edit: &FileEdit<'_>, error: &io::Error) -> Error {
 
 fn prepare(edit: &FileEdit<'_>) -> io::Result<PreparedFile> {
     // A symbolic link stays, and the file that it points to is replaced.
-    let old = fs::canonicalize(edit.path)?;
-    let metadata = fs::metadata(&old)?;
+    let destination = fs::canonicalize(edit.path)?;
+    let metadata = fs::metadata(&destination)?;
     if !metadata.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
     if metadata.permissions().readonly() {
         return Err(io::Error::other("it is read-only; make it writable first"));
     }
-    if fs::read(&old)? != edit.before.bytes() {
+    if fs::read(&destination)? != edit.before.to_bytes() {
         return Err(io::Error::other("it has changed since it was read; run the command again"));
     }
 
-    let mut new = NamedTempFile::new_in(old.parent().unwrap_or(&old))?;
-    new.write_all(&edit.after.bytes())?;
+    let mut temp_file = NamedTempFile::new_in(destination.parent().unwrap_or(&destination))?;
+    temp_file.write_all(&edit.after.to_bytes())?;
     #[cfg(unix)]
     {
         use std::os::unix::fs::{MetadataExt as _, fchown};
         // Only root may give a file away. For others it becomes their own, as with any editor.
-        let _ = fchown(new.as_file(), None, Some(metadata.gid()));
-        let _ = fchown(new.as_file(), Some(metadata.uid()), None);
+        let _ = fchown(temp_file.as_file(), None, Some(metadata.gid()));
+        let _ = fchown(temp_file.as_file(), Some(metadata.uid()), None);
     }
-    new.as_file().set_permissions(metadata.permissions())?;
-    new.as_file().sync_all()?;
-    Ok(PreparedFile { new, old })
+    temp_file.as_file().set_permissions(metadata.permissions())?;
+    temp_file.as_file().sync_all()?;
+    Ok(PreparedFile { temp_file, destination })
 }
 
 #[cfg(test)]

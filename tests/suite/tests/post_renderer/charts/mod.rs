@@ -80,10 +80,10 @@ fn place(manifest: &Manifest<'_>, owned: &Owned) -> Result<(usize, usize)> {
         target.kind.as_str() == owned.kind
             && target.name.as_deref() == Some(&owned.name)
             && target.namespace == owned.namespace
-            && !target.hook
+            && !target.is_hook
     };
-    let target = manifest.targets.iter().position(is_target).context("no such target")?;
-    let container = manifest.targets[target]
+    let target = manifest.workloads.iter().position(is_target).context("no such target")?;
+    let container = manifest.workloads[target]
         .containers
         .iter()
         .position(|container| {
@@ -156,15 +156,15 @@ impl Run {
         let expected = self.case.targets.iter();
         let expected: Vec<_> =
             expected.filter(|target| target.only.is_none_or(|only| only == self.major)).collect();
-        ensure!(expected.len() == manifest.targets.len(), "found {:?}", manifest.targets);
+        ensure!(expected.len() == manifest.workloads.len(), "found {:?}", manifest.workloads);
         for target in expected {
             let is_it = |found: &&ScannedWorkload| {
                 found.kind.as_str() == target.kind
                     && found.name.as_deref() == Some(&target.name)
                     && found.namespace == target.namespace
-                    && found.hook == target.hook
+                    && found.is_hook == target.hook
             };
-            let found = manifest.targets.iter().find(is_it).context(target.name.clone())?;
+            let found = manifest.workloads.iter().find(is_it).context(target.name.clone())?;
             let count = target.containers.len() + target.init.len();
             equal("containers", &found.containers.len(), &target.count.unwrap_or(count))?;
             equal("a file name", &found.filename.is_some(), &(self.major == Major::Four))?;
@@ -321,7 +321,7 @@ fn no_decision_changes_nothing(manifest: &Manifest<'_>) -> Result<()> {
 
 /// The images found match what the API server's parser reads from the same bytes.
 fn images_are_what_kubectl_reads(manifest: &Manifest<'_>, objects: &[Value]) -> Result<()> {
-    for target in &manifest.targets {
+    for target in &manifest.workloads {
         let name = target.name.as_deref().unwrap_or_default();
         let is_it = |object: &&Value| {
             is_object(object, target.kind.as_str(), name, target.namespace.as_deref())

@@ -67,21 +67,20 @@ impl History<'_> {
 
         update_release(release, |status| {
             if let Some(passed) = &passed {
-                self.set_typed_condition(
-                    status,
-                    ANALYSIS_PASSED,
-                    passed.healthy(),
-                    &passed.message,
-                );
+                let (state, reason) = passed.healthy();
+                self.put_typed_condition(status, ANALYSIS_PASSED, state, reason, &passed.message);
             }
             if let Some(health) = &health {
-                self.set_typed_condition(status, "Healthy", health.healthy(), &health.message);
+                let (state, reason) = health.healthy();
+                self.put_typed_condition(status, "Healthy", state, reason, &health.message);
             }
             if let Some(rollback) = &rollback {
-                self.set_typed_condition(
+                let (state, reason) = rollback.rollback_required();
+                self.put_typed_condition(
                     status,
                     "RollbackRequired",
-                    rollback.rollback_required(),
+                    state,
+                    reason,
                     &rollback.message,
                 );
             }
@@ -98,7 +97,8 @@ impl History<'_> {
                     message,
                     self.now,
                 );
-                findings.event(EventReason::Failed, format!("{} failed: {message}", tag(release)));
+                findings
+                    .add_event(EventReason::Failed, format!("{} failed: {message}", tag(release)));
             }
         })
     }
@@ -178,8 +178,8 @@ fn combine(
 ) -> Option<CombinedResult> {
     use HealthyReason::{AnalysisError, AnalysisFailed, AnalysisInProgress, AnalysisSuccessful};
 
-    let results = results(kind, checks, runs);
-    let has_skipped = checks_for(kind, checks).any(|check| check.run().is_none());
+    let results = collect_results(kind, checks, runs);
+    let has_skipped = checks_for(kind, checks).any(|check| check.run_name().is_none());
     let is_open = has_skipped || results.iter().any(|(result, _)| *result == RunResult::InProgress);
     let old = condition(release, kind);
     let reason = old.and_then(|old| old.reason.parse().ok());
@@ -215,12 +215,12 @@ fn checks_for<'c>(
     checks: Option<&'c Checks>,
 ) -> impl Iterator<Item = &'c TemplateCheck> {
     let stored = checks.into_iter().flat_map(|checks| checks.templates.values());
-    stored.filter(move |check| counts_towards(kind, check.health, check.rollback))
+    stored.filter(move |check| counts_towards(kind, check.affects_health, check.affects_rollback))
 }
 
 /// The result and the message of everything that counts towards the condition `kind`. A check
 /// without a run counts as an error.
-fn results(
+fn collect_results(
     kind: &str,
     checks: Option<&Checks>,
     runs: &[&AnalysisRunFacts],
@@ -237,22 +237,22 @@ fn results(
 
     for run in runs {
         let check = checks.and_then(|checks| {
-            checks.templates.values().find(|check| check.run() == Some(&run.name))
+            checks.templates.values().find(|check| check.run_name() == Some(&run.name))
         });
         let counts = match check {
-            Some(check) => counts_towards(kind, check.health, check.rollback),
+            Some(check) => counts_towards(kind, check.affects_health, check.affects_rollback),
             // This run ended with an error, and a run of the corrected template has replaced it.
             None if checks.is_some() && run.result == RunResult::Error => false,
-            None => counts_towards(kind, run.health, run.rollback),
+            None => counts_towards(kind, run.affects_health, run.affects_rollback),
         };
         if counts {
-            results.push((run.result, describe(run)));
+            results.push((run.result, describe_run(run)));
         }
     }
     results
 }
 
-fn describe(run: &AnalysisRunFacts) -> String {
+fn describe_run(run: &AnalysisRunFacts) -> String {
     format!("AnalysisRun {}: {}", run.name, run.message).trim_end_matches([':', ' ']).to_owned()
 }
 

@@ -16,16 +16,25 @@ use crate::{
 };
 
 const MAX_POLL_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
-/// The shortest interval of [`head_after_push`].
+/// The shortest interval of [`look_up_digest_after_push`].
 const MIN_INTERVAL_AFTER_PUSH: SignedDuration = SignedDuration::from_secs(30);
 /// How often to ask again about a tag that is not an image. Somebody may later push an image to a
 /// tag that now holds a Helm chart.
 const NO_IMAGE_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
 
 /// The registry's answer about an image. Starts a lookup if the answer is missing or stale.
-///
-/// The poll interval for an absent image grows with the time since `waiting_since`.
-pub(crate) fn lookup<'a>(
+pub(crate) fn look_up<'a>(
+    target: &Target<'a>,
+    image: &str,
+    findings: &mut Findings,
+) -> Option<&'a Fact<ImageAnswer>> {
+    let waiting_since = None;
+    look_up_awaited(target, image, waiting_since, findings)
+}
+
+/// Like [`look_up`], for an image that may be about to appear. The poll interval for an absent
+/// image grows with the time since `waiting_since`. Without that time, it is the longest one.
+pub(crate) fn look_up_awaited<'a>(
     target: &Target<'a>,
     image: &str,
     waiting_since: Option<Timestamp>,
@@ -36,12 +45,14 @@ pub(crate) fn lookup<'a>(
         return None;
     };
 
-    let windows = &target.settings.windows;
+    let windows = &target.settings.timings;
     let is_present = matches!(answer.value(), Some(ImageAnswer::Present { .. }));
     let stale_at = match answer.value() {
-        Some(ImageAnswer::Present { .. }) => time::after(answer.read(), windows.image_answer),
+        Some(ImageAnswer::Present { .. }) => {
+            time::after(answer.read_time(), windows.image_answer_lifetime)
+        }
         Some(ImageAnswer::Throttled { until, .. }) => *until,
-        Some(ImageAnswer::NoImage { .. }) => time::plus(answer.read(), NO_IMAGE_INTERVAL),
+        Some(ImageAnswer::NoImage { .. }) => time::plus(answer.read_time(), NO_IMAGE_INTERVAL),
         _ => next_poll(target, answer, waiting_since),
     };
 
@@ -59,7 +70,7 @@ pub(crate) fn lookup<'a>(
 /// Whether the fixed tag has moved since the answer. The registry may have dropped the digest then.
 fn is_from_before_push(target: &Target<'_>, answer: &Fact<ImageAnswer>) -> bool {
     let Some((_, pin)) = target.pinned_version() else { return false };
-    answer.read() < pin.since && time::whole_second(pin.since) <= target.now
+    answer.read_time() < pin.since && time::whole_second(pin.since) <= target.now
 }
 
 fn next_poll(
@@ -67,12 +78,12 @@ fn next_poll(
     answer: &Fact<ImageAnswer>,
     waiting_since: Option<Timestamp>,
 ) -> Timestamp {
-    let first = time::signed(target.settings.windows.image);
+    let first = time::signed(target.settings.timings.missing_image_delay);
     let waited = match waiting_since {
-        Some(since) => time::between(since, answer.read()),
+        Some(since) => time::between(since, answer.read_time()),
         None => MAX_POLL_INTERVAL,
     };
-    time::plus(answer.read(), waited.clamp(first, MAX_POLL_INTERVAL.max(first)))
+    time::plus(answer.read_time(), waited.clamp(first, MAX_POLL_INTERVAL.max(first)))
 }
 
 /// Keeps asking about a tag that exists, but does not name the awaited image yet.
@@ -89,17 +100,17 @@ pub(crate) fn poll(
     }
 }
 
-/// Like [`head`], for a digest that the tag stopped pointing to at the time `pushed`. Most
-/// registries that delete untagged digests do so within minutes, so Belay asks at once, and then
-/// less and less often.
-pub(crate) fn head_after_push<'a>(
+/// Like [`look_up_digest`], for a digest that the tag stopped pointing to at the time `pushed`.
+/// Most registries that delete untagged digests do so within minutes, so Belay asks at once, and
+/// then less and less often.
+pub(crate) fn look_up_digest_after_push<'a>(
     target: &Target<'a>,
     image: &str,
     pushed: Timestamp,
     max_interval: Duration,
     findings: &mut Findings,
 ) -> Option<&'a Fact<ImageAnswer>> {
-    let answer = target.observed.heads.get(image).filter(|answer| answer.read() >= pushed);
+    let answer = target.observed.heads.get(image).filter(|answer| answer.read_time() >= pushed);
     let Some(answer) = answer else {
         findings.look_up(Lookup::Head(image.to_owned()));
         return None;
@@ -108,15 +119,15 @@ pub(crate) fn head_after_push<'a>(
     let interval = if answer.value().is_some_and(ImageAnswer::is_gone) {
         max_interval
     } else {
-        let half_age = time::between(pushed, answer.read()) / 2;
+        let half_age = time::between(pushed, answer.read_time()) / 2;
         time::unsigned(half_age.max(MIN_INTERVAL_AFTER_PUSH)).min(max_interval)
     };
-    head(target, image, Some(interval), findings)
+    look_up_digest(target, image, Some(interval), findings)
 }
 
 /// The registry's last answer about an image's digest. Asks if there is none, and after each
 /// `interval`.
-pub(crate) fn head<'a>(
+pub(crate) fn look_up_digest<'a>(
     target: &Target<'a>,
     image: &str,
     interval: Option<Duration>,
@@ -128,7 +139,7 @@ pub(crate) fn head<'a>(
     };
 
     if let Some(interval) = interval {
-        let due = time::after(answer.read(), interval);
+        let due = time::after(answer.read_time(), interval);
         if findings.is_due_or_wake(due, target.now) {
             findings.look_up(Lookup::Head(image.to_owned()));
         }
@@ -138,17 +149,17 @@ pub(crate) fn head<'a>(
 
 /// The answer, if it says whether the image exists. Otherwise the reason why the registry did not
 /// say.
-pub(crate) fn definite(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer, &str> {
+pub(crate) fn definite_answer(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer, &str> {
     match answer.get()? {
         ImageAnswer::Denied { .. } | ImageAnswer::NotAllowed => {
             Err("access to the image is denied")
         }
-        ImageAnswer::Throttled { anonymous, .. } => Err(throttled(*anonymous)),
+        ImageAnswer::Throttled { anonymous, .. } => Err(describe_throttling(*anonymous)),
         answer => Ok(answer),
     }
 }
 
-pub(crate) fn throttled(anonymous: bool) -> &'static str {
+pub(crate) fn describe_throttling(anonymous: bool) -> &'static str {
     if anonymous {
         "the registry is rate-limiting anonymous requests; see the chart's registry.credentials \
          and registry.mirrors"
@@ -161,5 +172,5 @@ pub(crate) fn throttled(anonymous: bool) -> &'static str {
 pub(crate) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
     let fixed_tag = target.config.repo.fixed_tag()?;
     let answer = target.observed.images.get(image)?.value()?;
-    answer.details()?.labels(fixed_tag)
+    answer.details()?.format_labels(fixed_tag)
 }

@@ -34,7 +34,8 @@ pub(crate) enum Recheck {
     Ask(String),
 }
 
-/// Only answers from after the Rollback's creation count.
+/// Checks a Release's images against the registry. Only answers from after the Rollback's creation
+/// count.
 pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Release) -> Recheck {
     let mut images = target.images_of(release);
     if target.config.image_check == ImageCheck::Skip {
@@ -94,12 +95,12 @@ fn fresh_answer<'a>(
 ) -> Option<&'a Fact<ImageAnswer>> {
     // The API server's clock may be ahead of the operator's.
     let since = created(&rollback.metadata).map_or(Timestamp::MIN, |time| time.min(target.now));
-    let lifetime = target.settings.windows.image_answer.max(Duration::from_secs(1));
+    let lifetime = target.settings.timings.image_answer_lifetime.max(Duration::from_secs(1));
 
     target.observed.images.get(image).filter(|answer| {
-        answer.read() >= since
+        answer.read_time() >= since
             && !is_from_before_push(target, answer)
-            && target.now < time::after(answer.read(), lifetime)
+            && target.now < time::after(answer.read_time(), lifetime)
     })
 }
 
@@ -127,7 +128,7 @@ impl PastImage {
         let digest = if let Some(digest) = registry_digest {
             digest
         } else {
-            let mut pod_digests = Digests::read(release, &target.settings.prefix).ran;
+            let mut pod_digests = Digests::from_release(release, &target.settings.prefix).from_pods;
             recorded.find_map(|image| pod_digests.remove(&image.container))?
         };
         if !is_digest(&digest) {

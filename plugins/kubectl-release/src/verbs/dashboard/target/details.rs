@@ -23,7 +23,7 @@ impl PageInputs<'_> {
 
         let current = self.snapshot.status().and_then(|status| status.current.clone());
         if let Some(container) = self.first_container() {
-            details.push(KeyFact::new("Version", container.tag(), container.image.clone()));
+            details.push(KeyFact::new("Version", container.version(), container.image.clone()));
         } else if let Some(current) = current {
             let tag = current.tag.unwrap_or_default();
             details.push(KeyFact::new("Version", tag, current.image.unwrap_or_default()));
@@ -52,7 +52,7 @@ impl PageInputs<'_> {
         }
 
         if let Some(group) = &self.snapshot.group {
-            let others = group.others(&self.snapshot.name).unwrap_or_default();
+            let others = group.describe_others(&self.snapshot.name).unwrap_or_default();
             details.push(KeyFact::new("Group", group.name.clone(), others));
         }
         details

@@ -26,18 +26,20 @@ pub(super) struct NextStep {
 
 impl PageInputs<'_> {
     pub(super) fn diagnosis_text(&self, diagnosis: &Diagnosis) -> DiagnosisText {
-        let steps = diagnosis.next.iter().filter(|step| plugin_verb(step) != Some("status"));
+        let steps = diagnosis.next_steps.iter().filter(|step| plugin_verb(step) != Some("status"));
         let steps = steps.map(|step| NextStep { text: step.clone(), is_command: is_command(step) });
         let steps = steps.collect();
 
         if self.snapshot.outage().is_some() {
             let heading = Badge::new(Icon::Warn, "The state is unknown");
-            let sentence = format!("When an operator last ran, it was {}.", diagnosis.state.word);
+            let sentence =
+                format!("When an operator last ran, it was {}.", diagnosis.state.reason_text);
             return DiagnosisText { heading, sentences: vec![sentence], steps };
         }
         let Some(cause) = &diagnosis.cause else {
             let state = &diagnosis.state;
-            let heading = if state.is_ready() { "Nothing needs a person" } else { &state.word };
+            let heading =
+                if state.is_ready() { "Nothing needs a person" } else { &state.reason_text };
             let heading = Badge::new(state.icon(), heading);
             return DiagnosisText { heading, sentences: vec![state.sentence()], steps };
         };
@@ -66,9 +68,9 @@ impl PageInputs<'_> {
             sentences.push(cause.text());
         }
         if diagnosis.state.progressing.is_some() {
-            sentences.push(self.view().progress(self.options));
+            sentences.push(self.view().describe_progress(self.options));
         } else {
-            sentences.extend(cause.wait.clone());
+            sentences.extend(cause.upcoming_action.clone());
         }
         sentences.retain(|sentence| *sentence != cause.reason);
         DiagnosisText { heading, sentences, steps }
@@ -77,11 +79,12 @@ impl PageInputs<'_> {
     pub(super) fn remarks(&self, diagnosis: &Diagnosis) -> Vec<Badge> {
         let snapshot = self.snapshot;
         let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
-        let reverted = snapshot.status().and_then(|status| Reverted::of(&snapshot.name, status));
+        let reverted =
+            snapshot.status().and_then(|status| Reverted::from_status(&snapshot.name, status));
 
         let mut warnings = Vec::new();
         if origin != Some(&CauseOrigin::Rollback) {
-            warnings.extend(diagnosis.rolled_back.clone());
+            warnings.extend(diagnosis.rollback_reason.clone());
         }
         warnings.extend(reverted.map(|reverted| reverted.line));
         warnings.extend(diagnosis.setup_faults().map(|problem| problem.message.clone()));

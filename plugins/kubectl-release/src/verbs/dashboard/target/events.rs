@@ -3,8 +3,8 @@
 use super::{Badge, PageInputs};
 use crate::{
     facts::{
-        history::actor,
-        plan::running,
+        history::describe_initiator,
+        plan::running_version,
         timeline::{TimelineRow, timeline},
     },
     print::Icon,
@@ -14,7 +14,7 @@ use crate::{
             html::{Moment, icon_of},
             links::web_link,
         },
-        history::own_hold,
+        history::own_hold_row,
     },
 };
 
@@ -29,16 +29,16 @@ pub(super) struct TimelineEvent {
 }
 
 impl PageInputs<'_> {
-    fn hold(&self) -> Option<TimelineRow> {
+    fn hold_row(&self) -> Option<TimelineRow> {
         let snapshot = self.snapshot;
         let status = snapshot.status()?;
-        own_hold(&snapshot.namespace, &snapshot.name, status, self.live.as_ref(), &self.prefix)
+        own_hold_row(&snapshot.namespace, &snapshot.name, status, self.live.as_ref(), &self.prefix)
     }
 
     pub(super) fn events(&self) -> Vec<TimelineEvent> {
         let releases = self.snapshot.releases.values();
         let rollbacks = self.snapshot.rollbacks.values();
-        let holds = self.hold().into_iter().collect();
+        let holds = self.hold_row().into_iter().collect();
         let changes = timeline(releases, rollbacks, holds, |_, _| self.prefix.clone());
 
         let mut seen_versions = Vec::new();
@@ -48,21 +48,24 @@ impl PageInputs<'_> {
             let version = change.version.as_deref();
             let is_newest = version.is_some() && !seen_versions.contains(&change.version);
             seen_versions.push(change.version.clone());
-            let is_running = version == Some(running(self.snapshot));
+            let is_running = version == Some(running_version(self.snapshot));
 
             let icon = match icon_of(change.paint()) {
                 Icon::Good if !(is_newest && is_running) => Icon::Idle,
                 icon => icon,
             };
             // The version follows, as in "rolled back to 1.0.0".
-            let mut words = change.event.replace('-', " ");
-            if words.ends_with(" back") && version.is_some() {
-                words.push_str(" to");
+            let mut action = change.event.replace('-', " ");
+            if action.ends_with(" back") && version.is_some() {
+                action.push_str(" to");
             }
 
             events.push(TimelineEvent {
-                action: Badge::new(icon, words),
-                by: change.by.as_ref().map(|by| actor(by, version.unwrap_or_default())),
+                action: Badge::new(icon, action),
+                by: change
+                    .by
+                    .as_ref()
+                    .map(|by| describe_initiator(by, version.unwrap_or_default())),
                 link: change.url.as_deref().and_then(web_link),
                 time: Moment::new(change.time, self.options),
                 button: if is_newest && !is_running { self.rollback_button(version) } else { None },

@@ -86,12 +86,12 @@ struct PageInputs<'a> {
 
 impl TargetPage {
     pub(super) fn new(snapshot: &Snapshot, can_act: bool, options: &DisplayOptions) -> Self {
-        let prefix = snapshot.prefix(options.prefix.as_ref());
-        let live = snapshot.workload().map(|workload| LiveWorkload::of(workload, &prefix));
+        let prefix = snapshot.prefix(options.prefix_flag.as_ref());
+        let live = snapshot.workload().map(|workload| LiveWorkload::from_object(workload, &prefix));
         let inputs = PageInputs { snapshot, prefix, live, can_act, options };
 
         let mut page = Self {
-            target: inputs.id(),
+            target: inputs.target_id(),
             state: Badge::new(Icon::Idle, "Deployed by a pipeline"),
             buttons: inputs.buttons(),
             outages: snapshot.outage().into_iter().cloned().collect(),
@@ -112,11 +112,11 @@ impl TargetPage {
         }
 
         let namespace = Some(snapshot.namespace.as_str());
-        let diagnosis = Diagnosis::of(snapshot, &inputs.prefix, namespace, options.now);
+        let diagnosis = Diagnosis::new(snapshot, &inputs.prefix, namespace, options.now);
         let state = &diagnosis.state;
         page.state = match snapshot.outage() {
             Some(_) => Badge::new(Icon::Warn, "Unknown"),
-            None => Badge::new(state.icon(), &state.word),
+            None => Badge::new(state.icon(), &state.reason_text),
         };
         page.diagnosis = Some(inputs.diagnosis_text(&diagnosis));
         page.remarks = inputs.remarks(&diagnosis);
@@ -126,12 +126,12 @@ impl TargetPage {
 }
 
 impl PageInputs<'_> {
-    fn id(&self) -> TargetId {
+    fn target_id(&self) -> TargetId {
         TargetId { namespace: self.snapshot.namespace.clone(), name: self.snapshot.name.clone() }
     }
 
     fn view(&self) -> TargetView<'_> {
-        TargetView::of(self.snapshot, Some(&self.prefix))
+        TargetView::new(self.snapshot, Some(&self.prefix))
     }
 
     fn annotation(&self, key: AnnotationKey) -> Option<&str> {
@@ -151,7 +151,9 @@ impl PageInputs<'_> {
         if !self.can_act {
             return None;
         }
-        Some(Action { verb, target: self.id(), version: version.map(str::to_owned) }.button())
+        Some(
+            Action { verb, target: self.target_id(), version: version.map(str::to_owned) }.button(),
+        )
     }
 
     fn rollback_button(&self, version: Option<&str>) -> Option<Button> {
@@ -163,7 +165,7 @@ impl PageInputs<'_> {
         let button = self.button(ActionVerb::Rollback, version)?;
         let destination = match version {
             Some(version) => Destination::Named(version.to_owned()),
-            None => Destination::Latest,
+            None => Destination::LastHealthy,
         };
         can_roll_back(self.snapshot, &self.prefix, &destination, self.options.now).then_some(button)
     }
@@ -174,8 +176,9 @@ impl PageInputs<'_> {
             && self.snapshot.target().is_some()
         {
             let is_held = live.is_held(&self.prefix);
-            let stall =
-                TargetSummary::of(self.snapshot.status()).stalled.and_then(|stall| stall.reason);
+            let stall = TargetSummary::from_status(self.snapshot.status())
+                .stalled
+                .and_then(|stall| stall.reason);
             if is_held || stall == Some(StalledReason::ChangedByPerson) {
                 buttons.extend(self.button(ActionVerb::Resume, None));
             }
@@ -190,15 +193,15 @@ impl PageInputs<'_> {
     fn notices(&self) -> Vec<String> {
         let snapshot = self.snapshot;
         let parts = [
-            ("The workload", snapshot.workload.why()),
-            ("Releases", snapshot.releases.why()),
-            ("Rollbacks", snapshot.rollbacks.why()),
-            ("Policies", snapshot.policies.why()),
-            ("Pods", snapshot.pods.why()),
-            ("ReplicaSets", snapshot.replica_sets.why()),
+            ("The workload", snapshot.workload.unknown_reason()),
+            ("Releases", snapshot.releases.unknown_reason()),
+            ("Rollbacks", snapshot.rollbacks.unknown_reason()),
+            ("Policies", snapshot.policies.unknown_reason()),
+            ("Pods", snapshot.pods.unknown_reason()),
+            ("ReplicaSets", snapshot.replica_sets.unknown_reason()),
         ];
 
-        let mut notices: Vec<_> = snapshot.lease.unchecked().collect();
+        let mut notices: Vec<_> = snapshot.lease.notes_on_failed_reads().collect();
         for (part, why) in parts {
             if let Some(why) = why
                 && why.should_report()
@@ -206,7 +209,7 @@ impl PageInputs<'_> {
                 notices.push(format!("{part} could not be read: {}", why.describe()));
             }
         }
-        for why in &snapshot.unread {
+        for why in &snapshot.parse_errors {
             notices.push(format!("An object cannot be parsed: {why}"));
         }
         notices

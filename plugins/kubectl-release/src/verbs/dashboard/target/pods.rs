@@ -20,24 +20,24 @@ pub(super) struct PodRow {
 }
 
 impl PageInputs<'_> {
-    /// The pods by their version, with those of the workload's own version first.
+    /// Returns the pods by their version, with those of the workload's own version first.
     pub(super) fn pods(&self) -> Vec<PodGroup> {
         let Some(followed) = self.first_container() else { return Vec::new() };
         let source = self.source();
 
         let mut by_version = BTreeMap::<String, Vec<PodRow>>::new();
         for pod in self.snapshot.pods.items() {
-            let line = PodLine::of(pod);
-            let state = Badge::new(line.icon, line.word);
+            let line = PodLine::from_pod(pod);
+            let state = Badge::new(line.icon, line.status);
             let row = PodRow { name: line.name, state, info: line.info };
             let image = image_of(pod, &followed.name.name);
-            let version = image.map(|image| live::version(image, source.as_ref()));
+            let version = image.map(|image| live::describe_version(image, source.as_ref()));
             by_version.entry(version.unwrap_or_default()).or_default().push(row);
         }
 
         let mut groups: Vec<_> =
             by_version.into_iter().map(|(version, pods)| PodGroup { version, pods }).collect();
-        groups.sort_by_key(|group| group.version != followed.tag());
+        groups.sort_by_key(|group| group.version != followed.version());
         groups
     }
 }

@@ -12,11 +12,11 @@ const TIME: &str = "2026-01-01T00:00:00Z";
 pub(crate) fn options() -> DisplayOptions {
     DisplayOptions {
         now: TIME.parse().unwrap(),
-        absolute_time: false,
-        all_revisions: false,
-        wide: false,
-        namespace: None,
-        prefix: None,
+        uses_absolute_time: false,
+        shows_all_revisions: false,
+        is_wide: false,
+        namespace_flag: None,
+        prefix_flag: None,
         style: Style::default(),
         columns: None,
     }

@@ -10,7 +10,7 @@ use super::{Badge, PageInputs};
 use crate::{
     facts::{
         obstacle::{is_block, outside_range},
-        plan::active,
+        plan::running_release,
     },
     print::Icon,
     verbs::{
@@ -33,19 +33,20 @@ pub(super) struct WaitingVersion {
 }
 
 impl PageInputs<'_> {
-    /// The newer versions that the target's settings do not rule out, and the highest one that only
-    /// its range keeps out.
+    /// Returns the newer versions that the target's settings do not rule out, and the highest one
+    /// that only its range keeps out.
     pub(super) fn waiting_versions(&self) -> Vec<WaitingVersion> {
         let Some(status) = self.snapshot.status() else { return Vec::new() };
         let links =
             VersionLinks::new(self.source().as_ref(), self.snapshot.releases.values().collect());
-        let active_tag = active(self.snapshot).map(tag);
+        let active_tag = running_release(self.snapshot).map(tag);
         let out_of_range =
             outside_range(status, self.live.as_ref(), &self.prefix).map(|version| version.tag);
 
         let mut versions = Vec::new();
         for candidate in &status.candidates {
             let Some(gate) = candidate.gate() else { continue };
+            // The gates up to the step `Policy` are those of the target's own settings.
             let is_wanted = gate.known().is_none_or(|gate| gate.step() > Some(UpdateStep::Policy));
             if !is_wanted && out_of_range != Some(&candidate.tag) {
                 continue;
@@ -61,8 +62,8 @@ impl PageInputs<'_> {
                 gate: Badge::new(icon, gate.as_str()),
                 message: without_command(candidate.message.as_deref().unwrap_or_default())
                     .to_owned(),
-                notes: links.notes(&candidate.tag),
-                comparison: active_tag.and_then(|from| links.comparison(from, &candidate.tag)),
+                notes: links.notes_url(&candidate.tag),
+                comparison: active_tag.and_then(|from| links.comparison_url(from, &candidate.tag)),
                 buttons: self.version_buttons(candidate),
             });
         }

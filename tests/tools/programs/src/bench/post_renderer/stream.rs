@@ -251,7 +251,7 @@ mod tests {
         let most = bytes / 10 * 11;
         assert!((least..most).contains(&stream.bytes.len()), "{}", stream.bytes.len());
         let manifest = scan::read(stream.bytes.as_bytes(), "belay.dev").unwrap();
-        let names = manifest.targets.iter().filter(|target| target.kind.as_str() != "CronJob");
+        let names = manifest.workloads.iter().filter(|target| target.kind.as_str() != "CronJob");
         let names: Vec<_> = names.map(|target| target.name.clone()).collect();
         let expected: Vec<_> = stream.targets.iter().map(|index| Some(name(*index))).collect();
         assert_eq!(names.len(), targets);
@@ -292,7 +292,7 @@ mod tests {
     fn the_shape_of_helm_4_has_the_filename_and_loses_one_line_when_stripped() {
         let (document, stripped) = helm4(7);
         let manifest = scan::read(document.as_bytes(), "belay.dev").unwrap();
-        assert_eq!(manifest.targets.len(), 1);
+        assert_eq!(manifest.workloads.len(), 1);
         assert!(document.contains("postrenderer.helm.sh/postrender-filename: 'shop/templates/"));
         assert_eq!(document.len() - stripped.len(), image_line(7, CHART_TAG).len());
     }
@@ -301,7 +301,7 @@ mod tests {
     fn the_live_object_carries_what_helm_adds_and_the_operator_applies_the_image() {
         let live = live(7, "bench-0");
         let manifest = scan::read(live.as_bytes(), "belay.dev").unwrap();
-        assert_eq!(manifest.targets.len(), 1);
+        assert_eq!(manifest.workloads.len(), 1);
         assert!(live.contains("    meta.helm.sh/release-namespace: bench-0\n"));
         assert!(rolled(7).ends_with("image: \"registry.example/acme/part-7:2.4.1\"\n"));
     }

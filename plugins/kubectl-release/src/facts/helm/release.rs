@@ -19,26 +19,26 @@ pub enum HelmRelease {
     /// The release's newest record.
     Release(Box<Record>),
     /// The release's records could not be read.
-    Unread { name: String, why: String },
+    Unreadable { name: String, why: String },
 }
 
 impl HelmRelease {
-    /// `secrets` are Helm's release Secrets, newest first.
-    pub fn of(live: &LiveWorkload, secrets: &Fact<Vec<Secret>>) -> Self {
+    /// Finds the workload's release. `secrets` are Helm's release Secrets, newest first.
+    pub fn from_records(live: &LiveWorkload, secrets: &Fact<Vec<Secret>>) -> Self {
         let Some(name) = live.annotations.get(RELEASE_NAME) else { return Self::NotHelm };
-        let unread = |why: String| Self::Unread { name: name.clone(), why };
+        let unreadable = |why: String| Self::Unreadable { name: name.clone(), why };
 
         let secrets = match secrets {
             Fact::Known(secrets) => secrets,
-            Fact::Unknown(why) => return unread(why.describe().to_owned()),
+            Fact::Unknown(why) => return unreadable(why.describe().to_owned()),
         };
         let Some(newest) = secrets.first() else {
-            return unread(format!("the release {name} has no record"));
+            return unreadable(format!("the release {name} has no record"));
         };
 
-        match record::read(newest) {
+        match record::decode(newest) {
             Ok(record) => Self::Release(Box::new(record)),
-            Err(why) => unread(format!("the newest record of the release {name}: {why}")),
+            Err(why) => unreadable(format!("the newest record of the release {name}: {why}")),
         }
     }
 }

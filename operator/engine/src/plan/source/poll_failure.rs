@@ -26,7 +26,7 @@ struct PollFailure {
 /// Rollback during an outage would clear them, and Belay would announce the same outage again
 /// afterwards.
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
-    let Some(PollFailure { message, stall, lasting_at }) = failure(target) else { return };
+    let Some(PollFailure { message, stall, lasting_at }) = find_failure(target) else { return };
     findings.note(Note::SourceUnread, &message);
     match stall {
         Some(stall) => findings.stall(stall, message),
@@ -45,36 +45,38 @@ pub(crate) fn explain_wait(target: &Target<'_>, findings: &mut Findings) {
         findings.wait_until(reason, *until);
     }
 
-    let Some(failure) = failure(target) else { return };
+    let Some(failure) = find_failure(target) else { return };
     if failure.stall.is_some() {
         return;
     }
-    findings.unknown(&failure.message);
+    findings.report_failed_read(&failure.message);
 
     // These stalls can be detected only while the source can be read, so keep the stored one.
     // Otherwise each failed poll would clear the stall, and the next successful poll would announce
     // it again.
-    if let Some((stall, message)) = target.stored_conditions.stalled_by(&Stall::OF_NEXT_UPDATE) {
+    if let Some((stall, message)) = target.stored_conditions.stalled_by(&Stall::NEEDING_SOURCE) {
         findings.stall(stall, message);
     }
 }
 
-fn failure(target: &Target<'_>) -> Option<PollFailure> {
+fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
     let repo = &target.config.repo;
     let host = if repo.is_registry() { "the registry" } else { "GitHub" };
-    let (answer, is_refusal) = match target.observed.source.get() {
+    let polled = target.observed.source.get();
+    let is_refusal = matches!(polled, Ok(SourceAnswer::NotFound | SourceAnswer::Denied { .. }));
+    let answer = match polled {
         Ok(SourceAnswer::Found { .. } | SourceAnswer::NotAllowed) => return None,
         Ok(SourceAnswer::NotFound) => {
             let subject = if repo.fixed_tag().is_some() { "tag" } else { "repository" };
-            (format!("{host} shows no {subject} {repo}"), true)
+            format!("{host} shows no {subject} {repo}")
         }
         Ok(SourceAnswer::Denied { is_anonymous, status }) => {
-            (denial(target, *is_anonymous, *status), true)
+            describe_denial(target, *is_anonymous, *status)
         }
         Ok(SourceAnswer::Throttled { .. }) => {
-            (format!("{host} is rate-limiting the requests for {repo}"), false)
+            format!("{host} is rate-limiting the requests for {repo}")
         }
-        Err(why) => (why.to_owned(), false),
+        Err(why) => why.to_owned(),
     };
 
     let message = match last_read(target) {
@@ -84,7 +86,7 @@ fn failure(target: &Target<'_>) -> Option<PollFailure> {
     };
 
     let lasting_at =
-        time::after(target.noted_since(Note::SourceUnread), target.settings.windows.source);
+        time::after(target.noted_since(Note::SourceUnread), target.settings.timings.source_timeout);
     let was_stalled_by = |stall: Stall| target.stored_conditions.stalled_by(&[stall]).is_some();
     let is_lasting = target.now >= lasting_at || was_stalled_by(Stall::SourceUnavailable);
     let stall = if is_refusal || (is_lasting && was_stalled_by(Stall::RepositoryNotFound)) {
@@ -107,7 +109,7 @@ fn last_read(target: &Target<'_>) -> Option<String> {
     Some(read.to_owned())
 }
 
-fn denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> String {
+fn describe_denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> String {
     let repo = &target.config.repo;
     let verb = if repo.fixed_tag().is_some() { "show" } else { "list" };
     match (repo.is_registry(), is_anonymous) {

@@ -10,33 +10,33 @@ use json_patch::jsonptr::PointerBuf;
 use serde_json::{Value, json};
 
 use super::{
-    ApplyMode, Comparison, FetchError, Settings,
+    ApplyMode, Comparison, FetchError, OwnershipError, Settings,
     chart_value::ChartValue,
     history::PreviousObject,
     item_index,
-    object::{enclosing_items, is_image_field, items, kind_and_name, put},
+    object::{enclosing_items, is_image_field, items, kind_and_name, set_field},
     record::Record,
 };
 
 /// What to say when a release gets its first stripped revision.
-pub const FIRST_STRIP: &str = "this revision lacks the fields that belay strips, so a rollback to \
+pub const FIRST_STRIP_WARNING: &str = "this revision lacks the fields that belay strips, so a rollback to \
     it fails with --force-replace, with Helm 3, or after a forced rollback to an older one. \
     Upgrade to its values instead, or give belay --mode=preserve";
 
 /// Whether Helm leaves this live object in place when a release drops it.
-pub(crate) fn survives(live: &Value) -> bool {
+pub(crate) fn survives_removal(live: &Value) -> bool {
     live["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
 }
 
 /// The fields that `belay` stripped from an object.
-pub fn stripped(previous: PreviousObject<'_>) -> Vec<FieldPath> {
+pub fn stripped_fields(previous: PreviousObject<'_>) -> Vec<FieldPath> {
     let mut paths: Vec<_> = stripped_with_comment(previous).cloned().collect();
 
     // Older versions of `belay` wrote no comment when they stripped an image.
     let object = previous.object();
     let version = object["apiVersion"].as_str().unwrap_or_default();
     let (kind, _) = kind_and_name(object);
-    let Some(kind) = WorkloadKind::of(version, kind) else { return paths };
+    let Some(kind) = WorkloadKind::from_type_meta(version, kind) else { return paths };
     for list in ["containers", "initContainers"] {
         let list = FieldPath::of_fields(kind.pod_spec_path().iter().copied().chain([list]));
         for container in items(previous.stored(&list)) {
@@ -64,7 +64,7 @@ fn stripped_with_comment(previous: PreviousObject<'_>) -> impl Iterator<Item = &
         .map(|(path, _)| path)
 }
 
-/// What an upgrade does to an object with [stripped] fields.
+/// What an upgrade does to an object with [stripped fields](stripped_fields).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Danger {
     /// False if it depends on what a hook does, or on something that could not be read.
@@ -72,15 +72,15 @@ pub struct Danger {
     pub sentence: String,
 }
 
-/// Two dry runs that show whether [fields that stay](Upgrade::left_behind) make an upgrade fail.
+/// Two dry runs that show whether [fields that stay](Upgrade::find_left_behind) fail an upgrade.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeftBehind {
     /// What Helm applies.
-    pub with: Value,
+    pub with_fields: Value,
     /// The same, but it clears those fields.
-    pub without: Value,
+    pub without_fields: Value,
     pub manager: String,
-    /// The warning to show if the API server rejects `with` but accepts `without`.
+    /// The warning to show if the API server accepts the object only without those fields.
     pub sentence: String,
 }
 
@@ -95,14 +95,23 @@ pub struct Upgrade<'a> {
     pub rolls_back_client_side: bool,
 }
 
+/// Why the live object, or who owns its fields, is unknown.
+#[derive(Debug, thiserror::Error)]
+enum UnknownObject {
+    #[error(transparent)]
+    Fetch(#[from] FetchError),
+    #[error(transparent)]
+    Ownership(#[from] OwnershipError),
+}
+
 impl Upgrade<'_> {
     /// Says why a rollback to the previous revision would lose a stripped field, if it would.
-    pub fn danger(self, settings: &Settings) -> Option<Danger> {
-        let mut lost = stripped(self.previous);
+    pub fn find_danger(self, settings: &Settings) -> Option<Danger> {
+        let mut lost = stripped_fields(self.previous);
         let (is_certain, cause) = match self.find_loss(&mut lost, settings) {
             Ok(Some(cause)) => (true, cause.to_owned()),
             Ok(None) if settings.may_vanish => {
-                lost = stripped(self.previous);
+                lost = stripped_fields(self.previous);
                 (false, "the object may be deleted during this upgrade, as by a hook".to_owned())
             }
             Ok(None) => return None,
@@ -126,12 +135,12 @@ impl Upgrade<'_> {
     /// Finds the stripped fields that the chart now drops, and that are not `kept` again. They stay
     /// on the object, because Helm does not own them, and may conflict with what replaces them. For
     /// example, an environment variable cannot have both its old `value` and a new `valueFrom`.
-    pub fn left_behind(self, kept: &[&ChartValue], settings: &Settings) -> Option<LeftBehind> {
+    pub fn find_left_behind(self, kept: &[&ChartValue], settings: &Settings) -> Option<LeftBehind> {
         let Ok(Some(live)) = self.live else { return None };
         let comparison = Comparison::new(self.next?, live.clone()).ok()?;
         let (kind, name) = kind_and_name(&comparison.live);
 
-        let mut without = comparison.body.clone();
+        let mut without_fields = comparison.body.clone();
         let mut removals = Vec::new();
         let mut fields = Vec::new();
         for path in stripped_with_comment(self.previous) {
@@ -141,7 +150,7 @@ impl Upgrade<'_> {
                     .any(|chart_value| chart_value.path_in(kind, name).as_ref() == Some(path));
             if is_dropped
                 && let Some(pointer) = json_pointer(&comparison.live, path)
-                && put(&mut without, path.elements(), Value::Null).is_some()
+                && set_field(&mut without_fields, path.elements(), Value::Null).is_some()
             {
                 removals.push(json!({ "op": "remove", "path": pointer.as_str() }));
                 fields.push(path.to_string());
@@ -164,7 +173,7 @@ impl Upgrade<'_> {
             quote(&json!(removals).to_string()),
         );
         let manager = comparison.helm_manager(settings).to_owned();
-        Some(LeftBehind { with: comparison.body, without, manager, sentence })
+        Some(LeftBehind { with_fields: comparison.body, without_fields, manager, sentence })
     }
 
     /// Narrows `lost` to the fields that the rollback would lose, and returns why it would. Fails
@@ -173,12 +182,16 @@ impl Upgrade<'_> {
         self,
         lost: &mut Vec<FieldPath>,
         settings: &Settings,
-    ) -> Result<Option<&'static str>, String> {
-        let Some(live) = self.live.map_err(FetchError::to_string)? else {
+    ) -> Result<Option<&'static str>, UnknownObject> {
+        let Some(live) = self.live.map_err(FetchError::clone)? else {
             return Ok(Some("the object has been deleted since"));
         };
         let Some(next) = self.next else {
-            return Ok(if survives(live) { None } else { Some("this upgrade deletes the object") });
+            return Ok(if survives_removal(live) {
+                None
+            } else {
+                Some("this upgrade deletes the object")
+            });
         };
 
         let comparison = Comparison::new(next, live.clone())?;
@@ -186,7 +199,7 @@ impl Upgrade<'_> {
 
         Ok(if lost.is_empty() {
             None
-        } else if settings.force && self.rolls_back_client_side {
+        } else if settings.force_replace && self.rolls_back_client_side {
             Some("a rollback with --force-replace (--force) would write the object without it")
         } else if self.rolls_back_client_side {
             Some("the rollback would use client-side apply")
@@ -229,13 +242,13 @@ fn json_pointer(mut value: &Value, path: &FieldPath) -> Option<PointerBuf> {
     Some(pointer)
 }
 
-/// Advice on returning to a revision without `helm rollback`, which works even if fields were
+/// Says how to return to a revision without `helm rollback`, which works even if fields were
 /// stripped.
-pub fn advice(record: &Record) -> String {
+pub fn how_to_go_back(record: &Record) -> String {
     format!(
         "to go back, do not use `helm rollback`: upgrade with belay to the chart {} and the values \
          from `helm get values {} -n {} --revision {} -o yaml`",
-        record.chart_name(),
+        record.chart_and_version(),
         quote(&record.name),
         quote(&record.namespace),
         record.revision,

@@ -18,17 +18,17 @@ const WATCH: &str = "kubectl release status {t} -w";
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Placeholders<'a> {
     pub target: &'a str,
-    /// Set if commands need `-n`.
+    /// The target's namespace, if commands need `-n`.
     pub namespace: Option<&'a str>,
     pub workload: Option<&'a str>,
     /// The tag that waits to be deployed.
     pub candidate: Option<&'a str>,
     /// The tag that `hold` names, if a rollback can go there.
-    pub held: Option<&'a str>,
+    pub held_tag: Option<&'a str>,
     pub pod: Option<PodName<'a>>,
     pub job: Option<JobName<'a>>,
     /// What to do instead, if a plain `rollback` may be refused.
-    pub no_rollback: Option<&'static str>,
+    pub instead_of_rollback: Option<&'static str>,
     pub holder: Holder,
     /// Whether nothing is under way that could be watched.
     pub is_idle: bool,
@@ -47,7 +47,7 @@ pub struct PodName<'a> {
 pub struct JobName<'a> {
     pub namespace: &'a str,
     pub name: &'a str,
-    /// Without a pod, the Job has no logs.
+    /// Whether the Job has a pod. Without one, it has no logs.
     pub has_pod: bool,
 }
 
@@ -65,7 +65,7 @@ impl Placeholders<'_> {
     /// Replaces a step that would not help this target with those that do.
     pub(super) fn steps_in_place_of(&self, step: &'static str) -> Vec<&'static str> {
         match (step, self.holder) {
-            (ROLLBACK, _) => vec![self.no_rollback.unwrap_or(step)],
+            (ROLLBACK, _) => vec![self.instead_of_rollback.unwrap_or(step)],
             (WATCH, _) if self.is_idle => Vec::new(),
             (RESUME, Holder::Namespace) => vec![RESUME_ALL],
             (RESUME, Holder::Both) => vec![RESUME_ALL, RESUME],
@@ -113,7 +113,7 @@ impl Placeholders<'_> {
                 }
                 in_namespace(&format!("job/{}", job.name), Some(job.namespace))
             }
-            "TAG" if previous == "--to" => quote(self.held?).into_owned(),
+            "TAG" if previous == "--to" => quote(self.held_tag?).into_owned(),
             "TAG" => quote(self.candidate?).into_owned(),
             _ => word.to_owned(),
         };

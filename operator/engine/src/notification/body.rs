@@ -41,8 +41,9 @@ impl FromStr for Format {
 }
 
 impl Format {
-    /// Slack advises at most 4,000 characters, and Discord refuses more than 2,000. Teams refuses
-    /// more than 28 kB, and a card is several times as long as its text.
+    /// The longest text of a message. Slack advises at most 4,000 characters, and Discord refuses
+    /// more than 2,000. Teams refuses more than 28 kB, and a card is several times as long as its
+    /// text.
     fn text_limit(self) -> usize {
         match self {
             Self::Full => 4_000,
@@ -71,13 +72,13 @@ pub enum NotificationBody<'a> {
 impl<'a> NotificationBody<'a> {
     pub fn new(format: Format, cluster: Option<&'a str>, events: &'a [Event]) -> Self {
         let limit = format.text_limit();
-        let mut lines = Vec::from_iter(cluster.map(Line::of_cluster));
+        let mut lines = Vec::from_iter(cluster.map(Line::for_cluster));
         lines.extend(lines_within(limit, events));
 
         match format {
-            Format::Full => Self::Full { text: join(&lines, limit), cluster, events },
-            Format::Text => Self::Text { text: join(&lines, limit) },
-            Format::Teams => Self::Teams(teams::message(&lines)),
+            Format::Full => Self::Full { text: join_lines(&lines, limit), cluster, events },
+            Format::Text => Self::Text { text: join_lines(&lines, limit) },
+            Format::Teams => Self::Teams(teams::format_message(&lines)),
         }
     }
 }
@@ -91,7 +92,7 @@ fn lines_within(limit: usize, events: &[Event]) -> Vec<Line> {
     let mut length = 0;
     let mut omitted = BTreeMap::new();
     for (event, _) in ordered {
-        let line = Line::of_event(event);
+        let line = Line::for_event(event);
         length += line.to_string().len() + 1;
         // The first event is shown however long it is.
         if lines.is_empty() || length + RESERVED_LENGTH <= limit {
@@ -102,12 +103,12 @@ fn lines_within(limit: usize, events: &[Event]) -> Vec<Line> {
     }
 
     if !omitted.is_empty() {
-        lines.push(Line::of_omitted(&omitted));
+        lines.push(Line::for_omitted(&omitted));
     }
     lines
 }
 
-fn join(lines: &[Line], limit: usize) -> String {
+fn join_lines(lines: &[Line], limit: usize) -> String {
     let lines: Vec<_> = lines.iter().map(Line::to_string).collect();
     limits::clip(&lines.join("\n"), limit)
 }
@@ -197,7 +198,7 @@ mod tests {
         assert!(body.as_object().unwrap().len() == 1 && text.len() <= 2_000, "{body}");
         let lines: Vec<_> = text.lines().skip(1).take(4).collect();
         let expected: Vec<_> =
-            events[60..].iter().map(|event| Line::of_event(event).text).collect();
+            events[60..].iter().map(|event| Line::for_event(event).text).collect();
         assert_eq!(lines, expected);
     }
 

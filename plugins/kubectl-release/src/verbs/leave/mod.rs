@@ -1,0 +1,202 @@
+//! `leave`: hands the image back to Helm without a rollout.
+
+mod patch;
+
+use belay_api::annotations::AnnotationKey;
+use belay_engine::{annotations::is_helm, history::has_ended};
+use belay_ownership::{FieldPath, Ownership};
+use clap::Args;
+use kube::{ResourceExt as _, api::DynamicObject};
+
+use self::patch::{annotation_keys, build_patch};
+use super::{
+    change::print_result,
+    plan::{Prompt, confirm_plan, row},
+    target::Target,
+};
+use crate::{
+    Error, Exit, Session,
+    cli::change::{ChangeArgs, DryRun},
+    error::{ErrorClass, Verbosity},
+    facts::{
+        helm::{Forecast, HelmRelease},
+        plan::followed_containers,
+    },
+    print::Line,
+    read::SnapshotParts,
+};
+
+const REFUSAL: &str = "refusing to leave without confirmation; pass --yes";
+
+/// The maximum number of attempts when the workload keeps changing.
+const MAX_ATTEMPTS: usize = 5;
+
+#[derive(Debug, Clone, Args)]
+pub struct LeaveArgs {
+    /// Name of the target
+    #[arg(required_unless_present = "all", conflicts_with = "all")]
+    pub name: Option<String>,
+    /// Hand back all targets in the namespace
+    #[arg(long)]
+    pub all: bool,
+    /// With --all, hand back the targets of all namespaces
+    #[arg(short = 'A', long, requires = "all")]
+    pub all_namespaces: bool,
+    /// Skip the confirmation
+    #[arg(short, long)]
+    pub yes: bool,
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}
+
+pub async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+    let targets = read_targets(args, session).await?;
+    if targets.is_empty() {
+        session.out.print_note("No targets found.")?;
+        return Ok(Exit::Done);
+    }
+
+    let plans = targets.iter().flat_map(plan_lines);
+    if !confirm_plan(plans, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
+        return Ok(Exit::Done);
+    }
+
+    let is_only_target = targets.len() == 1;
+    let mut exit = Exit::Done;
+    for target in targets {
+        // The future is boxed because it is large.
+        match Box::pin(leave_target(target, args.change.dry_run, session)).await {
+            Ok(object) => print_result(&object, "left", &args.change, session)?,
+            Err(error) if is_only_target => return Err(error),
+            Err(error) => {
+                session.out.print_notes(error.lines(Verbosity::Normal))?;
+                exit = error.exit();
+            }
+        }
+    }
+    Ok(exit)
+}
+
+async fn read_targets(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Vec<Target>, Error> {
+    let cluster = session.cluster()?;
+    if let Some(name) = &args.name {
+        return Ok(vec![read_target(name, &cluster.namespace, session).await?]);
+    }
+
+    let mut targets = Vec::new();
+    for listed in cluster.list_targets(cluster.scope(args.all_namespaces), None).await? {
+        let namespace = listed.namespace().unwrap_or_default();
+        targets.push(read_target(&listed.name_any(), &namespace, session).await?);
+    }
+    Ok(targets)
+}
+
+async fn read_target(
+    name: &str,
+    namespace: &str,
+    session: &mut Session<'_>,
+) -> Result<Target, Error> {
+    let parts = SnapshotParts { helm_records: true, rollbacks: true, ..SnapshotParts::default() };
+    Target::read_in(namespace, name, parts, session).await
+}
+
+/// Describes what `leave` will do.
+fn plan_lines(target: &Target) -> Vec<Line> {
+    let keys = annotation_keys(&target.live, &target.prefix);
+    let mut lines = vec![target.heading("Leave"), Line::new()];
+    let containers = followed_containers(&target.snapshot, &target.live, &target.prefix);
+    for container in &containers {
+        let text = format!("{}  stays {}", container.name, container.image);
+        lines.push(row("container", text));
+    }
+    lines.push(row("pods", "no rollout: the pod template is not touched"));
+    lines.push(row("removes", format!("{}; the ReleaseTarget is deleted", keys.join(", "))));
+    lines.push(row("", format!("the entry of {} in managedFields", target.live.operator_manager)));
+
+    let ownership = Ownership::decode(target.workload.managed_fields());
+    let repo = target.prefix.key(AnnotationKey::Repo);
+    let owners = ownership.at(&FieldPath::of_fields(["metadata", "annotations", &repo])).owners;
+    if owners.iter().any(|owner| is_helm(owner.entry.manager())) {
+        let text = format!(
+            "the chart sets {repo}: take it out there too, or the next `helm upgrade` brings it \
+             back"
+        );
+        lines.push(row("warning", text));
+    }
+    if !target.snapshot.rollbacks.values().all(has_ended) {
+        lines.push(row("warning", "a Rollback is under way and will not be finished"));
+    }
+
+    let forecasts = forecast_upgrades(target);
+    let mut helm: Vec<String> = forecasts.iter().flat_map(Forecast::lines).collect();
+    helm.dedup();
+    for line in helm {
+        lines.push(row("helm, then", line));
+    }
+    if let Some(forecast) =
+        forecasts.iter().find(|forecast| !forecast.helm3.is_good() || !forecast.helm4.is_good())
+    {
+        let text = format!(
+            "set the chart's image to {} first, so that Helm keeps it",
+            forecast.live_image
+        );
+        lines.push(row("hint", text));
+    }
+    lines.push(Line::new());
+    lines
+}
+
+/// Forecasts the next `helm upgrade` after Belay has left.
+fn forecast_upgrades(target: &Target) -> Vec<Forecast> {
+    let mut live = target.live.clone();
+    for key in annotation_keys(&target.live, &target.prefix) {
+        live.annotations.remove(&key);
+    }
+    let helm_release = HelmRelease::from_records(&live, &target.snapshot.helm_records);
+
+    let mut forecasts = Vec::new();
+    for container in followed_containers(&target.snapshot, &target.live, &target.prefix) {
+        let mut owners = container.owners.clone();
+        owners.retain(|owner| owner.manager() != target.live.operator_manager);
+        let image = &container.image;
+        let forecast =
+            Forecast::assuming(&helm_release, &live, container, image, &owners, &target.prefix);
+        forecasts.extend(forecast);
+    }
+    forecasts
+}
+
+/// Sends the patch. If the workload has changed since it was read, this builds a new patch.
+async fn leave_target(
+    mut target: Target,
+    dry_run: DryRun,
+    session: &mut Session<'_>,
+) -> Result<DynamicObject, Error> {
+    let name = target.snapshot.name.clone();
+    let namespace = target.snapshot.namespace.clone();
+
+    for _ in 0..MAX_ATTEMPTS {
+        let patch = build_patch(&target.workload, &target.live, &target.prefix)?;
+        let error = match target.patch(&patch, dry_run).await {
+            Err(error) if may_be_stale(&error) => error,
+            answer => return answer,
+        };
+
+        // Try again only if the workload has really changed.
+        let resource_version = target.workload.metadata.resource_version.take();
+        target = read_target(&name, &namespace, session).await?;
+        if target.workload.metadata.resource_version == resource_version {
+            return Err(error);
+        }
+    }
+
+    let message = format!("{} was changed by others each time", target.live.resource);
+    Err(Error::new(ErrorClass::Conflict, message)
+        .with_hint(format!("try again: kubectl release leave {}", target.command_args())))
+}
+
+/// Whether a patch may have failed because the workload has changed. A stale resourceVersion gives
+/// 409. A failed `test` gives 422, but so does a denial by an admission policy.
+fn may_be_stale(error: &Error) -> bool {
+    error.class == ErrorClass::Conflict || error.has_reason("Invalid")
+}

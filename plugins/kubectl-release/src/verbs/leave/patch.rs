@@ -1,0 +1,167 @@
+//! Builds the patch with which Belay lets go of a workload.
+//!
+//! One JSON patch removes the operator's `managedFields` entry and Belay's annotations. It tests
+//! the resourceVersion and the manager's name first. The image stays and has no owner, so the next
+//! upgrade takes it without a conflict. Applying the image under Helm's manager name instead would
+//! drop every other field that Helm owns.
+
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_engine::{
+    annotations::{COPIES_LEFT, OWN_ANNOTATIONS},
+    observed::Undo,
+};
+use json_patch::{
+    AddOperation, PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
+use kube::{
+    ResourceExt as _,
+    api::{DynamicObject, Patch},
+};
+use serde_json::{Value, json};
+
+use crate::{
+    Error,
+    facts::live::{self, LiveWorkload},
+};
+
+/// Returns the keys of Belay's annotations on a workload.
+pub(super) fn annotation_keys(live: &LiveWorkload, prefix: &AnnotationPrefix) -> Vec<String> {
+    let settings = AnnotationKey::of_workloads().map(|key| prefix.key(key));
+    let keys = settings.chain(OWN_ANNOTATIONS.map(|key| prefix.key(key)));
+    keys.filter(|key| live.annotations.contains_key(key)).collect()
+}
+
+/// Builds the JSON patch with its preconditions.
+pub(super) fn build_patch(
+    workload: &DynamicObject,
+    live: &LiveWorkload,
+    prefix: &AnnotationPrefix,
+) -> Result<Patch<Value>, Error> {
+    let resource_version = json!(workload.metadata.resource_version);
+    let mut steps = vec![test_step(&["resourceVersion"], resource_version)];
+
+    let entries = workload.managed_fields();
+    let operator_indices = indices_of_manager(entries, &live.operator_manager);
+    // The API server would treat an empty list as a request to reset all ownership.
+    if !operator_indices.is_empty() && operator_indices.len() == entries.len() {
+        return Err(Error::other(format!(
+            "{} is the only owner of anything in {}",
+            live.operator_manager, live.resource
+        ))
+        .with_cause("to remove its entry would reset the ownership of the whole object")
+        .with_hint("let Helm or kubectl apply the workload once, then leave"));
+    }
+
+    // If the operator has not yet seen an earlier `kubectl rollout undo`, it would think that the
+    // undo removed the annotations, and put them back. It ignores an undo that has no time.
+    for (index, entry) in entries.iter().enumerate() {
+        if entry.time.is_some()
+            && entry.operation.as_deref() == Some("Update")
+            && entry.manager.as_deref().is_some_and(Undo::is_made_by)
+        {
+            steps.push(remove_step(&["managedFields", &index.to_string(), "time"]));
+        }
+    }
+
+    // Remove the last entry first, so that the other indices stay valid.
+    for index in operator_indices.iter().rev().map(ToString::to_string) {
+        steps.push(test_step(&["managedFields", &index, "manager"], json!(live.operator_manager)));
+        steps.push(remove_step(&["managedFields", &index]));
+    }
+    for key in annotation_keys(live, prefix) {
+        steps.push(remove_step(&["annotations", &key]));
+    }
+
+    // Without this mark, the operator would think that a Helm upgrade without the post-renderer
+    // had removed the annotations that `belay` copies from the pod template.
+    let repo = prefix.key(AnnotationKey::Repo);
+    if live::parse_workload(workload)
+        .spec
+        .pod_annotations()
+        .is_some_and(|annotations| annotations.contains_key(&repo))
+    {
+        let path = metadata_path(&["annotations", &prefix.key(AnnotationKey::Copies)]);
+        steps.push(PatchOperation::Add(AddOperation { path, value: COPIES_LEFT.into() }));
+    }
+    Ok(Patch::Json(json_patch::Patch(steps)))
+}
+
+fn metadata_path(tokens: &[&str]) -> PointerBuf {
+    PointerBuf::from_tokens(["metadata"].iter().chain(tokens).copied())
+}
+
+fn test_step(tokens: &[&str], value: Value) -> PatchOperation {
+    PatchOperation::Test(TestOperation { path: metadata_path(tokens), value })
+}
+
+fn remove_step(tokens: &[&str]) -> PatchOperation {
+    PatchOperation::Remove(RemoveOperation { path: metadata_path(tokens) })
+}
+
+/// Returns the positions of a manager's entries in `managedFields`, without those of subresources.
+fn indices_of_manager(entries: &[ManagedFieldsEntry], manager: &str) -> Vec<usize> {
+    let mut indices = Vec::new();
+    for (index, entry) in entries.iter().enumerate() {
+        let subresource = entry.subresource.as_deref().unwrap_or_default();
+        if entry.manager.as_deref() == Some(manager) && subresource.is_empty() {
+            indices.push(index);
+        }
+    }
+    indices
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn workload(managers: &[&str]) -> DynamicObject {
+        let entry = |manager: &&str| {
+            json!({ "manager": manager, "operation": "Apply", "apiVersion": "apps/v1",
+                    "fieldsType": "FieldsV1", "fieldsV1": {} })
+        };
+        serde_json::from_value(json!({
+            "apiVersion": "apps/v1", "kind": "Deployment",
+            "metadata": {
+                "name": "web", "resourceVersion": "7",
+                "annotations": {
+                    "belay.dev/repo": "acme/web", "belay.dev/release": "web-1234567",
+                    "belay.dev/of-a-newer-version": "x", "other": "y",
+                },
+                "managedFields": managers.iter().map(entry).collect::<Vec<_>>(),
+            },
+        }))
+        .unwrap()
+    }
+
+    fn steps(managers: &[&str]) -> Result<Value, Error> {
+        let workload = workload(managers);
+        let prefix = AnnotationPrefix::default();
+        let live = LiveWorkload::from_object(&workload, &prefix);
+        match build_patch(&workload, &live, &prefix)? {
+            Patch::Json(steps) => Ok(serde_json::to_value(steps).unwrap()),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn patch_removes_only_the_operators_entry_and_known_annotations() {
+        let expected = json!([
+            { "op": "test", "path": "/metadata/resourceVersion", "value": "7" },
+            {
+                "op": "test", "path": "/metadata/managedFields/1/manager",
+                "value": "belay-operator",
+            },
+            { "op": "remove", "path": "/metadata/managedFields/1" },
+            { "op": "remove", "path": "/metadata/annotations/belay.dev~1repo" },
+            { "op": "remove", "path": "/metadata/annotations/belay.dev~1release" },
+        ]);
+        assert_eq!(steps(&["helm", "belay-operator", "kubectl"]).unwrap(), expected);
+    }
+
+    #[test]
+    fn leave_fails_if_the_operator_is_the_only_manager() {
+        steps(&["belay-operator"]).unwrap_err();
+        assert_eq!(steps(&["helm"]).unwrap().as_array().unwrap().len(), 3);
+    }
+}
