@@ -122,7 +122,7 @@ async fn remove_all_pauses(
     };
 
     for pause in pauses {
-        let name = format!("{}/{}", pause.namespace, pause.claim.scaled_object);
+        let name = format!("{}/{}", pause.namespace, pause.facts.scaled_object);
         match remove_pause(writer, &pause).await {
             Ok(()) => {
                 round.released += 1;
@@ -141,18 +141,18 @@ async fn remove_all_pauses(
 /// Removes one part of a pause per call: first the fields that Belay's field manager owns, then an
 /// earlier operator's marks, then Belay's annotations that another manager owns.
 async fn remove_pause(writer: &Writer, pause: &ClaimedScaledObject) -> Result<(), RequestError> {
-    let claim = &pause.claim;
+    let facts = &pause.facts;
     // A write to a ScaledObject needs neither a target nor a workload.
     let scope = WriteScope { namespace: &pause.namespace, target: "", workload: None };
-    let scaled_object = claim.scaled_object.clone();
+    let scaled_object = facts.scaled_object.clone();
     let precondition =
-        Precondition { uid: claim.uid.clone(), resource_version: claim.resource_version.clone() };
+        Precondition { uid: facts.uid.clone(), resource_version: facts.resource_version.clone() };
 
     if pause.is_owned {
         let step = Step::DropPause { scaled_object, precondition };
         writer.act(scope, &step).await?;
-    } else if !claim.marks.is_empty() {
-        let marks = claim.marks.clone();
+    } else if !facts.marks.is_empty() {
+        let marks = facts.marks.clone();
         let step = Step::RemovePause { scaled_object, precondition, marks };
         writer.act(scope, &step).await?;
     } else {
@@ -165,14 +165,14 @@ async fn remove_pause(writer: &Writer, pause: &ClaimedScaledObject) -> Result<()
 
 fn describe_removal(pause: &ClaimedScaledObject) -> String {
     if !pause.is_owned {
-        return if pause.claim.marks.is_empty() {
+        return if pause.facts.marks.is_empty() {
             "removed what was left of a claim".to_owned()
         } else {
             "removed the pause of an earlier operator".to_owned()
         };
     }
 
-    match &pause.claim.claim {
+    match &pause.facts.claim {
         Some(claim) => {
             format!("dropped the pause of Release {}, target {}", claim.release, claim.target)
         }

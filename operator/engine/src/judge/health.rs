@@ -27,11 +27,11 @@ pub(crate) struct CrashLoops {
 /// Finds the pods whose restart the kubelet delays.
 ///
 /// Without a readiness probe, such a pod is Ready after each restart. So once a crash loop is
-/// known, pass `settle`: it then lasts until the container has run for that long, and twice as long
-/// as before its last crash.
+/// known, pass `min_uptime`: it then lasts until the container has run for that long, and twice as
+/// long as before its last crash.
 pub(crate) fn find_crash_loops(
     observed: &[PodFacts],
-    settle: Option<Duration>,
+    min_uptime: Option<Duration>,
     now: Timestamp,
 ) -> CrashLoops {
     let mut crash_loops = CrashLoops::default();
@@ -39,7 +39,7 @@ pub(crate) fn find_crash_loops(
         let looping = pod
             .containers
             .iter()
-            .find(|container| is_looping(container, settle, now, &mut crash_loops.wake));
+            .find(|container| is_looping(container, min_uptime, now, &mut crash_loops.wake));
         if let Some(container) = looping {
             crash_loops.pods.push(format!("pod {} {} keeps crashing", pod.name, container.name));
         }
@@ -51,7 +51,7 @@ pub(crate) fn find_crash_loops(
 /// to that time.
 fn is_looping(
     container: &ContainerFacts,
-    settle: Option<Duration>,
+    min_uptime: Option<Duration>,
     now: Timestamp,
     wake: &mut Option<Timestamp>,
 ) -> bool {
@@ -59,13 +59,13 @@ fn is_looping(
         return false;
     }
     if container.running {
-        let stable = settle.and_then(|settle| stable_at(container, settle));
+        let stable = min_uptime.and_then(|min_uptime| stable_at(container, min_uptime));
         return wake_if_ahead(stable, now, wake);
     }
     if container.problem() != Some(Problem::Crash) {
         return false;
     }
-    if settle.is_some() || container.waiting.is_some() {
+    if min_uptime.is_some() || container.waiting.is_some() {
         return true;
     }
 
@@ -87,13 +87,13 @@ fn wake_if_ahead(moment: Option<Timestamp>, now: Timestamp, wake: &mut Option<Ti
 }
 
 /// When a running container has run for long enough to end its crash loop.
-fn stable_at(container: &ContainerFacts, settle: Duration) -> Option<Timestamp> {
+fn stable_at(container: &ContainerFacts, min_uptime: Duration) -> Option<Timestamp> {
     let started = container.started?;
     let twice_last_run = match last_run(container) {
         Some(run) if run < LONGEST_RUN => run.saturating_mul(2).min(LONGEST_RUN),
         _ => SignedDuration::ZERO,
     };
-    Some(time::plus(started, twice_last_run.max(time::signed(settle))))
+    Some(time::plus(started, twice_last_run.max(time::signed(min_uptime))))
 }
 
 /// How long the container ran before its last exit.

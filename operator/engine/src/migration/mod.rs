@@ -22,7 +22,7 @@ pub use self::{
         MigrationQuery, MigrationTemplate, PodState, RefusedJob,
     },
     images::MigrationTags,
-    record::{MigrationOutcome, MigrationRecord, has_succeeded},
+    record::{DamagedRecord, MigrationOutcome, MigrationRecord, has_succeeded},
 };
 use crate::{
     annotations::{LiveContainer, TargetSettings},

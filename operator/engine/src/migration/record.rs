@@ -45,13 +45,24 @@ impl MigrationOutcome {
     }
 }
 
+/// The annotation of a migration exists, but cannot be parsed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the annotation {key} of the Release {release} cannot be read; remove it to let the \
+         migration run"
+)]
+pub struct DamagedRecord {
+    key: String,
+    release: String,
+}
+
 impl MigrationRecord {
     /// Reads a Release's record. Returns `None` if the migration never began. A damaged annotation
     /// is an error, because the migration may have run.
     pub fn from_release(
         release: &Release,
         prefix: &AnnotationPrefix,
-    ) -> Option<Result<Self, String>> {
+    ) -> Option<Result<Self, DamagedRecord>> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Migration)?;
         if text.len() <= MAX_LENGTH
             && let Ok(record) = serde_json::from_str::<Self>(text)
@@ -62,10 +73,7 @@ impl MigrationRecord {
 
         let key = prefix.key(AnnotationKey::Migration);
         let name = release.metadata.name.as_deref().unwrap_or_default();
-        Some(Err(format!(
-            "the annotation {key} of the Release {name} cannot be read; remove it to let the \
-             migration run"
-        )))
+        Some(Err(DamagedRecord { key, release: name.to_owned() }))
     }
 
     pub fn to_annotation(&self) -> String {

@@ -110,15 +110,7 @@ pub(super) async fn run(
         }
     }
 
-    if fleet.targets.is_empty() {
-        session.out.print_note("No targets found.")?;
-    }
-    let still_held = held_targets(&fleet, prefix_flag.as_ref());
-    if !still_held.is_empty() {
-        session
-            .out
-            .print_note(format!("note: these keep their own hold: {}", still_held.join(", ")))?;
-    }
+    note_unaffected(&fleet, prefix_flag.as_ref(), session)?;
     if is_freeze && any_succeeded {
         let scope_flag = match scope {
             Some(namespace) => format!("-n {namespace}"),
@@ -127,6 +119,24 @@ pub(super) async fn run(
         session.out.print_note(format!("hint: kubectl release resume --all {scope_flag}"))?;
     }
     Ok(exit)
+}
+
+/// Says that there are no targets, or which ones keep a hold of their own.
+fn note_unaffected(
+    fleet: &Fleet,
+    prefix_flag: Option<&AnnotationPrefix>,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
+    if fleet.targets.is_empty() {
+        session.out.print_note("No targets found.")?;
+    }
+
+    let still_held = held_targets(fleet, prefix_flag);
+    if !still_held.is_empty() {
+        let names = still_held.join(", ");
+        session.out.print_note(format!("note: these keep their own hold: {names}"))?;
+    }
+    Ok(())
 }
 
 /// Returns each annotation prefix that the targets use, because two operators may read different

@@ -21,6 +21,7 @@ use crate::{
     split, verify,
 };
 
+/// Returns the manifests for Helm. The result is borrowed if they are the unchanged input.
 pub(super) fn apply<'i>(
     run: &Run<'_>,
     manifest: &Manifest<'i>,
@@ -54,29 +55,38 @@ pub(super) fn apply<'i>(
         }
     }
 
-    let mut output = spliced.bytes;
-    let comments: Vec<_> = decisions
-        .chart_values
-        .iter()
-        .map(|(document, chart_value)| (*document, chart_value.to_comment()))
-        .collect();
-    if !comments.is_empty() {
-        let commented = splice::add_comments(&output, &comments);
-        verify::check_same_values(&output, &commented)
-            .map_err(|error| RunError::Edit { cause: error.into(), advice })?;
-        output = commented.into();
-    }
+    let mut output = record_chart_values(spliced.bytes, decisions, advice)?;
     if run.context.signs()
         && let Some(signed) = signature::sign(&output)
     {
         output = signed.into();
     }
 
-    // Borrowed output is the unchanged input.
     if let Cow::Owned(output) = &output {
         check_document_count(manifest, output)?;
     }
     Ok(output)
+}
+
+/// Adds a comment with the chart's own value for each kept one, which the next upgrade reads.
+fn record_chart_values<'i>(
+    output: Cow<'i, [u8]>,
+    decisions: &Decisions<'_>,
+    advice: &'static str,
+) -> Result<Cow<'i, [u8]>, RunError> {
+    let comments: Vec<_> = decisions
+        .chart_values
+        .iter()
+        .map(|(document, chart_value)| (*document, chart_value.to_comment()))
+        .collect();
+    if comments.is_empty() {
+        return Ok(output);
+    }
+
+    let commented = splice::add_comments(&output, &comments);
+    verify::check_same_values(&output, &commented)
+        .map_err(|error| RunError::Edit { cause: error.into(), advice })?;
+    Ok(commented.into())
 }
 
 /// Returns a note if a field could not be stripped and was preserved instead.

@@ -16,7 +16,7 @@ const PAGE_SIZE: u32 = 100;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClaimedScaledObject {
     pub namespace: String,
-    pub claim: ClaimFacts,
+    pub facts: ClaimFacts,
     /// Whether our field manager owns any of the pause's annotations.
     pub is_owned: bool,
     /// Annotations that remain from a claim, and that our field manager no longer owns.
@@ -57,20 +57,20 @@ impl PauseKeys {
         let metadata = &object.metadata;
         let namespace = metadata.namespace.clone().unwrap_or_default();
         let is_owned = self.owns_any(metadata);
-        if let Some(claim) = self.claim(metadata) {
+        if let Some(facts) = self.claim(metadata) {
             return Some(ClaimedScaledObject {
                 namespace,
-                claim,
+                facts,
                 is_owned,
                 left_over_keys: Vec::new(),
             });
         }
 
         let left_over_keys = self.left_over_keys(metadata);
-        let claim = self.read_annotations(metadata)?;
+        let facts = self.read_annotations(metadata)?;
         if left_over_keys.is_empty() {
             return None;
         }
-        Some(ClaimedScaledObject { namespace, claim, is_owned: false, left_over_keys })
+        Some(ClaimedScaledObject { namespace, facts, is_owned: false, left_over_keys })
     }
 }

@@ -60,7 +60,8 @@ pub(super) fn check_gate(
     let Some(template) = group::migration_template(target, tag(release)) else {
         return Continue(());
     };
-    if let Some(Err(message)) = own_record {
+    if let Some(Err(damaged)) = own_record {
+        let message = damaged.to_string();
         findings.stop_at_gate(tag(release), Gate::WaitingForMigration, message.clone());
         findings.stall(Stall::MigrationCannotStart, message);
         return Break(StageOutcome::Idle);

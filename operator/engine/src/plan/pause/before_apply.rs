@@ -150,6 +150,7 @@ fn pause_state(
         }
     };
 
+    // A claim for another mode or Release is replaced. A rollback keeps the failed update's claim.
     let has_other_mode = ours.and_then(|ours| ours.mode).is_some_and(|mode| mode != request.mode);
     let usable_claim = claim.filter(|claim| {
         !has_other_mode && (is_rollback(intent) || claim.release == intent.release)
@@ -160,6 +161,7 @@ fn pause_state(
         return PauseState::must_claim(facts, now, event);
     };
 
+    // Somebody has removed the pause, although its claim is still there.
     if facts.our_pause(request.mode).is_none() {
         if now >= until && !is_required(request, intent) {
             let cause = format!("somebody keeps removing the pause of the ScaledObject {name}");

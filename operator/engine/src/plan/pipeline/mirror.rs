@@ -144,8 +144,8 @@ impl Pipeline<'_> {
         }
     }
 
-    /// Stores which Release this one replaces, before its first activation. Doing so while the
-    /// other one is still active matters when several Releases take turns within one second, because
+    /// Stores which Release this one replaces, before its first activation. Belay does so while the
+    /// other one is still active, because several Releases may take turns within one second, and
     /// their times could not tell their order afterwards.
     fn record_predecessor(&self, release: &Release) -> Option<Step> {
         if last_activation(release).is_some() {

@@ -47,8 +47,8 @@ pub(super) fn record(
 
     let facts = &target.workload.rollout;
     let crash_loop = find_crash_loop(target, findings);
-    let is_short = facts.available < facts.wanted || facts.is_unfinished();
-    if target.has_pods() && (is_short || crash_loop.is_some()) {
+    let lacks_pods = facts.available < facts.wanted || facts.is_unfinished();
+    if target.has_pods() && (lacks_pods || crash_loop.is_some()) {
         findings.watch_pods();
     }
 
@@ -88,21 +88,31 @@ fn find_crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<Crash
         return None;
     }
 
-    let known = target.stored_conditions.note(Note::CrashLoop);
-    let since = known.map_or(target.now, |note| note.since);
+    let noted = target.stored_conditions.note(Note::CrashLoop);
+    let since = noted.map_or(target.now, |note| note.since);
+
     let crash_loop = if let Some(pods) = target.pods() {
-        let settle = known.is_some().then_some(target.settings.timings.early_failure_after);
-        let crash_loops = health::find_crash_loops(pods, settle, target.now);
+        // A loop that is already noted ends only when its container has run for some time.
+        let min_uptime =
+            if noted.is_some() { Some(target.settings.timings.early_failure_after) } else { None };
+        let crash_loops = health::find_crash_loops(pods, min_uptime, target.now);
         findings.wake_if_set(crash_loops.wake);
-        let facts = &target.workload.rollout;
-        let tolerated = facts.max_unavailable.min(facts.wanted.saturating_sub(1));
-        let is_outage = Some(crash_loops.pods.len() > tolerated.try_into().unwrap_or_default());
+
+        let is_outage = Some(crash_loops.pods.len() > spare_pods(target));
         CrashLoop { message: crash_loops.pods.into_iter().min()?, since, is_outage }
     } else {
-        CrashLoop { message: known?.message.to_owned(), since, is_outage: None }
+        CrashLoop { message: noted?.message.to_owned(), since, is_outage: None }
     };
+
     findings.note(Note::CrashLoop, &crash_loop.message);
     Some(crash_loop)
+}
+
+/// How many pods may be down without an outage: as many as the strategy allows, but never all.
+fn spare_pods(target: &Target<'_>) -> usize {
+    let facts = &target.workload.rollout;
+    let all_but_one = facts.wanted.saturating_sub(1);
+    facts.max_unavailable.min(all_but_one).try_into().unwrap_or_default()
 }
 
 /// How the pods are doing, while the Release's `Available` is true.
@@ -118,21 +128,26 @@ fn health_before_loss(
         return PodHealth::Failing(message.clone());
     }
 
-    let baked = condition(active, "Healthy")
-        .map_or(Timestamp::MIN, |healthy| healthy.last_transition_time.0);
-    let Some(lost) = availability_since(target, ConditionStatus::False) else {
+    let Some(unavailable_since) = availability_since(target, ConditionStatus::False) else {
         return PodHealth::Serving;
     };
-    if !findings.is_due_or_wake(time::plus(lost.max(baked), LOST_AFTER), target.now) {
+    // Time before the end of the bake does not count, because the verdict has covered it.
+    let bake_end = condition(active, "Healthy")
+        .map_or(Timestamp::MIN, |healthy| healthy.last_transition_time.0);
+    let lost_at = unavailable_since.max(bake_end);
+    if !findings.is_due_or_wake(time::plus(lost_at, LOST_AFTER), target.now) {
         return PodHealth::Serving;
     }
 
-    let overdue = if target.observed.limitations.pods_pending {
-        Some(time::after(lost.max(baked), target.config.deadline))
+    // New pods, as after a scale-up, get the whole deadline to start. Until the pods have been
+    // listed, they may be such pods.
+    let deadline = target.config.deadline;
+    let starting_until = if target.observed.limitations.pods_pending {
+        Some(time::after(lost_at, deadline))
     } else {
-        health::starting_until(target.pods().unwrap_or_default(), baked, target.config.deadline)
+        health::starting_until(target.pods().unwrap_or_default(), bake_end, deadline)
     };
-    if overdue.is_some_and(|overdue| !findings.is_due_or_wake(overdue, target.now)) {
+    if starting_until.is_some_and(|until| !findings.is_due_or_wake(until, target.now)) {
         return PodHealth::Starting;
     }
     PodHealth::Failing(UNAVAILABLE.to_owned())

@@ -19,7 +19,7 @@ use super::{
     warn_unchecked,
 };
 use crate::{
-    Error, Exit, Session,
+    Cluster, Error, Exit, Session,
     cli::output::Format,
     error::ErrorClass,
     facts::{diagnosis::Diagnosis, summary::TargetSummary},
@@ -47,6 +47,16 @@ struct Ending {
     note: Option<String>,
 }
 
+/// Reads the parts that earlier frames skip, because the final frame's advice depends on the other
+/// members and on a freeze. Returns `snapshot` if the target can no longer be read.
+async fn complete_for_final_frame(cluster: &Cluster, snapshot: Snapshot) -> Snapshot {
+    let parts =
+        SnapshotParts { member_snapshots: true, surroundings: true, rollbacks: true, ..BASIC };
+    let complete = cluster.read_snapshot(&snapshot.namespace, &snapshot.name, parts).await;
+    if complete.target().is_some() { complete } else { snapshot }
+}
+
+/// Shows the target after each change, until the wait ends, the time is up or the user interrupts.
 pub(super) async fn run(
     args: &StatusArgs,
     name: &str,
@@ -75,6 +85,7 @@ pub(super) async fn run(
 
     loop {
         let view = TargetView::new(&snapshot, session.global.annotation_prefix.as_ref());
+        // Right after `resume`, the status may still show what was resumed. That ends no wait.
         let is_resuming = args.until != Some(Until::Held)
             && started.elapsed() < RESUME_GRACE
             && view.predates_resume(&cluster).await;
@@ -86,18 +97,7 @@ pub(super) async fn run(
         }
 
         if ending.is_some() && matches!(presentation, Presentation::Frames(_)) {
-            // The final frame includes the parts that earlier frames skip, because its advice
-            // depends on the other members and on a freeze.
-            let parts = SnapshotParts {
-                member_snapshots: true,
-                surroundings: true,
-                rollbacks: true,
-                ..BASIC
-            };
-            let complete = cluster.read_snapshot(&namespace, name, parts).await;
-            if complete.target().is_some() {
-                snapshot = complete;
-            }
+            snapshot = complete_for_final_frame(&cluster, snapshot).await;
         }
 
         if !matches!(presentation, Presentation::Frames(_)) {
