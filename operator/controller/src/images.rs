@@ -102,6 +102,7 @@ impl ImageChecker {
     pub(crate) fn lock_for(&self, image: &str) -> Arc<tokio::sync::Mutex<()>> {
         let registry = Image::parse(image).map(|image| image.registry().to_owned());
         let mut locks = self.digest_locks.lock().unwrap_or_else(PoisonError::into_inner);
+        // Drop the locks that no task holds or waits for.
         locks.retain(|_, lock| Arc::strong_count(lock) > 1);
         locks.entry(registry.unwrap_or_default()).or_default().clone()
     }
@@ -242,6 +243,7 @@ impl ImageChecker {
         let missing_platforms = if is_index {
             unsupported_platforms(&nodes, |node| present.iter().any(|member| runs_on(member, node)))
         } else if platforms.is_empty() {
+            // The image names no platform, so nothing shows that a node cannot run it.
             Vec::new()
         } else {
             unsupported_platforms(&nodes, |node| {
@@ -293,6 +295,8 @@ fn unsupported_platforms(
     unsupported.map(|(os, architecture)| format!("{os}/{architecture}")).collect()
 }
 
+/// Whether a member of an index can run on a node. A member that names no platform is assumed to
+/// run on every node.
 fn runs_on(member: &IndexMember, node: &NodePlatform) -> bool {
     member.platform.as_ref().is_none_or(|platform| is_platform_of(platform, node))
 }

@@ -34,6 +34,7 @@ async fn listen_on_all(dual_stack: io::Result<TcpSocket>, port: u16) -> io::Resu
         socket.listen(BACKLOG)
     });
     match bound {
+        // A port that is in use does not mean that IPv6 is missing, so that error is returned.
         Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
             tracing::info!(%error, port, "IPv6 is not available; listening on IPv4 only");
             TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await

@@ -179,6 +179,8 @@ impl Block {
             return false;
         }
 
+        // The tests are negated so that a version which cannot be compared with an end stays
+        // blocked.
         let lower_end = to.rank(pattern);
         !rank.is_above(&self.from.rank(pattern))
             && !rank.is_below(&lower_end)
@@ -194,6 +196,8 @@ impl Block {
 
         let Some(last_patch) = &self.last_patch else { return false };
         let last_patch = Rank::from_tag(last_patch, pattern, None);
+        // Only a final release with a higher patch number counts. A tag that differs from
+        // `last_patch` only in its suffix does not show that it came later.
         rank.comparable_versions(&last_patch).is_some_and(|(own, last)| {
             own.is_same_minor_as(last)
                 && own > last

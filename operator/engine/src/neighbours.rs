@@ -77,6 +77,8 @@ pub fn rolled_back_version<'r>(
 ) -> Option<(Source, &'r str)> {
     let block = parse_block(release, prefix)?;
     let last = last_activation(release)?;
+    // A block without `to` was not followed by a rollback. The other two tests show that the
+    // blocked run is the last one, and that it has ended.
     if block.to.is_none() || block.ordinal != last.ordinal || last.end_time.is_none() {
         return None;
     }
@@ -94,6 +96,8 @@ fn parse_block(release: &Release, prefix: &AnnotationPrefix) -> Option<Block> {
 fn failed_by_itself(release: &Release, prefix: &AnnotationPrefix) -> bool {
     has_failed(release)
         && parse_block(release, prefix).is_some_and(|block| {
+            // The Release alone does not say whether its target has `fail-fast`, so the default
+            // applies.
             let fail_fast = false;
             let ran_out_of_tries = block.count >= EARLIER_MAX_TRIES
                 && Evidence::from_release(release, fail_fast) != Evidence::Faulty;

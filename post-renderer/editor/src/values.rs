@@ -55,6 +55,8 @@ pub fn set(file: &str, path: &FieldPath, value: &str) -> Result<String, SetError
     let changes = edit.changes().map_err(impossible)?;
 
     let edited = String::from_utf8(replace(edit.input, changes)).map_err(|_| SetError::Invalid)?;
+    // The second parser rejects some YAML that Helm accepts, so the edit is blamed only if that
+    // parser could read the file before.
     if verify::is_readable(file) && !verify::is_readable(&edited) {
         return Err(SetError::Invalid);
     }
@@ -118,6 +120,8 @@ impl ValueEdit<'_> {
 
     fn add_in_flow(&self, layout: &Layout) -> Replacement {
         match layout.entries.last() {
+            // An entry without a value may even lack its colon, so nothing is appended to it. The
+            // new entry then goes first.
             Some(last) if last.form != Form::Empty => {
                 Replacement::insert(last.value.end, format!(", {}", self.flow_entry()))
             }

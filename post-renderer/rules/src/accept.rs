@@ -60,6 +60,8 @@ pub fn decide(
         decision => decision.image()?,
     };
 
+    // The operator may have added a digest to the chart's tag. That is still the chart's version,
+    // so there is nothing to accept.
     if verdict.is_accepted || chart == running || is_pinned(chart, running) {
         return None;
     }

@@ -40,9 +40,12 @@ impl Setting<'_> {
         if self.chart == self.live {
             return None;
         }
+        // A missing annotation was removed by hand only if the deployed revision had set it.
+        // Otherwise the chart is adding or changing the setting.
         if self.live.is_none() {
             return if self.is_unchanged { Some(Effect::Restores) } else { None };
         }
+        // Helm leaves a person's annotation alone if the chart lacks it and no patch deletes it.
         if !self.is_by_hand || (self.chart.is_none() && !self.was_in_manifest) {
             return None;
         }

@@ -112,6 +112,8 @@ impl FieldVerdict {
             });
         }
 
+        // An HPA never starts a workload that has 0 replicas, so a person must. There is no need if
+        // KEDA will start it, or if the chart wants it stopped too.
         let stays_stopped = self.decision.keeps()
             && self.path == replicas::path()
             && self.live == 0

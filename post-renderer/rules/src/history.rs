@@ -255,6 +255,8 @@ impl<'h> PreviousObject<'h> {
         }
 
         let stored = self.stored(field.path);
+        // A stored value that the chart still renders counts as the chart's, even without a
+        // comment. Only a different one raises the question of who wrote it.
         if stored != field.chart {
             if self.stored.has_damaged_chart_value {
                 return Err(UnknownPrevious::Damaged(revision));
@@ -284,6 +286,8 @@ impl<'h> PreviousObject<'h> {
         let stored = self.stored(path);
         let is_from_chart =
             stored.as_str().is_some_and(|stored| record.has_probably_rendered(stored));
+        // A signed revision would have a comment on an edited image, and in an install an older
+        // `belay` had no image to keep. In both, the stored image is therefore the chart's.
         if self.revision.is_signed || record.revision == 1 || is_from_chart {
             if stored == image { ChartChange::No } else { ChartChange::Yes }
         } else if record.has_probably_rendered(image) {

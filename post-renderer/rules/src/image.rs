@@ -73,6 +73,7 @@ fn fail(question: &ImageQuestion<'_>, why: &str) -> ImageVerdict {
 
 /// Returns a message if the object belongs to another Helm release.
 fn describe_other_release(object: &LiveObject, settings: &Settings) -> Option<String> {
+    // A name that is unknown on either side does not prove that the release is another one.
     let differs = |live: &Option<String>, ours: &Option<String>| {
         live.is_some() && ours.is_some() && live != ours
     };
@@ -311,6 +312,8 @@ fn repository_change(
             "{change}, accepted this once by --accept-repository: Helm installs {chart}"
         )));
     }
+    // A mirror is not another repository, so the live image stays. This check comes after the
+    // option, because `--accept-repository` is also how users switch to the mirror.
     if wanted.is_mirror_ignoring_prefix(live) {
         return None;
     }

@@ -192,6 +192,10 @@ impl<'a> Follower<'a> {
             revision.stored(path) == live && revision.change_of(path, image) == ChartChange::No
         });
 
+        // A Job that has the chart's image needs a decision only so that it does not get the
+        // workload's. A Job with another image keeps it if the chart has not changed its own, or if
+        // no revision has the Job. If the change is unknown, it keeps it only if a workload keeps
+        // its live image too, since `belay` may then have given the Job that image.
         let stays = if live == image {
             has_leader
         } else {
@@ -254,6 +258,7 @@ impl<'a> Follower<'a> {
         }
 
         let mut warning = None;
+        // With an unchanged chart, the warning would be repeated at every upgrade.
         if !is_same && *change != ChartChange::No {
             warning = Some(format!(
                 "gets {} instead of the chart's {image}; each upgrade gives it the image that \

@@ -203,6 +203,7 @@ pub fn decide_like_rest_of_pod(
     let chart = question.chart_image?;
     let is_ahead = is_higher(chart, leader);
     let joins = match following {
+        // An init container must not run ahead of its pod, even if Belay does not follow it.
         Following::No => is_init && is_ahead,
         // A container that already runs the chart's image is left alone. Otherwise the first
         // upgrade with a newer `belay` would start a rollout.

@@ -76,6 +76,8 @@ impl WorkloadUpgrade<'_> {
             }
         }
 
+        // An earlier mark that lists images must be replaced, even by an empty one. Otherwise the
+        // operator would still take those images for an accident.
         let writes_an_image = self.containers.iter().any(|container| container.output.is_some());
         let is_earlier_empty = self.earlier_mark.as_ref().is_none_or(|mark| mark.images.is_empty());
         if images.is_empty()
@@ -86,6 +88,8 @@ impl WorkloadUpgrade<'_> {
             return None;
         }
 
+        // The guard must let Helm write the accepted image, and also whatever a rollback of this
+        // upgrade restores.
         let mut unguarded = BTreeSet::new();
         if self.is_guarded && !accepted.is_empty() {
             unguarded.extend(accepted.iter().chain(&images).chain(&keeps).copied());

@@ -63,6 +63,8 @@ impl Comparison {
                 // Images have their own rule. Only a manager that `--keep-owner` names overrides
                 // it.
                 let is_image = self.is_workload_image(&path);
+                // A value that equals the chart's need not be kept, but `decide` may have to record
+                // it in a comment.
                 let is_shared = if chart == live {
                     !is_image && !self.owners(&path).iter().any(|owner| settings.is_helm(owner))
                 } else {
@@ -112,6 +114,7 @@ impl Comparison {
                 Some(reported) => {
                     reported.iter().any(|conflict| conflict.field == path.api_spelling())
                 }
+                // A map whose entries have their own owners does not conflict as a whole.
                 None => self.is_atomic(path),
             };
             // Server-side apply ignores a null map, but a client-side patch empties it.
@@ -149,6 +152,8 @@ impl Comparison {
         previous: Result<PreviousObject<'_>, UnknownPrevious>,
         settings: &Settings,
     ) -> FieldVerdict {
+        // An image gets here only if `--keep-owner` names its manager. Like the operator's images,
+        // it is then kept even if the chart has changed it.
         if self.is_workload_image(&path) {
             return field.verdict(settings.how_to_keep(), path, "");
         }
@@ -177,6 +182,7 @@ impl Comparison {
                 );
                 return field.verdict(FieldDecision::Pass, path, &detail);
             }
+            // These owners, such as autoscalers, must not be reset because of a mere doubt.
             Err(why) if was_always_kept => Some(why),
             Err(why) => {
                 let warning = Some(format!(
@@ -243,6 +249,7 @@ impl Comparison {
         }
 
         let is_same = rendered?.matches(&field.chart);
+        // If a failed revision never delivered this value, the chart's change is still due.
         if is_same {
             previous.check_applied(path)?;
         }

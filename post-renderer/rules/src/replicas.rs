@@ -113,6 +113,8 @@ impl Replicas {
         let field = CurrentField { path: &path(), chart: &self.chart, owners: &self.owners };
         let says_zero = self.chart == 0;
         let is_by_hand = self.is_owned_only_by(|owner| !is_controller(owner.manager()));
+        // Only KEDA starts a workload from 0 by itself. Without KEDA, or if a person has started
+        // it, the chart's 0 stops it again, whatever the chart said last time.
         if says_zero && (!autoscaler.is_keda || is_by_hand) {
             return Ok(true);
         }
@@ -206,6 +208,7 @@ fn as_autoscaler(object: &Value, kind: &str, name: &str) -> Option<Autoscaler> {
 
     let reference = &object["spec"]["scaleTargetRef"];
     let target = |key: &str| reference[key].as_str().filter(|text| !text.is_empty());
+    // A ScaledObject may omit the API version and the kind, and then means a Deployment.
     let targets_workload = target("apiVersion").is_none_or(|version| group_of(version) == "apps")
         && target("kind").unwrap_or("Deployment") == kind
         && target("name") == Some(name);
@@ -260,6 +263,7 @@ pub fn is_outgoing<'h>(
         Some(history) => {
             history.current_objects().any(|stored| history.is_same_object(stored.object(), &object))
         }
+        // Without Helm's records, only the annotation shows that the autoscaler is this release's.
         None => release.is_some() && release == settings.release.as_deref(),
     }
 }

@@ -284,6 +284,8 @@ impl<'a> Chart<'a> {
             let Some(repo) = workload.setting(AnnotationKey::Repo) else { continue };
             let Some(image) = followed_image(workload) else { continue };
             let choice = workload.container_choice();
+            // An image from another repository than the annotations name is not built from the
+            // source. It must not become the one with which the other workloads are compared.
             if choice
                 .repository()
                 .is_some_and(|named| !named.is_mirror_ignoring_prefix(image.repository()))

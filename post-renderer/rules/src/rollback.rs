@@ -111,6 +111,8 @@ impl Upgrade<'_> {
         let (is_certain, cause) = match self.find_loss(&mut lost, settings) {
             Ok(Some(cause)) => (true, cause.to_owned()),
             Ok(None) if settings.may_vanish => {
+                // `find_loss` has emptied the list, but a deleted object loses every stripped
+                // field.
                 lost = stripped_fields(self.previous);
                 (false, "the object may be deleted during this upgrade, as by a hook".to_owned())
             }
@@ -210,6 +212,9 @@ impl Upgrade<'_> {
 
     /// Whether the rollback would lose one stripped field.
     fn loses(self, path: &FieldPath, comparison: &Comparison, settings: &Settings) -> bool {
+        // This upgrade writes the field again, so the rollback drops it from Helm's manifest. It
+        // survives that only under server-side apply, and only if another manager still owns it. A
+        // write that changes the value takes the field from its other owners.
         if let Some(value) = path.value_in(&comparison.body) {
             return self.rolls_back_client_side
                 || path.value_in(&comparison.live) != Some(value)

@@ -276,6 +276,8 @@ impl LiveWorkload {
             AfterUpgrade::Followed { is_followed_now } => {
                 // A rollback that creates the workload again brings back the kept image, but
                 // neither the operator's annotation nor its ownership.
+                // A container without a live image is one that this upgrade adds. It is not
+                // followed yet, but counts as updated if its workload is.
                 let was_updated = has(AnnotationKey::Repo)
                     && (is_followed_now || image.is_none())
                     && (has(AnnotationKey::Release) || image.is_some_and(was_kept));

@@ -106,6 +106,7 @@ impl Cluster {
                 Some(resource) if !object.name.is_empty() => {
                     self.read_object(*object, resource).await
                 }
+                // No live object can exist if its kind is not served or it has no name.
                 _ => Ok(None),
             }
         });

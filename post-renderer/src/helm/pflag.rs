@@ -146,6 +146,8 @@ impl<'a> ArgumentReader<'_, 'a> {
         }
 
         let Some(flag) = flag else {
+            // pflag treats an undeclared `--help` or `-h` as an error even where it skips other
+            // unknown flags, so Helm's first pass ends here.
             if self.scope == Scope::Root && name == "help" {
                 return Err(ParseProblem::UnknownFlag { argument: self.position });
             }

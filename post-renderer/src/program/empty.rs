@@ -62,6 +62,8 @@ fn may_delete(
     }
 
     let (_, observed) = observe(context, manifest, &[], report)?;
+    // Empty output deletes nothing if the release is new or has no objects. If the records cannot
+    // be read, the release counts as having objects.
     let is_empty = observed
         .parse_history(|_| true)
         .is_ok_and(|history| history.current_objects().next().is_none());

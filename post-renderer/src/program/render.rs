@@ -31,6 +31,8 @@ pub(super) fn render<'i>(
     if !context.cli.offline
         && let Cow::Owned(annotated) = edit::annotations::copy_from_pods(&manifest, report)?
     {
+        // The copied annotations move the byte offsets, and the decisions must see them, so the
+        // manifests are scanned again.
         let manifest = scan::read(&annotated, prefix)?;
         return Ok(keep_fields(context, &manifest, report)?.into_owned().into());
     }

@@ -55,11 +55,14 @@ pub async fn list_analysis_templates(
                 }
             }
             Err(error) if error.is_bad_request() => {
+                // The API server rejects the selector, so a retry would not help. The plan reports
+                // it, and the other queries still count.
                 templates.bad_selector = Some(error_chain(&error));
             }
             Err(error) if error.is_not_found() => {
                 return Err(TemplatesUnknown {
                     message: format!("the cluster has no {kind}s: install Argo Rollouts"),
+                    // If an earlier query has found a template, that template may still apply.
                     is_not_installed: templates.found.is_empty(),
                 });
             }

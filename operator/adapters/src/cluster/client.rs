@@ -40,6 +40,8 @@ pub fn build_transport(config: &kube::Config) -> kube::Result<Transport> {
         agent: USER_AGENT,
         proxy: None,
         retry_for: Duration::ZERO,
+        // The API server allows 100 concurrent requests on an HTTP/2 connection, and the operator
+        // may have more watches than that.
         uses_http2: false,
     };
     belay_connect::build_transport(&config, options).map_err(kube::Error::Service)

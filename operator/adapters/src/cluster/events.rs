@@ -32,7 +32,7 @@ struct Batch {
 
 impl Events {
     /// Returns the queue, and a future that publishes its events until the queue is dropped.
-    /// `instance` is the name of the operator's pod.
+    /// `instance` identifies the operator in each event.
     pub fn new(
         client: Client,
         controller: &str,

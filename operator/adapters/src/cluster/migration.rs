@@ -54,6 +54,8 @@ impl MigrationReader<'_> {
         let mut job = JobFacts::from_job(&object);
         let mut earlier_pod = None;
         match job.state {
+            // The Job has not been started yet, and it must wait for the pods of earlier
+            // migrations.
             JobState::New => earlier_pod = self.find_earlier_pod(&query.job).await?,
             // Pods only add detail to a message, so the Job's result does not wait for them.
             JobState::Running | JobState::Failed(_) => {

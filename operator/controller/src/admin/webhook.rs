@@ -83,6 +83,8 @@ impl<F: Fn(Hint) + Send + Sync + 'static> Handler for WebhookReceiver<F> {
             // The response does not reveal whether the repository is followed.
             Ok(()) => response::text(StatusCode::ACCEPTED, "accepted"),
             Err(Rejection { status, message }) => {
+                // Strangers may use this port, so only a request that claims to be from GitHub is
+                // worth a warning.
                 if is_delivery {
                     tracing::warn!(why = message, "a webhook delivery was refused");
                 }

@@ -117,6 +117,8 @@ fn host_policy(run: &Run) -> Result<HostPolicy, ConfigError> {
         hosts = hosts.closed(registries.clone());
     }
 
+    // A host that is allowed only for notifications must not be contacted for a registry. A
+    // tenant's registry could name it as its token server, and read the response.
     let webhooks = run.notify_dir.iter().map(|folder| folder.join("url"));
     Ok(hosts.without_webhooks(webhooks.collect(), registries))
 }

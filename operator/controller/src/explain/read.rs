@@ -44,6 +44,7 @@ pub(super) async fn releases(
     }
 
     let repo = &query.repo;
+    // The user reads with their own credential, so no rule on private repositories applies.
     let access = RepoAccess { may_be_private: true, is_anonymous };
     let last_poll = LastPoll { next_due: result.started_at, result, is_quota_low: false };
     let fact = source_fact(&last_poll, &query, access);

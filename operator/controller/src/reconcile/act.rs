@@ -68,6 +68,8 @@ impl Operator {
                 return ReconcileOutcome::Nothing;
             }
             Step::Apply(Intent { reason: ApplyReason::Update, .. }) | Step::WriteJob(_) => {
+                // The cached namespace may not show a new freeze yet. Other applies skip this read,
+                // because a freeze does not stop a rollback.
                 let namespace = self.namespaces.read(key.namespace()).await;
                 if namespace.is_unknown() {
                     self.queue.enqueue_after(key, NAMESPACE_RETRY_DELAY);
@@ -102,6 +104,8 @@ impl Operator {
     /// Sends the write of a step, and handles its result.
     async fn write(&self, key: &Key, scope: WriteScope<'_>, step: &Step) -> ReconcileOutcome {
         let kind = step_name(step);
+        // The image check does not cover every apply: a Rollback skips it, and anyone may have
+        // written the images of a Release. So the registry rules are checked here too.
         if let Step::Apply(intent) = step
             && let Some(cause) = self.refusal_of_forbidden_image(intent)
         {
@@ -118,6 +122,7 @@ impl Operator {
             self.memory.if_present(key, |state| state.scaler_reads.clear());
         }
         if matches!(step, Step::WriteJob(_)) {
+            // The write may have changed the Job even if it failed, so the Job is read again.
             self.memory.if_present(key, |state| state.migration_reads.clear());
         }
 
@@ -278,6 +283,7 @@ impl Operator {
         match step {
             Step::ReleaseStatus { name, .. } => {
                 let release = self.stores.release(namespace, name)?;
+                // A backup is restored only into an object that has no status.
                 if release.status.is_some() {
                     return None;
                 }
@@ -400,6 +406,7 @@ impl Operator {
                 time_between(self.clock.now(), until).max(CONFLICT_RETRY_DELAY)
             }
             ErrorClass::Gone => {
+                // Nothing can be written to the namespace any more, so there is no retry.
                 tracing::debug!(error = error_chain(error), "the namespace is being deleted");
                 return ReconcileOutcome::Failed;
             }

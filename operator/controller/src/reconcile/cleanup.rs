@@ -50,6 +50,7 @@ impl Operator {
             });
         }
 
+        // While there is a workload, its plan renews or ends the pauses.
         if snapshot.workload.is_some() {
             return None;
         }

@@ -183,6 +183,8 @@ impl Operator {
 
     fn observe_neighbours(&self, snapshot: &mut Snapshot, prefetched: &Prefetched) -> Neighbours {
         let mut rolling = take(&mut snapshot.rolling_elsewhere);
+        // A rollout that was just decided does not show in a Release yet, but it already takes a
+        // slot.
         for other in self.slots.starting_targets() {
             if Some(&other) != snapshot.target.as_ref() && self.stores.is_followed(&other) {
                 rolling.insert(other);

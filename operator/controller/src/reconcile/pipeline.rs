@@ -30,6 +30,7 @@ impl Operator {
             .all(|rollback| rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal));
         let (deployment, probe) = self.memory.with(key, |state| {
             let calls = &mut state.driver_calls;
+            // An answer is kept only while a Rollback or a policy can still use it.
             calls.retain_answers(|call, _| match call {
                 DriverCall::Deploy => !all_ended,
                 DriverCall::Probe => !automation.policies.is_empty(),

@@ -65,6 +65,7 @@ impl Operator {
         }
 
         let must_wait = plan.demand.is_adoption && !self.memory.may_watch_pods(key, MAX_ADOPTIONS);
+        // The plan of a target that must wait is discarded, so it must not hold or wait for a slot.
         let demand = if must_wait { SharedLimitDemand::default() } else { plan.demand };
         if let Some(target) = key.target()
             && let Some(next) = self.slots.update(target, demand)

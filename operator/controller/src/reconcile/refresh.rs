@@ -219,6 +219,7 @@ impl Operator {
             return Ok(false);
         }
 
+        // The watch may have reported a deletion, or a new Release of this name, in the meantime.
         let stored = self.stores.release(namespace, name);
         if stored.is_some_and(|stored| stored.metadata.uid == cached.metadata.uid) {
             match live {

@@ -40,6 +40,7 @@ impl Operator {
         plan: &Plan,
     ) {
         if prefetched.held_lease.is_some() {
+            // The other operator's Lease is not watched, so no event reports that it has expired.
             self.queue.enqueue_after(key, LEASE_CHECK_INTERVAL);
         }
         self.watch_pods(key, snapshot, plan.watches_pods);
@@ -137,6 +138,7 @@ impl Operator {
     fn look_up_image(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
         let Some(mut check) = build_image_check(snapshot, image) else { return };
         check.platforms = self.stores.platforms(&check.workload.placement);
+        // Only a target that follows a registry uses the date and the details of an image.
         check.needs_details =
             key.target().is_some_and(|target| self.tag_poller.is_followed_by(target));
         self.memory.with(key, |state| self.drop_old_answers(&mut state.image_checks, image));

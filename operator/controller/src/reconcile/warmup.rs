@@ -42,6 +42,7 @@ impl Operator {
     /// can be reconciled now.
     pub(super) async fn warm_up(self: &Arc<Self>, key: &Key) -> bool {
         let Some(target) = key.target() else { return false };
+        // A routine key waits. It is queued again when the list of all Releases ends.
         if self.stores.priority(key) == Priority::Routine && !self.try_early_start(key) {
             return false;
         }

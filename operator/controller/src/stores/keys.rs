@@ -122,6 +122,8 @@ impl Contents {
     ) -> BTreeSet<Key> {
         let mut keys: BTreeSet<_> =
             change.owners.iter().map(|owner| self.key_of_claim(owner)).collect();
+        // KEDA writes the status at every poll, so a change that affects neither a rollout nor a
+        // claim queues nothing.
         if change.affects_rollout || !keys.is_empty() {
             keys.extend(self.workloads.of_scaled_object(id).map(|id| self.key_of(id)));
         }

@@ -14,6 +14,7 @@ impl Contents {
     pub(super) fn priority(&self, target: &TargetId, prefix: &AnnotationPrefix) -> Priority {
         let group = self.target_and_peers(target);
         let mut rollbacks = group.iter().flat_map(|id| self.rollbacks.of_target(id));
+        // A new Rollback has no status yet, and it counts as one that has not ended.
         if rollbacks
             .any(|rollback| !rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal))
         {

@@ -185,6 +185,8 @@ impl Releases {
         if let Some((repo, tag, trial)) = Trial::from_release(release, prefix) {
             let tags = self.trials.entry((id.namespace.clone(), repo)).or_default();
             let trials = tags.entry(tag.to_owned()).or_insert_with(|| Vec::with_capacity(1));
+            // Failures go first, because `failed_elsewhere` looks at the first entry to skip a tag
+            // that has none.
             let index = if matches!(trial, Trial::Failed(_)) { 0 } else { trials.len() };
             trials.insert(index, (name.clone(), trial));
         }

@@ -87,6 +87,8 @@ impl Contents {
                 snapshot.duplicate_of = owner.map(|owner| owner.kind_and_name());
             }
             Key::ScaledObject(id) => {
+                // If a workload names the ScaledObject, that workload's key is responsible for the
+                // claim.
                 if self.workloads.of_scaled_object(id).next().is_none() {
                     snapshot.claims.extend(self.claims.without_target(id).cloned());
                 }

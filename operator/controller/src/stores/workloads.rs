@@ -33,7 +33,8 @@ pub(crate) struct Workload {
     pub(crate) group: Option<String>,
     /// Its source, or `None` if the annotation `repo` is missing or invalid.
     pub(crate) repo: Option<Source>,
-    /// Selects its pods. It is `None` if the selector cannot be written as a query.
+    /// Selects its pods. It is `None` for a CronJob, which has no selector, and for a selector that
+    /// cannot be written as a query.
     pub(crate) pod_selector: Option<PodSelector>,
     pub(crate) placement: Placement,
     pub(crate) pull_secrets: Vec<String>,
@@ -46,6 +47,7 @@ impl Workload {
         let annotations = object.metadata.annotations.as_ref()?;
         // Most workloads of a cluster are not followed, so skip them before their facts are built.
         let has_annotation = |key| annotations.contains_key(&prefix.key(key));
+        // A workload with the annotation `copies` may have `repo` only in its pod template.
         if !has_annotation(AnnotationKey::Repo) && !has_annotation(AnnotationKey::Copies) {
             return None;
         }
@@ -164,6 +166,8 @@ impl Workloads {
     pub(super) fn owner(&self, target: &TargetId) -> Option<&Arc<Workload>> {
         self.with_target(target)
             .filter_map(|id| self.get(id))
+            // A workload with an invalid target name is indexed under its default name, but it
+            // never owns that target.
             .filter(|workload| workload.target.is_some())
             .min_by_key(|workload| oldest_first(workload))
     }

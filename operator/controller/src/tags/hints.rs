@@ -49,6 +49,7 @@ impl Hints {
         let is_hinted = self.due.take_if(|due| is_regular || *due <= now).is_some();
         if is_hinted {
             self.last_poll = Some(now);
+            // The poll counts as one that finds nothing new, until `record_change` says otherwise.
             self.fruitless_polls = self.fruitless_polls.saturating_add(1);
         }
         is_hinted

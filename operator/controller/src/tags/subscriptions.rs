@@ -202,6 +202,8 @@ impl Subscriptions {
         }
 
         let targets = subscription.targets.clone();
+        // A new error does not count as something new that the poll has found, so it does not
+        // shorten the gap between the polls that hints cause.
         if let Some(polled) = self.repositories.get_mut(&request.query.repository)
             && !is_failure
         {

@@ -93,6 +93,7 @@ impl Placeholders<'_> {
         let filled = match word {
             "{t}" => in_namespace(self.target, self.namespace),
             "WORKLOAD" => in_namespace(self.workload?, self.namespace),
+            // These commands name no object, so `-n` goes after this word.
             "analysisruns" | "--all" => in_namespace(word, self.namespace),
             "POD" => {
                 let pod = self.pod?;
@@ -113,6 +114,7 @@ impl Placeholders<'_> {
                 }
                 in_namespace(&format!("job/{}", job.name), Some(job.namespace))
             }
+            // After `--to`, the tag is where a rollback goes, and not a version that waits.
             "TAG" if previous == "--to" => quote(self.held_tag?).into_owned(),
             "TAG" => quote(self.candidate?).into_owned(),
             _ => word.to_owned(),

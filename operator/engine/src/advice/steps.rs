@@ -94,6 +94,8 @@ impl Adviser<'_> {
         if !blocked.known_gate().is_some_and(is_block) {
             return None;
         }
+        // Allowing the version would not end such a stall, so the retry is offered only if the
+        // stall's own steps proposed it.
         if !was_proposed && self.has_stall_that_no_update_ends() {
             return None;
         }
@@ -115,6 +117,8 @@ impl Adviser<'_> {
         next: &[String],
         retry: &mut Option<Retry>,
     ) -> Option<Vec<String>> {
+        // With no pod serving and no plain rollback, the target needs another version even if no
+        // step says so.
         let is_stranded = self.serves_nothing && self.placeholders.instead_of_rollback.is_some();
         if !is_stranded && !next.iter().any(|step| asks_to_publish(step)) {
             return None;
@@ -151,6 +155,7 @@ impl Adviser<'_> {
             let placeholders =
                 Placeholders { candidate: Some(&candidate.tag), ..self.placeholders };
             let mut steps = Explanation::from_reason(gate).commands_for(&placeholders);
+            // The gate's steps also offer `reject`, which would not start the release.
             steps.retain(|step| plugin_verb(step) != Some("reject"));
             Some(steps)
         })
@@ -168,6 +173,7 @@ pub fn stuck_candidate(status: &TargetStatus) -> Option<&CandidateStatus> {
     for candidate in &status.candidates {
         match candidate.known_gate()?.attention() {
             Attention::Needed => return Some(candidate),
+            // These gates do not stop the lower candidates, so the next one is looked at.
             Attention::Ignored | Attention::Mentioned | Attention::Requested => {}
             _ => return None,
         }

@@ -83,6 +83,7 @@ impl Approved {
         release: Option<&Release>,
         prefix: &AnnotationPrefix,
     ) -> bool {
+        // An approval without a list of members does not show who joined later.
         let has_joined =
             !self.members.is_empty() && !self.members.iter().any(|known| known == member);
         if !has_joined {
@@ -90,6 +91,7 @@ impl Approved {
         }
         let Some(release) = release else { return true };
 
+        // An approval is for one attempt, and only for the images that the approver was shown.
         let is_first_attempt =
             last_activation(release).is_none() && failed_migration(release, prefix).is_none();
         is_first_attempt
@@ -122,6 +124,7 @@ pub fn pinned_images(release: &Release, prefix: &AnnotationPrefix) -> Vec<String
             _ => image.asked.clone(),
         })
         .collect();
+    // Without the Release's own images the list stays empty, so that no approval of it is valid.
     if !pinned.is_empty() {
         pinned.extend(Digests::from_release(release, prefix).migration);
     }

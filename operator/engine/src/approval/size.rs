@@ -17,6 +17,8 @@ pub(crate) fn update_size(next: &Rank, running: &Rank) -> Approval {
         Some((next, running)) if major_version(next) != major_version(running) => Approval::Major,
         Some((next, running)) if next.is_same_minor_as(running) => Approval::All,
         Some(_) => Approval::Minor,
+        // If the versions cannot be compared, the update may be of any size, so it gets the
+        // strictest treatment.
         None => Approval::Major,
     }
 }

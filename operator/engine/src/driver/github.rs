@@ -44,6 +44,7 @@ impl GithubDeployment {
             ("rollback_uid", json!(resolved.rollback.metadata.uid)),
             ("attempt", json!(attempt)),
         ];
+        // Belay's fields are added last, so that an option of the same name cannot replace them.
         payload.extend(fields_of_belay.map(|(key, value)| (key.to_owned(), value)));
 
         let destination = resolved.to.metadata.name.as_deref().unwrap_or_default();

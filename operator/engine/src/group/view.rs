@@ -83,6 +83,8 @@ impl GroupView {
         }
 
         for (release, record) in &summary.migrations {
+            // A Job's name follows from the group, so the migration of an earlier group or of the
+            // target alone has another.
             let is_of_group = record.job == job_name(config, tag(release), record.attempt);
             if is_of_group && record.outcome.is_under_way() {
                 self.record_start(tag(release), record.since);

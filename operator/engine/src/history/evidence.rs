@@ -48,6 +48,7 @@ impl Evidence {
                 _ => evidence,
             };
         }
+        // A failed analysis counts against the Release even if its runs were healthy.
         if evidence != Self::Faulty && analysis_failure(release).is_none() {
             return evidence;
         }
@@ -55,6 +56,8 @@ impl Evidence {
         let not_started = reason(release, CONTAINERS_STARTED);
         let is_the_clusters_fault = reason(release, "Healthy")
             .is_some_and(|cause| is_environmental(cause, not_started, fail_fast));
+        // If the previous version's pods did better under the same conditions, the cluster is no
+        // excuse.
         let did_worse = reason(release, AT_FAULT) == Some(AtFaultReason::DidWorse);
         if (is_the_clusters_fault && !did_worse) || excuse(release).is_some() {
             Self::Excused

@@ -121,6 +121,7 @@ impl<'a> History<'a> {
     fn rollback_at(&self, release: &Release, activated: Timestamp) -> Option<&'a Rollback> {
         self.rollbacks.iter().copied().rfind(|rollback| {
             let Some(status) = &rollback.status else { return false };
+            // An attempt is counted before it is made, so a Rollback without one began no run.
             to_release_name(rollback) == Some(name(release))
                 && status.attempt_count.is_some()
                 && status.start_time.as_ref().is_some_and(|began| began.0 <= activated)
@@ -143,6 +144,7 @@ impl<'a> History<'a> {
         loop {
             let Some(previous) = previous_release(current) else { return destinations };
             let Some(release) = self.release(previous) else { break };
+            // The chain has led back to a Release that it has passed, and would never end.
             if visited.iter().any(|visited| is_same(visited, release)) {
                 return destinations;
             }

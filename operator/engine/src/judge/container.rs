@@ -32,6 +32,8 @@ impl ContainerFacts {
             Some(
                 "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "RegistryUnavailable",
             ) => Problem::ImagePull,
+            // The kubelet uses each of the next two reasons both for a fault of the image and for
+            // one of the cluster. Only the message tells them apart.
             Some("CreateContainerConfigError") if self.message_mentions(&["runAsNonRoot"]) => {
                 Problem::ImageCannotRun
             }
@@ -83,6 +85,8 @@ impl ContainerFacts {
         let mut parts = Vec::new();
         if let Some(exit) = &self.exit {
             parts.push(exit.describe());
+            // The status does not say that a probe has failed, so this is a guess from the exit
+            // code. A container that runs out of memory also exits with 137.
             if self.has_liveness_probe
                 && STOPPED_BY_KUBELET.contains(&exit.code)
                 && !exit.is_out_of_memory()

@@ -61,6 +61,8 @@ impl RolloutFacts {
     pub fn is_unfinished(&self) -> bool {
         let has_not_come_up = match &self.kind {
             KindFacts::Deployment => {
+                // `NewReplicaSetAvailable` shows that the rollout did finish, and that the pods
+                // were lost only afterwards.
                 let reason = self.progressing.as_ref().map(|condition| condition.reason.as_str());
                 self.updated > 0 && self.available == 0 && reason != Some("NewReplicaSetAvailable")
             }

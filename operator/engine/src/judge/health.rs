@@ -65,6 +65,8 @@ fn is_looping(
     if container.problem() != Some(Problem::Crash) {
         return false;
     }
+    // A crash loop that is already known goes on. A container that waits shows that the kubelet is
+    // delaying its restart.
     if min_uptime.is_some() || container.waiting.is_some() {
         return true;
     }
@@ -126,6 +128,7 @@ pub(crate) fn starting_until(
 /// Describes a pod of the current template that keeps crashing or cannot pull its image.
 pub(crate) fn describe_pod_that_cannot_run(observed: &[PodFacts]) -> Option<String> {
     pods::new_containers(observed).find_map(|(pod, container)| match container.problem()? {
+        // A missing Secret or an overloaded node is not the image's fault.
         Problem::Config | Problem::Runtime => None,
         Problem::Crash if container.restarts < REPEATED_RESTARTS => None,
         _ => pods::describe_problem(pod, container),

@@ -161,6 +161,7 @@ fn pod_trouble(pod: &PodFacts) -> Option<Trouble> {
             Problem::Config | Problem::ImageCannotRun | Problem::Runtime => TroubleKind::Config,
             Problem::Crash => TroubleKind::Crash,
             Problem::ImagePull => TroubleKind::ImagePull,
+            // This problem is never temporary, so it fails the rollout early instead.
             Problem::InvalidImageName => return None,
         };
         Some(Trouble { kind, message: describe_problem(pod, container)? })
@@ -307,6 +308,8 @@ pub(crate) fn old_pods_remain(pods: &[PodFacts]) -> bool {
 }
 
 fn is_old_and_ending(pod: &PodFacts) -> bool {
+    // An unready pod that was evicted or has lost its node does no work, so the bake need not wait
+    // for it.
     let has_ended = pod.disrupted && !pod.ready;
     !pod.is_new && pod.deleting && !has_ended
 }

@@ -304,6 +304,7 @@ impl Migration<'_> {
             }
         };
 
+        // A problem that needs a person will not clear within seconds, so it is read less often.
         let due = match next {
             MigrationStep::CannotStart(_) | MigrationStep::Overdue(_) => {
                 time::after(answer.read_time(), self.settings.timings.attempt_delay)
@@ -327,6 +328,7 @@ impl Migration<'_> {
         template: &MigrationTemplate,
         tags: MigrationTags<'_>,
     ) -> MigrationStep {
+        // The CronJob is only a template. Unless it is suspended, it also runs on its schedule.
         if !template.is_suspended {
             let problem = "is not suspended; set its spec.suspend to true";
             return self.unsuitable_template(&template.name, problem);

@@ -136,6 +136,8 @@ impl ImageDetails {
     }
 }
 
+/// Whether a label may be shown. The image's publisher chooses it, and it ends up in statuses and
+/// chat messages, and in a list that is split at spaces.
 fn is_plain_word(label: &str) -> bool {
     label.len() <= MAX_LABEL
         && label.starts_with(|first: char| first.is_ascii_alphanumeric())

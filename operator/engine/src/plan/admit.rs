@@ -96,6 +96,8 @@ impl Admission<'_> {
     /// even that they are invalid.
     fn correct_settings(&self, target: Option<&Target<'_>>) -> Option<Plan> {
         let neighbours = self.observed.neighbours.value()?;
+        // The saved settings and the status may be those of another operator or workload, which
+        // must not be overwritten.
         if !self.is_our_record() || neighbours.duplicate_of.is_some() {
             return None;
         }
@@ -148,6 +150,8 @@ impl Admission<'_> {
 
     fn report_unknown(&self, why: &str) -> Plan {
         let plan = report::failed_read(why, self.workload, self.settings, self.stored(), self.now);
+        // Writing the status would put this operator and this workload into it, and so take the
+        // ReleaseTarget from its owner.
         if self.is_our_record() { plan } else { Plan { status: None, ..plan } }
     }
 
@@ -167,6 +171,7 @@ impl Admission<'_> {
             return report_as_event(StalledReason::InvalidConfig, problems);
         }
 
+        // The later stages do not run for invalid annotations, so a pause must be dropped here.
         match pause::drop_any(observed, stored, settings, now) {
             Some(step) => Plan { step: Some(step), ..Plan::default() },
             None => report::invalid_config(problems.into(), workload, settings, stored, now),
@@ -301,6 +306,7 @@ pub(super) fn forget_lost_copies(target: &Target<'_>) -> Option<Step> {
     is_stale.then(|| Step::annotate(target.workload, target.settings, &[(key, None)]))
 }
 
+/// A ReleaseTarget whose status names no workload yet counts as belonging to any workload.
 fn belongs_to(record: &TargetRecord, workload: &WorkloadFacts) -> bool {
     record.status.workload.as_ref().is_none_or(|stored| stored.uid == workload.uid)
 }

@@ -37,6 +37,7 @@ pub(super) fn states(target: &Target<'_>) -> BTreeMap<String, ApprovalState> {
         }
     }
 
+    // A rejection also applies to a target that needs no approvals.
     let rejected_in_group = target.group.rejections.iter().map(|(tag, by)| Rejected { tag, by });
     for rejected in rejected_in_group.chain(target.rejections()) {
         let by = text::one_line(rejected.by, limits::PRINCIPAL).unwrap_or_default();
@@ -171,6 +172,9 @@ pub(super) fn is_needed(target: &Target<'_>, release: &Release) -> bool {
 }
 
 /// Whether an update could still go to this version.
+///
+/// An update never goes to a lower version. Digests have no order, so a digest counts while the
+/// fixed tag points to it, or while the source has not answered.
 fn may_be_deployed(target: &Target<'_>, version: &str) -> bool {
     if VersionId::from(version).is_digest() {
         return target.versions().is_none_or(|versions| versions.get(version).is_some());

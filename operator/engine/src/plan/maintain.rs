@@ -37,6 +37,7 @@ fn start_analysis(target: &Target<'_>, rollout: &Rollout, findings: &mut Finding
         return None;
     }
     let facts = target.observed.automation.analysis.as_ref()?;
+    // Only a pipeline's target keeps polling for a template that a policy lacks.
     let lacks_template = false;
     target.history.start_analysis(facts, Deployer::Belay, lacks_template, findings)
 }

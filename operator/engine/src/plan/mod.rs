@@ -83,6 +83,8 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
     let delete_pod = stateful_set::check(&target, &rollout, &mut findings);
 
     let plan = report::report(&target, &rollout, outcome, findings);
+    // An idle step is made only if there is no other write. Without a status, the plan is still
+    // waiting for a lookup or rests on an estimate.
     if plan.step.is_some() || plan.status.is_none() {
         return plan;
     }

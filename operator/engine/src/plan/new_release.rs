@@ -63,6 +63,7 @@ fn build_config(
     let author = version.and_then(|version| version.author.as_deref());
     let metadata = RevisionMetadata {
         author: author.map(|text| limits::clip(text, limits::PRINCIPAL)),
+        // A URL that is too long is left out, because a clipped one would not work.
         url: version.and_then(|version| version.url.clone()).filter(|url| url.len() <= limits::URL),
         message: remark,
         branch: None,

@@ -218,6 +218,7 @@ impl<'a> SavedSettings<'a> {
             });
         }
 
+        // The workload is new or was created again, and in the second case its hold must return.
         if self.own_copy().is_none() {
             return self.restore();
         }
@@ -298,6 +299,8 @@ impl<'a> SavedSettings<'a> {
 
         if is_same_workload && let Some(undo) = &self.workload.undo {
             for name in &undo.written {
+                // A copy from an earlier version of Belay has only the hold, so a setting that it
+                // lacks may well have existed.
                 let is_known = saved.has_all_settings() || name == HOLD || name == HELD_BY;
                 let before = saved.settings.get(name);
                 if is_known && self.live.get(name).is_some_and(|live| Some(live) != before) {
@@ -321,6 +324,7 @@ impl<'a> SavedSettings<'a> {
         let has_own_keys = own_keys.into_iter().any(|key| self.annotation(key).is_some());
         let was_undone = is_same_workload && (self.new_undo().is_some() || has_own_keys);
         for (name, value) in &saved.settings {
+            // A recreation or a forced upgrade brings its own settings, so only a hold is put back.
             let is_wanted = was_undone || (name == HOLD && is_held(&saved.settings));
             if is_wanted && name != HELD_BY && !self.live.contains_key(name) {
                 changes.insert(name.clone(), Some(value.clone()));
@@ -372,6 +376,7 @@ impl<'a> SavedSettings<'a> {
 
     /// The copy to put on a new Release, if there is none yet. That saves a write of its own.
     pub(super) fn first_copy(&self) -> Option<String> {
+        // A hold is saved on the workload too, which `save` does.
         let is_needed = self.newest.is_none() && !is_held(&self.live);
         is_needed.then(|| self.new_copy(self.live.clone(), Placement::ReleaseOnly))
     }

@@ -49,6 +49,7 @@ pub(super) fn check(
     let stuck = stuck_pods(&facts, &limits, target.now);
     let first = stuck.first()?;
 
+    // Belay deletes pods only to finish a rollout that it has started itself.
     let is_applied_by_belay = !is_written_by_other(active)
         && target.annotated_release().is_some_and(|annotated| is_same(annotated, active));
     // Delete only a pod from before the apply. A newer one was recreated from the old template, so

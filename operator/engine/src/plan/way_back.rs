@@ -39,6 +39,8 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
 /// Belay did not deploy it.
 fn record_digests(target: &Target<'_>, active: &Release, may_be_new: bool) -> Option<Step> {
     let pods = target.pods()?;
+    // A fixed tag's Releases have their digest already. With `image-check: skip`, a Rollback never
+    // checks whether the tag has moved.
     if target.config.repo.fixed_tag().is_some() || target.config.image_check == ImageCheck::Skip {
         return None;
     }

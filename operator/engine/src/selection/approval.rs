@@ -57,6 +57,7 @@ impl Gates<'_> {
         }
 
         let approval = self.approval(candidate);
+        // An update that has begun must finish, or a group would stay on two versions.
         if approval.is_some_and(|approval| approval.approved_by.is_some() || approval.has_begun) {
             return None;
         }
@@ -78,6 +79,8 @@ impl Gates<'_> {
     ) -> Option<String> {
         let window = self.settings.window.as_ref()?;
         let approval = self.approval(candidate);
+        // `approve --now` waives the window, and an update that has begun finishes even after the
+        // window has closed.
         if approval.is_some_and(|approval| approval.starts_now || approval.has_begun) {
             return None;
         }

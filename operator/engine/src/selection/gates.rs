@@ -188,6 +188,7 @@ impl Gates<'_> {
     }
 
     pub(super) fn check_prerelease(&self, candidate: &Ranked<'_>) -> Option<String> {
+        // `prereleases` only adds the prereleases within `range`, so it has no effect without one.
         if !candidate.is_prerelease()
             || (self.settings.prereleases && self.settings.range.is_some())
         {
@@ -231,6 +232,8 @@ impl Gates<'_> {
         }
 
         let tag = self.running_tag();
+        // Commits have no order, so Belay does not take such a candidate. It may be newer all the
+        // same, unless it is known to have been published earlier.
         let times = candidate.rank.published.zip(running.published);
         if candidate.differs_by_commit(&tag, running, &self.settings.tag_pattern)
             && times.is_none_or(|(own, running)| own >= running)
@@ -278,6 +281,7 @@ impl Gates<'_> {
              image yourself",
             self.running_tag()
         );
+        // A prerelease does not follow a final release of the same version, so it needs no note.
         let runs_prerelease = self.running.is_marked_prerelease
             || self.running.rank.version.as_ref().is_some_and(Version::is_prerelease);
         let may_be_newer = runs_prerelease || !candidate.is_prerelease();
@@ -288,6 +292,8 @@ impl Gates<'_> {
     /// Refuses an old release with a high version, which a project has after it has restarted its
     /// numbering. Belay takes one of those only if `range` asks for it.
     fn check_numbering(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
+        // In the other scopes, either the annotations choose the releases, or none is above the
+        // latest one.
         if !matches!(self.scope, Scope::Recent | Scope::BeforeLatest) {
             return None;
         }

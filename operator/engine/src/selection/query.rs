@@ -42,6 +42,7 @@ impl ReleaseQuery {
     /// catch up.
     #[must_use]
     pub fn with_group(mut self, group: &Group) -> Self {
+        // The list of all releases has those tags already.
         if self.wanted.needs_all_pages {
             return self;
         }
@@ -125,6 +126,7 @@ impl WantedReleases {
             self.tags.insert(format!("{}{}", latest_parts.prefix, running_parts.numbers));
         }
 
+        // The guessed tags may miss the running release. It is then looked for on the first page.
         let is_hard_to_guess =
             unexplained.is_some_and(|tag| self.needs_commits || !is_plain || has_build_suffix(tag));
 

@@ -141,6 +141,8 @@ impl RunningVersion {
         let running = self.rank.version.as_ref();
         let has_range = settings.range.is_some();
         let Some(version) = Version::find(text) else {
+            // The running version may be a commit that has only digits. A commit with letters is
+            // then of the same form, although it has no version.
             let are_commits = running.is_some_and(Version::may_be_commit)
                 && text.split(suffix::SEPARATORS).any(suffix::is_commit);
             // With a range, the gate `Range` refuses such a tag.
@@ -152,6 +154,8 @@ impl RunningVersion {
 
         let is_other_product = match running {
             Some(running) => running.product() != version.product(),
+            // With a range, any version is an update from a tag that has none. That must not
+            // include the releases of another product.
             None => has_range && !version.product().is_empty(),
         };
         if is_other_product {

@@ -96,6 +96,8 @@ pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Sele
     }
     truncate_candidates(&mut selection, &has_concern);
 
+    // A person may approve a version during a hold, but the gate `Hold` comes first and hides which
+    // versions would wait. A second selection without the hold shows them.
     if settings.is_held() && settings.has_waiting_releases() {
         let without_hold = TargetSettings { hold: None, is_frozen: false, ..settings.clone() };
         let unheld = select(&without_hold, context);

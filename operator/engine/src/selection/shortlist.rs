@@ -48,6 +48,7 @@ impl TagFilter {
         let (shape, running) =
             Shape::required_after(image_tag, &pattern, settings.tag_template.as_ref());
         let range = settings.range.clone();
+        // `prereleases` only adds the prereleases within `range`, so it has no effect without one.
         let prereleases = settings.prereleases && range.is_some();
         let running_numbers = match running {
             Some(version) if settings.approval.is_some() => {

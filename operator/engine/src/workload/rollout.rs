@@ -30,6 +30,8 @@ impl WorkloadObject {
             WorkloadKind::StatefulSet => self.stateful_set_facts(counts),
             WorkloadKind::CronJob => RolloutFacts {
                 generation,
+                // A CronJob's status has no `observedGeneration`, and there is no rollout to wait
+                // for.
                 observed_generation: generation,
                 kind: KindFacts::CronJob,
                 ..RolloutFacts::default()

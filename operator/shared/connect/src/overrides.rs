@@ -39,6 +39,7 @@ impl Overrides {
             let default_scheme = if server.contains("://") { "" } else { "https://" };
             let url = parse_url("the API server", &format!("{default_scheme}{server}"))?;
             cluster.server = Some(url.to_string());
+            // The kubeconfig's TLS name belongs to the server that the flag replaces.
             cluster.tls_server_name = None;
         }
 
@@ -67,6 +68,7 @@ impl Overrides {
             config.root_cert =
                 self.certificate_authority.as_deref().map(read_certificates).transpose()?;
             config.root_cert_file = None;
+            // A CA in the flags must be checked, even if the kubeconfig skips verification.
             config.accept_invalid_certs = false;
         }
         if let Some(skips_verification) = self.insecure_skip_tls_verify {

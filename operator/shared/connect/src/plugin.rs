@@ -106,6 +106,7 @@ fn run(exec: &ExecConfig) -> Result<Credential, PluginError> {
         return Err(PluginError::Failed { status: output.status, stderr });
     }
 
+    // The parser's error is dropped, because it could quote the credential.
     let printed: Value = serde_saphyr::from_slice(&output.stdout).unwrap_or_default();
     match Credential::deserialize(&printed["status"]) {
         Ok(credential) if credential.token.is_some() || credential.client_key_data.is_some() => {
@@ -152,6 +153,7 @@ fn find_by_pathext(program: &str, environment: &Environment) -> Option<PathBuf> 
     let folders: Vec<_> = if has_folder {
         vec![PathBuf::new()]
     } else {
+        // Go refuses a program that `PATH` finds relative to the working directory.
         env::split_paths(environment.get("PATH")?).filter(|folder| folder.is_absolute()).collect()
     };
 

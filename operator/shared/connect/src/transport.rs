@@ -95,6 +95,7 @@ fn build_connector(
     }
 
     let mut tcp = HttpConnector::new();
+    // This connector also gets `https` and `socks5` URLs, which the layers above it handle.
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(config.connect_timeout);

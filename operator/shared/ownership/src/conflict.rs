@@ -53,6 +53,8 @@ impl Ownership {
             }
         }
 
+        // An applier may change its own fields. The same name with another operation is another
+        // owner.
         conflicts.retain(|conflict| conflict.owner != *applier);
         conflicts
     }

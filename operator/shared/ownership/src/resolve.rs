@@ -196,6 +196,7 @@ impl Ownership {
         };
 
         let mut keys = if is_complete { BTreeSet::new() } else { self.complete_key(cursor, key) };
+        // A key that matches no item is used as it is, so that every query gets an answer.
         if keys.is_empty() {
             keys.insert(key.clone());
         }

@@ -37,6 +37,8 @@ impl AppliedContainers {
         let mut applied = Self::default();
         for LiveContainer { name, .. } in pod {
             let image = kind.image_path(name);
+            // When a person takes the image, the operator's entry still has the container. That
+            // shows that the operator had updated it.
             if operator.has(&image) {
                 applied.owned.push(name.clone());
             } else if operator.has(&kind.container_path(name))

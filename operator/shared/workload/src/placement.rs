@@ -74,6 +74,7 @@ impl TemplatePodSpec {
 impl Placement {
     /// Whether a pod can run on this node.
     pub fn allows(&self, node: &SchedulingNode) -> bool {
+        // A pod with `nodeName` bypasses the scheduler, and can run on no other node.
         if let Some(name) = &self.node_name {
             return *name == node.name;
         }

@@ -78,6 +78,7 @@ fn analysis_not_started(release: &Release) -> Option<Row> {
 fn analysis_result(release: &Release) -> Option<Row> {
     let passed = condition(release, ANALYSIS_PASSED)?;
     let (icon, text) = match passed.reason.parse() {
+        // No AnalysisTemplate applies to this Release, so there is no analysis to report on.
         Ok(HealthyReason::AnalysisMissing) => return None,
         Ok(HealthyReason::AnalysisSuccessful) => (Icon::Good, "all runs succeeded"),
         Ok(HealthyReason::AnalysisInProgress) => (Icon::Busy, passed.message.as_str()),
@@ -107,6 +108,7 @@ fn policy_row(policy: &AutomatedRollbackPolicy) -> Row {
             let explanation = explain::<AutomatedReason>(&automated.reason);
             return Row::from_condition(label, Icon::Warn, automated, explanation);
         }
+        // A true condition has a message only if the driver cannot be reached.
         Some(automated) if !automated.message.is_empty() => {
             (Icon::Warn, format!("may not be able to roll back: {}", automated.message))
         }

@@ -247,6 +247,8 @@ impl ChainInputs<'_> {
         }
     }
 
+    /// Describes a step after the cause. The owners, replicas and health are those of the workload
+    /// as it runs now, so they are known even if the update has not got that far.
     fn describe_not_reached(&self, step: UpdateStep) -> String {
         match step {
             UpdateStep::Apply => self.describe_owners(),

@@ -28,6 +28,8 @@ use crate::read::{Snapshot, slim::ReplicaSet};
 /// Returns the best candidate that the target's settings do not rule out.
 pub fn selected_candidate(status: &TargetStatus) -> Option<&CandidateStatus> {
     status.candidates.iter().find(|candidate| {
+        // A gate that only a newer operator knows does not count as ruling a candidate out. A gate
+        // without a step does, because its candidate would not be an update anyway.
         candidate.known_gate().is_none_or(|gate| gate.step() > Some(UpdateStep::Policy))
     })
 }

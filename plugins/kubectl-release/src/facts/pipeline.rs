@@ -69,6 +69,7 @@ fn recent_rollback<'s>(snapshot: &'s Snapshot, active: Option<&Release>) -> Opti
     let started = active.and_then(last_activation).map(|activation| &activation.start_time);
     snapshot.rollbacks.values().find(|rollback| {
         let ended = rollback.status.as_ref().and_then(|status| status.completion_time.as_ref());
+        // `None` is less than any time, so without an active Release every Rollback counts.
         ended.is_none() || ended >= started
     })
 }

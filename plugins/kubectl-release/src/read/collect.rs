@@ -191,6 +191,7 @@ impl Cluster {
         namespace: &str,
         workload: &DynamicObject,
     ) -> Result<Vec<Pod>, UnknownReason> {
+        // A CronJob has no pod selector. Its pods belong to its Jobs.
         if workload.types.as_ref().is_some_and(|types| types.kind == "CronJob") {
             return Ok(Vec::new());
         }

@@ -49,6 +49,8 @@ impl Cluster {
             let record =
                 self.request(&format!("get {resource} \"{name}\""), api.get(&name)).await?;
             let release = &record.data["data"]["release"];
+            // The API encodes the data of a Secret in Base64 once more, but not that of a
+            // ConfigMap.
             let release = match self.helm_driver {
                 Ok(StorageDriver::ConfigMap) => {
                     release.as_str().map(|text| ByteString(text.into()))

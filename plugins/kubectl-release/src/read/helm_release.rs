@@ -132,7 +132,7 @@ impl Cluster {
         }
 
         // A dry run cannot show the drift of a value that `belay` has recorded only as a digest, so
-        // the result of `restore` wins.
+        // the result of `undo_edits` wins.
         if let (Ok(drift), Ok(restored)) = (&mut drift, restored) {
             drift.retain(|change| restored.iter().all(|other| other.path != change.path));
             drift.extend(restored);
@@ -175,6 +175,7 @@ impl Cluster {
             let listed = self.list(&resource, Some(namespace), &ListParams::default()).await;
             lists.push(match listed.map_err(UnknownReason::from) {
                 Ok(objects) => Ok(objects.iter().map(|object| json!(object)).collect()),
+                // A kind that is not served, such as KEDA's without KEDA, has no objects.
                 Err(UnknownReason::NotServed(_)) => Ok(Vec::new()),
                 Err(UnknownReason::Forbidden(why)) => Err(FetchError::Forbidden(why)),
                 Err(why) => Err(FetchError::Failed(why.describe().to_owned())),

@@ -29,6 +29,7 @@ impl Cluster {
     ) -> Result<Installation, Error> {
         let namespace = &self.namespace;
         let secrets = self.read_helm_records(namespace, release).await?;
+        // The newest record comes first, and the deployed one after it if that is different.
         let Some(secret) = secrets.last() else {
             let message = format!("there is no Helm release {release} in namespace {namespace}");
             let hint = format!("helm list -n {} shows the names", quote(namespace));

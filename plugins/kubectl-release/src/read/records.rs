@@ -54,6 +54,7 @@ impl Cluster {
         for object in listed {
             let name = object.name_any();
             match Object::<K>::parse(object) {
+                // The list may have been read without the field selector.
                 Ok(record) if names_target(&record, field, target) => objects.push(record),
                 Ok(_) => {}
                 Err(error) => parse_errors.push(format!("{} {name}: {}", kind.kind, error.message)),

@@ -171,6 +171,7 @@ impl Cluster {
             match self.list(&api_resource::<ReleaseTarget>(), namespace, &unfiltered).await {
                 Ok(targets) => targets,
                 Err(error) if error.class == ErrorClass::NotFound => Vec::new(),
+                // Without the ReleaseTargets, a followed workload would be reported as unfollowed.
                 Err(error) => return (Vec::new(), vec![error]),
             };
 

@@ -147,6 +147,8 @@ fn other_owners<'a>(containers: &[&'a LiveContainer], operator: &str) -> Vec<Ima
     owners
 }
 
+/// Waits until a stalled target shows that the operator has accepted the adoption. A target that is
+/// not stalled has nothing to wait for, because the image changes owner only with an update.
 async fn await_end_of_stall(target: &Target) -> Result<(), Error> {
     let Some(stall) = TargetSummary::from_status(target.snapshot.status()).stalled else {
         return Ok(());

@@ -63,6 +63,8 @@ pub(super) async fn run(
     let targets = fleet.targets.iter().map(|listed| &listed.target.value);
     let mut namespaces: BTreeSet<_> =
         targets.map(|target| target.namespace().unwrap_or_default()).collect();
+    // Freeze the session's namespace even if it has no target, because a freeze also holds the
+    // targets that are created later.
     namespaces.extend(scope.map(str::to_owned));
     if all_namespaces && !is_freeze {
         // A namespace may have lost its last target during the freeze.

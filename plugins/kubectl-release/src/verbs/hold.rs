@@ -75,6 +75,8 @@ async fn hold_target(
         return Err(Error::usage("the tag to hold is empty, or has control characters"));
     }
 
+    // Releases and members are needed only with a tag: to resolve it, and to tell whether a
+    // rollback can go there.
     let has_tag = args.tag.is_some();
     let parts = SnapshotParts {
         group: true,
@@ -89,6 +91,7 @@ async fn hold_target(
         target.resolve_version(given)?
     };
 
+    // A new reason must be recorded even if the hold itself stays the same.
     if target.annotation(AnnotationKey::Hold) == Some(&value) && args.reason.is_none() {
         let state =
             if value == HOLD_WITHOUT_TAG { "held".to_owned() } else { format!("held at {value}") };

@@ -128,6 +128,8 @@ async fn resolve_target(text: &str, session: &mut Session<'_>) -> Result<String,
         return Ok(target.name_any());
     }
 
+    // The default name may belong to the target of another workload. The verb must not act on that
+    // one instead.
     let is_name_taken = targets
         .iter()
         .any(|target| target.name_any() == default_name && workload_of(target).is_some());
@@ -142,6 +144,7 @@ async fn resolve_target(text: &str, session: &mut Session<'_>) -> Result<String,
 
 /// Whether `text` is `KIND/NAME`, or the name of a workload or target in the namespace.
 async fn is_workload(text: &str, session: &mut Session<'_>) -> Result<bool, Error> {
+    // Text that is not a valid name cannot name an object, so it needs no request.
     if text.parse::<TargetName>().is_err() {
         return Ok(split_kind(text).is_some());
     }

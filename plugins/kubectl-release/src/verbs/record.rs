@@ -88,6 +88,8 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
     let stored: Release = written
         .try_parse()
         .map_err(|error| Error::other(format!("read releases.belay.dev \"{name}\": {error}")))?;
+    // These options select the analysis templates, so they come too late for an analysis that has
+    // begun.
     let chooses_templates =
         !args.label.is_empty() || args.analysis_selector.is_some() || args.no_global_analysis;
     if chooses_templates && has_begun_analysis(&stored) {

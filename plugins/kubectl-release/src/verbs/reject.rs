@@ -103,6 +103,7 @@ fn releases_to_annotate<'t>(
             let hint = format!("kubectl release hold {}", target.command_args());
             return Err(Error::other(message).with_hint(hint));
         };
+        // A member that already has the rejection keeps it, with the name of whoever made it.
         if target.rejected_by(member, version).is_none() {
             releases.push(release);
         }

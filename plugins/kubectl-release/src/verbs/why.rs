@@ -210,6 +210,7 @@ impl WhyReport {
             out.print_line(advice_line("", command))?;
         }
 
+        // A target that a pipeline deploys has no workload, so there are no pods to miss.
         let pods = if snapshot.target().is_some() { snapshot.pods.unknown_reason() } else { None };
         for (part, why) in [
             ("the workload", snapshot.workload.unknown_reason()),

@@ -69,6 +69,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         let kind = self.text(root, "kind").ok()??;
         let api_version = self.text(root, "apiVersion").ok()?;
 
+        // A List may hold workloads among the items that were not parsed.
         if kind.ends_with("List") {
             return Some(true);
         }

@@ -280,6 +280,8 @@ pub(crate) fn read_document(
             }
             Ok(workloads.unwrap_or_default())
         }
+        // A document that is nested too deeply is not given to libyaml, which is slow on deep
+        // nesting.
         Err(parse_error) if parse_error.is_too_deep() => Err(unreadable(parse_error)),
         Err(parse_error) => workloads_by_libyaml(&standard, parse_error.offset, index, prefix)
             .ok_or_else(|| unreadable(parse_error)),

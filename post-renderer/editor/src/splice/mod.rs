@@ -143,6 +143,8 @@ impl ReplacedAliases {
         let mut counts = BTreeMap::new();
         for edit in edits {
             let Field { document, layout, .. } = &edit.field;
+            // A field that a merge key also supplies cannot be stripped, so it is overwritten
+            // instead.
             let is_removed = edit.is_strip() && layout.merge.is_none();
             for (position, &index) in layout.own_entries.iter().enumerate() {
                 // If a key is repeated, only its last entry is overwritten.

@@ -144,6 +144,8 @@ fn add_first_entry(
 
     let first = layout.entries.first().map_or(layout.offset, |first| first.key.start);
     let start = text::line_start(input, first);
+    // The new entry goes on a line above the first key. If that key shares its line with a dash,
+    // the new line would be outside the list item.
     if input[start..first].contains(&b'-') {
         return Err(Obstacle { offset: first, reason: "its mapping starts after a dash" });
     }

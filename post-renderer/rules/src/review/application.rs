@@ -74,6 +74,7 @@ impl<'a> Application<'a> {
 
         let mut applications = Vec::new();
         for leader in leaders {
+            // A leader that an earlier application has taken in starts none of its own.
             let Some(position) = unassigned.iter().position(|other| std::ptr::eq(*other, leader))
             else {
                 continue;
@@ -104,6 +105,7 @@ impl<'a> Application<'a> {
     /// Returns the hints for everything that the application needs.
     pub(crate) fn find_hints(&self) -> Vec<Hint> {
         let mut hints = Vec::from_iter(self.ungrouped_hint().or_else(|| self.left_out_hint()));
+        // The hint about a missing group already names the limits of the kinds.
         if hints.iter().all(|hint| hint.topic != Topic::Ungrouped) {
             hints.extend(self.kinds_hint());
         }
@@ -266,6 +268,7 @@ impl<'a> Application<'a> {
     /// The settings that every member of the application's group needs.
     fn group_settings(&self) -> Vec<(AnnotationKey, String)> {
         let group = self.setting(AnnotationKey::Group).unwrap_or(&self.group);
+        // The name of a Helm release or a workload may have dots, but that of a group may not.
         let mut settings = vec![(AnnotationKey::Group, group.replace('.', "-"))];
         for key in AGREED_SETTINGS {
             settings.extend(self.setting(key).map(|value| (key, value.to_owned())));

@@ -34,6 +34,7 @@ impl Chart<'_> {
                 continue;
             };
             match overrides.iter_mut().find(|earlier| moves_with(image, earlier.image)) {
+                // Another container of the same workload adds nothing to the warning.
                 Some(earlier) if earlier.image.name == image.name => {}
                 Some(earlier) => earlier.others.push(&image.name),
                 None => overrides.push(Override { image, warning, others: Vec::new() }),
@@ -83,6 +84,7 @@ impl Chart<'_> {
         if unapproved.is_empty() || !image.is_behind_chart() || !self.approval_skips_a_hook(image) {
             return image.describe_override(unapproved, settings);
         }
+        // Without the waiting versions, the warning advises `--accept-image`, which runs the hooks.
         let warning = image.describe_override(&[], settings)?;
         Some(format!(
             "{warning}. Do not approve that version instead, which skips the chart's hooks"

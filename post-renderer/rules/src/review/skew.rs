@@ -107,6 +107,7 @@ fn unfollowed_uses<'a>(
                     && workload.kind == WorkloadKind::Deployment.as_str());
             let moves_along =
                 is_watched && (workload == leading || leading.is_in_group_with(workload));
+            // The rule for Jobs gives such a CronJob the running image, so it is not left behind.
             let gets_live_image =
                 workload.kind == WorkloadKind::CronJob.as_str() && container.image == running.chart;
             if moves_along || gets_live_image {

@@ -183,6 +183,8 @@ impl<'a> InvocationBuilder<'a> {
             Meaning::NameTemplate => self.name_template = !text.is_empty(),
         }
 
+        // Only the connection flags are recorded, because each of them overrides one of Helm's
+        // variables by being present.
         let is_setting = flag.scopes == [Scope::Root]
             && !matches!(flag.meaning, Meaning::Nothing | Meaning::Integer);
         if is_setting && !invocation.given_flags.contains(&flag.name) {

@@ -138,6 +138,8 @@ fn search(parent: u32, read: impl Fn(u32) -> io::Result<Process>) -> Parent {
     };
 
     for (id, ancestor) in ancestors(parent, &read).skip(1) {
+        // A Helm further up counts only if it has `--post-renderer`. Otherwise it has started the
+        // script for another purpose, such as downloading a chart.
         if let Parent::Helm(helm) = identify(&ancestor)
             && helm.post_renderer.is_some()
         {

@@ -38,6 +38,8 @@ pub(super) fn find_warnings(Run { context, manifest, observed, .. }: &Run<'_>) -
     for object in &objects {
         let Some((path, text)) = last_text(&object.value) else { continue };
         let previous = history.as_ref().ok().and_then(|history| history.find(&object.value).ok());
+        // The deployed revision shows whether the text had a newline. Without one to compare with,
+        // only Helm's version can tell, and that is asked last because it runs Helm again.
         let verb = match previous.and_then(|previous| previous.stored_text(&path)) {
             Some(before) if before.ends_with('\n') && !text.ends_with('\n') => "loses",
             None if template_continues(manifest, object.document) && *helm_cuts => "may lose",

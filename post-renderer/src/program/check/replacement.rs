@@ -12,6 +12,7 @@ const DISPENSABLE: [AnnotationKey; 3] =
     [AnnotationKey::Hold, AnnotationKey::Allow, AnnotationKey::Adopt];
 
 pub(super) fn find_warnings(run: &Run<'_>) -> Vec<String> {
+    // Helm itself refuses this flag under server-side apply, so nothing is lost there.
     if !run.settings.force_replace || run.settings.apply == ApplyMode::ServerSide {
         return Vec::new();
     }

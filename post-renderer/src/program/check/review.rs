@@ -49,6 +49,8 @@ pub(super) fn review_chart(
     {
         for manifest in &record.upgrade_hooks {
             let hooks = parse_hooks(run, manifest);
+            // `hooks` omits those that get their image from the library chart `belay-image`, which
+            // looks up the live image itself.
             if record.hooks.contains(manifest) {
                 advice
                     .extend(hooks.iter().filter_map(|hook| skew::describe_hidden_hook(hook, kept)));

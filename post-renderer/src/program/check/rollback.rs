@@ -44,6 +44,8 @@ impl RollbackCheck<'_> {
     pub(super) fn check(&self, output: &[u8], report: &mut Report) -> Result<(), RunError> {
         let Run { context, observed, revisions, settings, is_helm_4, .. } = self.run;
         let helm = context.parent.helm();
+        // If no Helm is visible, the command is unknown. Input from Helm 4 is checked anyway,
+        // because only Helm 4 applies server-side, which stripping needs.
         let may_be_an_upgrade = match helm {
             Some(helm) => helm.command == Command::Upgrade,
             None => *is_helm_4 && self.reader.connection.is_some(),
@@ -57,6 +59,9 @@ impl RollbackCheck<'_> {
             (Some(restored), _) if is_automatic => restored,
             (_, Ok(history)) => history,
             (_, Err(why)) => {
+                // Warn only if a rollback could do harm: the revision may lack stripped fields, or
+                // Helm may restore an outdated image by itself. A new release has nothing to roll
+                // back to.
                 let may_break = settings.apply == ApplyMode::ServerSide
                     || (is_automatic && (*is_helm_4 || !self.decisions.kept.is_empty()));
                 if may_break && !observed.is_new() {
@@ -216,6 +221,8 @@ impl RollbackCheck<'_> {
             self.run.settings.apply == ApplyMode::ServerSide && !self.run.settings.force_conflicts;
         let annotations = &previous.object()["metadata"]["annotations"];
         let repo = self.run.context.cli.annotation_prefix.key(AnnotationKey::Repo);
+        // The operator puts the running version back only on a workload that it follows, either
+        // after this upgrade or with the annotations that the rollback restores.
         let is_repaired = outdated.target.is_some() || annotations.get(repo).is_some();
 
         let harm = if !is_repaired {

@@ -204,6 +204,7 @@ fn decide_jobs(
     let mut decided = Vec::new();
     for object in objects.iter().filter(|object| jobs::takes_image_from_workload(&object.value)) {
         let reference = run.observed.reference(object);
+        // Helm stores hooks apart from a revision's manifest, so a hook has no earlier state.
         let revisions =
             if is_hook(&object.value) { Vec::new() } else { run.revisions.find_all(&object.value) };
         let namespace = reference.namespace;

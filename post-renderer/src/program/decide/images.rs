@@ -108,6 +108,8 @@ fn restore_deleted_version(
     let Some(target) = workload.target_key() else { return };
     let Some(releases) = related.releases.get(&target) else { return };
 
+    // The version is restored here only if the operator would restore it too. With a hold at a tag
+    // or in the mode `observe`, that decision is left to the operator.
     let is_held_at_a_tag =
         workload.upcoming_annotation(AnnotationKey::Hold).is_some_and(|hold| hold != "true");
     if is_held_at_a_tag || workload.is_only_observed() {

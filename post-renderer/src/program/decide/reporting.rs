@@ -54,6 +54,8 @@ impl Decisions<'_> {
                 report.warn(verdict.notes.iter().map(|note| format!("{workload}: {note}")));
                 let is_warned =
                     matches!(verdict.decision, ImageDecision::Pass { warning: Some(_) });
+                // There is no warning for an accepted image, because the user has asked for it and
+                // `--strict` must not refuse it.
                 if is_warned && !verdict.is_accepted {
                     report.alerts.push(verdict.sentence.clone());
                 }

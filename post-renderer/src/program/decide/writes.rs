@@ -44,9 +44,13 @@ pub(super) fn decide<'a>(
 
         let mark = if run.context.is_writing() { build_mark(run, pod, live) } else { None };
         let mut parts = parts_for_helm(run, pod, live, report);
+        // Client-side apply ignores who owns a field, so nothing has to be handed to Helm. The call
+        // above is still needed for its hints.
         if run.settings.apply == ApplyMode::ClientSide {
             parts.clear();
         }
+        // This mark lets Helm past the guard. If the operator owns it, the operator's next update
+        // removes it, which ends that exception.
         if mark.as_ref().is_some_and(|mark| !mark.unguarded.is_empty()) {
             let name = run.context.cli.annotation_prefix.key(AnnotationKey::HelmUpgrade);
             parts.push(HandedPart::Mark(name));
@@ -142,21 +146,29 @@ fn parts_for_helm(
     let is_operator = |owner: &Owner| settings.owners.contains(&owner.manager);
     let mut parts = Vec::new();
 
+    // Server-side apply keeps a container as long as anybody owns one of its fields.
     for name in workload.dropped_containers().map(|container| &container.name) {
         let owners = live.container_owners(name);
         if !owners.is_empty() && owners.iter().all(is_operator) {
+            // Helm no longer owns the container, so no handover would make Helm remove it.
             report.hint(leftover_hint(run, workload, name));
         } else if owners.iter().any(|owner| settings.is_helm_manager(&owner.manager))
             && (owners.iter().any(is_operator) || workload.followed_now.contains(name))
         {
+            // This upgrade drops the container. Helm removes it only if the other managers, such as
+            // the operator with its image, let go of it first.
             parts.push(HandedPart::Container(name.clone()));
         }
     }
+    // With `--force-conflicts`, Helm takes over images and settings by itself. That flag does not
+    // remove what another manager owns, so the containers above are still needed.
     if settings.force_conflicts {
         return parts;
     }
 
     for (container, verdict) in pod.containers() {
+        // An image that `--accept-repository` accepts is not handed over. For that one, the user
+        // gives Helm `--force-conflicts`.
         if verdict.is_accepted && settings.accept_image.is_given() {
             parts.push(HandedPart::Image(container.full_name()));
         }

@@ -17,6 +17,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Writes to the standard error of the Helm with this process ID, or else to the terminal. Returns
 /// whether the lines reached Helm's standard error.
 pub(crate) fn show(helm: Option<u32>, alerts: &[String]) -> bool {
+    // A terminal on our own standard error shows the report, which has these lines already.
     if alerts.is_empty() || io::stderr().is_terminal() {
         return false;
     }

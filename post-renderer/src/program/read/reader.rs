@@ -184,6 +184,8 @@ fn read_all(
     Ok(())
 }
 
+/// Whether the run can do without a default namespace. `--fields all` cannot, because it also reads
+/// objects other than these workloads.
 fn all_name_their_namespace(context: &Context, scanned: &[&ScannedWorkload]) -> bool {
     !context.cli.keeps(Fields::All)
         && scanned

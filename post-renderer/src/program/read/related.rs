@@ -75,6 +75,8 @@ impl<'a> RelatedObjects<'a> {
     ) -> Result<Self, RunError> {
         let cli = &run.context.cli;
         let mut related = Self::default();
+        // An unreadable workload fails the run when its image is decided, so more requests would
+        // only delay that error.
         if cli.offline || (run.observed.has_failed_read() && cli.keeps(Fields::Image)) {
             return Ok(related);
         }
@@ -254,6 +256,8 @@ fn changed_replicas(run: &Run<'_>, workload: &Workload<'_>) -> Result<Option<Rep
 
     let Some(live) = workload.live() else { return Ok(None) };
     let Some(count) = live.replicas(workload.scanned.replicas.as_deref()) else { return Ok(None) };
+    // If neither the chart nor the deployed revision sets a number, and Helm does not own it, Helm
+    // leaves the live one alone although the two differ.
     let had_none =
         || workload.previous.as_ref().is_ok_and(|old| old.stored(&replicas::path()).is_null());
     let is_changed = count.differ() && !count.is_untouched(&run.settings, had_none);

@@ -85,6 +85,7 @@ impl<'a> Run<'a> {
         let helm = context.parent.helm();
         let is_helm_4 = is_from_helm_4(manifest);
         let apply = observed.apply.as_ref().map_or(ApplyMode::Unknown, |apply| apply.method);
+        // Hooks only matter for stripping, which needs server-side apply.
         let hooks = if apply == ApplyMode::ServerSide {
             Hooks::find(context, manifest, observed)
         } else {

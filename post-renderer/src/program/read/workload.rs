@@ -282,6 +282,8 @@ impl<'a> Workload<'a> {
         };
         let path = self.scanned.kind.image_path(&name);
         workload.to_live_state(&name, after_upgrade, |image| {
+            // `belay` has kept an image if the deployed revision stores it together with a comment
+            // that records the chart's own value.
             container.image.as_deref() != Some(image)
                 && self.previous.as_ref().is_ok_and(|previous| {
                     previous.chart_values().contains_key(&path) && previous.stored(&path) == image

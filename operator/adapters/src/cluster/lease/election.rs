@@ -133,6 +133,8 @@ impl Candidate {
 
             let is_stopped = tokio::time::timeout_at(started + wait, &mut stopped).await.is_ok();
             if is_stopped {
+                // Stop writing before the Lease is released, because a successor may take it at
+                // once.
                 self.role.send_replace(Role::Standby);
                 return self.release().await;
             }

@@ -93,6 +93,8 @@ impl<T> CachedKind<T> {
                 self.list_count += 1;
                 None
             }
+            // The cache has been listed again since this refresh was sent, and that list may be the
+            // newer one.
             Origin::Refresh { list_count, .. } if list_count != self.list_count => return false,
             Origin::Refresh { version, .. } | Origin::Event(version) => version,
         };
@@ -324,6 +326,8 @@ impl PodCache {
                     if pod.owner != self.workload_uid {
                         continue;
                     }
+                    // Until the controller has observed the current generation, `update_revision`
+                    // may still name the previous template.
                     rollout.observed_generation >= rollout.generation
                         && pod.revision.as_ref() == Some(&set.update_revision)
                 }

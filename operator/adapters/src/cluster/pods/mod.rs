@@ -56,7 +56,8 @@ impl PodSelector {
     /// Selects the pods of a workload.
     ///
     /// # Errors
-    /// [`NoSelector`], only for an object that the API server would reject too.
+    /// [`NoSelector`] for a CronJob, which has no selector, and for an object that the API server
+    /// would reject too.
     pub fn from_workload(workload: &WorkloadObject) -> Result<Self, NoSelector> {
         let selector = workload.spec.selector.clone().unwrap_or_default();
         let selector = match Selector::try_from(selector) {
@@ -114,6 +115,7 @@ impl PodWatch {
                 if has_replica_sets {
                     follow(replica_sets, &labels, &task_cache).await;
                 } else {
+                    // The pods stay unknown until both kinds are listed, so record an empty list.
                     task_cache.replace_all::<ReplicaSet>(&[]);
                 }
             };

@@ -105,6 +105,8 @@ impl Writer {
                     describe_unexpected_ownership(&workload, intent, &release_key, manager);
                 Ok(WriteResult::Applied { workload: Box::new(workload), unexpected_ownership })
             }
+            // The workload is gone, so the API server has tried to create it. That is a change
+            // since the plan was made, and not a missing permission.
             Err(error) if error.is_denied_creation() => Err(error.into_conflict()),
             Err(error) => into_refusal(error).map(WriteResult::Refused),
         }

@@ -91,7 +91,7 @@ pub enum WriteResult {
     Annotated(Box<WorkloadObject>),
     /// The pause of a ScaledObject was claimed, dropped or removed.
     Paused(Box<ScaledObject>),
-    /// The apply was rejected for a reason that the next plan needs to know.
+    /// The apply, the pause or the Job was rejected for a reason that the next plan needs to know.
     Refused(RefusalCause),
     /// The object was deleted, or was already gone.
     Deleted,
@@ -111,7 +111,7 @@ impl Writer {
         Self { sender: ApiSender::new(client, clock, settings.timeout), settings }
     }
 
-    /// Carries out one step with exactly one request, and never retries.
+    /// Carries out one step with at most one write, and never retries.
     ///
     /// # Errors
     /// [`RequestError`], whose [`ErrorClass`](super::ErrorClass) says whether to retry. After

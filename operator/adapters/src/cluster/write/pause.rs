@@ -77,6 +77,8 @@ impl Writer {
         let request =
             request_builder::<ScaledObject>(namespace).patch(name, &params, &Patch::Apply(&body));
         match self.sender.send(operation, request).await {
+            // The ScaledObject is gone, so the API server has tried to create it. That is a change
+            // since the plan was made, and not a missing permission.
             Err(error) if error.is_denied_creation() => Err(error.into_conflict()),
             result => result.map(WriteResult::Paused),
         }

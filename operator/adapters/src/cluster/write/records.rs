@@ -167,6 +167,7 @@ impl Writer {
             resource_version: resource_version.map(str::to_owned),
         });
         let request = request_builder::<K>(namespace).delete(name, &params);
+        // An object that is already gone counts as deleted.
         self.sender.send_opt::<IgnoredAny>(&operation, request).await?;
         Ok(WriteResult::Deleted)
     }

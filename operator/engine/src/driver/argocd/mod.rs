@@ -178,6 +178,8 @@ impl ApplicationSync {
         let journal = request.journal.clone().unwrap_or_default();
         let status = &application["status"];
         let of_first_attempt = journal.application.clone().unwrap_or_else(|| {
+            // Only the revisions that Belay changes are kept, because a withdrawal puts these back.
+            // If none differs, there is nothing left to set.
             let mut revisions = current_revisions(application, wanted);
             revisions.retain(|index, id| wanted.get(index) != Some(id));
             SyncBaseline { was_set: revisions.is_empty(), revisions, ..SyncBaseline::default() }
@@ -223,6 +225,7 @@ impl ApplicationSync {
         let spec = &application["spec"];
         let (key, value) = &self.consent;
 
+        // A JSON pointer spells a slash within a key as `~1`.
         let consent_path = format!("/metadata/annotations/{}", key.replace('/', "~1"));
         let mut patch = vec![test_operation(&consent_path, &json!(value))];
         for (index, source) in sources(spec).iter().enumerate() {

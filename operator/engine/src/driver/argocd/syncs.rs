@@ -80,6 +80,8 @@ impl<'a> Syncs<'a> {
         let result = &self.operation_state()["syncResult"];
         let asked = &operation["sync"];
         let sync = if sources(result).is_empty() { asked } else { result };
+        // Belay's own request is a full sync and names no sources, so it counts even before its
+        // result lists them.
         if self.is_marked() {
             return sources(sync).is_empty() || has_revisions(sync, self.wanted);
         }
@@ -113,10 +115,12 @@ impl<'a> Syncs<'a> {
 
     /// Whether Argo CD's latest deployment is the Release.
     pub(super) fn has_succeeded(&self) -> bool {
+        // A running sync of something else may replace whatever the history shows.
         if self.is_busy() && !self.last_deploys_release() {
             return false;
         }
 
+        // A sync from before this attempt counts too, if the cluster still matches it.
         let is_in_sync = self.status()["sync"]["status"] == "Synced" && !self.is_comparison_stale();
         let last_succeeded = !self.is_busy()
             && self.operation_state()["phase"] == "Succeeded"

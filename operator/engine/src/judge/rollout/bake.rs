@@ -110,6 +110,7 @@ impl Judge<'_> {
     /// Until when the bake waits for the old pods. While they shut down, they may do all the work:
     /// a consumer, for example, keeps its partitions.
     fn old_pods_deadline(&self, progress: &Progress) -> Option<Timestamp> {
+        // A rollback must end quickly, and without a bake there is nothing to delay.
         if self.limits.is_rollback || self.limits.bake.as_secs() == 0 {
             return None;
         }
@@ -213,6 +214,8 @@ impl Judge<'_> {
 
     fn disruption(&self, progress: &Progress, succeeded: Timestamp) -> Option<Disruption> {
         let known = self.known_pods();
+        // The cluster is not the cause if no pod is missing, or if one shows that the release is
+        // broken.
         if self.is_success(progress)
             || pods::evidence_against(known, succeeded, self.limits).is_some()
         {
@@ -228,6 +231,7 @@ impl Judge<'_> {
 
         let cause = match pods::explain_unready(known, self.limits) {
             Some(unready) if unready.never_started => unready.cause,
+            // The release has started in this pod, so it may be why the pod is not ready.
             Some(_) => return None,
             None => {
                 let lost = known.iter().find(|pod| pod.is_new && pod.disrupted)?;

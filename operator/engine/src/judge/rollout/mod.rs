@@ -32,6 +32,7 @@ pub fn judge(
     progress: &Progress,
     now: Timestamp,
 ) -> Judgement {
+    // A CronJob has no rollout to watch: its next Job simply uses the new template.
     if facts.kind == KindFacts::CronJob {
         return Judgement {
             state: RolloutState::Healthy,
@@ -143,6 +144,7 @@ impl Judge<'_> {
     /// Decides whether a rollout whose new pods are not all available may go on.
     fn judge_rolling(&self, progress: Progress, deadline: Timestamp) -> Judgement {
         let is_late = self.now >= deadline || self.kubernetes_gave_up();
+        // Pods can come to count as stuck with time alone, so judge again at that time.
         let mut wake = match stuck::parallel_stuck_time(self.facts, self.limits) {
             Some(stuck_time) if stuck_time > self.now => stuck_time.min(deadline),
             _ => deadline,
@@ -173,6 +175,7 @@ impl Judge<'_> {
     }
 
     fn early_failure(&self, is_degraded: bool) -> Option<EarlyFailure> {
+        // Until the controller has seen Belay's image, the pods may be those of another rollout.
         if !self.is_current() {
             return None;
         }

@@ -126,6 +126,7 @@ impl NotifiedTarget<'_> {
     /// Otherwise it is empty.
     fn schema_warning(&self, abandoned: &Release, running: &str) -> String {
         let rank = |version| Rank::from_tag(version, &TagPattern::default(), None);
+        // A version above the abandoned one is not older than the schema, so it needs no warning.
         if !has_succeeded(abandoned, self.prefix) || rank(running).is_above(&rank(tag(abandoned))) {
             return String::new();
         }

@@ -45,6 +45,8 @@ impl<'a> NotifiedTarget<'a> {
         Placeholders {
             target: self.target,
             namespace: Some(self.namespace),
+            // The operator cannot check whether a rollback is possible or whose hold must end, so
+            // `why` takes the place of those steps.
             instead_of_rollback: Some(WHY),
             holder: Holder::Unknown,
             ..Placeholders::default()
@@ -56,6 +58,8 @@ impl<'a> NotifiedTarget<'a> {
             status,
             releases: self.releases,
             placeholders: self.placeholders(),
+            // With this, `make_safe` never proposes a blocked version, which a notification must
+            // not do.
             serves_nothing: false,
             has_window: self.setting(AnnotationKey::Window).is_some(),
         }

@@ -131,6 +131,7 @@ impl NotifiedTarget<'_> {
             return false;
         };
 
+        // An update is still news if it comes from another version that ran in between.
         let others = self.releases.iter().filter(|other| name(other) != name(release));
         let another_ran_since = others
             .flat_map(|other| activations(other))

@@ -62,6 +62,7 @@ fn kind_of_end(rollback: &Rollback, result: SucceededReason) -> Option<EventKind
 }
 
 fn why_abandoned(abandoned: &Release, rollback: &Rollback) -> String {
+    // A person may roll back for a reason of their own, even if the Release has failed.
     match failure_sentence(tag(abandoned), abandoned) {
         Some(sentence) if is_system(rollback) => sentence,
         _ => stated_reason(rollback),

@@ -78,6 +78,7 @@ impl History<'_> {
         }
 
         if let Some(why) = self.why_unavailable(facts, findings) {
+            // The runs exist already, and Belay was only looking for corrected templates.
             if analysis_started(release) {
                 return None;
             }
@@ -138,6 +139,7 @@ impl History<'_> {
         })?;
 
         if self.why_unavailable(facts, findings).is_some() {
+            // The templates may become readable again, so the Release keeps waiting for them.
             if !facts.is_not_installed {
                 return None;
             }
@@ -176,6 +178,7 @@ impl History<'_> {
         findings: &mut Findings,
     ) -> Option<&'f str> {
         let (why, retry) = facts.unavailable.as_ref()?;
+        // Once the retry is due, the caller goes on and asks for the templates again.
         if findings.is_due_or_wake(*retry, self.now) {
             return None;
         }

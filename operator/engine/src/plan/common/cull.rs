@@ -24,6 +24,7 @@ pub(crate) fn releases_to_keep(limit: &ReleaseLimit) -> usize {
     match limit {
         ReleaseLimit::Unset => DEFAULT_RELEASES,
         ReleaseLimit::Set(text) => parse_limit(text).unwrap_or(DEFAULT_RELEASES),
+        // The namespace may allow more than the default, and a deletion cannot be undone.
         ReleaseLimit::Unknown { .. } => usize::MAX,
     }
 }

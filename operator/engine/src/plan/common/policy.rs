@@ -86,6 +86,7 @@ impl<'a> History<'a> {
                 steps.lacks_template = unwritten.is_some();
 
                 let readiness = readiness(&self.build_rollback(policy));
+                // The policy neither fires nor changes its status until the driver has answered.
                 if matches!(readiness, Readiness::Probing) {
                     continue;
                 }
@@ -151,6 +152,7 @@ impl<'a> History<'a> {
             return Some((AutomatedReason::DuplicatePolicy, message));
         }
         if !policy.spec.enabled {
+            // Turning a policy off and on again is how a user clears its latch.
             status.latched_for = None;
             return Some((AutomatedReason::SetByUser, "spec.enabled is false".to_owned()));
         }
@@ -170,6 +172,8 @@ impl<'a> History<'a> {
     fn update_latch(&self, policy: &Policy, status: &mut PolicyStatus) {
         let trigger = &policy.spec.trigger;
         for release in &self.releases {
+            // A Rollback counts only once, and only if it is no older than the policy. One that
+            // `on-failure` has made counts too, if the policy would have fired for that Release.
             if let Some(rollback) = self.system_rollback(release)
                 && created(&rollback.metadata) >= created(&policy.metadata)
                 && rollback.metadata.creation_timestamp > status.last_automated_rollback_time
@@ -185,6 +189,8 @@ impl<'a> History<'a> {
 
         let Some(active) = self.active else { return };
         let started = open_activation(active).map(|run| &run.start_time);
+        // The Release that a Rollback went back to does not count, because it does not show that
+        // the problem has been fixed in a newer version.
         let has_recovered = started >= status.last_automated_rollback_time.as_ref()
             && self.rollback_to(active).is_none()
             && self.system_rollback(active).is_none()

@@ -132,10 +132,12 @@ pub(crate) fn counts_towards_breaker_until(
     rollback: &Rollback,
     now: Timestamp,
 ) -> Option<Timestamp> {
+    // A Rollback that only follows another member's shows no failure of this target.
     if !is_system(rollback) || is_group_rollback(rollback) {
         return None;
     }
     let status = rollback.status.as_ref()?;
+    // A Rollback that ended before its first attempt has changed nothing.
     status.attempt_count?;
 
     let until = time::plus(status.start_time.as_ref()?.0, BREAKER_WINDOW);

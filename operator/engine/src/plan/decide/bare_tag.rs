@@ -38,6 +38,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         return Continue(());
     }
     if let Some(until) = target.restore_ends() {
+        // The Release that the workload should run may not have been restored from the backup yet.
         findings.wake(until);
         return Continue(());
     }
@@ -54,6 +55,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         if registry::look_up(target, copy.image(), findings).is_none() {
             return Break(Decision::Undecided);
         }
+        // A deleted digest can still be used if the tag now points to a rebuild of the same image.
         if target.is_gone(copy.image())
             && target.rebuilt_image(tag(release), copy.image()).is_none()
         {
@@ -101,6 +103,7 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
         best.extend(target.first_destination(own));
     }
 
+    // The last check is for another member's Release, whose version may have failed on this target.
     best.retain(|release| {
         !target.has_bare_tag(release)
             && !counts_as_failed(target, release)

@@ -69,6 +69,8 @@ pub(super) fn record<'a>(
 
     let mut remark = None;
     if target.is_unpinned() && !is_outdated && target.versions().is_some() {
+        // This goes on to record the bare tag only if the digest that the pods run cannot be known.
+        // The remark then says why.
         remark = pin::pin_running_digest(target, findings)?;
         if remark.is_none() {
             return Continue(false);
@@ -110,12 +112,15 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
     let message = "the workload is new to Belay, which waits for its rollout to finish";
     findings.show_progress(Progress::FirstSight, message);
     findings.wake(deadline);
+    // A newer version may be the fix for pods that crash or cannot pull, so it need not wait.
     target.failing_pod().is_some()
 }
 
 fn first_seen(target: &Target<'_>) -> Timestamp {
     let stored_workload = target.stored_status.and_then(|stored| stored.workload.as_ref());
     let is_this_workload = stored_workload.is_some_and(|stored| stored.uid == target.workload.uid);
+    // The stored time counts only for this workload, so that a recreated one gets the whole
+    // deadline.
     match target.stored_conditions.progress {
         Some(progress) if is_this_workload => progress.since,
         _ => target.now,
@@ -153,6 +158,7 @@ fn store_live_release(
     }
     update_release(release, |status| {
         status.images = live_images;
+        // The version runs already, so there is nothing left to approve.
         status.conditions.retain(|condition| condition.type_ != APPROVAL_REQUESTED);
         if is_published {
             status.repository_id = target.repository_id();

@@ -165,6 +165,7 @@ fn record_revert(
     period: SignedDuration,
     findings: &mut Findings,
 ) -> Option<Timestamp> {
+    // One revert is seen by many reconciles, and must be counted only once.
     if let Some(recorded) = reverts(target).find(|reverted| *reverted >= replaced.ended) {
         return Some(recorded);
     }

@@ -48,6 +48,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     let Some(cause) = cause else { return Continue(()) };
 
     let tag = tag(active);
+    // The rollout that has failed is itself a rollback, and Belay does not try another one.
     if target.history.rollback_to(active).is_some() {
         write(recover(target, active, findings))?;
         findings.stall(Stall::RollbackFailed, format!("the Rollback to {tag} failed: {cause}"));
@@ -61,6 +62,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         return Continue(());
     }
 
+    // Belay does not undo a rollout that another tool has started.
     let wants_rollback = target.config.on_failure == OnFailure::Rollback
         && !is_written_by_other(active)
         && must_roll_back(active);
@@ -80,6 +82,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
 /// begins a new one and judges it again.
 fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Option<Step> {
     let failed = condition(active, "Healthy").filter(|healthy| healthy.status == "False")?;
+    // Pods that serve do not disprove a failed analysis, and a workload without pods shows nothing.
     if analysis_failure(active).is_some() || !target.has_pods() {
         return None;
     }
@@ -156,6 +159,7 @@ pub(super) fn report_failed_rollback(
 pub(super) fn failed_rollback<'a>(target: &Target<'a>, rollout: &Rollout) -> Option<&'a Rollback> {
     let attempted = target.history.rollbacks.iter().filter_map(|rollback| {
         let status = rollback.status.as_ref().filter(|status| status.is_terminal())?;
+        // A Rollback without an attempt has never written the image.
         status.attempt_count?;
         Some((*rollback, status, status.completion_time.as_ref()?.0))
     });
@@ -173,6 +177,7 @@ pub(super) fn failed_rollback<'a>(target: &Target<'a>, rollout: &Rollout) -> Opt
         let began = last_activation(release).map(|last| last.start_time.0);
         began > Some(ended) || (is_other && began == Some(ended))
     });
+    // A Rollback that has timed out may still reach its destination, and the stall then ends.
     let has_arrived = rollout.state == Some(RolloutState::Healthy) && target.active.map(name) == to;
     (has_failed && !has_moved && !has_arrived).then_some(last)
 }

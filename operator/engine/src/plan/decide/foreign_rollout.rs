@@ -23,6 +23,8 @@ pub(super) fn check(
     rollout: &Rollout,
     findings: &mut Findings,
 ) -> Option<&'static str> {
+    // While Belay's own rollout or the workload's first one is unfinished, other rules decide
+    // whether an update waits.
     let is_own_rollout_over = match &rollout.state {
         Some(state) => *state == RolloutState::Healthy,
         None => target.active.is_none() && target.has_history(),
@@ -35,6 +37,8 @@ pub(super) fn check(
     if !facts.is_observed() {
         return Some("the workload's last change has not been observed by its controller");
     }
+    // A paused workload makes no progress on purpose, and `why_in_flight` already keeps updates
+    // waiting for it.
     if facts.paused || !facts.is_unfinished() {
         return None;
     }

@@ -142,9 +142,12 @@ fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, from: &Rank) -> Mea
     // Digests have no order, so the one that the fixed tag points to counts as the highest.
     let may_be_current = target.versions().is_none_or(|versions| versions.get(&live.tag).is_some());
     let is_higher = live.rank.is_above(from) || (live.rank.digest.is_some() && may_be_current);
+    // A higher version stays, unless it is blocked. Only `--accept-image` overrides a block.
     if is_higher && !target.was_blocked_at_start() {
         return Meaning::Choice(change);
     }
+    // A version that only lies within a block's range may be a hotfix that was published later,
+    // which only the source can tell.
     if is_higher
         && target.versions().is_none()
         && target.blocks().all(|(_, block)| block.from.tag != live.tag)

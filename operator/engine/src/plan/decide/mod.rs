@@ -121,6 +121,8 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     if may_move && let Some(active) = rebuild::release_to_repair(target) {
         return Break(Decision::Apply(Reapply::Repair, active));
     }
+    // An invalid `approval` or `window` stops only updates, so it is checked after the rollbacks
+    // and repairs.
     if !may_move || !target.config.gate_problems.is_empty() {
         select::list_candidates(target, findings);
         return Continue(());

@@ -90,6 +90,7 @@ pub(super) fn pin_running_digest<'a>(
 /// source.
 fn stored_baseline<'a>(target: &Target<'a>) -> Option<(&'a Release, Timestamp)> {
     target.releases().find_map(|release| {
+        // A Release that is older than the workload says nothing about this workload's pods.
         let created_at = created(&release.metadata)
             .filter(|created_at| *created_at >= target.workload.created)?;
         let until = time::plus(created_at, BASELINE_LIFETIME);

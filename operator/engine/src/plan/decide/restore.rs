@@ -28,6 +28,8 @@ use crate::{
 /// member's.
 pub(super) fn version_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let own = release_of_predecessor(target);
+    // Another member's version counts only if it is higher than the one that this workload would
+    // run without the group.
     let floor = match own {
         Some(own) => target.rank(own),
         None => target.live_version().rank,
@@ -71,6 +73,7 @@ fn predecessors_run<'r>(target: &Target<'_>, release: &'r Release) -> Option<&'r
 fn was_good(target: &Target<'_>, release: &Release, is_newest: bool) -> bool {
     let Some(last) = predecessors_run(target, release) else { return false };
     let was_healthy = activations(release).iter().any(|run| verdict(run) == Some(Verdict::Healthy));
+    // `fail_fast` only chooses between `Excused` and `Faulty`, which are treated alike here.
     let fail_fast = false;
     match Evidence::from_release(release, fail_fast) {
         Evidence::Proven if was_healthy => true,
@@ -86,10 +89,13 @@ fn was_good(target: &Target<'_>, release: &Release, is_newest: bool) -> bool {
 fn release_of_member<'a>(target: &Target<'a>, peer: &Member<'a>) -> Option<&'a Release> {
     let release = peer.active?;
     let version = tag(release);
+    // A workload that was there before the member's update must pass the gates like any other.
     let came_first = activations(release).iter().any(|run| {
         target.history.is_applied(release, run) && run.start_time.0 < target.workload.created
     });
 
+    // A restore passes no gate, so the other member must have finished its update to the version,
+    // and it must have failed on neither of the two. A first pin is no update, and does not count.
     let is_good = came_first
         && !is_first_pin(release)
         && target.group.mismatch.is_none()
@@ -122,6 +128,8 @@ pub(super) fn respond<'a>(
         findings.wake(until);
         return Continue(());
     }
+    // A hold that names the workload's own version says that somebody wants this version, so the
+    // image is not just left over in the chart.
     let is_held_at_its_image =
         matches!(target.config.hold, Some(Hold::Tag(_))) && !target.is_held_elsewhere();
     if target.active.is_none() || target.workload.rollout.paused || is_held_at_its_image {

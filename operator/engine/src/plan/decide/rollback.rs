@@ -47,6 +47,7 @@ pub(super) fn carry_out<'a>(
         return write(history.end_rollback(system, &end, findings));
     }
 
+    // `false` sorts first, so a Rollback that has started is finished before another begins.
     let Some(rollback) = history.pending_rollbacks().min_by_key(|rollback| !has_started(rollback))
     else {
         return Continue(());
@@ -183,6 +184,8 @@ fn follow<'a>(
         return in_progress(InProgressReason::DeploymentTriggered);
     }
 
+    // The Rollback has written its image, and somebody has replaced it since. Writing it again
+    // would undo that later change.
     let was_replaced = attempts(rollback).is_some()
         && last_activation(to)
             .is_some_and(|last| last.start_time.0 >= started && last.end_time.is_some());
@@ -233,6 +236,8 @@ fn end_before_verdict(
     let served = succeeded_time(to)?;
     let is_serving =
         until.is_some() || (rollout.awaits_resume && target.workload.rollout.is_settled());
+    // A version that is known to work need not wait long for KEDA. Otherwise, pods that serve at
+    // the timeout count as a success, although their bake is not over.
     let waits_for_keda = target.requested_pause().is_some() && is_proven(to);
     let due = if waits_for_keda { time::plus(served, MAX_WAIT_FOR_KEDA) } else { timeout };
     if !is_serving || !findings.is_due_or_wake(due.min(timeout), target.now) {
@@ -250,6 +255,8 @@ fn block_left_versions(target: &Target<'_>, rollback: &Rollback, to: &Release) -
     }
     let from = target.history.release(from_release_name(rollback)?)?;
     let last = last_activation(from)?;
+    // A Rollback may name a higher version, and going there says nothing against the one that it
+    // leaves.
     if !target.rank(to).is_downgrade_from(&target.rank(from)) {
         return None;
     }

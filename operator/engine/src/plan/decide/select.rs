@@ -144,6 +144,7 @@ fn finish_begun_update(
     newer: &Selection,
 ) -> Option<Selection> {
     let begun = fixed_tag::unfinished_update(target, newer)?;
+    // This digest has already passed `min-age`, so it counts as seen long ago.
     let seen =
         begun.items.iter().map(|version| (version.tag.to_string(), Timestamp::MIN)).collect();
     let mut selection =
@@ -176,6 +177,7 @@ fn select_for_group(target: &Target<'_>, own: &SelectionContext<'_>) -> Option<S
     // If the latest release cannot be chosen, a member that is behind must still catch up with the
     // version that the others run.
     let catch_up = || {
+        // With a range or a tag pattern, selection has already considered every listed version.
         if target.config.needs_release_list() {
             return None;
         }

@@ -35,6 +35,7 @@ impl<'r> ReleaseCopy<'r> {
         if let Some(own) = own.filter(|own| !images(own).is_empty()) {
             return Some(Self { theirs, images: images(own).to_vec() });
         }
+        // Another target's Release has this name, so the copy could not be created.
         if own.is_none() && target.is_name_taken(&name) {
             return None;
         }

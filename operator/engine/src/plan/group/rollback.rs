@@ -44,6 +44,8 @@ impl<'t> MemberRollback<'t> {
         left: &Release,
         block: &'t Block,
     ) -> Option<Self> {
+        // A failed migration blocks a version before the member has run it, so there is no move to
+        // follow.
         if block.ordinal == MIGRATION_ORDINAL {
             return None;
         }
@@ -106,6 +108,7 @@ pub(crate) fn follow_rollback(target: &Target<'_>, findings: &mut Findings) -> O
     let group = target.config.group.as_ref()?;
     let active = target.active?;
     let open = open_activation(active)?;
+    // There is only one automatic Rollback for each run, and a pending one is finished first.
     if target.history.has_pending_rollback() || target.history.system_rollback(active).is_some() {
         return None;
     }
@@ -179,6 +182,8 @@ pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
         peer.runs(tag(left))
             || blocks.any(|block| block.covers(tag(left), &rank, &target.config.tag_pattern))
     };
+    // If the version has run here again since the Rollback, that Rollback no longer speaks against
+    // it.
     let has_run_again = Some(last_run.start_time.0) > created(&rollback.metadata);
     let is_due = target.rank(active).is_downgrade_from(&rank)
         && !has_run_again
@@ -222,6 +227,8 @@ fn choose_destination<'a>(
         return own_digest;
     }
 
+    // This member may never have had a verdict on that version, for example if it had no replicas.
+    // So Belay forces, and checks for failures and blocks here instead.
     let force = true;
     if let Ok(same) =
         target.resolve_destination(active, Some(&target.release_name(followed.to)), force)

@@ -192,6 +192,8 @@ fn without_v(tag: &str) -> String {
 /// Follows a running migration while its release is not the next update.
 pub(super) fn follow(target: &Target<'_>, findings: &mut Findings) -> StageOutcome {
     let Some((release, record)) = running_migration(target) else { return StageOutcome::Idle };
+    // No update to this Release is being prepared, so a Job that has not started must not change
+    // the database now.
     let may_start = false;
     let decision = decide_next_step(target, release, &record, may_start);
     carry_out(target, release, decision, findings)

@@ -52,6 +52,7 @@ pub(crate) fn claim_before_apply(
         .images
         .iter()
         .any(|intended| target.live_image_of(&intended.container) != intended.image);
+    // An apply that changes no image starts no rollout, so there is nothing to protect.
     if !replaces_pods || !will_pause(target) {
         return None;
     }
@@ -168,6 +169,8 @@ fn pause_state(
             return PauseState::Impossible(cause);
         }
         let message = format!("somebody removed the pause of the ScaledObject {name}");
+        // Keeping the claim's start keeps its timeout, so that repeated removals cannot prolong the
+        // wait. After the timeout, only a required pause gets here, and its wait starts anew.
         let since = if now < until { claim.since } else { now };
         return PauseState::must_claim(
             facts,
@@ -197,6 +200,7 @@ fn pause_state(
 /// When the wait for the pause ends, if there is no claim yet. A claim records when the wait began.
 /// Until there is one, the deadline is kept in the status's `waiting`.
 fn timeout_without_claim(target: &Target<'_>, release: &str) -> Timestamp {
+    // Belay has already given up on the pause for this Release, and does not wait again.
     if stored_unpaused_cause(target, release).is_some() {
         return target.now;
     }

@@ -46,6 +46,8 @@ pub fn end_unfollowed_claim(
     settings: &Settings,
     now: Timestamp,
 ) -> Option<Step> {
+    // Without a workload, this operator has not taken the target over, so it inherits no other
+    // operator's claim.
     let stored = None;
     drop_claim(facts, stored, settings, now).or_else(|| remove_marks(facts))
 }

@@ -60,6 +60,7 @@ pub(super) fn check<'a>(
         )));
     }
 
+    // A refused renewal is no obstacle while the pause is still in place.
     let is_claimed = facts.our_pause(request.mode).is_some() && claim::find_ours(target).is_some();
     if !is_claimed
         && let Some(backoff) = claim::backoff(target.observed, name, PauseWrite::Claim, target.now)
@@ -103,6 +104,9 @@ pub(super) fn precondition(facts: &ScalerFacts) -> Precondition {
     Precondition { uid: facts.uid.clone(), resource_version: facts.resource_version.clone() }
 }
 
+/// Whether another target or operator has paused the ScaledObject. Its pause can have the same
+/// field manager as ours, so only the claim tells them apart. A claim that is unreadable, has
+/// expired or has lost its pause does not count, and may be replaced.
 fn is_claimed_by_another(target: &Target<'_>, facts: &ScalerFacts) -> bool {
     let Some(other) = &facts.claim else { return false };
     facts.has_our_pause()

@@ -46,6 +46,7 @@ pub(crate) fn report_resume_wait(
 ) {
     findings.show_progress(Progress::Resuming, "");
     findings.wait_until(WaitReason::ResumeProof, deadline(target, succeeded));
+    // No read can confirm the resume before the claim has been dropped.
     if claim::find_ours(target).is_none() {
         findings.look_up(Lookup::Scaler);
     }

@@ -120,6 +120,7 @@ fn next_drop(
         }
 
         let mut step = claim::drop_claim(facts, target.stored_status, target.settings, target.now);
+        // In the mode `observe`, an earlier operator's pause is left alone.
         if step.is_none() && config.mode == Mode::Apply {
             step = claim::remove_marks(facts);
         }
@@ -133,6 +134,8 @@ fn next_drop(
     None
 }
 
+/// Whether this target may hold a pause. A ScaledObject that an older target also names is left to
+/// that target, or else each would resume it during the other's rollout.
 fn may_pause(target: &Target<'_>) -> bool {
     will_pause(target)
         && target.config.mode == Mode::Apply
@@ -170,6 +173,8 @@ fn is_rolling_back(target: &Target<'_>) -> bool {
 fn will_roll_back(target: &Target<'_>) -> bool {
     let history = &target.history;
     let Some(active) = target.active else { return false };
+    // No automatic Rollback follows if the Release that has failed was itself the destination of a
+    // Rollback.
     if open_activation(active).is_none()
         || !has_failed(active)
         || history.rollback_to(active).is_some()
@@ -194,6 +199,8 @@ fn awaits_apply(target: &Target<'_>, facts: &ClaimFacts) -> bool {
     }
 
     let last_run = target.history.release(&claim.release).and_then(last_activation);
+    // The repair of a deleted index is an apply to the Release that is active already, so its
+    // activation cannot show whether that apply is still to come.
     last_run.is_none_or(|run| precedes_claim(run, claim.since))
         || rebuild::release_to_repair(target).is_some()
 }
@@ -240,6 +247,7 @@ fn reclaim(
     let was_claimed =
         ours.is_some() || target.stored_status.is_some_and(|stored| stored.pause.is_some());
     let has_other_mode = ours.is_some_and(|facts| facts.mode.is_some());
+    // A claim that is replaced because the user has changed the mode was not lost.
     if was_claimed && !has_other_mode {
         let message = format!(
             "somebody removed the pause of the ScaledObject {} during the rollout; pausing it \

@@ -172,6 +172,7 @@ impl Pipeline<'_> {
         let newer = history.active.filter(|active| {
             !is_same(active, to) && status.from_release_ref != Some(history.reference(active))
         });
+        // Without a journal the driver has changed nothing, so there is nothing to withdraw.
         if let Some(newer) = newer
             && journal.is_none()
         {
@@ -213,6 +214,8 @@ impl Pipeline<'_> {
             return Ok(Some(step));
         }
 
+        // An answer decides nothing if the journal has changed or the withdrawal has begun since it
+        // was asked for.
         let current = last_call.filter(|(asked, ..)| {
             asked.journal == request.journal && asked.withdraw == request.withdraw
         });
@@ -237,6 +240,8 @@ impl Pipeline<'_> {
             {
                 return Ok(None);
             }
+            // A refusal, or an unconfirmed withdrawal after the timeout, ends the Rollback only if
+            // the next answer repeats it.
             is_second_opinion = answer.state == DeployState::Refused || running.is_overdue;
         }
         let request = DriverRequest { is_second_opinion, ..running.request };
@@ -290,6 +295,7 @@ impl Pipeline<'_> {
             DeployState::Superseded => Err(RollbackEnd::superseded(message)),
             DeployState::Failed if request.attempt < MAX_ATTEMPTS => match status.next_attempt_time
             {
+                // After the timeout no further attempt starts, and `call_driver` gives up.
                 Some(next) if self.history.now < next.0 || running.is_overdue => {
                     findings.wake(next.0);
                     Ok(None)

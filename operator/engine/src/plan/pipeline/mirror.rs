@@ -240,6 +240,7 @@ impl Pipeline<'_> {
             message.as_deref().unwrap_or_default(),
             now,
         );
+        // A failed analysis has set `Ready` already, and its reason and message must stay.
         if !has_failed {
             put_condition(&mut status.conditions, ReleaseState::from(ready), False, "", now);
         }

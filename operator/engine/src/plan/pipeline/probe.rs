@@ -52,6 +52,7 @@ impl Pipeline<'_> {
         let last = self.facts.drivers.probe.as_ref().filter(|(asked, ..)| *asked == request);
         let (readiness, next_probe) = match last {
             None => (Readiness::Probing, self.history.now),
+            // A driver asks for a journal just before its first change, so its checks have passed.
             Some((_, answer, answered)) if answer.journal.is_some() => {
                 (Readiness::Ready, self.history.after_polls(*answered, POLLS_AFTER_SUCCESS))
             }

@@ -33,6 +33,8 @@ impl<'a> Pipeline<'a> {
             None => *destinations.first().ok_or(Rejection::NoReleaseToGoTo)?,
         };
 
+        // Deploying the active Release again undoes the unfinished deployment, so that is the
+        // Release which the Rollback leaves.
         let from = match self.unfinished_deployment() {
             Some((unfinished, _)) if self.history.is_active(to) => unfinished,
             _ => current,

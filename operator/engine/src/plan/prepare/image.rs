@@ -160,6 +160,7 @@ fn check_age(
     answer: &ImageAnswer,
     findings: &mut Findings,
 ) -> Check {
+    // The user can let an old image through with `allow`.
     if passed_over::old_date(target, answer).is_none()
         || target.unused_allow() == Some(&candidate.tag)
     {
@@ -235,6 +236,7 @@ fn lost_platforms(
 
 /// Suggests a `tag-template` that may find a missing image.
 fn template_hint(target: &Target<'_>, candidate: &Candidate) -> String {
+    // A registry has listed the image's tag itself, so no template could have got it wrong.
     if target.config.repo.is_registry() {
         return String::new();
     }

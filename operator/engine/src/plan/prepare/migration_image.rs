@@ -57,6 +57,7 @@ pub(super) fn record_for_offer(
     release_images: &[&str],
     findings: &mut Findings,
 ) -> Check {
+    // Only with a fixed tag does a Release record the digests of the migration's images.
     if target.config.repo.fixed_tag().is_none() {
         return Continue(());
     }

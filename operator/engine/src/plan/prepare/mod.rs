@@ -36,6 +36,8 @@ pub(super) fn prepare<'a>(
                 Some(cleared) => release::prepare_update(target, cleared, force_against, findings),
                 None => Break(StageOutcome::Idle),
             };
+            // Only when no update can proceed are the candidates that wait for an approval or a
+            // window stored as Releases.
             if matches!(change, Break(StageOutcome::Idle)) {
                 return release::offer(target, &updates.waiting, findings);
             }
@@ -65,6 +67,8 @@ fn apply(target: &Target<'_>, change: &ImageChange<'_>, findings: &mut Findings)
         return outcome;
     }
 
+    // Without this, each retry of a refused apply would clear the stall, and the next refusal would
+    // announce it again.
     if change.rollback.is_none() && !intent.force {
         ownership::keep_refusal(target, name(change.release), findings);
     }

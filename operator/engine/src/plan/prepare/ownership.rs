@@ -122,6 +122,7 @@ pub(super) fn decide_retry(
         }
         RefusalCause::Conflict { managers } => Err(ApplyObstacle::Conflict(managers.clone())),
         RefusalCause::Denied { .. } | RefusalCause::Failed { .. } if is_due => Ok(Retry::Unforced),
+        // A dry run that keeps failing is reported like a denial, so that the target stalls.
         RefusalCause::Failed { message } if !is_dry_run || refused.times < MAX_FAILURES => {
             Err(ApplyObstacle::Failed { message: message.clone(), retry })
         }
@@ -134,6 +135,7 @@ pub(super) fn decide_retry(
 /// Whether Belay may force a conflict with all of these field managers.
 fn may_force(target: &Target<'_>, managers: &[String], force_against: &[&str]) -> bool {
     let adopted = target.adopted_managers();
+    // `all` is true of an empty list, but a conflict with unknown managers must not be forced.
     !managers.is_empty()
         && managers.iter().map(String::as_str).all(|manager| {
             !is_gitops(manager)

@@ -81,6 +81,7 @@ pub(super) fn prepare_update<'a>(
         Continue(()) => None,
     };
 
+    // This comes last, so that neither the Job nor the apply rests on an outdated dry run.
     dry_run::check_all_recent(target, &candidate.tag, findings)?;
     if let Some(write) = job {
         return Break(StageOutcome::Write(Step::WriteJob(Box::new(write))));
@@ -185,6 +186,8 @@ fn store<'a>(
     }
 
     report_wanted(candidate, first_image, &name, findings);
+    // An approval must cover the migration's images too. For a candidate that may start,
+    // `prepare_update` checks them when it creates the Job.
     if candidate.gate.is_some()
         && (images(release).is_empty() || migration_image::was_waiting(target, candidate))
     {

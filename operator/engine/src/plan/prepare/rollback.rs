@@ -38,6 +38,7 @@ pub(super) fn prepare_attempt<'a>(
         change.force_against = owners.into_iter().map(|owner| owner.manager.as_str()).collect();
     }
 
+    // With `force`, the user has chosen to go back without asking the registry.
     if rollback.spec.force && !is_system(rollback) {
         return Continue(change);
     }

@@ -253,6 +253,7 @@ fn store_images(target: &Target<'_>, status: &mut ReleaseStatus) {
     for container in &target.config.containers {
         let name = container.to_string();
         let live = target.live_image_of(container);
+        // The Release's schema limits the length of an image, so a longer one cannot be stored.
         if live.is_empty() || live.chars().count() > limits::IMAGE {
             continue;
         }

@@ -159,6 +159,8 @@ fn health_after_loss(
     crash_loop: Option<&CrashLoop>,
     findings: &mut Findings,
 ) -> PodHealth {
+    // A pod in a crash loop may be Ready between two crashes, so the workload's availability counts
+    // only if enough other pods are known to be left.
     if crash_loop.is_none_or(|crash_loop| crash_loop.is_outage == Some(false))
         && let Some(back) = availability_since(target, ConditionStatus::True)
         && findings.is_due_or_wake(time::plus(back, BACK_AFTER), target.now)

@@ -56,6 +56,8 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
 
     let has_recovered = is_healthy(release)
         && open_activation(release).is_some_and(|open| open.ordinal > block.ordinal);
+    // The block of a version that has become healthy ends, unless a rollback has given it a range
+    // of versions: those in between must stay blocked. Digests have no such range.
     if has_recovered
         && (block.to.is_none()
             || block.ordinal == MIGRATION_ORDINAL

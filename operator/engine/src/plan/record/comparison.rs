@@ -155,6 +155,7 @@ fn compare_pods(
     } else if previous.serves() && pods::old_pods(observed, started).all(|pod| pod.is_previous) {
         Some(AtFaultReason::DidWorse)
     } else {
+        // The old pods are gone, fail too or may have other settings, so `second_look` decides.
         None
     };
     let ordinal = run.activation.ordinal;

@@ -16,6 +16,7 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
     let healthy = target.active.filter(|active| is_healthy(active));
     let Some(image) = healthy.and_then(|active| images(active).first()) else { return };
     let Some(before) = &image.digest else { return };
+    // An image with a digest stays the same wherever its tag points.
     if target.config.image_check != ImageCheck::Required || image.asked.contains('@') {
         return;
     }

@@ -181,6 +181,8 @@ impl SecondLook<'_> {
     /// Whether the previous version's rollout has failed, although its pods could start.
     fn has_previous_failed(&self, at_present: &PodSample, stored: &Comparison) -> bool {
         let not_started = reason(self.previous, CONTAINERS_STARTED);
+        // A missing image or Secret of the previous version says nothing about the release, so it
+        // counts as a failure to start even with `fail-fast`.
         let fail_fast = false;
         let has_started = reason(self.previous, "Healthy")
             .is_some_and(|cause| !is_environmental(cause, not_started, fail_fast));

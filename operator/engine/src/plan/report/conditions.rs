@@ -170,6 +170,7 @@ pub(super) fn assess_health(
     conclusions: &Conclusions,
 ) -> TargetHealth {
     let held = held_condition(target);
+    // While Belay is about to replace the failing pods, `Ready` shows that progress instead.
     let is_leaving =
         matches!(conclusions.progress, Some((Progress::RollingBack | Progress::Pausing, _)));
     let ready = if let Some(active) = target.active

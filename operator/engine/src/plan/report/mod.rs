@@ -57,6 +57,8 @@ pub(super) fn report(
     } else if let Some(idle_step) = conclusions.plan.idle_step {
         Some(idle_step)
     } else if target.config.mode == Mode::Apply && is_status_stored {
+        // Saving a copy for backups is the least urgent write, so it waits until the
+        // ReleaseTarget's status is up to date.
         target.history.save_status()
     } else {
         None

@@ -56,6 +56,7 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
 /// Notes the first image that the API server has stored otherwise than Belay wrote it.
 fn note_change_by_admission(target: &Target<'_>, findings: &mut Findings) {
     let Some(active) = target.active else { return };
+    // Unless Belay owns the images, the workload does not show what became of Belay's write.
     if !target.owns_images() {
         return;
     }

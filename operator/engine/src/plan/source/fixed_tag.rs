@@ -84,6 +84,7 @@ pub(crate) fn unfinished_update(target: &Target<'_>, selection: &Selection) -> O
     let updates = last_migration(target, since).into_iter().chain(moved_by_peer(target, since));
     let (release, _) = updates.max_by_key(|(_, began)| *began)?;
     let image = images(release).first()?;
+    // An update to a digest that the registry has deleted could never end.
     if tag(release) == current.tag || target.is_gone(&image.asked) {
         return None;
     }

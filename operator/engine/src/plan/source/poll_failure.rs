@@ -89,6 +89,8 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
         time::after(target.noted_since(Note::SourceUnread), target.settings.timings.source_timeout);
     let was_stalled_by = |stall: Stall| target.stored_conditions.stalled_by(&[stall]).is_some();
     let is_lasting = target.now >= lasting_at || was_stalled_by(Stall::SourceUnavailable);
+    // A refusal is not temporary, so it stalls at once. An outage that follows it keeps that
+    // reason, because nothing has shown that the repository can be read again.
     let stall = if is_refusal || (is_lasting && was_stalled_by(Stall::RepositoryNotFound)) {
         Some(Stall::RepositoryNotFound)
     } else {

@@ -104,6 +104,7 @@ fn report_dropped_pin(
     since: Timestamp,
     findings: &mut Findings,
 ) {
+    // If nothing holds the next version back, it is about to replace the deleted digest.
     let Some(gate) = findings.gate_of(next) else { return };
     let GateAdvice { purpose, command } = if let Some(advice) = how_to_open(target, gate, next) {
         advice
@@ -184,6 +185,7 @@ fn check_github(target: &Target<'_>, active: &Release) -> Presence {
     }
 
     let known_id = active.status.as_ref().and_then(|status| status.repository_id);
+    // The list may be that of another repository with the same name, which proves nothing.
     if known_id.is_some() && known_id != target.repository_id() {
         return Presence::Unknown;
     }

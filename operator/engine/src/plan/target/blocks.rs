@@ -125,6 +125,8 @@ impl<'a> Target<'a> {
         let Some(release) = self.releases().find(|release| self.has_tag(release, allow)) else {
             return Some(allow);
         };
+        // `allow` is marked as used before the update is applied. It stays valid until the run has
+        // begun, so that a failed apply does not use it up.
         let has_begun = used.ordinal == MIGRATION_ORDINAL
             || activations(release).iter().any(|run| run.ordinal >= used.ordinal);
         if has_begun { None } else { Some(allow) }

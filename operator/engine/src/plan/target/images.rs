@@ -152,6 +152,7 @@ impl<'a> Target<'a> {
     /// they still run an earlier Release. Updating them sooner would start a rollout that nobody
     /// has asked for.
     pub(crate) fn joining_containers(&self) -> Vec<&ContainerName> {
+        // The annotation `container` lists exactly the containers that the user wants updated.
         if self.annotation(AnnotationKey::Container).is_some() {
             return Vec::new();
         }

@@ -51,6 +51,7 @@ impl<'a> Target<'a> {
 
             let is_rollback = previous.is_some_and(|previous| self.is_rollback(previous, run));
             match lineage.iter().position(|earlier| is_same(earlier, release)) {
+                // An update to a version that has run before moves it to the end of the lineage.
                 Some(index) if began == Began::Update => {
                     if previous.is_some_and(|previous| self.completes_rollback(previous, release)) {
                         lineage.truncate(index);

@@ -211,6 +211,7 @@ impl<'a> Member<'a> {
             return false;
         };
 
+        // Once the run that `allow` permitted has ended in this block, it permits no further one.
         let is_used = block.from.tag == tag
             && block
                 .allowed

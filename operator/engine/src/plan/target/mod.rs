@@ -293,6 +293,8 @@ impl<'a> Target<'a> {
     /// The workload's status and pods, for the judge.
     pub(super) fn rollout_facts(&self) -> RolloutFacts {
         RolloutFacts {
+            // Belay judges whatever the template has now, because the active Release is found from
+            // the live images.
             images_are_stored: true,
             pods: self.observed.pods.value().cloned(),
             pods_pending: self.observed.limitations.pods_pending,

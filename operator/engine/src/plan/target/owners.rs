@@ -113,6 +113,7 @@ impl<'a> Target<'a> {
     /// image's repository that it owns.
     fn still_owns(&self, manager: &str, image: &str) -> bool {
         let others = self.other_owners();
+        // An image without any owner can be adopted too, under the name that Belay reports for it.
         let is_owner = others.iter().any(|owner| owner.manager == manager)
             || (others.is_empty() && !self.owns_images() && manager == UNKNOWN_MANAGER);
         if !is_owner {

@@ -57,6 +57,7 @@ impl<'a> Target<'a> {
             tag(release) == to || image.is_some_and(|image| image.tag() == Some(to))
         })?;
 
+        // The suggested command has no `--force`, so it must be accepted without it.
         let force = false;
         self.resolve_destination(from, Some(name(destination)), force).ok()?;
         Some(format!("{command} --to {}", quote(to)))

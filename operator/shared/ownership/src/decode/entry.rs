@@ -93,6 +93,8 @@ impl RawEntry {
             (problem, _) => Err(Undecodable {
                 manager,
                 subresource,
+                // Without another problem, the operation is missing, which `problem` does not
+                // check.
                 problem: problem.unwrap_or_else(|| Problem::operation(&operation_text)),
                 operation: operation_text,
             }),

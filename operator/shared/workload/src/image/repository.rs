@@ -74,6 +74,7 @@ impl Repository {
             return true;
         }
 
+        // On the same host, a longer path is just another repository.
         self.host != other.host && (self.ends_with_path_of(other) || other.ends_with_path_of(self))
     }
 

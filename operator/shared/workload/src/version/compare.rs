@@ -57,6 +57,7 @@ impl Version {
     /// number is not part of the variant.
     pub fn without_build(&self, pattern: &TagPattern) -> Cow<'_, Self> {
         let mut version = Cow::Borrowed(self);
+        // A number after `+` is stored in `build`, so the suffix does not have it.
         if pattern.has_build() && self.build.is_empty() {
             version.to_mut().suffix.pop();
         }

@@ -62,6 +62,7 @@ impl VersionId {
         let typed = digest.strip_prefix(ALGORITHM).unwrap_or(digest);
         let is_image_or_tag = name.contains('/') || name.rsplit(':').next() == Some(tag);
 
+        // The user may have typed fewer digits than are stored, or the whole digest.
         is_image_or_tag
             && typed.len() >= MIN_TYPED_DIGITS
             && has_only_hex_digits(typed)

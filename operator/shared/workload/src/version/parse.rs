@@ -104,6 +104,7 @@ impl<'t> TagParts<'t> {
         }
 
         let word = self.prefix.rsplit(PRODUCT_SEPARATORS).next().unwrap_or_default();
+        // `b` is also a hex digit, so `b4600` is a build but `b123456` is a commit.
         let is_build = BUILD_PREFIXES.contains(&word)
             && !suffix::is_commit(&format!("{word}{}", self.numbers));
         self.is_separate_word() || self.is_dotted() || is_build
@@ -136,6 +137,7 @@ impl<'t> TagParts<'t> {
             .split(['.', '-'])
             .map(|number| number.parse().ok())
             .collect::<Option<Vec<u64>>>()?;
+        // Without trailing zeros, `1.4` equals `1.4.0`.
         while numbers.last() == Some(&0) {
             numbers.pop();
         }

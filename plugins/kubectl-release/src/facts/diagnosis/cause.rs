@@ -205,6 +205,8 @@ fn waits_for_something_else(evidence: &Evidence<'_>) -> bool {
         return false;
     }
 
+    // The rollback cannot be what holds back a version that has never run. If no Release is known
+    // to have run, they may not have been read, so nothing counts as untried.
     let releases = evidence.snapshot.releases.values();
     let tried: Vec<_> =
         releases.filter(|release| last_activation(release).is_some()).map(tag).collect();
@@ -217,6 +219,7 @@ fn from_candidate(evidence: &Evidence<'_>) -> Option<Cause> {
     let reason = candidate.gate()?;
     let gate = reason.known();
     let step = match gate {
+        // A gate without a step stops a candidate that would not be an update anyway.
         Some(gate) => gate.step()?,
         None => UpdateStep::Release,
     };
@@ -228,6 +231,7 @@ fn from_candidate(evidence: &Evidence<'_>) -> Option<Cause> {
 
     let is_paused = evidence.live.is_some_and(|live| live.is_paused);
     let explanation = match gate {
+        // This gate also covers a paused workload, for which it does not help to watch and wait.
         Some(Gate::InFlight) if is_paused => {
             Some(Explanation::from_reason(ProgressingReason::TargetPaused))
         }

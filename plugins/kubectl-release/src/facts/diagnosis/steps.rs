@@ -23,6 +23,7 @@ pub(super) fn find(
     cause: Option<&Cause>,
     setup: &[SetupProblem],
 ) -> Steps {
+    // Nothing moves while no operator runs, and the status may be stale, so that comes first.
     if let Some(outage) = evidence.snapshot.outage() {
         let doctor = format!("kubectl release doctor -n {}", quote(&evidence.snapshot.namespace));
         return Steps { next: vec![outage.command.clone(), doctor], retry: None };
@@ -98,6 +99,8 @@ fn for_stuck_release(evidence: &Evidence<'_>, earlier: &[String]) -> Option<Stri
         return None;
     }
     let stuck = evidence.stuck?;
+    // The step for a blocked release is only the general advice to publish a new version. It is
+    // left out if an earlier step already does more than show the status.
     let has_advice = earlier.iter().any(|step| plugin_verb(step) != Some("status"));
     if stuck.is_blocked() && has_advice {
         return None;

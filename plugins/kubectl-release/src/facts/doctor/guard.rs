@@ -76,12 +76,14 @@ impl Guards {
         container: &LiveContainer,
         prefix: &AnnotationPrefix,
     ) -> Guard {
+        // The policy matches only workloads that have the annotation `repo`.
         if live.annotation(prefix, AnnotationKey::Repo).is_none() {
             return Guard::Off;
         }
 
         let (policies, bindings) = match (self.policies.as_result(), self.bindings.as_result()) {
             (Ok(policies), Ok(bindings)) => (policies, bindings),
+            // A cluster that does not serve admission policies cannot have the guard.
             (Err(UnknownReason::NotServed(_)), _) => return Guard::Off,
             _ => return Guard::Unknown,
         };
@@ -106,6 +108,8 @@ impl Guards {
             return if has_action(&binding_specs, "Warn") { Guard::Warn } else { Guard::Off };
         }
 
+        // `helm upgrade --force` removes the annotation `release`, but the operator still owns the
+        // image. The policy accepts either as the sign of an update.
         let is_updated = live.annotations.contains_key(&prefix.key(AnnotationKey::Release))
             || container.is_owned_by(&live.operator_manager);
         if !is_updated {
@@ -124,6 +128,8 @@ fn is_guard_for(policy: &DynamicObject, kind: &str, prefix: &AnnotationPrefix) -
         && policy.data["spec"]["matchConstraints"].to_string().contains(&resource)
 }
 
+/// Whether a binding applies in the namespace. The chart limits it to one namespace only if its
+/// `scope` is `namespace`.
 fn covers_namespace(binding_spec: &Value, namespace: &str) -> bool {
     let labels = &binding_spec["matchResources"]["namespaceSelector"]["matchLabels"];
     labels.get("kubernetes.io/metadata.name").is_none_or(|only| only == namespace)

@@ -24,6 +24,7 @@ pub(super) fn check_owners(
     live: &LiveWorkload,
     container: &LiveContainer,
 ) -> Option<Finding> {
+    // The owners are then unknown, which another check reports.
     if !live.has_managed_fields {
         return None;
     }
@@ -79,6 +80,8 @@ fn may_take_from(
         .and_then(|operator| operator.option_values("migrate-from-field-manager").pop());
     let tools = DeploymentTools { migrate_from, take_over: &take_over };
 
+    // The API server gives every field to `before-first-apply` after `managedFields` were cleared,
+    // so that manager stands for nobody's choice of an image.
     let manager = owner.manager();
     tools.may_lose_image(manager, owner.operation() == Operation::Apply)
         || manager == BEFORE_FIRST_APPLY

@@ -131,6 +131,8 @@ fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
         Some(TargetReadyReason::Stalled | TargetReadyReason::Failed) => Level::Error,
         Some(TargetReadyReason::RolledBack | TargetReadyReason::Unknown) => Level::Warning,
         _ if cause.is_some_and(|cause| cause.severity == Severity::Broken) => Level::Warning,
+        // `Observed` is not a `TargetReadyReason`, so it is not parsed. Any other reason that this
+        // version does not know may need attention.
         None if state.is_in_observe_mode() => Level::Note,
         None => Level::Warning,
         Some(_) => Level::Ok,
@@ -228,6 +230,8 @@ fn check_helm_upgrade(
         .iter()
         .any(|outcome| !outcome.is_good() && !matches!(outcome, UpgradeOutcome::Unknown(_)));
     let belay_keeps_it = with_belay.iter().all(|outcome| outcome.is_good());
+    // If the last revision passed through `belay`, the next one probably will too. What plain Helm
+    // would do is then no reason for a warning.
     let uses_belay = matches!(helm_release, HelmRelease::Release(record) if used_belay(record));
     let is_safe = uses_belay || plain.iter().all(|outcome| outcome.is_good());
     let level = if belay_fails {

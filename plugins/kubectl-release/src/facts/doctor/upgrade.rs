@@ -154,6 +154,7 @@ impl<'a> Upgrade<'a> {
                 self.choose_remedy(object, &live, drift, installed)
             };
 
+            // Another check reports this image, but the suggested command must still allow for it.
             if !reported.iter().any(|container| is_image_of(drift, &live, container)) {
                 findings.push(self.report_drift(&live, drift, &remedy));
             }
@@ -212,6 +213,8 @@ impl<'a> Upgrade<'a> {
 
     /// The containers whose image `belay` keeps.
     fn containers_with_kept_image<'l>(&self, live: &'l LiveWorkload) -> Vec<&'l LiveContainer> {
+        // Without `release`, an image belongs to Helm unless the operator owns it. That happens
+        // after `helm upgrade --force`, which removes the annotation.
         if live.annotation(self.prefix, AnnotationKey::Release).is_none() {
             let containers = live.containers.iter();
             return containers
@@ -323,6 +326,7 @@ impl<'a> Upgrade<'a> {
     /// Finds hooks that run a different version than this container. Only Helm 3 is affected,
     /// because Helm 4 passes hooks to `belay`.
     fn check_hooks(&self, live: &LiveWorkload, container: &LiveContainer) -> Vec<Finding> {
+        // Only a record that Helm 3 wrote names no apply method.
         if self.record.method != ApplyMethod::Unspecified {
             return Vec::new();
         }

@@ -53,6 +53,8 @@ impl ChartImage {
         let Some(container) = find_container(&workload, wanted) else { return Self::Absent };
         let image = container["image"].as_str().unwrap_or_default();
 
+        // If the chart uses `lookup`, the image that it rendered may be what was live at that time.
+        // It then counts only if the chart could have produced it.
         if let Some(rendered) = image_before_post_renderer(record, wanted)
             && rendered != image
             && (!record.looks_up_live_images() || is_from_chart(record, &rendered))

@@ -67,6 +67,7 @@ impl Forecast {
             live_image: image,
             owners,
             operator: &live.operator_manager,
+            // If `copies` is `lost`, Belay reads `repo` from the pod template.
             has_repo: live.annotation(prefix, AnnotationKey::Repo).is_some()
                 || live.annotation(prefix, AnnotationKey::Copies) == Some(COPIES_LOST),
             has_release: live.annotation(prefix, AnnotationKey::Release).is_some(),

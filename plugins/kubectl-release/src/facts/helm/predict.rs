@@ -214,6 +214,7 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Upgra
         ImageDecision::Preserve { .. } if method != ApplyMode::Unknown => {
             predict_apply(inputs, version, &ManifestImage::Live)
         }
+        // Both keep the image under either apply method, so the method need not be known.
         ImageDecision::Preserve { .. } | ImageDecision::Strip { .. } => UpgradeOutcome::Keeps,
     }
 }

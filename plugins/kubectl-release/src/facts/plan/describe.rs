@@ -144,6 +144,7 @@ pub(super) fn describe_helm_upgrade(
     changes: &[ImageChange],
 ) -> Vec<String> {
     let helm_release = HelmRelease::from_records(live, &snapshot.helm_records);
+    // The rollback leaves the operator as the owner of the image, whoever owns it now.
     let owners = [Identity::applier(&live.operator_manager)];
 
     let mut lines: Vec<String> = Vec::new();

@@ -65,6 +65,8 @@ pub fn plan_rollback<'s>(
             _
         ))
     );
+    // A member that joined its group later lacks the earlier Release. It can still follow the
+    // rollback of a member that has it.
     if lacks_release {
         for other in members_on_same_version(snapshot).filter(|member| member.name != snapshot.name)
         {

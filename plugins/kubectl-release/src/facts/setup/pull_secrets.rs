@@ -47,6 +47,7 @@ pub(super) fn find_problem(
         );
 
         let mut fixes = vec![operator.command_to_enable("registry.readPullSecrets")];
+        // With `scope: namespace`, the chart's own Role grants this, so no RoleBinding is needed.
         if !operator.option_values("scope").contains(&"namespace") {
             fixes.push(command);
         }

@@ -115,6 +115,8 @@ fn intended_targets<'a>(
         return Ok(with_candidate);
     }
 
+    // The search has not found this key. It can only be assigned if a single target still needs a
+    // key, or if the release has a single target.
     let unsure = targets_of(results.iter().filter(|result| !result.is_sure(results)));
     if unsure.len() == 1 {
         return Ok(unsure);

@@ -48,6 +48,8 @@ pub(super) fn choose_release<'r>(
     });
     let latest = latest.ok_or(Unhealthy::Unproven)?;
 
+    // The target's note describes the pods that run now, so it counts only against the active
+    // Release. An earlier Release has its own record of whether it was crashing.
     let is_failing_now = history::is_unavailable(latest)
         || find(&status.conditions, Note::CrashLoop.as_str()).is_some();
     let has_failed = history::must_roll_back(latest) || history::was_crashing(latest);

@@ -101,6 +101,7 @@ impl Installation {
     ) -> Result<(), Error> {
         let target = &snapshot.name;
         let unknown = |why: &str| Error::other(format!("read the state of {target}: {why}"));
+        // With a part of the target's records missing, the wrong version could be chosen for Git.
         snapshot.required_target()?;
         snapshot.releases.as_result().map_err(|why| unknown(why.describe()))?;
         if let Some(why) = snapshot.parse_errors.first() {

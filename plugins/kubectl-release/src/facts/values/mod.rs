@@ -52,6 +52,9 @@ impl Installation {
         for wanted in &all_wanted {
             let Setting { key, value } = &wanted.setting;
             let text = key.text_in(&before);
+            // A key need not hold the version to render it: an empty tag may fall back to the
+            // chart's `appVersion`. Such a key stays, unless the files have changed it since the
+            // release.
             let is_as_in_release = text == key.text_in(&self.chart.values);
             if text == *value || (is_as_in_release && self.keeps_rendering(wanted, &all_wanted)) {
                 continue;
@@ -87,6 +90,8 @@ impl Installation {
                     Error::other(format!("set {key} in a new file: Helm does not merge lists"));
                 return Err(error.with_hint(format!("name the file that has {list} with -f")));
             }
+            // An empty value, such as a digest that the image lacks, is needed only to override one
+            // that the release has.
             if !value.is_empty() || !key.text_in(&self.chart.values).is_empty() {
                 edit::apply(&self.chart, &mut plan.files, wanted, &all_wanted)?;
             }

@@ -100,6 +100,8 @@ impl<'a> Search<'a> {
         if !empty_with_repository.is_empty() {
             return self.accept(&empty_with_repository);
         }
+        // An empty tag with no repository beside it is accepted only on three signs together: the
+        // template reads it, it is the only one, and the image shows its default.
         if is_template_clear && other_empty.len() == 1 && self.shows_app_version() {
             return self.accept(&other_empty);
         }
@@ -167,6 +169,7 @@ impl<'a> Search<'a> {
 
         match self.owner(key) {
             KeyOwner::Another => false,
+            // If there is a key for the tag, the digest is written as a part of that key's slot.
             KeyOwner::This(_) if is_digest(key) => self.sibling(key, "tag").is_none(),
             KeyOwner::This(_) => name.ends_with("tag") || name.ends_with("version"),
             KeyOwner::Unnamed => {

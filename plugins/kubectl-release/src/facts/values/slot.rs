@@ -88,6 +88,8 @@ impl Affixes {
     /// Returns what `tag` has around `value`, or `None` if it was not made from `value`.
     pub fn between(value: &str, tag: &str) -> Option<Self> {
         let (prefix, suffix) = tag.split_once(value)?;
+        // A value can occur in a tag by coincidence, as `1.2` does in `11.2.0`. So only the affixes
+        // that charts commonly add count.
         let is_usual = matches!(prefix, "" | "v") && (suffix.is_empty() || suffix.starts_with('-'));
         if value.is_empty() || !is_usual {
             return None;

@@ -34,6 +34,7 @@ struct TemplateAction<'t> {
 
 impl Templates {
     pub fn new(mut files: BTreeMap<String, String>) -> Self {
+        // Helm only prints the notes, so a value that they read goes into no object.
         files.remove("templates/NOTES.txt");
 
         let mut definitions = BTreeMap::new();

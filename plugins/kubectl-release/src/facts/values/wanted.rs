@@ -94,6 +94,8 @@ impl WantedValues {
 
         for slot in &choice.slots {
             let key = &slot.key;
+            // A change of this key would also move a target that has no healthy version, either
+            // directly or because that target's empty key falls back to it.
             if untouched.iter().any(|other| other == key || chart.falls_back(other, key)) {
                 continue;
             }

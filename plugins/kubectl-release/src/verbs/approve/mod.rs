@@ -89,6 +89,8 @@ pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, 
         return Err(Error::other(format!("{} runs {version} already", args.name)));
     };
 
+    // The command has nothing to do only if every member is approved. An earlier run may have
+    // failed after it had reached only some of them.
     if let Some(approved) = Approved::from_release_if_valid(first_release, &target.prefix)
         && updates.iter().all(|update| sufficient_approval(update.release, &target, args).is_some())
     {
@@ -149,6 +151,8 @@ fn require_need_for_approval(
     version: &str,
     args: &ApproveArgs,
 ) -> Result<(), Error> {
+    // The setting `approval` may cover only some updates, such as major ones. A version that has
+    // reached the window's gate without an approval therefore needs none.
     let waits_for_window_only = updates.iter().all(|update| {
         let candidate = gated_candidate(update.member, version);
         candidate.and_then(CandidateStatus::known_gate) == Some(Gate::Window)
@@ -252,6 +256,8 @@ fn find_release_to_approve<'s>(
     }
 
     let candidate = gated_candidate(member, version);
+    // A version may have a Release although it is blocked, or would not be an update at all. An
+    // approval would not make it start.
     let is_ruled_out = candidate
         .and_then(CandidateStatus::known_gate)
         .is_some_and(|gate| gate == Gate::Blocked || gate.step().is_none());

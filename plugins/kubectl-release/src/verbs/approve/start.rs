@@ -106,6 +106,7 @@ fn waits_in_status(
         waits.push("the hold of the namespace has ended".to_owned());
     }
 
+    // A stall that concerns only an earlier version does not keep this one from starting.
     if let Some(stall) = true_condition("Stalled")
         && !stall.reason.parse().is_ok_and(StalledReason::is_ended_by_update)
     {
@@ -118,6 +119,8 @@ fn waits_in_status(
         waits.push(format!("{name} is no longer in progress ({})", progress.reason));
     }
 
+    // The approval ends the wait at its own gate. The window, a hold and a rollout in progress each
+    // get a clause of their own.
     if let Some(other) = gated_candidate(member, version).and_then(CandidateStatus::known_gate)
         && !matches!(other, Gate::Approval | Gate::Window | Gate::Hold | Gate::InFlight)
     {

@@ -117,6 +117,8 @@ fn static_candidates(words: &[OsString]) -> Vec<Completion> {
     let mut command = Cli::command();
     let mut command_line: Vec<OsString> = vec!["kubectl-release".into()];
     command_line.extend(words.iter().cloned());
+    // The last word is the one to complete. If nothing is typed yet, that must be an empty word,
+    // and not the program's name.
     if words.is_empty() {
         command_line.push("".into());
     }

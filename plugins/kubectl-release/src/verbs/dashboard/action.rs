@@ -205,6 +205,7 @@ impl Action {
         let result = run_verb(&arguments, &mut session).await;
         let review = session.review.unwrap_or_default();
 
+        // Once the plan is agreed, the verb has run, so the page must not offer the form again.
         let is_agreed = review.is_agreed();
         let plan = if is_agreed { None } else { review.plan.as_deref().map(ShownPlan::new) };
         let output = captured.stdout.text() + &captured.stderr.text();

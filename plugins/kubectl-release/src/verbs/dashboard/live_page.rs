@@ -94,6 +94,7 @@ impl LivePage {
                 content.overview = Some(Overview::new(data, &options));
             }
             Some(PageData::Target(snapshot)) => {
+                // After a failed read the page shows old data, so it offers no buttons.
                 let can_act = !self.dashboard.args.read_only && self.failure.is_none();
                 content.target = Some(TargetPage::new(snapshot, can_act, &options));
             }
@@ -167,6 +168,7 @@ impl LivePage {
                 self.failure = None;
             }
             Err(error) => {
+                // Old data is worth showing after most errors, but not for a target that is gone.
                 if error.class == ErrorClass::NotFound {
                     self.data = None;
                 }
@@ -277,6 +279,7 @@ impl LivePage {
                 Config::default().fields(&format!("spec.toReleaseRef.target={name}")),
             ),
         ];
+        // The watch of one target does not report changes to the other members of its group.
         if snapshot.group.is_some() {
             streams.push(watch_changes(targets, Config::default()));
         }

@@ -213,6 +213,8 @@ impl TargetRow {
             None => status.and_then(|status| status.wanted.as_ref()?.tag.clone()),
         };
 
+        // A target stays Ready while a newer version waits for a person. That word would look wrong
+        // in the section of targets that need one.
         let is_waiting = actionable.is_some() && summary.is_ready();
         let target = &listed.target.value;
         Self {

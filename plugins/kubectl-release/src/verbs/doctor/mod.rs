@@ -71,6 +71,8 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
                 checked.helm_releases.insert((cluster.namespace.clone(), name.clone()));
             }
         }
+        // A wrong name or option fails the command. Any other error becomes a finding, so that the
+        // checks of the installation are still printed.
         Err(error) if args.name.is_some() || error.exit() == Exit::Usage => return Err(error),
         Err(error) => {
             let message = format!("targets: unknown: {}", error.message);

@@ -113,6 +113,8 @@ impl Endpoint {
         if let Ok(address) = self.host.parse::<Ipv4Addr>() {
             return address.is_private() || address.is_loopback() || address.is_link_local();
         }
+        // A name without a dot, such as that of a Service, resolves only inside the cluster. A host
+        // with a colon is an IPv6 address, and not such a name.
         !self.host.contains(['.', ':'])
             || [".svc", ".local"].iter().any(|suffix| self.host.ends_with(suffix))
     }

@@ -97,6 +97,8 @@ pub(super) async fn check(
         checked.add(target);
     }
 
+    // These checks search whole namespaces. They also need the full list of targets, or the
+    // workloads of the targets that were not selected would seem to have none.
     if args.name.is_none() && args.selector.is_none() {
         checked.findings.extend(find_unfollowed(cluster, scope, &keys, &prefix).await);
         checked.findings.extend(find_unsupported(cluster, scope, &prefix).await);

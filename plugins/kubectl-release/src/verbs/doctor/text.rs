@@ -113,6 +113,7 @@ fn group_findings(findings: &[Finding], detail: Detail) -> Vec<FindingGroup<'_>>
 
     let mut groups: Vec<FindingGroup<'_>> = Vec::new();
     for finding in shown.iter().copied() {
+        // Skip a finding whose object an earlier group already lists.
         if groups
             .iter()
             .any(|group| group.objects.len() > 1 && group.finding.can_merge_with(finding))

@@ -130,6 +130,7 @@ fn has_image(set: &ReplicaSet, image: &ContainerImage) -> bool {
         Some(name) => ("initContainers", name),
         None => ("containers", image.container.as_str()),
     };
+    // Admission control may have changed the image, and the ReplicaSet has the result.
     let wanted = image.stored.as_ref().unwrap_or(&image.asked);
 
     let mut containers = set.spec.template["spec"][list].as_array().into_iter().flatten();
@@ -150,6 +151,7 @@ fn find_template(images: &[ContainerImage], sets: &[ReplicaSet]) -> Option<Value
         // Older API servers send `creationTimestamp: null`.
         metadata.retain(|_, value| !value.is_null());
     }
+    // The hash differs between any two ReplicaSets, so it would appear in every diff.
     if let Some(labels) = template.pointer_mut("/metadata/labels").and_then(Value::as_object_mut) {
         labels.shift_remove(HASH_LABEL);
     }

@@ -51,6 +51,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         }
     };
     if releases.is_empty() {
+        // A name without Releases may be a typo, which is an error.
         snapshot.required_target()?;
         session.out.print_note(format!("No Releases of {name} found in {namespace} namespace."))?;
         return Ok(Exit::Done);

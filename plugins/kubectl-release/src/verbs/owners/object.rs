@@ -115,6 +115,7 @@ fn hide_secrets(value: &mut Value) {
         }
     }
 
+    // `kubectl apply` keeps a copy of the whole Secret in an annotation, values included.
     let annotations = value.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut);
     for (key, copy) in annotations.into_iter().flatten() {
         if key == "kubectl.kubernetes.io/last-applied-configuration" {

@@ -24,6 +24,7 @@ pub(super) fn print(
     args: &OwnersArgs,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
+    // The caller has already warned that there are no `managedFields`.
     if !object.ownership.has_entries() {
         return Ok(());
     }

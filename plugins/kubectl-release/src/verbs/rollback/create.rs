@@ -87,6 +87,7 @@ async fn join_existing(
         return Ok(None);
     }
 
+    // A Rollback need not name its destination. The status has the one that the operator chose.
     let named = object.pointer("/spec/toReleaseRef/name").and_then(Value::as_str);
     let resolved = status.and_then(|status| status.to_release_ref.map(|to| to.name));
     if resolved.as_deref().or(named) != Some(plan.to.as_str()) {

@@ -232,6 +232,7 @@ async fn roll_back_pipeline(
         .policies
         .values()
         .find_map(|policy| policy.spec.rollback_template.clone()?.spec);
+    // The options of a policy are meant for its driver, so they are not used with another one.
     if let Some(template) =
         template.filter(|template| args.driver.is_none() || args.driver == template.driver)
     {
@@ -283,6 +284,7 @@ async fn wait_or_print_hint(
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
+    // A dry run has created no Rollback, so there is nothing to wait for.
     if args.change.dry_run != DryRun::None {
         return Ok(Exit::Done);
     }
@@ -319,6 +321,7 @@ fn plan_error(target: TargetRef<'_>, failure: RollbackPreviewError) -> Error {
         RollbackPreviewError::Rejected(rejection, detail) => {
             let explanation = Explanation::from_reason(rejection);
             let error = Error::other(format!("roll back {name}: {}", explanation.clause()));
+            // A detail that only repeats the general description would add nothing.
             let error =
                 if detail == rejection.describe() { error } else { error.with_cause(detail) };
             target.suggested_commands(explanation).into_iter().fold(error, Error::with_hint)

@@ -175,6 +175,8 @@ impl AwaitedVersion {
     ) -> Arrival {
         let snapshot = view.snapshot;
         let status = &view.status;
+        // The operator cannot see a push while it is down or cannot read the source. The time that
+        // it is given for a poll therefore starts again.
         if snapshot.outage().is_some() || note_message(status, Note::SourceUnread).is_some() {
             self.polled_since = None;
         }
@@ -369,6 +371,8 @@ impl AwaitedVersion {
     ) -> Replacement {
         let newest = status.candidates.first().map(|candidate| candidate.tag.clone());
         self.was_seen |= is_coming;
+        // A poll from before the push may still arrive in the first seconds, so a change during
+        // that time does not count as a move of the tag.
         if progress.elapsed < LATE_POLL_ALLOWANCE || self.digest_before_push.is_none() {
             self.digest_before_push.clone_from(&newest);
         }
@@ -393,6 +397,7 @@ impl AwaitedVersion {
     ) -> Replacement {
         let version = release.map_or(&*self.text, history::tag);
         let rank = |tag| VersionId::from(tag).rank(&self.pattern, None);
+        // Digests have no order, so no version is higher than one.
         let is_higher = |tag| !version.starts_with("sha256:") && rank(tag).is_above(&rank(version));
         if self.was_seen || is_higher(running) {
             return Replacement::Certain;
@@ -409,6 +414,7 @@ impl AwaitedVersion {
 
     /// Judges the rollout of the awaited version, once the workload has its image.
     fn judge_rollout(&self, summary: &TargetSummary, active: Option<&Release>) -> Arrival {
+        // If the Release's last activation has ended, its verdict is that of an earlier rollout.
         let active = active.filter(|release| open_activation(release).is_some());
         if summary.reason == Some(TargetReadyReason::Failed) || active.is_some_and(must_roll_back) {
             return Arrival::Never("failed".to_owned());
@@ -479,6 +485,7 @@ fn describe_stall(summary: &TargetSummary, candidate: Option<&CandidateStatus>) 
         Some(StalledReason::InvalidConfig) => true,
         Some(StalledReason::SourceUnavailable) => false,
         Some(reason) if reason.is_ended_by_update() => false,
+        // Any other stall counts only once the operator has seen the version.
         _ => candidate.is_some(),
     };
     if stops_version { Some(format!("is not deployed: {}", cause.sentence())) } else { None }

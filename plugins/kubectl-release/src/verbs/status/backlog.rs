@@ -75,6 +75,7 @@ pub(super) fn describe_incomplete_first_rollout(
     }
 
     let wanted = live.replicas.wanted;
+    // The available pods may be old ones, and the updated pods may not be available yet.
     let running = live.replicas.available.min(live.replicas.updated);
     if running >= wanted {
         return None;

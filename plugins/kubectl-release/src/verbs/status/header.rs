@@ -31,6 +31,8 @@ impl TargetView<'_> {
         }
 
         let reverted = self.reverted();
+        // A target can be Ready after somebody has put an older image back, which is worth a
+        // warning.
         let icon =
             if reverted.is_some() && summary.is_ready() { Icon::Warn } else { summary.icon() };
         let detail = match reverted {
@@ -88,6 +90,7 @@ impl TargetView<'_> {
     pub(crate) fn describe_progress(&self, options: &DisplayOptions) -> String {
         let updated = self.live.as_ref().map(|live| {
             let replicas = live.replicas;
+            // Until the controller has seen the new template, its count is that of the old one.
             let updated = if replicas.are_up_to_date { replicas.updated } else { 0 };
             format!("{updated} of {} updated", replicas.wanted)
         });
@@ -137,6 +140,7 @@ impl TargetView<'_> {
             age::format_duration(until.duration_since(options.now).max(SignedDuration::ZERO));
         Some(match waiting.reason.known() {
             Some(WaitReason::Deadline) => {
+                // The status records only when the wait ends, so its start is derived from that.
                 let deadline = self.deadline();
                 let started = until.saturating_sub(deadline).unwrap_or(until);
                 let elapsed = options.now.duration_since(started).max(SignedDuration::ZERO);

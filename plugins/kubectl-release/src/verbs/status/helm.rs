@@ -93,6 +93,7 @@ fn describe_next_upgrade(
         return Some(Line::styled(icon.paint(), good).plain(explain_why_kept(&chart, container)));
     }
 
+    // The advice to use the post-renderer is no warning for somebody who already does.
     let is_edited = matches!(chart, ChartImage::Hidden | ChartImage::Stripped);
     if with_belay.is_good() && (is_edited || used_belay(record)) {
         return Some(Line::from(format!(

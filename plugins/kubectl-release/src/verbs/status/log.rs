@@ -109,6 +109,7 @@ fn describe_state(view: &TargetView<'_>, summary: &TargetSummary) -> String {
 fn updated_replicas(view: &TargetView<'_>) -> String {
     let Some(live) = &view.live else { return String::new() };
     let replicas = live.replicas;
+    // Until the controller has seen the new template, its count is that of the old one.
     let updated = if replicas.are_up_to_date { replicas.updated } else { 0 };
     format!("{updated}/{} updated", replicas.wanted)
 }

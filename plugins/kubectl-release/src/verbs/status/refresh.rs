@@ -101,6 +101,7 @@ impl Refresh {
             biased;
             () = timeout => Tick::Timeout,
             signal = self.signals.next() => {
+                // If a watch has failed or ended, changes may go unreported from now on.
                 self.is_polling |= signal != Some(Signal::Changed);
                 Tick::Read
             }

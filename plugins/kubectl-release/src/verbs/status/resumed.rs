@@ -54,6 +54,7 @@ impl TargetView<'_> {
             candidate.known_gate() == Some(Gate::Blocked) && is_same_tag(&candidate.tag, allowed)
         });
 
+        // If a Release records that the operator has used this `allow`, the block is a new one.
         let mut releases = self.snapshot.releases.values();
         is_reported_blocked
             && !releases.any(|release| has_used_allow(&release.metadata, &self.prefix, allowed))

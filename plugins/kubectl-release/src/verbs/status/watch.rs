@@ -64,6 +64,8 @@ pub(super) async fn run(
 ) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.clone();
+    // Helm's records are read only for the final frame. `--for` needs the group, because another
+    // member can keep the version from arriving.
     let parts = SnapshotParts { helm_records: false, group: args.awaited.is_some(), ..BASIC };
     let mut snapshot = cluster.read_snapshot(&namespace, name, parts).await;
     snapshot.required_target()?;
@@ -74,6 +76,7 @@ pub(super) async fn run(
     let mut awaited = AwaitedVersion::from_args(args, &TargetView::new(&snapshot, prefix))?;
     let signals = watch_target(&cluster, &namespace, name, &snapshot);
     let mut refresh = Refresh::new(signals, RATE).with_timeout(args.timeout);
+    // Without the workload, neither it nor its pods are watched, so only polling sees them change.
     if snapshot.workload().is_none() {
         refresh.start_polling();
     }
@@ -100,6 +103,7 @@ pub(super) async fn run(
             snapshot = complete_for_final_frame(&cluster, snapshot).await;
         }
 
+        // A frame shows the outages in its first lines.
         if !matches!(presentation, Presentation::Frames(_)) {
             session.out.print_notes(outage_notes.drain(..))?;
         }
@@ -111,6 +115,8 @@ pub(super) async fn run(
 
         match refresh.next().await {
             Tick::Timeout => {
+                // Judge the target once more, because `--for` may now rule the version out, which
+                // says more than a timeout.
                 deadline = Deadline::Passed;
                 continue;
             }
@@ -134,6 +140,8 @@ pub(super) async fn run(
                 if next.workload().is_none() {
                     refresh.start_polling();
                 }
+                // Keep the earlier Lease and update it, so that a failed read does not hide an
+                // outage.
                 outage_notes = snapshot.lease.update(next.lease);
                 snapshot = Snapshot { lease: snapshot.lease, ..next };
             }

@@ -57,6 +57,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
             .read_fleet(scope, args.selector.as_deref(), args.depth(), prefix.as_ref())
             .await
         {
+            // Keep what is known about the operators, so that each outage is reported only once.
             Ok(fleet) => latest = Fleet { operators: latest.operators, ..fleet },
             Err(error) if !printer.has_printed => return Err(explain_not_installed(error)),
             // Keep the last output until a read succeeds again.
@@ -186,6 +187,7 @@ impl ListPrinter {
         }
 
         let mut options = args.display_options(session);
+        // An age would change with time alone, and the row would be printed again.
         options.uses_absolute_time = true;
         let cells = list::row_cells(fleet, listed, &options);
         cells.iter().map(|cell| cell.plain_text(options.style)).collect::<Vec<_>>().join("\u{0}")

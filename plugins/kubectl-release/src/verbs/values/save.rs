@@ -48,6 +48,7 @@ fn prepare(edit: &FileEdit<'_>) -> io::Result<PreparedFile> {
     if !metadata.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
+    // A rename would replace even a read-only file, so its mode must be checked here.
     if metadata.permissions().readonly() {
         return Err(io::Error::other("it is read-only; make it writable first"));
     }

@@ -61,6 +61,7 @@ pub(crate) fn look_up_awaited<'a>(
         // An outdated answer is good enough to keep waiting, but not to deploy.
         return if is_present { None } else { Some(answer) };
     }
+    // A found image is asked for again only when a plan needs it, so it sets no timer.
     if !is_present {
         findings.wake(stale_at);
     }

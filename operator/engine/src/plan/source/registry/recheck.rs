@@ -57,6 +57,7 @@ pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
         };
 
         let Some(past) = PastImage::find(target, release, intended) else { continue };
+        // A pod may report the digest of one platform's manifest, which is a member of the index.
         let is_member = details.is_some_and(|details| details.members.contains(&past.digest));
         if past.digest == *tag_digest || is_member {
             continue;
@@ -65,6 +66,8 @@ pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
         let Some(answer) = fresh_answer(target, rollback, &past.image) else {
             return Recheck::Ask(past.image);
         };
+        // The earlier digest must not lack a platform that the tag has, or some nodes could not
+        // pull it.
         let is_usable = matches!(
             answer.value(),
             Some(ImageAnswer::Present { missing_platforms, .. })

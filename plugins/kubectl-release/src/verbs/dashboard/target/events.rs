@@ -51,6 +51,7 @@ impl PageInputs<'_> {
             let is_running = version == Some(running_version(self.snapshot));
 
             let icon = match icon_of(change.paint()) {
+                // Only the event that brought the running version looks good. Others are history.
                 Icon::Good if !(is_newest && is_running) => Icon::Idle,
                 icon => icon,
             };

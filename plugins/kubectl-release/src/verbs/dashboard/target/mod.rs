@@ -179,6 +179,7 @@ impl PageInputs<'_> {
             let stall = TargetSummary::from_status(self.snapshot.status())
                 .stalled
                 .and_then(|stall| stall.reason);
+            // `resume` also takes the image back after a person has changed it.
             if is_held || stall == Some(StalledReason::ChangedByPerson) {
                 buttons.extend(self.button(ActionVerb::Resume, None));
             }

@@ -74,6 +74,7 @@ impl PageInputs<'_> {
         let needs_approval = self.annotation(AnnotationKey::Approval).is_some();
         let verbs: &[ActionVerb] = match candidate.known_gate() {
             Some(Gate::Approval) => &[ActionVerb::Reject, ActionVerb::Approve],
+            // A version can be approved during a hold. It then starts when the hold ends.
             Some(Gate::Hold) if needs_approval => &[ActionVerb::Reject, ActionVerb::Approve],
             Some(Gate::Window) => &[ActionVerb::Reject, ActionVerb::ApproveNow],
             Some(gate) if is_block(gate) => &[ActionVerb::Resume],
