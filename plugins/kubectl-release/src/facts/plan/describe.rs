@@ -83,7 +83,9 @@ pub(super) fn describe_next_update(
         let held = image_tag(to);
         return format!("held at {held}: nothing moves until `kubectl release resume`");
     }
-    if let Some(held) = live.annotation(prefix, AnnotationKey::Hold) {
+    if live.is_held(prefix)
+        && let Some(held) = live.annotation(prefix, AnnotationKey::Hold)
+    {
         return format!("held ({held}): nothing moves until `kubectl release resume`");
     }
 
@@ -163,4 +165,40 @@ pub(super) fn describe_helm_upgrade(
         lines.push("Helm did not install this workload".to_owned());
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    fn release(tag: &str) -> Release {
+        let revisions = json!([{ "name": "application", "id": tag }]);
+        from_value(json!({
+            "apiVersion": "belay.dev/v1alpha1", "kind": "Release", "metadata": {},
+            "config": { "targetName": "web", "revisions": revisions },
+        }))
+        .unwrap()
+    }
+
+    #[rstest]
+    #[case("true", "held (true): nothing moves")]
+    #[case("v2.0.0", "held (v2.0.0): nothing moves")]
+    #[case("false", "releases above v2.0.0 up to v2.1.0 are blocked")]
+    fn next_update_waits_only_for_a_hold_in_force(#[case] hold: &str, #[case] expected: &str) {
+        let prefix = AnnotationPrefix::default();
+        let workload = from_value(json!({
+            "apiVersion": "apps/v1", "kind": "Deployment",
+            "metadata": { "name": "web", "annotations": { "belay.dev/hold": hold } },
+        }))
+        .unwrap();
+        let live = LiveWorkload::from_object(&workload, &prefix);
+        let will_hold = false;
+
+        let text =
+            describe_next_update(&live, &prefix, &release("v2.1.0"), &release("v2.0.0"), will_hold);
+        assert!(text.starts_with(expected), "{text}");
+    }
 }
