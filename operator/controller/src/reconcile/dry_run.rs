@@ -17,6 +17,7 @@ impl Operator {
         let Some(workload) = self.stores.workload(&target) else { return };
         let key = Key::Target(target.clone());
 
+        // The task outlives this call, so it needs its own copies.
         let owned_key = key.clone();
         let owned_intent = intent.clone();
         let send = move |operator: Arc<Self>, ticket| async move {

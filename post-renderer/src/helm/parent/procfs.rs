@@ -17,6 +17,7 @@ pub(super) fn read_process(id: u32) -> io::Result<Process> {
     let arguments = cmdline.split_inclusive(|byte| *byte == 0);
     Ok(Process {
         parent: parse_parent_id(&String::from_utf8_lossy(&stat)),
+        // Linux appends this suffix if the file was replaced while the process runs.
         executable: link("exe")
             .map(|path| without_suffix(path.as_os_str().as_bytes(), b" (deleted)").into()),
         arguments: arguments.map(|argument| without_suffix(argument, b"\0").into()).collect(),

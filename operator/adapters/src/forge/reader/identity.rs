@@ -13,6 +13,8 @@ use crate::{
 
 impl RepoReader<'_> {
     /// Returns the cached identity if nothing has changed, and otherwise looks the name up.
+    ///
+    /// The outer error makes the poll start again. The inner one is a result of the poll.
     pub(super) async fn read_identity(
         &mut self,
         now: Timestamp,
