@@ -135,9 +135,14 @@ impl LiveWorkload {
         pattern.and_then(|text| text.parse().ok()).unwrap_or_default()
     }
 
+    /// Returns the value of the workload's `hold`, unless that is `false`, which holds nothing.
+    pub fn hold(&self, prefix: &AnnotationPrefix) -> Option<&str> {
+        self.annotation(prefix, AnnotationKey::Hold).filter(|hold| *hold != "false")
+    }
+
     /// Whether the workload itself is on hold. A freeze of its namespace does not count.
     pub fn is_held(&self, prefix: &AnnotationPrefix) -> bool {
-        self.annotation(prefix, AnnotationKey::Hold).is_some_and(|hold| hold != "false")
+        self.hold(prefix).is_some()
     }
 
     /// Returns who set the workload's hold, if that is recorded.

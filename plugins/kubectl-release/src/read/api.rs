@@ -182,7 +182,7 @@ pub fn resource_name(kind: &ApiResource) -> String {
 
 /// Whether the API server has refused a request as malformed, for example for its selector.
 pub(super) fn is_bad_request(error: &Error) -> bool {
-    error.reason.as_deref() == Some("BadRequest")
+    error.has_reason("BadRequest")
 }
 
 /// Whether a 404 means that the kind is not served. A 404 for a missing object names that object.

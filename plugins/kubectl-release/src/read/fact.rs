@@ -104,9 +104,7 @@ impl From<Error> for UnknownReason {
         match error.class {
             ErrorClass::Forbidden => Self::Forbidden(message),
             ErrorClass::Unreachable | ErrorClass::Timeout => Self::Unreachable(error),
-            ErrorClass::NotFound if error.reason.as_deref() == Some(NOT_SERVED) => {
-                Self::NotServed(message)
-            }
+            ErrorClass::NotFound if error.has_reason(NOT_SERVED) => Self::NotServed(message),
             _ => Self::Failed(message),
         }
     }

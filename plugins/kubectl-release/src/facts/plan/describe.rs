@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, gates::Verdict};
+use belay_api::{AnnotationPrefix, Release, gates::Verdict};
 use belay_engine::{
     annotations::is_gitops,
     history::{self, images, last_activation},
@@ -83,9 +83,7 @@ pub(super) fn describe_next_update(
         let held = image_tag(to);
         return format!("held at {held}: nothing moves until `kubectl release resume`");
     }
-    if live.is_held(prefix)
-        && let Some(held) = live.annotation(prefix, AnnotationKey::Hold)
-    {
+    if let Some(held) = live.hold(prefix) {
         return format!("held ({held}): nothing moves until `kubectl release resume`");
     }
 
