@@ -227,7 +227,8 @@ fn choose(
     Choice::pass("owned by a manager that is not listed", owners.other, warning)
 }
 
-/// Applies `--mode preserve` or `--mode strip` to an image that an operator owns.
+/// Applies `--mode preserve` or `--mode strip` to an image that an operator owns. These modes ask
+/// only who owns the image, so they also keep that of a workload which is no longer followed.
 fn forced_by_mode(settings: &Settings, owner: &Owner, image: &str) -> Option<Choice> {
     match (settings.mode, settings.apply) {
         (Mode::Auto, _) => None,
