@@ -58,7 +58,8 @@ pub struct ErrorDetails {
     pub class: ErrorClass,
     /// The API server's reason, such as `NotFound`. It is `None` for errors from elsewhere.
     pub reason: Option<String>,
-    /// Whether the API server named the object that its answer is about.
+    /// Whether the API server named the object that its answer is about. That tells the 404 for a
+    /// missing object from the 404 for a kind that is not served.
     pub names_object: bool,
     /// What was attempted, on which object, and why it failed: one sentence without a prefix.
     pub message: String,
@@ -100,6 +101,7 @@ impl Error {
         let class = match (status.code, status.reason.as_str()) {
             (404, _) => ErrorClass::NotFound,
             (401 | 403, _) => ErrorClass::Forbidden,
+            // `AlreadyExists` has the code 409 too, but is no conflict.
             (409, "Conflict") => ErrorClass::Conflict,
             (504, _) => ErrorClass::Unreachable,
             _ => ErrorClass::Other,

@@ -8,6 +8,7 @@ pub enum Exit {
     Done = 0,
     Error = 1,
     Usage = 2,
+    /// The command has worked, but has found a problem, such as a stalled target.
     Bad = 3,
     Conflict = 4,
     Timeout = 124,

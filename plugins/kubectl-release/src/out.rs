@@ -222,6 +222,7 @@ impl Console {
     /// Reads all of standard input, and fails if it exceeds `limit` bytes.
     pub fn read_stdin(&mut self, limit: u64) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
+        // Reading one byte more than the limit shows whether the input is too long.
         self.stdin.by_ref().take(limit + 1).read_to_end(&mut bytes)?;
         if u64::try_from(bytes.len()).is_ok_and(|length| length > limit) {
             return Err(io::Error::other(format!("it is longer than {limit} bytes")));

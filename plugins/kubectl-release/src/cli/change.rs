@@ -34,17 +34,23 @@ pub struct ChangeArgs {
     pub output: OutputArgs,
 }
 
+/// The value of an option of the form `KEY=VALUE`.
+#[derive(Debug, Clone)]
+pub struct KeyValue {
+    pub key: String,
+    pub value: String,
+}
+
 #[derive(Debug, thiserror::Error)]
 #[error("expected KEY=VALUE, neither of them empty")]
 pub(crate) struct InvalidPair;
 
-/// Parses a value of the form `KEY=VALUE`.
-pub(crate) fn parse_pair(text: &str) -> Result<(String, String), InvalidPair> {
+pub(crate) fn parse_pair(text: &str) -> Result<KeyValue, InvalidPair> {
     let (key, value) = text.split_once('=').ok_or(InvalidPair)?;
     if key.is_empty() || value.is_empty() {
         return Err(InvalidPair);
     }
-    Ok((key.to_owned(), value.to_owned()))
+    Ok(KeyValue { key: key.to_owned(), value: value.to_owned() })
 }
 
 #[derive(Debug, thiserror::Error)]

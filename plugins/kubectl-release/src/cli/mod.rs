@@ -172,6 +172,7 @@ const HELP_TEMPLATE: &str = "\
 /// Builds the command with the help layout that users see: verbs in groups, and kubectl's options
 /// only at the top level. `name` is the program's name in usage lines.
 pub fn command_with_help(name: &'static str) -> clap::Command {
+    // The verbs are hidden from clap's own list, because `overview` lists them in groups.
     let mut command = Cli::command()
         .bin_name(name)
         .override_usage(format!("{name} VERB [OPTIONS]"))
@@ -191,6 +192,7 @@ fn hide_cluster_options(verb: clap::Command) -> clap::Command {
     let has_long_help = verb.get_after_long_help().is_some() || verb.get_long_about().is_some();
     verb.mut_args(|arg| match arg.get_id().as_str() {
         "namespace" => arg,
+        // Without a longer text to show, `--help` prints the same as `-h`.
         "help" if !has_long_help => arg.action(ArgAction::HelpShort).help("Print help"),
         _ if arg.get_help_heading() == Some(cluster::HEADING) => arg.hide(true),
         _ => arg,

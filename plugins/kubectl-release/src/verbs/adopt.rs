@@ -83,7 +83,8 @@ pub(super) struct Adoption {
 }
 
 impl Adoption {
-    /// Returns the value of the `adopt` annotation.
+    /// Returns the value of the `adopt` annotation. It names the image too, so that it allows
+    /// nothing once the image has changed.
     pub(super) fn to_annotation(&self) -> String {
         format!("{}={}", self.manager, self.image)
     }
@@ -109,7 +110,8 @@ pub(super) fn find_adoption(target: &Target) -> Result<Option<Adoption>, Error> 
     }
 
     // Prefer another owner to Helm, from which the operator takes the image anyway.
-    let preferred = other_owners.iter().min_by_key(|owner| is_helm(owner.manager));
+    let other_than_helm = other_owners.iter().find(|owner| !is_helm(owner.manager));
+    let preferred = other_than_helm.or(other_owners.first());
     let unowned = containers.iter().find(|container| container.owners.is_empty());
     let (container, manager) = match (preferred, unowned) {
         (Some(owner), _) => (owner.container, owner.manager),
@@ -190,6 +192,7 @@ fn plan_lines(target: &Target, adoption: &Adoption) -> Vec<Line> {
         row("once", "Belay's next update takes the image over, unless it changes before then"),
     ];
 
+    // Predict the next `helm upgrade` as it will be once the operator alone owns the images.
     let helm_release = HelmRelease::from_records(&target.live, &target.snapshot.helm_records);
     let owners = [Identity::applier(&target.live.operator_manager)];
     for container in followed_containers(&target.snapshot, &target.live, &target.prefix) {

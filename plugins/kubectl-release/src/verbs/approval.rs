@@ -75,7 +75,8 @@ impl Target {
     }
 
     /// Sets or removes an annotation of a Release. `compute_value` gets the Release as it is stored
-    /// now, so that a concurrent change is not overwritten.
+    /// now, so that a concurrent change is not overwritten. It returns `None` to remove the
+    /// annotation.
     pub(super) async fn annotate_release(
         &self,
         release: &Release,

@@ -17,8 +17,8 @@ pub(super) fn next_steps(rows: &[Row], snapshot: &Snapshot, session: &Session<'_
 
     let mut commands = Vec::new();
     for explanation in rows.iter().filter_map(|row| row.explanation) {
-        let names = collect_placeholders(snapshot, &prefix, namespace, session.out.now());
-        commands.extend(explanation.commands_for(&names));
+        let placeholders = collect_placeholders(snapshot, &prefix, namespace, session.out.now());
+        commands.extend(explanation.commands_for(&placeholders));
     }
     commands.retain(|command| {
         plugin_verb(command) != Some("status") && plugin_verb(command) != Some("why")
@@ -30,6 +30,7 @@ pub(super) fn pipeline_title(snapshot: &Snapshot) -> String {
     format!("{}/{} is deployed by a pipeline.", snapshot.namespace, snapshot.name)
 }
 
+/// Prints the rows and their next steps, and notes what could not be read.
 pub(super) fn print(
     rows: &[Row],
     snapshot: &Snapshot,

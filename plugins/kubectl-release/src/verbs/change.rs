@@ -64,7 +64,7 @@ pub(super) async fn list_selected_targets(
     Ok(targets.iter().map(ResourceExt::name_any).collect())
 }
 
-/// Records the result for one of several targets. An error is only printed, so that it does not
+/// Handles the result for one of several targets. An error is only printed, so that it does not
 /// stop the rest. `exit` keeps the code of the last target that did not succeed.
 pub(super) fn record_result(
     result: Result<Exit, Error>,
@@ -92,9 +92,10 @@ pub(super) fn dry_run_suffix(dry_run: DryRun) -> &'static str {
 }
 
 /// Prints the result of a write: `deployment.apps/web held`, or the object in the requested format.
+/// In that example, `outcome` is `held`.
 pub(super) fn print_result(
     object: &impl Serialize,
-    verb: &str,
+    outcome: &str,
     change: &ChangeArgs,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
@@ -104,5 +105,5 @@ pub(super) fn print_result(
     }
 
     let name = object::name_of(&object);
-    Ok(session.out.print_line(format!("{name} {verb}{}", dry_run_suffix(change.dry_run)))?)
+    Ok(session.out.print_line(format!("{name} {outcome}{}", dry_run_suffix(change.dry_run)))?)
 }

@@ -17,6 +17,10 @@ pub(super) const VALUE_COLUMN: usize = 13;
 const DETAIL_COLUMN: usize = 44;
 const MIN_DETAIL_GAP: usize = 3;
 
+/// The room that a watch leaves for a status, so that its lines stay aligned when that changes.
+pub(super) const STATUS_WIDTH: usize = "Progressing".len();
+
+/// What the output of a verb that reads depends on, besides the cluster.
 #[derive(Debug, Clone)]
 pub(crate) struct DisplayOptions {
     pub(crate) now: Timestamp,
@@ -94,6 +98,11 @@ pub(super) fn field(label: &str, value: impl Into<Line>) -> Line {
         .plain(" ".repeat(gap))
         .append(value.into())
         .with_hanging_indent(VALUE_COLUMN)
+}
+
+/// Returns how many columns to skip in a table that starts with NAMESPACE, which only `-A` shows.
+pub(super) fn skipped_namespace_columns(all_namespaces: bool) -> usize {
+    usize::from(!all_namespaces)
 }
 
 /// Returns the lines about operators that do not run.

@@ -71,7 +71,7 @@ pub(super) async fn run(
         namespaces.extend(list_frozen_namespaces(&cluster, &prefixes).await);
     }
 
-    let record = match action {
+    let hold_record = match action {
         FreezeAction::Freeze { reason } => {
             Some(identity::build_hold_record(FROZEN, reason, &cluster, session).await)
         }
@@ -83,7 +83,7 @@ pub(super) async fn run(
         }
     };
 
-    let verb = if is_freeze { "held" } else { "resumed" };
+    let outcome = if is_freeze { "held" } else { "resumed" };
     let mut exit = Exit::Done;
     let mut any_succeeded = false;
     for namespace in &namespaces {
@@ -92,17 +92,17 @@ pub(super) async fn run(
             namespace,
             &prefixes,
             action,
-            record.as_deref(),
+            hold_record.as_deref(),
             change.dry_run,
         )
         .await;
         match result {
             Ok(write) => {
-                let (object, verb) = match write {
-                    NamespaceWrite::Changed(object) => (object, verb),
+                let (object, outcome) = match write {
+                    NamespaceWrite::Changed(object) => (object, outcome),
                     NamespaceWrite::Unchanged(object) => (object, "unchanged"),
                 };
-                print_result(&object, verb, change, session)?;
+                print_result(&object, outcome, change, session)?;
                 any_succeeded = true;
             }
             Err(error) => {
@@ -183,14 +183,14 @@ async fn list_frozen_namespaces(cluster: &Cluster, prefixes: &[AnnotationPrefix]
     names
 }
 
-/// Sets or removes a namespace's hold. An existing freeze keeps its record of who set it, unless
-/// there is a new reason.
+/// Sets or removes a namespace's hold. `hold_record` is the value of `held-by`, and `None` for a
+/// resume. An existing freeze keeps its record of who set it, unless there is a new reason.
 async fn annotate_namespace(
     cluster: &Cluster,
     name: &str,
     prefixes: &[AnnotationPrefix],
     action: FreezeAction<'_>,
-    record: Option<&str>,
+    hold_record: Option<&str>,
     dry_run: DryRun,
 ) -> Result<NamespaceWrite, Error> {
     let api = cluster.api(&api_resource::<Namespace>(), None);
@@ -199,9 +199,10 @@ async fn annotate_namespace(
 
     let value = if action == FreezeAction::Resume { None } else { Some(FROZEN) };
     let mut keys = prefixes.iter().map(|prefix| prefix.key(AnnotationKey::Hold));
-    let differs = matches!(action, FreezeAction::Freeze { reason: Some(_) })
+    let has_new_reason = matches!(action, FreezeAction::Freeze { reason: Some(_) });
+    let needs_write = has_new_reason
         || keys.any(|key| before.annotations().get(&key).map(String::as_str) != value);
-    if !differs {
+    if !needs_write {
         return Ok(NamespaceWrite::Unchanged(before));
     }
     if dry_run == DryRun::Client {
@@ -211,7 +212,7 @@ async fn annotate_namespace(
     let mut annotations = Map::new();
     for prefix in prefixes {
         annotations.insert(prefix.key(AnnotationKey::Hold), json!(value));
-        annotations.insert(prefix.key(AnnotationKey::HeldBy), json!(record));
+        annotations.insert(prefix.key(AnnotationKey::HeldBy), json!(hold_record));
     }
 
     let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));

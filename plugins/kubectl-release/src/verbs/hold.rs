@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The annotation's value for a hold without a tag.
-const HOLD_WITHOUT_TAG: &str = "true";
+pub(super) const HOLD_WITHOUT_TAG: &str = "true";
 
 #[derive(Debug, Clone, Args)]
 pub struct HoldArgs {

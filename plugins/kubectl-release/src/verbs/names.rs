@@ -33,7 +33,7 @@ fn split_kind(text: &str) -> Option<(NamedKind, &str)> {
     let resource_type = resource.split('.').next()?.to_ascii_lowercase();
     let kind = match resource_type.as_str() {
         "releasetarget" | "releasetargets" | "rt" => NamedKind::Target,
-        // `release/1.2` is a common tag.
+        // `release/1.2` is a common tag, so a Release needs its group: `release.belay.dev/NAME`.
         "release" | "releases" if resource.contains('.') => NamedKind::Release,
         "deploy" => NamedKind::Workload(WorkloadKind::Deployment),
         "sts" => NamedKind::Workload(WorkloadKind::StatefulSet),

@@ -20,6 +20,7 @@ pub(super) enum Prompt {
 }
 
 impl Prompt {
+    /// Asks the user, unless the plan is already confirmed, for example with `--yes`.
     pub(super) fn unless(is_confirmed: bool, refusal: &'static str) -> Self {
         if is_confirmed { Self::Skip } else { Self::Ask { refusal } }
     }

@@ -16,10 +16,13 @@ use kube::{
 };
 use serde_json::json;
 
-use super::change::{patch_params, post_params, print_result, warn_of_outages};
+use super::{
+    change::{patch_params, post_params, print_result, warn_of_outages},
+    display::format_rfc3339,
+};
 use crate::{
     Cluster, Error, Exit, Session,
-    cli::change::{ChangeArgs, DryRun, parse_pair},
+    cli::change::{ChangeArgs, DryRun, KeyValue, parse_pair},
     read::{api::api_resource, snapshot::explain_not_installed},
 };
 
@@ -43,13 +46,13 @@ pub struct RecordArgs {
     pub source: Option<String>,
     /// Something else that was deployed with it, such as a chart. You can repeat this option
     #[arg(long, value_name = "NAME=ID", value_parser = parse_pair)]
-    pub revision: Vec<(String, String)>,
+    pub revision: Vec<KeyValue>,
     /// The source of a --revision: a repository URL, OWNER/NAME or a chart name; repeatable
     #[arg(long, value_name = "NAME=SOURCE", value_parser = parse_pair)]
-    pub revision_source: Vec<(String, String)>,
+    pub revision_source: Vec<KeyValue>,
     /// A label for the Release. Analysis templates must have it too. You can repeat this option
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
-    pub label: Vec<(String, String)>,
+    pub label: Vec<KeyValue>,
     /// A label selector for additional analysis templates
     #[arg(long, value_name = "LABELS")]
     pub analysis_selector: Option<String>,
@@ -101,7 +104,7 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
 
     // Check only after the write, so that the active Release is the running one even on an error.
     if let Some(revision) =
-        build_revisions(args)?.iter().find(|asked| has_other_source(&stored, asked))
+        build_revisions(args)?.iter().find(|given| has_other_source(&stored, given))
     {
         let message = format!(
             "record the source {} of the revision {}: {name} exists with another source or none, \
@@ -159,18 +162,19 @@ fn has_begun_analysis(release: &Release) -> bool {
 }
 
 /// Whether the user has given a revision a source that differs from the one in the stored Release.
-fn has_other_source(stored: &Release, asked: &Revision) -> bool {
-    if asked.source.is_none() {
+fn has_other_source(stored: &Release, given: &Revision) -> bool {
+    if given.source.is_none() {
         return false;
     }
 
     let mut revisions =
-        stored.config().revisions.iter().filter(|revision| revision.name == asked.name);
+        stored.config().revisions.iter().filter(|revision| revision.name == given.name);
     revisions.any(|revision| {
-        revision.source != asked.source || (asked.type_.is_some() && revision.type_ != asked.type_)
+        revision.source != given.source || (given.type_.is_some() && revision.type_ != given.type_)
     })
 }
 
+/// Returns the revision `application` from the main arguments, and then those of `--revision`.
 fn build_revisions(args: &RecordArgs) -> Result<Vec<Revision>, Error> {
     let mut revisions = vec![Revision {
         name: "application".to_owned(),
@@ -180,7 +184,7 @@ fn build_revisions(args: &RecordArgs) -> Result<Vec<Revision>, Error> {
         metadata: None,
     }];
 
-    for (name, id) in &args.revision {
+    for KeyValue { key: name, value: id } in &args.revision {
         if revisions.iter().any(|revision| revision.name == *name) {
             return Err(Error::usage(format!(
                 "--revision {name}: that revision has an id already"
@@ -189,7 +193,7 @@ fn build_revisions(args: &RecordArgs) -> Result<Vec<Revision>, Error> {
         revisions.push(Revision { name: name.clone(), id: id.clone(), ..Revision::default() });
     }
 
-    for (name, source) in &args.revision_source {
+    for KeyValue { key: name, value: source } in &args.revision_source {
         let revision = revisions
             .iter_mut()
             .find(|revision| revision.name == *name && revision.source.is_none());
@@ -218,7 +222,8 @@ fn build_release(args: &RecordArgs, session: &Session<'_>) -> Result<DynamicObje
     let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
     release.labels_mut().insert(prefix.key(AnnotationKey::Target), target_label(&args.name));
     release.labels_mut().insert(pipeline_label(&prefix), "true".to_owned());
-    for (key, value) in &args.label {
+    // `--label` may not change one of Belay's own labels, or an earlier `--label`.
+    for KeyValue { key, value } in &args.label {
         let label = release.labels_mut().entry(key.clone()).or_insert_with(|| value.clone());
         if label != value {
             return Err(Error::usage(format!(
@@ -229,7 +234,7 @@ fn build_release(args: &RecordArgs, session: &Session<'_>) -> Result<DynamicObje
 
     let time_key = if args.starting { DeploymentStartTime } else { DeploymentEndTime };
     let annotations = release.annotations_mut();
-    annotations.insert(prefix.key(time_key), format!("{:.0}", session.out.now()));
+    annotations.insert(prefix.key(time_key), format_rfc3339(session.out.now()));
     if !args.starting {
         annotations.insert(prefix.key(Active), "true".to_owned());
     }

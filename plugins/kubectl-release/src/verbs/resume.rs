@@ -22,7 +22,7 @@ use super::{
     change::{OPERATOR_TIMEOUT, list_selected_targets, print_result, record_result},
     freeze::{self, FreezeAction},
     plan::{Prompt, confirm_plan, row},
-    target::Target,
+    target::{Target, is_no_update},
 };
 use crate::{
     Error, Exit, Session,
@@ -213,7 +213,7 @@ fn describe_next_update(target: &Target, allow: Option<&str>) -> String {
         return format!("{} will be applied", next.tag);
     }
 
-    if let Some(waiting) = candidates.iter().find(|candidate| !is_passed_over(candidate)) {
+    if let Some(waiting) = candidates.iter().find(|candidate| !is_no_update(candidate)) {
         let gate = waiting.gate.as_ref().map_or("", belay_api::Open::as_str);
         return match waiting.message.as_deref() {
             None | Some("") => format!("{} waits: {gate}", waiting.tag),
@@ -227,11 +227,6 @@ fn describe_next_update(target: &Target, allow: Option<&str>) -> String {
     }
 }
 
-/// Whether Belay does not consider the candidate at all, for example because a higher one runs.
-fn is_passed_over(candidate: &CandidateStatus) -> bool {
-    candidate.known_gate().is_some_and(|gate| gate.step().is_none())
-}
-
 /// Whether a candidate has no gate, or one that this `resume` lifts.
 fn is_unblocked_by_resume(candidate: &CandidateStatus, allow: Option<&str>) -> bool {
     let Some(gate) = candidate.gate() else { return true };
@@ -239,13 +234,17 @@ fn is_unblocked_by_resume(candidate: &CandidateStatus, allow: Option<&str>) -> b
     match gate.known() {
         Some(Gate::Hold) => true,
         Some(Gate::Blocked | Gate::FailedElsewhere) => is_allowed,
-        // `--allow` lifts this gate only for the tags whose message suggests it.
-        Some(Gate::Pattern) => {
-            is_allowed
-                && candidate.message.as_ref().is_some_and(|message| message.contains("--allow"))
-        }
+        Some(Gate::Pattern) => is_allowed && can_be_allowed(candidate),
         _ => false,
     }
+}
+
+/// Whether `--allow` lifts the gate `Pattern` for this candidate. It does for some causes, such as
+/// an image that is far older than the running one, but not for a tag that `tag-pattern` excludes.
+/// The status has no field for the cause, but the operator's message suggests the option where it
+/// helps.
+fn can_be_allowed(candidate: &CandidateStatus) -> bool {
+    candidate.message.as_ref().is_some_and(|message| message.contains("--allow"))
 }
 
 /// Resets an `allow` that was already used. The operator must see the annotation removed before the
@@ -257,11 +256,11 @@ async fn reset_allow(
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     let releases = target.snapshot.releases.values();
-    let used: Vec<_> = releases
+    let release_names: Vec<_> = releases
         .filter(|release| has_used_allow(&release.metadata, &target.prefix, tag))
         .map(ResourceExt::name_any)
         .collect();
-    if used.is_empty() || dry_run != DryRun::None {
+    if release_names.is_empty() || dry_run != DryRun::None {
         return Ok(());
     }
 
@@ -271,9 +270,11 @@ async fn reset_allow(
     target.annotate(&[(AnnotationKey::Allow, None)], dry_run).await?;
 
     let api = target.cluster.api(&api_resource::<Release>(), Some(&target.snapshot.namespace));
-    let reset = await_reset(api, &used, &target.prefix, tag);
+    let reset = await_reset(api, &release_names, &target.prefix, tag);
     let Ok(result) = tokio::time::timeout(OPERATOR_TIMEOUT, reset).await else {
-        let message = format!("the operator has not cleared the used `allow: {tag}` within 30s");
+        let seconds = OPERATOR_TIMEOUT.as_secs();
+        let message =
+            format!("the operator has not cleared the used `allow: {tag}` within {seconds}s");
         let again =
             format!("kubectl release resume {} --allow {}", target.command_args(), quote(tag));
         return Err(Error::new(ErrorClass::Timeout, message)

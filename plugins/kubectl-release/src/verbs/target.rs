@@ -23,8 +23,11 @@ pub(super) struct Target {
     pub(super) cluster: Cluster,
     pub(super) snapshot: Snapshot,
     pub(super) prefix: AnnotationPrefix,
+    /// The workload as the API server returned it.
     pub(super) workload: DynamicObject,
+    /// What Belay reads from that workload.
     pub(super) live: LiveWorkload,
+    /// The workload's API resource, to which patches go.
     kind: ServedKind,
 }
 
@@ -219,6 +222,12 @@ impl TargetRef<'_> {
     }
 }
 
+/// Whether the candidate would be no update at all, for example because a higher version runs.
+pub(super) fn is_no_update(candidate: &CandidateStatus) -> bool {
+    candidate.known_gate().is_some_and(|gate| gate.step().is_none())
+}
+
+/// Returns the versions that the operator has found in the source, as its status lists them.
 pub(super) fn candidates(snapshot: &Snapshot) -> impl Iterator<Item = &CandidateStatus> {
     snapshot.status().into_iter().flat_map(|status| &status.candidates)
 }

@@ -130,13 +130,15 @@ impl WhyReport {
         self.rows.push(ReportRow { name: name.to_owned(), icon, text });
     }
 
+    /// Whether a row already says this, so that it need not be repeated.
     fn mentions(&self, text: &str) -> bool {
         self.rows.iter().any(|row| row.text.contains(text))
     }
 
     fn add_automation(&mut self, rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) {
         for row in rows {
-            // The name `policy` is taken by the selection step.
+            // One of the update's steps is already called `policy`, so the row about a rollback
+            // policy needs another name.
             let name = if row.label == "Policy" { "trigger" } else { row.label };
             self.add_row(&name.to_lowercase(), row.icon, row.text.clone());
             if row.icon == Icon::Bad && self.cause.is_none() {

@@ -25,7 +25,7 @@ use super::{
     change::print_result,
     identity,
     plan::{Prompt, confirm_plan, row},
-    target::{Target, candidates},
+    target::{Target, candidates, is_no_update},
 };
 use crate::{
     Error, Exit, Session,
@@ -258,9 +258,9 @@ fn find_release_to_approve<'s>(
     let candidate = gated_candidate(member, version);
     // A version may have a Release although it is blocked, or would not be an update at all. An
     // approval would not make it start.
-    let is_ruled_out = candidate
-        .and_then(CandidateStatus::known_gate)
-        .is_some_and(|gate| gate == Gate::Blocked || gate.step().is_none());
+    let is_ruled_out = candidate.is_some_and(|candidate| {
+        candidate.known_gate() == Some(Gate::Blocked) || is_no_update(candidate)
+    });
     let release = member
         .releases
         .values()
@@ -271,6 +271,8 @@ fn find_release_to_approve<'s>(
         return Ok(release);
     }
 
+    // Another gate explains why there is no Release. A version that waits only for an approval or
+    // a window is about to get one.
     let why = if let Some(candidate) = candidate
         && let Some(gate) = candidate.gate()
         && let Some(message) = &candidate.message
@@ -283,6 +285,7 @@ fn find_release_to_approve<'s>(
     Err(refuse(why).with_hint(format!("kubectl release why {name} -n {namespace}")))
 }
 
+/// Describes what `approve` will do. `starts` says when the update will start.
 fn plan_lines(target: &Target, updates: &[PendingUpdate<'_>], starts: String) -> Vec<Line> {
     let mut lines = vec![target.heading("Approve"), Line::new()];
     for PendingUpdate { member, release } in updates {

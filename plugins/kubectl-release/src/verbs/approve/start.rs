@@ -74,6 +74,7 @@ fn remaining_waits(
         }
     }
 
+    // Several members can give the same clause, for example about a freeze.
     let mut seen = BTreeSet::new();
     waits.retain(|wait| seen.insert(wait.clone()));
     waits
@@ -93,7 +94,8 @@ fn waits_in_status(
         |kind| find(&status.conditions, kind).filter(|condition| condition.status == "True");
     let mut waits = Vec::new();
 
-    // Read the hold from the workload, because the status may be a moment behind.
+    // Read the hold from the workload, because the status may be a moment behind. The value `false`
+    // holds nothing.
     let hold_key = target.prefix.key(AnnotationKey::Hold);
     let hold = member.workload().and_then(|workload| workload.annotations().get(&hold_key));
     if hold.is_some_and(|hold| hold != "false") {
@@ -103,6 +105,7 @@ fn waits_in_status(
             "the hold has ended".to_owned()
         });
     } else if hold.is_none() && status.hold.is_none() && true_condition("Held").is_some() {
+        // The condition is true although the target has no hold of its own, so this is a freeze.
         waits.push("the hold of the namespace has ended".to_owned());
     }
 

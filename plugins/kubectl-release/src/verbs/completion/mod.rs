@@ -1,6 +1,9 @@
-//! `completion`, and the output that the shim returns to kubectl: one candidate per line,
-//! optionally with a tab and a description, and then `:4`. After any error or timeout it prints no
-//! candidates and no message.
+//! `completion`, and the hidden verb `__complete`.
+//!
+//! To complete a plugin's arguments, kubectl runs the program `kubectl_complete-release`. That is a
+//! small script, the shim, which runs `__complete`. The answer has one candidate per line,
+//! optionally with a tab and a description, and ends with a line that tells kubectl not to offer
+//! file names. After an error or a timeout, it has no candidates and no message.
 
 pub mod args;
 mod names;
@@ -23,7 +26,7 @@ use crate::{
 /// The timeout for finding candidates.
 const CANDIDATE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Cobra's directive not to fall back to file names.
+/// Tells Cobra, kubectl's library for command lines, not to fall back to file names.
 const NO_FILE_NAMES_DIRECTIVE: &str = ":4\n";
 
 const SHIM: &str = "\

@@ -75,10 +75,13 @@ impl PartialName {
     pub(super) fn parse(before: &[String], current: &str) -> Option<Self> {
         let flags = Flags::collect();
         let positional = positional_words(before, &flags);
+        // The first positional word is the verb, and the second is the target.
         let target = positional.get(1).cloned();
 
         let kind = match before.last() {
+            // The word is the value of the flag before it, as in `--context pro`.
             Some(flag) if flags.takes_value(flag) => kind_after_flag(flag, target)?,
+            // The word holds both the flag and its value, as in `--context=pro`.
             _ if current.starts_with('-') => {
                 let (flag, typed) = current.split_once('=')?;
                 let kind = kind_after_flag(flag, target)?;
@@ -98,6 +101,7 @@ impl PartialName {
 fn kind_after_positional(words: &[String]) -> Option<NameKind> {
     let (verb, arguments) = words.split_first()?;
     match (verb.as_str(), arguments) {
+        // Each word after `rollback` is a target. For other verbs, only the first word is one.
         ("rollback" | "undo", _)
         | (
             "status" | "get" | "ls" | "history" | "hist" | "hold" | "resume" | "adopt" | "leave"
@@ -161,6 +165,7 @@ pub(super) fn cluster_flags(words: &[String]) -> Vec<String> {
 /// Lists the existing names, or none if they cannot be read.
 pub(super) async fn list(kind: &NameKind, cluster: &Cluster) -> Vec<Completion> {
     match kind {
+        // The caller reads these from the kubeconfig, before it connects to a cluster.
         NameKind::Config(_) => Vec::new(),
         NameKind::Namespace => list_namespaces(cluster).await,
         NameKind::Target => list_targets(cluster).await,

@@ -70,6 +70,7 @@ impl ActionVerb {
     }
 }
 
+/// What a button does. The query of its link holds these fields.
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Action {
     pub(super) verb: ActionVerb,
@@ -240,6 +241,7 @@ impl Action {
 }
 
 impl ActionPage {
+    /// Returns an error status if the verb has failed, or if a confirmed plan was not carried out.
     pub(super) fn status(&self) -> http::StatusCode {
         if self.error.is_some() || self.has_changed {
             http::StatusCode::CONFLICT

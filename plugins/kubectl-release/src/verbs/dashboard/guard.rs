@@ -67,7 +67,9 @@ impl RequestGuard {
             return Err(Refusal::Origin);
         }
 
-        if !self.is_token(path.split('/').nth(1).unwrap_or_default()) {
+        // The path is `/TOKEN/…`, so the part before its first slash is empty.
+        let given_token = path.split('/').nth(1).unwrap_or_default();
+        if !self.is_token(given_token) {
             return Err(Refusal::Token);
         }
         Ok(())

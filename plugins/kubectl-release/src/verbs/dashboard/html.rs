@@ -86,6 +86,7 @@ impl Moment {
         } else if minutes < 1 {
             "just now".to_owned()
         } else if minutes == 1 {
+            // `format_duration` would count this in seconds, as `60s`.
             "1m ago".to_owned()
         } else {
             format!("{} ago", age::format_duration(SignedDuration::from_mins(minutes)))

@@ -118,7 +118,8 @@ impl LivePage {
                 refresh.start_polling();
             }
 
-            // Only the page of one target counts seconds.
+            // Only the page of one target shows times in seconds, such as those of a rollout. The
+            // list shows whole minutes, so it is not rendered again each second.
             if tick != Tick::UpdateAges || self.target.is_some() {
                 // A page that cannot be rendered ends the stream, as if it had been closed.
                 let html = self.render_html().map_err(|_| PageClosed)?;
@@ -127,6 +128,8 @@ impl LivePage {
                     last_html = html;
                 }
             }
+
+            // `live.js` shows a label for each of these words.
             let state = match &self.failure {
                 Some(_) => "failing",
                 None if refresh.is_polling() => "polling",
@@ -198,7 +201,8 @@ impl LivePage {
             None => return,
         };
         if statuses.is_empty() {
-            // There is no Lease to read, so only reading the page again can show that.
+            // There is no Lease to read. Read the whole page instead, to see whether the API server
+            // still answers.
             return self.read().await;
         }
         let operators = self.dashboard.cluster.read_leases(statuses.iter().copied()).await;
@@ -256,6 +260,7 @@ impl LivePage {
         let releases = cluster.api(&api_resource::<Release>(), namespace);
         let rollbacks = cluster.api(&api_resource::<Rollback>(), namespace);
 
+        // The list shows every ReleaseTarget, and the Releases that pipelines have recorded.
         let Some(TargetId { namespace, name }) = &self.target else {
             let prefix = self.dashboard.global.annotation_prefix.clone().unwrap_or_default();
             let pipelines_only = Config::default().labels(&pipeline_label(&prefix));

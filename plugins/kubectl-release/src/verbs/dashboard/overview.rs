@@ -46,11 +46,12 @@ impl OverviewData {
         );
         let mut fleet = fleet.map_err(explain_not_installed)?;
 
-        // Workloads are far larger than ReleaseTargets, and every change reads the list again.
-        let mut incomplete: Vec<_> =
+        // Read only the workloads that a row needs. They are far larger than ReleaseTargets, and
+        // every change reads the list again.
+        let mut with_workload: Vec<_> =
             fleet.targets.extract_if(.., |listed| needs_workload(listed)).collect();
-        cluster.read_workloads(scope, &mut incomplete, prefix).await;
-        fleet.targets.append(&mut incomplete);
+        cluster.read_workloads(scope, &mut with_workload, prefix).await;
+        fleet.targets.append(&mut with_workload);
 
         cluster.check_operators(&mut fleet).await;
         Ok(Self { fleet, pipelines: pipelines.into(), has_all_namespaces: scope.is_none() })
@@ -126,12 +127,14 @@ struct TargetRow {
 impl Overview {
     pub(super) fn new(data: &OverviewData, options: &DisplayOptions) -> Self {
         let OverviewData { fleet, pipelines, has_all_namespaces } = data;
-        let followed = fleet.targets.iter().map(|listed| TargetRow::new(fleet, listed, options));
-        let deployed = pipelines
+        let workload_rows =
+            fleet.targets.iter().map(|listed| TargetRow::new(fleet, listed, options));
+        let pipeline_rows = pipelines
             .items()
             .iter()
             .map(|release| TargetRow::from_pipeline_release(release, options));
-        let mut rows: Vec<_> = followed.chain(deployed).collect();
+        let mut rows: Vec<_> = workload_rows.chain(pipeline_rows).collect();
+        // Broken targets come first in their section. The rest are sorted by name.
         rows.sort_by_cached_key(|row| (row.icon != Icon::Bad, row.target.to_string()));
 
         let sections = Urgency::ALL.map(|urgency| Section {
@@ -234,6 +237,7 @@ impl TargetRow {
 
     fn from_pipeline_release(release: &Release, options: &DisplayOptions) -> Self {
         let entry = HistoryEntry::without_rollbacks(release);
+        // The history paints a failed Release as bad, and one that is under way as a warning.
         let (urgency, icon) = match icon_of(entry.paint()) {
             Icon::Bad => (Urgency::NeedsPerson, Icon::Bad),
             Icon::Warn => (Urgency::InProgress, Icon::Busy),

@@ -190,6 +190,7 @@ fn check_readiness(operator: &Deployment) -> Finding {
     Finding::new(Check::Operator, Level::Error, NO_OBJECT, message).with_fix(fix)
 }
 
+/// Checks that the plugin and the operator are the same build.
 fn check_skew(operator: &Build) -> Option<Finding> {
     let plugin = plugin_build();
     let (relation, fix) = match skew(PLUGIN_VERSION, &operator.version) {

@@ -16,7 +16,7 @@ use kube::api::ListParams;
 use serde_json::Value;
 
 use self::{
-    args::DoctorArgs, install::InstallationReport, releases::ReleaseChecker,
+    args::DoctorArgs, install::InstallationReport, releases::HelmReleaseChecker,
     targets::CheckedTargets, text::Detail,
 };
 use super::version::PLUGIN_VERSION;
@@ -38,10 +38,11 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
     let prefix_flag = session.global.annotation_prefix.clone();
     let prefix = prefix_flag.clone().unwrap_or_default();
     let guards = read_guards(&cluster).await;
-    let release_checker = ReleaseChecker::new(&cluster, &prefix, &guards);
+    let release_checker = HelmReleaseChecker::new(&cluster, &prefix, &guards);
 
     if let Some(name) = &args.release {
         let namespace = &cluster.namespace;
+        // No target has been checked, so no workload has findings yet.
         let reported_uids = BTreeSet::new();
         let findings = release_checker.check_release(namespace, name, &reported_uids).await?;
         return report_findings(

@@ -20,6 +20,9 @@ use crate::{
 /// The lengths that the Standard Webhooks specification allows for a signing key.
 const SIGNING_KEY_LENGTHS: RangeInclusive<usize> = 24..=64;
 
+/// What the Standard Webhooks specification puts before the base64 of a signing key.
+const SIGNING_KEY_PREFIX: &str = "whsec_";
+
 /// The server that an address names.
 #[derive(Debug)]
 struct Endpoint {
@@ -83,8 +86,8 @@ fn text_of<'s>(secret: &'s Secret, key: &str) -> Option<&'s str> {
     if text.is_empty() { None } else { Some(text) }
 }
 
-fn is_signing_key(line: &str) -> bool {
-    let bytes = STANDARD.decode(line.strip_prefix("whsec_").unwrap_or(line));
+fn is_signing_key(text: &str) -> bool {
+    let bytes = STANDARD.decode(text.strip_prefix(SIGNING_KEY_PREFIX).unwrap_or(text));
     bytes.is_ok_and(|bytes| SIGNING_KEY_LENGTHS.contains(&bytes.len()))
 }
 

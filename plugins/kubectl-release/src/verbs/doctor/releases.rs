@@ -20,14 +20,14 @@ use crate::{
 const MAX_CONCURRENT_READS: usize = 4;
 
 /// What the checks of all Helm releases share.
-pub(super) struct ReleaseChecker<'a> {
+pub(super) struct HelmReleaseChecker<'a> {
     cluster: &'a Cluster,
     prefix: &'a AnnotationPrefix,
     guards: &'a Guards,
     autoscalers: AutoscalerCache,
 }
 
-impl<'a> ReleaseChecker<'a> {
+impl<'a> HelmReleaseChecker<'a> {
     pub(super) fn new(
         cluster: &'a Cluster,
         prefix: &'a AnnotationPrefix,
@@ -72,6 +72,8 @@ impl<'a> ReleaseChecker<'a> {
         let records = records.map_err(|error| {
             Error::other(format!("read a record of the Helm release {name}: {error}"))
         })?;
+
+        // The records are sorted newest first. `helm uninstall --keep-history` leaves them behind.
         let Some(newest) = records.first().filter(|record| record.status != "uninstalled") else {
             let message = format!("Helm release \"{name}\" not found in namespace {namespace}");
             let hint = format!("helm list -n {}", quote(namespace));
@@ -79,7 +81,8 @@ impl<'a> ReleaseChecker<'a> {
         };
 
         let (objects, unreadable) = chart::parse_manifest(&newest.manifest);
-        let upgrade = Upgrade::new(newest, records.get(1), self.prefix, reported_uids);
+        let previous = records.get(1);
+        let upgrade = Upgrade::new(newest, previous, self.prefix, reported_uids);
         let installed = self
             .cluster
             .read_installed_objects(
@@ -92,8 +95,9 @@ impl<'a> ReleaseChecker<'a> {
             .await;
 
         let mut findings = upgrade.findings(&objects, &installed, &unreadable);
-        // Skip the objects that could not be read, or do not exist.
-        for object in installed.iter().flatten().flatten() {
+        for read in &installed {
+            // Skip an object that could not be read, or does not exist.
+            let Ok(Some(object)) = read else { continue };
             self.guards.add_to_findings(&mut findings, &object.live, self.prefix);
         }
         Ok(findings)

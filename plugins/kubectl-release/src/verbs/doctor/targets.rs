@@ -173,6 +173,7 @@ fn check_snapshot(
         check_target(&TargetInputs { snapshot, prefix: &prefix, namespace, guards }, now);
 
     let uid = snapshot.workload().and_then(|workload| workload.metadata.uid.clone());
+    // Helm labels each of its records with the name of the release.
     let release = snapshot.helm_records.items().first().and_then(|record| {
         let name = record.labels().get("name")?;
         Some((record.namespace()?, name.clone()))

@@ -56,6 +56,7 @@ pub(super) fn print(
             _ => None,
         };
 
+        // Put the fix on the finding's own line, if it belongs to that line alone and fits.
         if let Some(fix) = &fix
             && group.objects.len() == 1
             && finding.field.is_none()
@@ -86,7 +87,8 @@ fn first_line(group: &FindingGroup<'_>, name_width: usize) -> Line {
         let count = format!("{} targets", group.objects.len());
         return line.with(Paint::Bold, count).plain(format!("  {}", finding.general_message()));
     }
-    if finding.object.is_empty() {
+    let is_about_installation = finding.object.is_empty();
+    if is_about_installation {
         return line.plain(finding.message.clone());
     }
     let pad = " ".repeat(name_width.saturating_sub(width(&finding.object)));

@@ -71,6 +71,8 @@ pub(super) fn run(
             .out
             .print_note(format!("{} and {} do not differ", old.release_name, new.release_name))?;
     }
+
+    // As with `git diff --exit-code`, the code 1 stands for a difference.
     Ok(if differs && args.exit_code { Exit::Error } else { Exit::Done })
 }
 

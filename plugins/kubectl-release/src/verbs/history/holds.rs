@@ -37,7 +37,11 @@ pub(crate) fn own_hold_row(
     prefix: &AnnotationPrefix,
 ) -> Option<TimelineRow> {
     // A freeze also sets the condition `Held`, but only a target's own hold sets this field.
-    status.hold.as_ref()?;
+    let has_own_hold = status.hold.is_some();
+    if !has_own_hold {
+        return None;
+    }
+
     let since = held_since(status)?;
     let record = workload.and_then(|workload| workload.hold_record(prefix));
     Some(TimelineRow::from_hold(namespace.to_owned(), Some(name.to_owned()), record, since))
@@ -56,7 +60,7 @@ impl CurrentHolds {
         let mut holds = Self::default();
 
         // A freeze shows as a hold on every target, so only a namespace with a held target can be
-        // frozen.
+        // frozen. For each of those, keep the annotation prefix and since when a target is held.
         let mut namespaces = BTreeMap::new();
         for listed in &fleet.targets {
             let Some(status) = listed.status() else { continue };
@@ -85,6 +89,7 @@ impl CurrentHolds {
             match read {
                 Ok(Some(namespace)) => {
                     let hold = annotation(&namespace.metadata, &prefix, AnnotationKey::Hold);
+                    // The value `false` holds nothing.
                     if hold.is_some_and(|hold| hold != "false") {
                         let record = HoldRecord::from_namespace(&namespace.metadata, &prefix);
                         holds.rows.push(TimelineRow::from_hold(name, None, record, since));

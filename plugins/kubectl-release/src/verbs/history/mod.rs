@@ -130,6 +130,7 @@ fn print_table(
     let mut table = Table::new(&[COLUMNS, wide_columns].concat()).with_headers(!args.no_headers);
 
     for entry in rows {
+        // The table drops the last cell unless it has the wide column.
         table.push_row([
             entry.name.clone().into(),
             entry.with_label(&entry.image).into(),

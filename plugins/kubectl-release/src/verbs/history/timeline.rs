@@ -26,7 +26,7 @@ use crate::{
         fleet::{Depth, prefix_of},
         snapshot::explain_not_installed,
     },
-    verbs::display::{DisplayOptions, note_unparsed},
+    verbs::display::{DisplayOptions, note_unparsed, skipped_namespace_columns},
 };
 
 const COLUMNS: &[&str] = &["NAMESPACE", "WHEN", "NAME", "EVENT", "VERSION", "BY", "NOTE"];
@@ -47,6 +47,7 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
     let rollbacks = rollbacks?;
     let holds = CurrentHolds::read(&cluster, &fleet, prefix_flag.as_ref()).await;
 
+    // Each target's operator may use another annotation prefix.
     let mut prefixes = BTreeMap::new();
     for listed in &fleet.targets {
         let target = &listed.target.value;
@@ -59,6 +60,7 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
             recorded.or(prefix_flag.as_ref()).cloned().unwrap_or_default()
         });
 
+    // With `-A`, a name selects the targets of that name in all namespaces.
     if args.name.is_some() {
         changes.retain(|change| change.target == args.name);
     }
@@ -116,8 +118,7 @@ fn print_table(
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     let options = DisplayOptions::new(&session.global, session.out.now());
-    // The first column is the namespace, which only `-A` shows.
-    let hidden_columns = usize::from(!args.all_namespaces);
+    let hidden_columns = skipped_namespace_columns(args.all_namespaces);
     let wide_columns = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
     let mut table = Table::new(&[&COLUMNS[hidden_columns..], wide_columns].concat())
         .with_headers(!args.no_headers);

@@ -127,10 +127,11 @@ fn plan_lines(target: &Target) -> Vec<Line> {
         lines.push(row("warning", "a Rollback is under way and will not be finished"));
     }
 
+    // Several containers often have the same forecast, which is then printed once.
     let forecasts = forecast_upgrades(target);
-    let mut helm: Vec<String> = forecasts.iter().flat_map(Forecast::lines).collect();
-    helm.dedup();
-    for line in helm {
+    let mut helm_lines: Vec<String> = forecasts.iter().flat_map(Forecast::lines).collect();
+    helm_lines.dedup();
+    for line in helm_lines {
         lines.push(row("helm, then", line));
     }
     if let Some(forecast) =
@@ -148,6 +149,8 @@ fn plan_lines(target: &Target) -> Vec<Line> {
 
 /// Forecasts the next `helm upgrade` after Belay has left.
 fn forecast_upgrades(target: &Target) -> Vec<Forecast> {
+    // Predict it for the workload as it will be: without Belay's annotations, and without the
+    // operator among the owners.
     let mut live = target.live.clone();
     for key in annotation_keys(&target.live, &target.prefix) {
         live.annotations.remove(&key);

@@ -149,6 +149,7 @@ impl Walk<'_> {
             };
             for (index, (name, value)) in fields.iter().enumerate() {
                 let path = path.clone().join(Element::field(name));
+                // YAML puts an item's first field on the line of its dash.
                 let lead =
                     if index == 0 { format!("{dash} ") } else { " ".repeat(indent + INDENT) };
                 let key = format!("{lead}{}:", format_scalar(&Value::from(name.as_str())));
@@ -159,6 +160,7 @@ impl Walk<'_> {
 
     /// Returns the paths of a list's items: by key if they have one, otherwise by index.
     fn item_paths(&self, path: &FieldPath, count: usize) -> Vec<FieldPath> {
+        // Only the lookup knows the items' keys. Its answers count if there is one for each item.
         let answers = match format!("{path}[*]").parse::<Query>() {
             Ok(query) => self.object.ownership.lookup(&query, Some(&self.object.value)).answers,
             Err(_) => Vec::new(),

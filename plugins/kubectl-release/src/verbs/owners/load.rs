@@ -65,7 +65,9 @@ pub(super) async fn find_unrecorded_autoscaler(
     let name = object.text_at("/metadata/name");
 
     // The autoscaler only improves a message, so a failed search counts as having found none.
-    cluster.find_autoscaler(namespace, kind, name, &AutoscalerCache::default()).await?.ok()?
+    let cache = AutoscalerCache::default();
+    let search = cluster.find_autoscaler(namespace, kind, name, &cache).await?;
+    search.unwrap_or_default()
 }
 
 fn read_file(path: &Path, session: &mut Session<'_>) -> Result<Vec<Value>, FileError> {
@@ -100,11 +102,10 @@ async fn load_live(words: &[String], session: &mut Session<'_>) -> Result<OwnedO
     // If there is no readable ReleaseTarget, a bare name means a Deployment.
     let target = match given_kind {
         Some(_) => None,
-        None => cluster
-            .get(&api_resource::<ReleaseTarget>(), Some(namespace), name)
-            .await
-            .ok()
-            .flatten(),
+        None => {
+            let read = cluster.get(&api_resource::<ReleaseTarget>(), Some(namespace), name).await;
+            read.unwrap_or_default()
+        }
     };
     let target_field = |pointer: &str| target.as_ref()?.data.pointer(pointer)?.as_str();
     let recorded_kind = target_field("/status/workload/kind");

@@ -64,6 +64,7 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
 
     if let Some(format) = args.output.machine_format() {
         let names: Vec<String> = objects.iter().map(OwnedObject::name).collect();
+        // As in kubectl, one object is printed by itself, and any other number as a List.
         let value = match <[Value; 1]>::try_from(reports) {
             Ok([only]) => only,
             Err(items) => json!({ "apiVersion": "v1", "kind": "List", "items": items }),

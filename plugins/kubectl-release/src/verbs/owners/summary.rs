@@ -30,13 +30,13 @@ pub(super) fn print(
     }
 
     let now = session.out.now();
-    let absolute = session.global.style.absolute_time;
+    let uses_absolute_time = session.global.style.absolute_time;
     let columns = ["MANAGER", "OP", "SUB", "FIELDS", "WRITES", "LAST ENTRY", "LOOKS LIKE"];
     let mut table = Table::new(&columns).with_headers(!args.no_headers);
     for entry in object.ownership.entries() {
         let time = match entry.time() {
             None => String::new(),
-            Some(time) if absolute => time.to_string(),
+            Some(time) if uses_absolute_time => time.to_string(),
             Some(time) => age::format_between(time, now),
         };
         table.push_row([
@@ -81,11 +81,18 @@ enum FieldGroup {
     Other(String),
 }
 
+/// A field as the summary sees it.
+struct GroupedField {
+    group: FieldGroup,
+    /// Its name within the group. It is empty if the path ends at the group itself.
+    field: String,
+}
+
 /// Summarizes a manager's fields for the WRITES column.
 pub(crate) fn summarize_fields(paths: &[FieldPath]) -> String {
     let mut groups: Vec<(FieldGroup, Vec<String>)> = Vec::new();
     for path in paths {
-        let (group, field) = group_and_field(path.elements());
+        let GroupedField { group, field } = assign_to_group(path.elements());
         match groups.iter_mut().find(|(known, _)| *known == group) {
             Some((_, fields)) if !fields.contains(&field) => fields.push(field),
             Some(_) => {}
@@ -107,6 +114,7 @@ pub(crate) fn summarize_fields(paths: &[FieldPath]) -> String {
                     _ => items.push(format!("{container}.*")),
                 }
             }
+            // A single field is named, as in `replicas`. Several are summed up, as in `spec`.
             FieldGroup::Other(name) => items.push(match fields.as_slice() {
                 [only] if !only.is_empty() => only.clone(),
                 _ => name,
@@ -119,24 +127,29 @@ pub(crate) fn summarize_fields(paths: &[FieldPath]) -> String {
     if omitted > 0 { format!("{text}, +{omitted}") } else { text }
 }
 
-/// Returns the group that a field belongs to, and its name in that group.
-fn group_and_field(elements: &[Element]) -> (FieldGroup, String) {
+fn assign_to_group(elements: &[Element]) -> GroupedField {
+    // A path into a container has three parts in a row: `containers`, `[name=app]` and the field.
     if let Some(index) = elements.iter().position(is_container_list)
         && let Some(Element::Key(key)) = elements.get(index + 1)
         && let Some(Literal::Text(container)) = key.get("name")
     {
         let field = elements.get(index + 2).map(element_name).unwrap_or_default();
-        return (FieldGroup::Container(container.to_string()), field);
+        return GroupedField { group: FieldGroup::Container(container.to_string()), field };
     }
 
     let names: Vec<String> = elements.iter().map(element_name).collect();
     if let Some(index) = names.iter().position(|name| name == "annotations" || name == "labels") {
+        // A key loses its prefix: `kubectl.kubernetes.io/restartedAt` becomes `restartedAt`.
         let short_key = names.get(index + 1).and_then(|key| key.rsplit('/').next());
-        return (FieldGroup::Other(names[index].clone()), short_key.unwrap_or_default().to_owned());
+        let field = short_key.unwrap_or_default().to_owned();
+        return GroupedField { group: FieldGroup::Other(names[index].clone()), field };
     }
+
     match names.split_first() {
-        Some((top, rest)) => (FieldGroup::Other(top.clone()), rest.join(".")),
-        None => (FieldGroup::Other(String::new()), String::new()),
+        Some((top, rest)) => {
+            GroupedField { group: FieldGroup::Other(top.clone()), field: rest.join(".") }
+        }
+        None => GroupedField { group: FieldGroup::Other(String::new()), field: String::new() },
     }
 }
 

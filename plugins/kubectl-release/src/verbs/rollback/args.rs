@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::Value;
 
 use crate::cli::{
-    change::{ChangeArgs, InvalidPair, parse_pair, parse_reason},
+    change::{ChangeArgs, InvalidPair, KeyValue, parse_pair, parse_reason},
     duration,
 };
 
@@ -65,9 +65,10 @@ pub struct RollbackArgs {
     pub change: ChangeArgs,
 }
 
-/// Parses the value of `--option`. `true` and `false` become booleans.
+/// Parses the value of `--option` into an entry of the Rollback's `deploymentOptions`. `true` and
+/// `false` become booleans.
 fn parse_option(text: &str) -> Result<(String, Value), InvalidPair> {
-    let (key, value) = parse_pair(text)?;
+    let KeyValue { key, value } = parse_pair(text)?;
     let value = match value.parse() {
         Ok(boolean) => Value::Bool(boolean),
         Err(_) => Value::String(value),

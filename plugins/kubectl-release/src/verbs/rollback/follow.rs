@@ -17,7 +17,7 @@ use crate::{
     error::ErrorClass,
     facts::explanation::explain,
     read::{Object, Snapshot, api::api_resource},
-    verbs::target::TargetRef,
+    verbs::{display::format_rfc3339, target::TargetRef},
 };
 
 /// Watches the Rollback until it finishes or the timeout expires.
@@ -59,6 +59,7 @@ async fn watch(
             Err(_) => continue,
         };
 
+        // The watch reports `None` while the object does not exist.
         let Some(rollback) = rollback else {
             if has_existed {
                 return Err(Error::new(
@@ -73,9 +74,9 @@ async fn watch(
         let status = Object::<Rollback>::parse(rollback)?.value.status.unwrap_or_default();
         let line = describe_status(&status);
         if line != last_line {
-            let time = session.out.now();
+            let time = format_rfc3339(session.out.now());
             let Snapshot { namespace, name, .. } = target.snapshot;
-            session.out.print_line(format!("{time:.0} {namespace}/{name} {line}"))?;
+            session.out.print_line(format!("{time} {namespace}/{name} {line}"))?;
             session.out.flush()?;
             last_line = line;
         }
@@ -93,6 +94,7 @@ fn describe_status(status: &RollbackStatus) -> String {
         RollbackCondition::InProgress
     };
     let condition = find(&status.conditions, kind.as_str());
+    // The condition is missing until the operator has seen the Rollback.
     let reason = condition.map_or("Pending", |condition| &condition.reason);
 
     match status.message.as_deref() {

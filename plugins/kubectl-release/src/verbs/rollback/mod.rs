@@ -42,8 +42,8 @@ pub async fn run(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit,
     let [name] = names.as_slice() else {
         return Box::pin(roll_back_several(args, &destination, &names, session)).await;
     };
-    let mut followers = Vec::new();
-    Box::pin(roll_back(args, &destination, name, &mut followers, session)).await
+    let mut members_going_back = Vec::new();
+    Box::pin(roll_back(args, &destination, name, &mut members_going_back, session)).await
 }
 
 /// Returns the selected targets. More than one needs `--yes`.
@@ -87,26 +87,28 @@ async fn roll_back_several(
     }
 
     let mut exit = Exit::Done;
-    let mut followers = Vec::new();
+    let mut members_going_back = Vec::new();
     for name in names {
         // This target already follows another member's Rollback. A Rollback of its own could take
         // the whole group back by a second version.
-        if followers.contains(name) {
+        if members_going_back.contains(name) {
             print_outcome(format!("{name} goes back with its group"), args, session)?;
             continue;
         }
-        let result = Box::pin(roll_back(args, destination, name, &mut followers, session)).await;
+        let result =
+            Box::pin(roll_back(args, destination, name, &mut members_going_back, session)).await;
         record_result(result, &mut exit, session)?;
     }
     Ok(exit)
 }
 
-/// Rolls back one target, and adds the members of its group that go back with it to `followers`.
+/// Rolls back one target. The members of its group that go back with it are added to
+/// `members_going_back`.
 async fn roll_back(
     args: &RollbackArgs,
     destination: &Destination,
     name: &str,
-    followers: &mut Vec<String>,
+    members_going_back: &mut Vec<String>,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     let parts = SnapshotParts {
@@ -140,7 +142,8 @@ async fn roll_back(
             session.out.print_note(format!(
                 "note: {name} has no such earlier Release, so {other} leads its group back"
             ))?;
-            return Box::pin(roll_back(args, destination, other, followers, session)).await;
+            return Box::pin(roll_back(args, destination, other, members_going_back, session))
+                .await;
         }
         Err(RollbackPreviewError::Unchanged(tag)) => {
             print_outcome(unchanged_message(name, &tag), args, session)?;
@@ -164,7 +167,7 @@ async fn roll_back(
         Err(error) => return Err(plan_error(target.to_ref(), error)),
     };
 
-    carry_out(&target, &plan, args, followers, session).await
+    carry_out(&target, &plan, args, members_going_back, session).await
 }
 
 /// Asks the user to confirm the plan, creates the Rollback, and sets the hold of `--hold`.
@@ -172,7 +175,7 @@ async fn carry_out(
     target: &Target,
     plan: &RollbackPreview,
     args: &RollbackArgs,
-    followers: &mut Vec<String>,
+    members_going_back: &mut Vec<String>,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     if target.snapshot.outage().is_some() {
@@ -187,7 +190,8 @@ async fn carry_out(
     }
 
     let started = create::create(target.to_ref(), plan, args, session).await?;
-    followers.extend(members_on_same_version(&target.snapshot).map(|member| member.name.clone()));
+    members_going_back
+        .extend(members_on_same_version(&target.snapshot).map(|member| member.name.clone()));
     print_started(&started, args, session)?;
 
     if args.hold {
@@ -205,6 +209,7 @@ async fn carry_out(
 /// Returns the command with which users can roll back by hand while no operator runs.
 fn set_image_command(target: &Target, plan: &RollbackPreview) -> String {
     let images = plan.changes.iter().map(|change| {
+        // Belay names an init container `init:NAME`, but kubectl knows only its plain name.
         let container = change.container.trim_start_matches("init:");
         quote(&format!("{container}={}", change.to)).into_owned()
     });
@@ -329,11 +334,13 @@ fn plan_error(target: TargetRef<'_>, failure: RollbackPreviewError) -> Error {
     }
 }
 
-/// Formats the plan for the confirmation prompt.
+/// Formats the plan for the confirmation prompt. Each text starts with two spaces, because the
+/// label `container NAME` can fill the whole column of labels.
 fn plan_lines(target: &Target, plan: &RollbackPreview) -> Vec<Line> {
     let mut lines = vec![target.heading("Roll back"), Line::new()];
     let source = target.live.source(&target.prefix);
     for (index, change) in plan.changes.iter().enumerate() {
+        // The Releases are the same for all containers, so only the first line names them.
         let releases = match index {
             0 => format!("  ({} → {}, {})", plan.from, plan.to, plan.destination_summary),
             _ => String::new(),
@@ -380,8 +387,8 @@ fn print_started(
             .out
             .print_note(format!("{name} is already in progress, started by {by}; joining"))?;
     }
-    let verb = if started.started_by.is_some() { "joined" } else { "created" };
-    print_result(&started.object, verb, &args.change, session)
+    let outcome = if started.started_by.is_some() { "joined" } else { "created" };
+    print_result(&started.object, outcome, &args.change, session)
 }
 
 async fn hold_at(

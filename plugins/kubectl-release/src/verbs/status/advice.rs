@@ -1,13 +1,12 @@
 //! The lines of `status` that present the diagnosis: the cause, the next steps, and notes.
 
 use belay_api::target::{Gate, UpdateStep};
-use belay_engine::advice::plugin_verb;
+use belay_engine::advice::{in_namespace, plugin_verb};
 
 use super::view::TargetView;
 use crate::{
     facts::{
         diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
-        explanation::Placeholders,
         obstacle::{outside_range, versions_at_gates},
     },
     print::{Line, Paint},
@@ -52,6 +51,7 @@ impl TargetView<'_> {
 
     fn step_lines(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<Line> {
         let mut steps = diagnosis.next_steps.clone();
+        // Do not suggest the command that the user has just run.
         steps.retain(|step| plugin_verb(step) != Some("status"));
         steps.truncate(MAX_NEXT_STEPS);
 
@@ -105,15 +105,15 @@ impl TargetView<'_> {
         lines
     }
 
+    /// Returns the commands that show more about a problem. If the image could not be applied, its
+    /// owners matter more than the history.
     fn commands_for_details(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<String> {
-        let namespace = options.namespace_flag.as_deref();
-        let names =
-            Placeholders { target: &self.snapshot.name, namespace, ..Placeholders::default() };
+        let target = in_namespace(&self.snapshot.name, options.namespace_flag.as_deref());
         let first = match diagnosis.cause.as_ref().map(|cause| cause.step) {
-            Some(UpdateStep::Apply) => "kubectl release owners {t} --path image",
-            _ => "kubectl release history {t}",
+            Some(UpdateStep::Apply) => format!("kubectl release owners {target} --path image"),
+            _ => format!("kubectl release history {target}"),
         };
-        [first, "kubectl release why {t}"].iter().filter_map(|step| names.fill(step)).collect()
+        vec![first, format!("kubectl release why {target}")]
     }
 
     pub(super) fn note_lines(&self, diagnosis: &Diagnosis) -> Vec<Line> {
@@ -167,6 +167,7 @@ fn step_label(diagnosis: &Diagnosis) -> &'static str {
     }
 
     match cause.origin {
+        // The version will start by itself when its window opens. The step only starts it sooner.
         CauseOrigin::Candidate { gate: Some(Gate::Window), .. } => "Or now",
         _ => "Next",
     }

@@ -108,6 +108,7 @@ impl StatusArgs {
             None | Some(Format::Name) => false,
             Some(Format::Wide) => true,
             Some(Format::Json | Format::Yaml) => !self.watch,
+            // A template gets the field `status.chart` only if it may refer to it.
             Some(Format::JsonPath(text) | Format::Columns { columns: text, .. }) => {
                 text.contains("chart")
             }

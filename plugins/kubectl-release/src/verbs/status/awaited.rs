@@ -37,6 +37,7 @@ use crate::{
         summary::TargetSummary,
     },
     read::Fact,
+    verbs::target::is_no_update,
 };
 
 /// How long after the start of a wait a poll from just before the push may still appear in the
@@ -77,10 +78,13 @@ struct OtherMember<'a> {
 pub(super) struct AwaitedVersion {
     /// A tag, or a digest with or without its algorithm.
     text: String,
+    /// Whether the wait ends before the bake time does, as with `--until rolled-out`.
     ends_when_rolled_out: bool,
+    /// Whether the target follows a fixed tag, so that its versions are digests.
     is_fixed_tag: bool,
     is_in_group: bool,
     has_range: bool,
+    /// The target's `tag-pattern`, by which its tags are ordered.
     pattern: TagPattern,
     prefix: AnnotationPrefix,
     /// Whether the version has run, or has been the fixed tag's digest, during this wait.
@@ -214,7 +218,7 @@ impl AwaitedVersion {
         let candidate = self.find_candidate(status, release);
         if let Some(candidate) = candidate
             && let Some(gate) = candidate.gate()
-            && candidate.known_gate().is_none_or(|gate| gate.step().is_some())
+            && !is_no_update(candidate)
         {
             let message = candidate.message.as_deref().unwrap_or_default();
             return format!("it waits at {gate}: {message}");
@@ -230,6 +234,8 @@ impl AwaitedVersion {
         }
     }
 
+    /// Whether this is the awaited version's Release. A user may name that by the Release's tag, by
+    /// its image's tag, or by the digest of an image or of an image index.
     fn matches_release(&self, release: &Release) -> bool {
         self.matches_version(history::tag(release))
             || self.matches_version(&image_tag(release))
@@ -240,6 +246,7 @@ impl AwaitedVersion {
                 .any(|index| self.matches_index(index))
     }
 
+    /// Whether the awaited text is the start of this digest, with or without `sha256:`.
     fn matches_index(&self, digest: &String) -> bool {
         self.matches_digest(Some(digest)) || digest.starts_with(&format!("sha256:{}", self.text))
     }
@@ -277,6 +284,7 @@ impl AwaitedVersion {
             || VersionId::from(version).matches_typed_digest(&self.text)
     }
 
+    /// Whether the awaited text is the start of this digest, including `sha256:`.
     fn matches_digest(&self, digest: Option<&String>) -> bool {
         self.text.len() >= "sha256:".len() + MIN_DIGEST_DIGITS
             && digest.is_some_and(|digest| digest.starts_with(&self.text))
@@ -311,9 +319,9 @@ impl AwaitedVersion {
         }
 
         let candidate = self.find_candidate(status, release);
-        let refused =
+        let refusal =
             candidate.and_then(describe_refusal).or_else(|| self.describe_block(status, release));
-        if let Some(why) = refused.or_else(|| describe_stall(&summary, candidate)) {
+        if let Some(why) = refusal.or_else(|| describe_stall(&summary, candidate)) {
             return Arrival::Never(why);
         }
 
@@ -466,6 +474,8 @@ fn describe_refusal_at(candidate: &CandidateStatus, gate: Gate) -> Option<String
 /// Describes the gate of a candidate that will not be deployed unless somebody acts.
 fn describe_refusal(candidate: &CandidateStatus) -> Option<String> {
     let gate = candidate.known_gate()?;
+    // Besides these gates, a version stays out if the target's own settings exclude it, which is
+    // the step `Policy`, or if it would be no update, in which case its gate has no step.
     let is_final =
         matches!(gate, Gate::Blocked | Gate::FailedElsewhere | Gate::Hold | Gate::TagMoved)
             || gate.step().is_none_or(|step| step == UpdateStep::Policy);

@@ -41,6 +41,7 @@ pub(crate) fn is_behind(
     summary: &TargetSummary,
     options: &DisplayOptions,
 ) -> bool {
+    // A target without a status has not been handled by any operator.
     let Some(status) = listed.status() else { return true };
     let current = status.current.as_ref().and_then(|current| current.tag.as_ref());
     let wanted = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_ref());
@@ -108,9 +109,12 @@ pub(crate) fn waiting_version(
 ) -> Option<NewerVersion> {
     let first = newer_versions(listed, options).into_iter().next()?;
     let is_shown = match first.gate {
+        // A migration counts as progress, but this version is the one that it runs for.
         Gate::WaitingForMigration if summary.migrating().is_some() => summary.stalled.is_none(),
         _ if summary.progressing.is_some() => false,
+        // In observe mode, the column shows the update that Belay would make within the range.
         Gate::Range if observed_update(listed, summary).is_some() => false,
+        // A request for an approval is shown even during a stall.
         Gate::Approval => true,
         _ => summary.stalled.is_none(),
     };

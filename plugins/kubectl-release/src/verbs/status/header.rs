@@ -10,11 +10,14 @@ use belay_api::{
 use belay_engine::history::reason;
 use jiff::SignedDuration;
 
-use super::view::TargetView;
+use super::view::{TargetView, count_updated_replicas};
 use crate::{
     facts::age,
     print::{Icon, Line, Paint},
-    verbs::display::{DisplayOptions, format_rfc3339},
+    verbs::{
+        display::{DisplayOptions, format_rfc3339},
+        hold::HOLD_WITHOUT_TAG,
+    },
 };
 
 /// Kubernetes' default for `progressDeadlineSeconds`.
@@ -63,7 +66,7 @@ impl TargetView<'_> {
             }
             Some(TargetReadyReason::Held) => {
                 let hold = match self.status.hold.as_deref() {
-                    None | Some("true") => self.with_age("", options),
+                    None | Some(HOLD_WITHOUT_TAG) => self.with_age("", options),
                     Some(tag) => self.with_age(&format!("at {tag}  "), options),
                 };
                 if summary.progressing.is_none() {
@@ -89,10 +92,7 @@ impl TargetView<'_> {
     /// Describes a rollout's progress: `2 of 4 updated, 41s of 10m`.
     pub(crate) fn describe_progress(&self, options: &DisplayOptions) -> String {
         let updated = self.live.as_ref().map(|live| {
-            let replicas = live.replicas;
-            // Until the controller has seen the new template, its count is that of the old one.
-            let updated = if replicas.are_up_to_date { replicas.updated } else { 0 };
-            format!("{updated} of {} updated", replicas.wanted)
+            format!("{} of {} updated", count_updated_replicas(live), live.replicas.wanted)
         });
 
         let cause = self.summary.progressing.as_ref();
@@ -129,6 +129,7 @@ impl TargetView<'_> {
         wanted == self.status.active.as_ref() && healthy == Some(HealthyReason::Baking)
     }
 
+    /// Says how much of the operator's current wait is left, if that wait has an end.
     fn describe_remaining_time(&self, options: &DisplayOptions) -> Option<String> {
         let waiting = self.status.waiting.as_ref()?;
         let until = waiting.until.as_ref()?.0;

@@ -27,6 +27,7 @@ impl TargetView<'_> {
 
         let helm_release = HelmRelease::from_records(live, &self.snapshot.helm_records);
         let (release, detail) = match &helm_release {
+            // Helm's statuses include `pending-install`, `pending-upgrade` and `pending-rollback`.
             HelmRelease::Release(record)
                 if record.status == "failed" || record.status.starts_with("pending") =>
             {
@@ -93,9 +94,10 @@ fn describe_next_upgrade(
         return Some(Line::styled(icon.paint(), good).plain(explain_why_kept(&chart, container)));
     }
 
-    // The advice to use the post-renderer is no warning for somebody who already does.
-    let is_edited = matches!(chart, ChartImage::Hidden | ChartImage::Stripped);
-    if with_belay.is_good() && (is_edited || used_belay(record)) {
+    // Do not warn somebody who already uses the post-renderer. An image that it has replaced or
+    // removed in Helm's record shows that too.
+    let is_edited_by_belay = matches!(chart, ChartImage::Hidden | ChartImage::Stripped);
+    if with_belay.is_good() && (is_edited_by_belay || used_belay(record)) {
         return Some(Line::from(format!(
             "{helm_version} keeps the image with --post-renderer belay"
         )));

@@ -106,6 +106,7 @@ impl TargetView<'_> {
         }
     }
 
+    /// Returns the tag that the operator wants, unless the container already has it.
     fn other_wanted_tag(&self, container: &LiveContainer) -> Option<&str> {
         self.status.wanted.as_ref()?.tag.as_deref().filter(|wanted| *wanted != container.version())
     }
@@ -153,6 +154,7 @@ impl TargetView<'_> {
         let image = images.iter().find(|image| image.container == name)?;
 
         let source = self.live.as_ref()?.source(&self.prefix);
+        // Admission control may have changed the image, and the container had the result.
         let tag = live::describe_version(
             image.stored.as_deref().unwrap_or(&image.asked),
             source.as_ref(),

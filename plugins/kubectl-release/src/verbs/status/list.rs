@@ -23,7 +23,7 @@ use crate::{
         Fact,
         fleet::{Fleet, ListedTarget, prefix_of},
     },
-    verbs::display::DisplayOptions,
+    verbs::display::{DisplayOptions, skipped_namespace_columns},
 };
 
 const COLUMNS: &[&str] =
@@ -48,20 +48,20 @@ const SHRINK_STEPS: &[Shrink] = &[
 
 /// Keeps the targets that the arguments ask for.
 pub(super) fn retain_selected(fleet: &mut Fleet, args: &StatusArgs, options: &DisplayOptions) {
-    let mut members = std::mem::take(&mut fleet.targets);
-    members.retain(|listed| {
+    // The list is taken out while it is filtered, because `summary` borrows the whole fleet.
+    let mut targets = std::mem::take(&mut fleet.targets);
+    targets.retain(|listed| {
         let summary = fleet.summary(listed);
         let name = listed.target.value.name_any();
         args.status_selector.as_ref().is_none_or(|selector| selector.shows(&summary))
             && (args.name.is_none() || args.names().any(|given| *given == name))
             && (!args.behind || is_behind(listed, &summary, options))
     });
-    fleet.targets = members;
+    fleet.targets = targets;
 }
 
 pub(super) fn build_table(fleet: &Fleet, args: &StatusArgs, options: &DisplayOptions) -> Table {
-    // The first column is the namespace, which only `-A` shows.
-    let hidden_columns = usize::from(!args.all_namespaces);
+    let hidden_columns = skipped_namespace_columns(args.all_namespaces);
     let wide_columns = if options.is_wide { WIDE_COLUMNS } else { &[] };
     let mut table = Table::new(&[&COLUMNS[hidden_columns..], wide_columns].concat())
         .with_headers(!args.no_headers);

@@ -2,21 +2,23 @@
 
 use belay_api::target::ProgressingReason;
 
-use super::{image::VersionChange, tree, view::TargetView};
+use super::{
+    image::VersionChange,
+    tree,
+    view::{TargetView, count_updated_replicas},
+};
 use crate::{
     facts::summary::TargetSummary,
     print::Line,
-    verbs::display::{DisplayOptions, format_rfc3339},
+    verbs::display::{DisplayOptions, STATUS_WIDTH, format_rfc3339},
 };
-
-/// The width of the longest common status, `Progressing`.
-const STATUS_WIDTH: usize = 11;
 
 /// Remembers the last line, to suppress repeats.
 #[derive(Debug, Default)]
 pub(super) struct ChangeLog {
     /// What the last line said, without its time.
     last_content: Option<String>,
+    /// The change of version at the time of the last line, such as `1.9.2 -> 2.0.0`.
     last_change: Option<String>,
 }
 
@@ -45,9 +47,9 @@ impl ChangeLog {
             None => text,
         };
         let snapshot = view.snapshot;
-        let word = &summary.reason_text;
+        let status = &summary.reason_text;
         let line = format!(
-            "{} {}/{} {word:STATUS_WIDTH$} {shown}",
+            "{} {}/{} {status:STATUS_WIDTH$} {shown}",
             format_rfc3339(options.now),
             snapshot.namespace,
             snapshot.name
@@ -108,8 +110,5 @@ fn describe_state(view: &TargetView<'_>, summary: &TargetSummary) -> String {
 
 fn updated_replicas(view: &TargetView<'_>) -> String {
     let Some(live) = &view.live else { return String::new() };
-    let replicas = live.replicas;
-    // Until the controller has seen the new template, its count is that of the old one.
-    let updated = if replicas.are_up_to_date { replicas.updated } else { 0 };
-    format!("{updated}/{} updated", replicas.wanted)
+    format!("{}/{} updated", count_updated_replicas(live), live.replicas.wanted)
 }

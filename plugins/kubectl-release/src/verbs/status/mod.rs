@@ -218,6 +218,7 @@ fn warn_of_skew(snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Er
         return Ok(());
     };
 
+    // The status names the operator's Lease as `NAMESPACE/NAME`. Look for its Deployment there.
     let namespace = instance.split_once('/').map(|(namespace, _)| namespace);
     let mut operators = snapshot.operator_deployments.items().iter();
     let operator = operators.find(|operator| operator.metadata.namespace.as_deref() == namespace);

@@ -8,7 +8,7 @@ use crate::{
     facts::{automation, history::HistoryEntry, pipeline},
     print::{Icon, Line, Table, object},
     read::Snapshot,
-    verbs,
+    verbs::{self, display::skipped_namespace_columns},
 };
 
 /// Shows one target. It has no ReleaseTarget, so machine-readable output is its active Release.
@@ -39,8 +39,7 @@ pub(super) async fn read_table(
     cluster: &Cluster,
     session: &mut Session<'_>,
 ) -> Result<Table, Error> {
-    // The first column is the namespace, which only `-A` shows.
-    let hidden_columns = usize::from(!args.all_namespaces);
+    let hidden_columns = skipped_namespace_columns(args.all_namespaces);
     let mut table =
         Table::new(&["NAMESPACE", "PIPELINE", "STATUS", "REVISION", "RELEASE"][hidden_columns..]);
     if args.no_headers || args.output.machine_format().is_some() || args.is_narrowed() {

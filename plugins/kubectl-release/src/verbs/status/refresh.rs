@@ -18,7 +18,7 @@ use crate::{
     read::{Snapshot, api::api_resource, collect::selector_of},
 };
 
-/// How often ages are updated.
+/// How often ages are updated. [`Rate::poll_seconds`] is counted in these ticks.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How many ticks pass between two reads of a Lease.
@@ -47,6 +47,7 @@ pub(crate) enum Tick {
 /// How often a watch reads.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rate {
+    /// The shortest time between two reads, however many changes there are.
     pub(crate) min_interval: Duration,
     /// The seconds between two reads if watches fail.
     pub(crate) poll_seconds: u32,
@@ -124,6 +125,8 @@ impl Refresh {
     pub(crate) async fn throttle(&mut self, last_read: Instant) {
         #[expect(clippy::disallowed_methods, reason = "the pace of what a terminal shows")]
         sleep_until(last_read + self.rate.min_interval).await;
+
+        // The outer `Option` is `None` if no signal is ready, and the inner one if none can come.
         while let Some(Some(signal)) = self.signals.next().now_or_never() {
             self.is_polling |= signal != Signal::Changed;
         }

@@ -11,6 +11,7 @@ use super::view::TargetView;
 use crate::{Cluster, facts::chain::is_same_tag, verbs::resume::has_used_allow};
 
 impl TargetView<'_> {
+    /// Whether the status still reports something that `resume` has already lifted.
     pub(super) async fn predates_resume(&self, cluster: &Cluster) -> bool {
         if self.reports_adopted_image() || self.reports_allowed_block() {
             return true;
@@ -37,6 +38,7 @@ impl TargetView<'_> {
         !workloads.chain([own_workload]).any(|workload| workload.is_held(&self.prefix))
     }
 
+    /// Whether the status reports a person's image, although `adopt` now lets Belay take it over.
     fn reports_adopted_image(&self) -> bool {
         let stall = self.summary.stalled.as_ref().and_then(|cause| cause.reason);
         if stall != Some(StalledReason::ChangedByPerson) {
@@ -48,6 +50,7 @@ impl TargetView<'_> {
         self.followed().iter().any(|container| container.image == image)
     }
 
+    /// Whether the status reports a version as blocked, although `allow` now names it.
     fn reports_allowed_block(&self) -> bool {
         let Some(allowed) = self.annotation(AnnotationKey::Allow) else { return false };
         let is_reported_blocked = self.status.candidates.iter().any(|candidate| {

@@ -67,9 +67,11 @@ fn render_frame(
     let shown = lines.len().min(room);
     let is_cut = shown < lines.len();
     for (index, line) in lines.iter().take(shown).enumerate() {
+        // The last row says how many lines are missing, including the one that it replaces. A
+        // frame of only one row keeps its first line.
+        let shows_omission = is_cut && index + 1 == shown && shown > 1;
         let omission = format!("… {} more lines", lines.len() - shown + 1);
-        let is_last = is_cut && index + 1 == shown && shown > 1;
-        let line = if is_last { Line::new().dim(omission) } else { line.clone() };
+        let line = if shows_omission { Line::new().dim(omission) } else { line.clone() };
         text.push_str(&line.render_clipped(style, width));
         text.push_str(ERASE_REST_OF_ROW);
         text.push('\n');

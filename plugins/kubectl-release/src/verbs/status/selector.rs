@@ -34,12 +34,15 @@ fn known_statuses() -> impl Iterator<Item = &'static str> {
 impl FromStr for StatusSelector {
     type Err = InvalidSelector;
 
-    /// Parses `status=A,B` or `status!=A`.
+    /// Parses `status=A,B` or `status!=A`. As in a label selector, `==` means the same as `=`.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (is_excluding, words) = match text.split_once('=') {
-            Some(("status!", words)) => (true, words),
-            Some(("status", words)) => (false, words.trim_start_matches('=')),
-            _ => return Err(InvalidSelector::Syntax),
+        let is_excluding = text.starts_with("status!=");
+        let words = if let Some(words) = text.strip_prefix("status!=") {
+            words
+        } else if let Some(words) = text.strip_prefix("status=") {
+            words.trim_start_matches('=')
+        } else {
+            return Err(InvalidSelector::Syntax);
         };
 
         let mut statuses = Vec::new();
@@ -53,7 +56,8 @@ impl FromStr for StatusSelector {
 
 impl StatusSelector {
     pub(super) fn shows(&self, summary: &TargetSummary) -> bool {
-        self.statuses.contains(&summary.reason_text.as_str()) != self.is_excluding
+        let is_listed = self.statuses.contains(&summary.reason_text.as_str());
+        if self.is_excluding { !is_listed } else { is_listed }
     }
 }
 

@@ -76,6 +76,7 @@ fn rows(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<TreeRow> {
 
     for (index, set) in sets.iter().enumerate() {
         let is_last = index + 1 == sets.len();
+        // The ReplicaSets are sorted by revision, newest first.
         let is_new = index == 0;
         rows.push(replica_set_row(set, is_new, is_last));
         if is_new || options.shows_all_revisions {

@@ -48,6 +48,7 @@ impl<'s> TargetView<'s> {
         self.followed().into_iter().next()
     }
 
+    /// Returns the operator's report that somebody has put an older image back, if there is one.
     pub(super) fn reverted(&self) -> Option<Reverted> {
         Reverted::from_status(&self.snapshot.name, &self.status)
     }
@@ -60,6 +61,12 @@ impl<'s> TargetView<'s> {
     pub(super) fn annotation(&self, key: AnnotationKey) -> Option<&str> {
         self.live.as_ref()?.annotation(&self.prefix, key)
     }
+}
+
+/// Counts the replicas that have the current pod template.
+pub(super) fn count_updated_replicas(live: &LiveWorkload) -> i64 {
+    // Until the controller has seen the new template, its count is that of the old one.
+    if live.replicas.are_up_to_date { live.replicas.updated } else { 0 }
 }
 
 /// Names the workload that a status records, for when the workload itself cannot be read.

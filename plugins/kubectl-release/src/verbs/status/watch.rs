@@ -35,8 +35,11 @@ const RESUME_GRACE: Duration = Duration::from_secs(20);
 
 /// How changes are shown.
 enum Presentation {
+    /// On a terminal, the whole page is redrawn in place.
     Frames(Screen),
+    /// In a pipe, each change gets a line.
     Log(ChangeLog),
+    /// Each change of the ReleaseTarget gets a line of JSON. `last` is the line printed before.
     Json { last: Option<String> },
 }
 

@@ -22,14 +22,11 @@ use crate::{
         fleet::{Fleet, ListedTarget},
         snapshot::explain_not_installed,
     },
-    verbs::display::outage_lines,
+    verbs::display::{STATUS_WIDTH, outage_lines},
 };
 
 /// The list is read less often than one target, because each read lists all targets.
 const RATE: Rate = Rate { min_interval: Duration::from_millis(500), poll_seconds: 5 };
-
-/// The longest value of the STATUS column.
-const LONGEST_STATUS: &str = "Progressing";
 
 pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let is_json = match args.output.machine_format() {
@@ -163,10 +160,11 @@ impl ListPrinter {
         let table = list::build_table(&changed, args, &options).with_headers(has_headers);
         let widths = self.widths.get_or_insert_with(|| {
             let mut widths = table.widths(style);
-            // Leave room for any status in later rows.
+            // Leave room for any status in later rows. That column follows NAME, and with `-A` also
+            // NAMESPACE.
             let status_column = 1 + usize::from(args.all_namespaces);
             if let Some(width) = widths.get_mut(status_column) {
-                *width = (*width).max(LONGEST_STATUS.len());
+                *width = (*width).max(STATUS_WIDTH);
             }
             widths
         });
@@ -190,6 +188,8 @@ impl ListPrinter {
         // An age would change with time alone, and the row would be printed again.
         options.uses_absolute_time = true;
         let cells = list::row_cells(fleet, listed, &options);
+
+        // The text is only compared, so its cells are joined by a character that none of them has.
         cells.iter().map(|cell| cell.plain_text(options.style)).collect::<Vec<_>>().join("\u{0}")
     }
 

@@ -61,7 +61,8 @@ fn prepare(edit: &FileEdit<'_>) -> io::Result<PreparedFile> {
     #[cfg(unix)]
     {
         use std::os::unix::fs::{MetadataExt as _, fchown};
-        // Only root may give a file away. For others it becomes their own, as with any editor.
+        // Only root may give a file away. For others it becomes their own, as with any editor. The
+        // group is set by itself, so that it is kept even then.
         let _ = fchown(temp_file.as_file(), None, Some(metadata.gid()));
         let _ = fchown(temp_file.as_file(), Some(metadata.uid()), None);
     }

@@ -26,6 +26,7 @@ pub(super) struct NextStep {
 
 impl PageInputs<'_> {
     pub(super) fn diagnosis_text(&self, diagnosis: &Diagnosis) -> DiagnosisText {
+        // This page already shows what `status` would.
         let steps = diagnosis.next_steps.iter().filter(|step| plugin_verb(step) != Some("status"));
         let steps = steps.map(|step| NextStep { text: step.clone(), is_command: is_command(step) });
         let steps = steps.collect();
@@ -72,10 +73,13 @@ impl PageInputs<'_> {
         } else {
             sentences.extend(cause.upcoming_action.clone());
         }
+
+        // Leave out a sentence that is only the name of the reason.
         sentences.retain(|sentence| *sentence != cause.reason);
         DiagnosisText { heading, sentences, steps }
     }
 
+    /// Returns the warnings and notes that the diagnosis at the top does not already show.
     pub(super) fn remarks(&self, diagnosis: &Diagnosis) -> Vec<Badge> {
         let snapshot = self.snapshot;
         let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);

@@ -21,6 +21,7 @@ use crate::{
 pub(super) struct TimelineEvent {
     pub(super) action: Badge,
     pub(super) version: Option<String>,
+    /// Who or what caused the event.
     pub(super) by: Option<String>,
     pub(super) note: Option<String>,
     pub(super) link: Option<String>,
@@ -55,7 +56,8 @@ impl PageInputs<'_> {
                 Icon::Good if !(is_newest && is_running) => Icon::Idle,
                 icon => icon,
             };
-            // The version follows, as in "rolled back to 1.0.0".
+            // Turn the event's name into words. The page prints the version after them, so
+            // `rolled-back` and `rolling-back` need a "to", as in "rolled back to 1.0.0".
             let mut action = change.event.replace('-', " ");
             if action.ends_with(" back") && version.is_some() {
                 action.push_str(" to");

@@ -80,6 +80,7 @@ struct PageInputs<'a> {
     snapshot: &'a Snapshot,
     prefix: AnnotationPrefix,
     live: Option<LiveWorkload>,
+    /// Whether the page offers buttons.
     can_act: bool,
     options: &'a DisplayOptions,
 }
@@ -105,6 +106,7 @@ impl TargetPage {
             owners: inputs.owners(),
         };
 
+        // A target that a pipeline deploys has no ReleaseTarget, and so no diagnosis.
         if snapshot.target().is_none() {
             let rows = pipeline::rows(snapshot, Some(&inputs.prefix));
             page.remarks.extend(rows.iter().map(Badge::from));
@@ -142,6 +144,7 @@ impl PageInputs<'_> {
         self.live.as_ref()?.source(&self.prefix)
     }
 
+    /// Returns the first of the containers that Belay follows.
     fn first_container(&self) -> Option<&LiveContainer> {
         let names = &self.snapshot.status()?.containers;
         self.live.as_ref()?.followed(names, &self.prefix).into_iter().next()

@@ -27,7 +27,9 @@ pub(super) struct WaitingVersion {
     pub(super) tag: String,
     pub(super) gate: Badge,
     pub(super) message: String,
+    /// The URL of the release notes.
     pub(super) notes: Option<String>,
+    /// The URL at which GitHub compares it with the running version.
     pub(super) comparison: Option<String>,
     pub(super) buttons: Vec<Button>,
 }
@@ -46,8 +48,12 @@ impl PageInputs<'_> {
         let mut versions = Vec::new();
         for candidate in &status.candidates {
             let Some(gate) = candidate.gate() else { continue };
-            // The gates up to the step `Policy` are those of the target's own settings.
-            let is_wanted = gate.known().is_none_or(|gate| gate.step() > Some(UpdateStep::Policy));
+            // Leave out a version that would be no update, because its gate has no step, and one
+            // that the target's own settings rule out, which is the step `Policy`. A gate that this
+            // plugin does not know is shown.
+            let is_wanted = gate
+                .known()
+                .is_none_or(|gate| gate.step().is_some_and(|step| step > UpdateStep::Policy));
             if !is_wanted && out_of_range != Some(&candidate.tag) {
                 continue;
             }
