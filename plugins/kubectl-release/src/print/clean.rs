@@ -10,6 +10,7 @@ pub fn line(text: &str) -> Cow<'_, str> {
         return Cow::Borrowed(text);
     }
 
+    // Leave room for a few escapes.
     let mut clean = String::with_capacity(text.len() + 8);
     for char in text.chars() {
         push_escaped(char, &mut clean);

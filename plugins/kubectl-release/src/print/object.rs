@@ -42,7 +42,9 @@ pub fn print(
 
 /// Formats a row for each item of a list, as kubectl does.
 fn format_custom_columns(value: &Value, columns: &str, has_headers: bool) -> Result<String, Error> {
+    /// The spaces between two columns.
     const GAP: usize = 3;
+    /// The least width of a column, with its gap.
     const MIN_WIDTH: usize = 6;
 
     let items = match value["items"].as_array() {
@@ -69,6 +71,8 @@ fn format_custom_columns(value: &Value, columns: &str, has_headers: bool) -> Res
 /// Evaluates a column's path for each item. Several values in one cell are joined by commas.
 fn column_cells(path: &str, items: &[Value]) -> Result<Vec<String>, Error> {
     let invalid = |why: &dyn Display| Error::usage(format!("-o custom-columns: {path}: {why}"));
+    // A path may be written as `a.b`, `.a.b` or `{.a.b}`. The template prints each value that it
+    // selects on a line of its own.
     let bare_path = path.trim_start_matches(['{', '.']).trim_end_matches('}');
     let template = format!(r#"{{range .{bare_path}}}{{@}}{{"\n"}}{{end}}"#);
     let template = Template::parse(&template).map_err(|error| invalid(&error))?;

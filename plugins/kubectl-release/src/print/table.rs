@@ -14,6 +14,7 @@ pub struct Table {
     columns: Vec<&'static str>,
     rows: Vec<Vec<Line>>,
     has_headers: bool,
+    /// The width to shrink to. It has no effect without `shrink_steps`.
     max_width: usize,
     /// The steps that make the table narrower while it exceeds `max_width`, in order.
     shrink_steps: &'static [Shrink],
@@ -27,6 +28,7 @@ pub enum Shrink {
     Cut(&'static str, usize),
 }
 
+/// The spaces between two columns.
 const GAP: usize = 2;
 
 impl Table {

@@ -26,6 +26,7 @@ fn words(mut text: &str) -> impl Iterator<Item = &str> {
 /// Returns the length of the first word or command in bytes, with the spaces before it.
 fn first_word_length(text: &str) -> usize {
     let word = text.trim_start_matches(' ').trim_start_matches('`');
+    // A command contains spaces, so it ends only at what follows a command in Belay's messages.
     let terminators: &[&str] = if is_command(word) { &["; ", "  ", "`", " ("] } else { &[" "] };
     let end = terminators.iter().filter_map(|end| word.find(end)).min().unwrap_or(word.len());
 
@@ -71,6 +72,9 @@ impl Line {
     /// Breaks the line at spaces to fit `columns`. A command stays whole, so that it can be pasted.
     pub fn wrapped(&self, style: Style, columns: usize) -> Vec<Self> {
         let Some(indent) = self.indent else { return vec![self.clone()] };
+
+        // A word can cross spans. So the breaks are found in the plain text, and each word then
+        // takes its characters with their colours from `chars`.
         let mut chars = self.spans.iter().flat_map(|span| {
             span.printable(style).chars().map(|char| (span.paint, char)).collect::<Vec<_>>()
         });

@@ -46,7 +46,8 @@ pub(super) fn parse_template(text: &str) -> Result<Vec<Part>, ParseError> {
 /// The maximum nesting of ranges. It bounds the recursion.
 const MAX_DEPTH: usize = 64;
 
-/// The maximum nesting of ranges without `{end}`.
+/// The maximum nesting of ranges without `{end}`. The parts of such a range are kept twice, so the
+/// parsed template doubles in size with each level.
 const MAX_OPEN_DEPTH: usize = 4;
 
 /// The body of a range, or the whole template.
@@ -133,6 +134,7 @@ fn parse_action(rest: &mut &str, close: Option<char>) -> Result<Vec<Node>, Parse
                 Some(close) => Err(ParseError::UnclosedAction(close)),
             };
         };
+        // A number or a word is parsed with its first character. Any other character is removed.
         match first {
             '+' | '-' | '0'..='9' => {
                 nodes.push(parse_number(rest)?);
@@ -242,8 +244,9 @@ fn parse_escape(chars: &mut std::str::Chars<'_>, quote: char) -> Result<char, Pa
         Some('x') => 2,
         Some('u') => 4,
         Some('U') => 8,
-        _ => 0,
+        _ => return Err(ParseError::UnknownEscape),
     };
+
     let digits: String = chars.by_ref().take(digit_count).collect();
     let char = u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32);
     char.ok_or(ParseError::UnknownEscape)
@@ -273,7 +276,10 @@ fn parse_bracket_content(text: &str) -> Result<Vec<Node>, ParseError> {
     if let Some(name) = name.filter(|name| !name.contains('\'')) {
         return parse_whole_action(&format!(".{name}"));
     }
-    parse_slice(if text == "*" { ":" } else { text }).map(|slice| vec![slice])
+
+    // `[*]` selects the whole list, as the slice `[:]` does.
+    let slice = if text == "*" { ":" } else { text };
+    Ok(vec![parse_slice(slice)?])
 }
 
 /// Parses `[index]` or `[start:end:step]`, in which each number is optional.
