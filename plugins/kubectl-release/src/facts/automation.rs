@@ -1,8 +1,8 @@
 //! The rows about a target's analysis and rollback policies.
 
 use belay_api::{
-    AutomatedRollbackPolicy, Release,
-    conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, find},
+    AutomatedRollbackPolicy, NamedValue as _, Release,
+    conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, PolicyCondition, find},
     reasons::{AnalysisStartedReason, AutomatedReason, HealthyReason, RollbackBlockedReason},
 };
 use belay_engine::{
@@ -12,7 +12,7 @@ use belay_engine::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 
-use super::history::is_active;
+use super::{history::is_active, summary::find_true};
 use crate::{print::Icon, read::Snapshot};
 
 /// One labelled line about a target.
@@ -95,14 +95,12 @@ fn policy_row(policy: &AutomatedRollbackPolicy) -> Row {
     let conditions =
         policy.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
 
-    if let Some(blocked) = find(conditions, "RollbackBlocked")
-        && blocked.status == "True"
-    {
+    if let Some(blocked) = find_true(conditions, PolicyCondition::RollbackBlocked) {
         let explanation = explain::<RollbackBlockedReason>(&blocked.reason);
         return Row::from_condition(label, Icon::Bad, blocked, explanation);
     }
 
-    let (icon, text) = match find(conditions, "Automated") {
+    let (icon, text) = match find(conditions, PolicyCondition::Automated.as_str()) {
         None => (Icon::Warn, "has not been seen by an operator".to_owned()),
         Some(automated) if automated.status != "True" => {
             let explanation = explain::<AutomatedReason>(&automated.reason);

@@ -116,31 +116,31 @@ impl ChainInputs<'_> {
                 format!("{target} {verb} {running}; it went back from {wanted}.")
             }
             Some(wanted) if !is_same_tag(wanted, running) && active_tag != Some(wanted) => {
-                let lasting = self.duration_suffix(self.first_seen(wanted).or(state.since));
-                format!("{target} has not moved to {wanted}{lasting}; it {verb} {running}.")
+                let duration = self.duration_suffix(self.first_seen(wanted).or(state.since));
+                format!("{target} has not moved to {wanted}{duration}; it {verb} {running}.")
             }
             _ => {
-                let lasting = self.duration_suffix(state.since);
-                format!("{target} {verb} {running} and is {}{lasting}.", state.reason_text)
+                let duration = self.duration_suffix(state.since);
+                format!("{target} {verb} {running} and is {}{duration}.", state.reason_text)
             }
         }
     }
 
     /// Returns the version that the target is moving to, or would move to if nothing stopped it.
     fn wanted_version(&self) -> Option<&str> {
-        let intended = self.status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
+        let wanted = self.status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
         let selected = selected_candidate(self.status).map(|candidate| candidate.tag.as_str());
 
-        // During a rollout or a rollback, its version counts, even if a newer one is waiting.
         let progress = self.diagnosis.state.progressing.as_ref();
         let step = progress.and_then(|progress| progress.reason).and_then(ProgressingReason::step);
-        match (selected, intended) {
-            (Some(selected), Some(intended))
-                if step > Some(UpdateStep::Release) && !is_same_tag(selected, intended) =>
-            {
-                Some(intended)
+        let is_under_way = step.is_some_and(|step| step > UpdateStep::Release);
+
+        match (selected, wanted) {
+            // The version of a rollout or rollback under way counts, even if a newer one waits.
+            (Some(selected), Some(wanted)) if is_under_way && !is_same_tag(selected, wanted) => {
+                Some(wanted)
             }
-            _ => selected.or(intended),
+            _ => selected.or(wanted),
         }
     }
 
@@ -159,6 +159,7 @@ impl ChainInputs<'_> {
         is_blocked && has_ended
     }
 
+    /// Returns text such as ` for 5m`, or nothing if the start is unknown.
     fn duration_suffix(&self, since: Option<Timestamp>) -> String {
         since
             .map(|since| format!(" for {}", age::format_between(since, self.now)))
@@ -186,6 +187,7 @@ impl ChainInputs<'_> {
         times.into_iter().map(|time| time.0).min()
     }
 
+    /// Describes one step, depending on whether it comes before the cause, at it, or after it.
     fn link(&self, step: UpdateStep) -> Link {
         let source_error = note_message(self.status, Note::SourceUnread);
         let (icon, text) = match (&self.diagnosis.cause, source_error) {
@@ -285,8 +287,9 @@ impl ChainInputs<'_> {
         }];
         parts.extend(setting(AnnotationKey::Range).map(|range| format!("range {range}")));
 
-        // The operator adds a note if it derived any tag form other than `{version}`. Without that
-        // note, candidates prove that it has read the source, and so uses `{version}`.
+        // Unless `tag-template` says so, the operator derives how a release's version becomes an
+        // image's tag. It adds a note for any result other than `{version}`. So if there is no
+        // note, but candidates show that it has read the source, it uses `{version}`.
         if let Some(form) = note_message(self.status, Note::TagFormDerived) {
             parts.push(format!("image tag {form}"));
         } else if !self.status.candidates.is_empty()

@@ -135,7 +135,7 @@ pub fn find(
 
     let mut notes = Vec::new();
     // After a rollback, each of two workloads runs a version that the other has run. One note is
-    // enough for both.
+    // enough for both, so this holds the pairs that have one, with the workload behind first.
     let mut reported: HashSet<(&str, &str)> = HashSet::new();
     for behind in workloads {
         let mut ahead = moved_on_from(behind, &past_images);
@@ -217,6 +217,7 @@ fn should_agree(target: &Neighbour, other: &Neighbour) -> bool {
 /// Says how to keep two workloads on one version.
 fn advice(target: &Neighbour, other: &Neighbour, prefix: &AnnotationPrefix) -> String {
     let group_key = prefix.key(AnnotationKey::Group);
+    // If neither is in a group yet, any name will do.
     let group = target.group.as_deref().or(other.group.as_deref()).unwrap_or("app");
     let advice = format!("to keep them on one version, give both {group_key}: {group}");
 

@@ -23,6 +23,9 @@ use serde_json::Value;
 
 use crate::print::object;
 
+/// The annotation in which the Deployment controller numbers a Deployment's pod templates.
+pub const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
+
 /// A workload as it is in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LiveWorkload {
@@ -34,6 +37,7 @@ pub struct LiveWorkload {
     pub annotations: BTreeMap<String, String>,
     /// The containers of its pod template, init containers first.
     pub containers: Vec<LiveContainer>,
+    /// The containers to which the operator last applied an image.
     pub applied: AppliedContainers,
     pub has_managed_fields: bool,
     /// The operator's field manager: the one that applied the `release` annotation, or else
@@ -113,7 +117,7 @@ impl LiveWorkload {
                 available: rollout.available.into(),
                 are_up_to_date: rollout.observed_generation >= rollout.generation,
             },
-            revision: object.annotations().get("deployment.kubernetes.io/revision").cloned(),
+            revision: object.annotations().get(REVISION_ANNOTATION).cloned(),
             is_paused: rollout.paused,
             progress_deadline: rollout.progress_deadline.map(i64::from),
             name,
@@ -175,6 +179,12 @@ impl LiveWorkload {
             .collect()
     }
 
+    /// Returns the containers that the annotations select, for a caller that has no ReleaseTarget.
+    pub fn followed_by_annotations(&self, prefix: &AnnotationPrefix) -> Vec<&LiveContainer> {
+        let names_from_target: &[String] = &[];
+        self.followed(names_from_target, prefix)
+    }
+
     /// Returns the kind that says where the pod template is. An unknown kind is assumed to have it
     /// where a Deployment does.
     pub fn workload_kind(&self) -> WorkloadKind {
@@ -194,6 +204,7 @@ pub fn parse_workload(object: &DynamicObject) -> WorkloadObject {
 
 /// Returns the `metadata` of a workload's pod template.
 pub fn pod_metadata(object: &DynamicObject) -> Option<&Value> {
+    // The template is the parent of the pod's `spec`.
     let (_, template_path) = parse_workload(object).kind.pod_spec_path().split_last()?;
     let template = template_path.iter().fold(&object.data, |parent, key| &parent[*key]);
     Some(&template["metadata"])

@@ -30,7 +30,9 @@ pub fn selected_candidate(status: &TargetStatus) -> Option<&CandidateStatus> {
     status.candidates.iter().find(|candidate| {
         // A gate that only a newer operator knows does not count as ruling a candidate out. A gate
         // without a step does, because its candidate would not be an update anyway.
-        candidate.known_gate().is_none_or(|gate| gate.step() > Some(UpdateStep::Policy))
+        candidate
+            .known_gate()
+            .is_none_or(|gate| gate.step().is_some_and(|step| step > UpdateStep::Policy))
     })
 }
 
@@ -127,19 +129,22 @@ pub fn outside_range<'s>(
     let pattern = live.map(|live| live.tag_pattern(prefix)).unwrap_or_default();
     let running_tag = status.current.as_ref()?.tag.as_ref()?;
 
+    // Only the versions are compared, so the times of publication are not needed.
+    let published = None;
+
     // An image's tag need not fit the pattern of the releases' tags.
     let running = [&pattern, &TagPattern::default()]
         .into_iter()
-        .map(|pattern| Rank::from_tag(running_tag, pattern, None))
+        .map(|pattern| Rank::from_tag(running_tag, pattern, published))
         .find(|rank| rank.version.is_some())?;
 
     status.candidates.iter().filter_map(describe_gated).find(|version| {
         version.gate == Gate::Range
-            && Rank::from_tag(version.tag, &pattern, None).is_above(&running)
+            && Rank::from_tag(version.tag, &pattern, published).is_above(&running)
     })
 }
 
-/// Returns the message of a note about the next image.
+/// Returns the message of a note, if the status has that note.
 pub fn note_message(status: &TargetStatus, note: Note) -> Option<&str> {
     Some(&find(&status.conditions, note.as_str())?.message)
 }
@@ -207,7 +212,8 @@ impl TroubledPod {
             .contains(&self.line.status.as_str())
     }
 
-    /// Explains the kubelet's reason, if Belay knows it.
+    /// Explains the kubelet's reason, if Belay knows it. Most have the same name as one of Belay's
+    /// own reasons, and the others borrow the explanation of the closest one.
     pub fn explanation(&self) -> Option<Explanation> {
         if self.cannot_pull() {
             return Some(Explanation::from_reason(HealthyReason::ImagePullFailed));

@@ -13,7 +13,7 @@ pub fn describe(pause: &PauseStatus) -> String {
     let effect = match pause.mode.known() {
         Some(PauseMode::ScaleIn) => "scale-in held".to_owned(),
         Some(PauseMode::Full) => "scaling held both ways".to_owned(),
-        // The operator never claims a pause in this mode.
+        // With this mode the operator pauses nothing, so no status should have it.
         Some(PauseMode::None) => "nothing held".to_owned(),
         None => format!("held ({})", pause.mode.as_str()),
     };

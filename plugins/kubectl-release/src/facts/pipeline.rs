@@ -43,6 +43,7 @@ fn release_row(active: Option<&Release>) -> Row {
 
     let text = format!("{} ({})", tag(release), name(release));
     let mut row = Row { label, icon: Icon::Good, text, explanation: None };
+    // Belay does not watch a pipeline's pods, so only an analysis can find that a Release is bad.
     for (kind, bad_status) in [("RollbackRequired", "True"), ("Healthy", "False")] {
         if condition(release, kind).is_some_and(|condition| condition.status == bad_status) {
             row.icon = Icon::Bad;

@@ -16,11 +16,11 @@ pub struct PodLine {
     pub created: Option<Timestamp>,
     /// The ready count, or the problem.
     pub info: String,
-    /// The container that `info` starts with.
+    /// The name of the container that has the problem. `info` then starts with it.
     container: Option<String>,
 }
 
-/// Waiting reasons that are normal.
+/// The reasons for which a container waits during every start. An empty one means none was given.
 const NORMAL_WAITING_REASONS: [&str; 3] = ["ContainerCreating", "PodInitializing", ""];
 
 impl PodLine {

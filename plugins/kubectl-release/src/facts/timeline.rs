@@ -28,6 +28,7 @@ pub struct TimelineRow {
     pub namespace: String,
     /// The target's name, or `None` for a freeze.
     pub target: Option<String>,
+    /// What happened: one of the constants below.
     pub event: &'static str,
     pub version: Option<String>,
     pub by: Option<String>,
@@ -38,6 +39,8 @@ pub struct TimelineRow {
     pub object: String,
 }
 
+const HELD: &str = "held";
+const FROZEN: &str = "frozen";
 const DEPLOYED: &str = "deployed";
 const FAILED: &str = "failed";
 const ROLLED_BACK: &str = "rolled-back";
@@ -54,8 +57,8 @@ impl TimelineRow {
         since: Timestamp,
     ) -> Self {
         let (event, object) = match &target {
-            Some(target) => ("held", format!("releasetarget.belay.dev/{target}")),
-            None => ("frozen", format!("namespace/{namespace}")),
+            Some(target) => (HELD, format!("releasetarget.belay.dev/{target}")),
+            None => (FROZEN, format!("namespace/{namespace}")),
         };
         let time = record.as_ref().map_or(since, |record| record.time);
         let (by, note) = match record {
@@ -202,6 +205,7 @@ fn activation_rows(
     prefix: &AnnotationPrefix,
 ) -> Vec<TimelineRow> {
     let approval = Approved::from_release(release, prefix);
+    // An approval is for one activation, which it names by its number.
     let approval = approval.filter(|approval| approval.ordinal == activation.ordinal);
     let start = TimelineRow {
         time: activation.start_time.0,

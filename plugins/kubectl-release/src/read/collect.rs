@@ -22,7 +22,10 @@ use super::{
 use crate::{
     Cluster,
     error::ErrorClass,
-    facts::helm::{RELEASE_NAME, RELEASE_NAMESPACE},
+    facts::{
+        helm::{RELEASE_NAME, RELEASE_NAMESPACE},
+        live::REVISION_ANNOTATION,
+    },
 };
 
 impl Cluster {
@@ -89,12 +92,15 @@ impl Cluster {
         let workload_ref = status.and_then(|status| status.workload.clone());
         let instance = status.and_then(|status| status.instance.as_deref());
 
-        // A target that a pipeline deploys has no ReleaseTarget, only these objects.
+        // Without a ReleaseTarget, a pipeline may deploy the target. Only its Releases, Rollbacks
+        // and policies show that, so they are read whatever the caller has asked for.
         if matches!(target, Ok(None)) {
             parts = SnapshotParts { releases: true, rollbacks: true, policies: true, ..parts };
         }
 
+        // The status names the Lease, so none is read without it.
         let status_for_lease = if parts.lease { status } else { None };
+        // Each kind of record names its target in a different field.
         let (workload_parts, releases, rollbacks, policies, operator_deployments, lease) = join!(
             self.read_workload_parts(namespace, name, workload_ref, parts),
             self.list_records::<Release>(namespace, name, "config.targetName", parts.releases),
@@ -172,6 +178,7 @@ impl Cluster {
         namespace: &str,
         workload: &DynamicObject,
     ) -> Result<Vec<ReplicaSet>, UnknownReason> {
+        // Other kinds have no ReplicaSets. `NotAsked` keeps that from being reported as a failure.
         if workload.types.as_ref().is_none_or(|types| types.kind != "Deployment") {
             return Err(UnknownReason::NotAsked);
         }
@@ -253,7 +260,7 @@ fn newest_first<K: Resource>(mut objects: Vec<Object<K>>) -> Vec<Object<K>> {
 
 /// Returns the revision that the Deployment controller gave a ReplicaSet.
 pub fn revision(replica_set: &ReplicaSet) -> Option<u64> {
-    replica_set.annotations().get("deployment.kubernetes.io/revision")?.parse().ok()
+    replica_set.annotations().get(REVISION_ANNOTATION)?.parse().ok()
 }
 
 /// Returns a workload's pod selector. It fails if the selector is missing or matches every pod.

@@ -175,6 +175,8 @@ impl Cluster {
         let labelled = labelled.iter().filter(|target| !target.labels().is_empty());
         let labelled_uids: BTreeSet<_> = labelled.map(ResourceExt::uid).collect();
 
+        // The user means the labels of the workloads, so each kind that is in use is listed with
+        // the selector.
         let mut matching_by_kind = BTreeMap::new();
         for kind in WorkloadKind::FOLLOWABLE {
             if targets.iter().filter_map(workload_of).any(|(used, _)| used == kind.as_str()) {
@@ -242,7 +244,7 @@ impl Cluster {
         }
     }
 
-    /// Fills in each target's `chart`. It reads the record of each Helm release only once.
+    /// Fills in each target's `declared_image`. It reads the record of each Helm release only once.
     async fn read_charts(&self, targets: &mut [ListedTarget], prefix: Option<&AnnotationPrefix>) {
         let mut by_release: BTreeMap<_, Vec<&mut ListedTarget>> = BTreeMap::new();
         for listed in targets {

@@ -42,7 +42,8 @@ pub struct InstalledObject {
 /// The autoscalers of one kind in a namespace.
 type AutoscalerList = Result<Vec<Value>, FetchError>;
 
-/// A cache of each namespace's autoscalers, filled when the first workload needs them.
+/// A cache of each namespace's autoscalers, filled when the first workload needs them. Each
+/// namespace has a cell of its own, so that the map is not locked during a request.
 #[derive(Debug, Default)]
 pub struct AutoscalerCache(Mutex<BTreeMap<String, Arc<OnceCell<Vec<AutoscalerList>>>>>);
 
@@ -112,8 +113,10 @@ impl Cluster {
         let settings = context.settings;
         let mut comparison = Comparison::new(object, json!(live))
             .map_err(|error| UnknownReason::Failed(error.to_string()))?;
-        let previous = context.history.find(object);
-        let restored = previous.map(|previous| comparison.undo_edits(previous, settings));
+
+        // The stored manifest contains `belay`'s edits, which would hide what plain Helm changes.
+        let stored = context.history.find(object);
+        let recorded_drift = stored.map(|stored| comparison.undo_edits(stored, settings));
 
         let mut drift = Ok(Vec::new());
         if comparison.may_drift(settings) {
@@ -133,12 +136,14 @@ impl Cluster {
 
         // A dry run cannot show the drift of a value that `belay` has recorded only as a digest, so
         // the result of `undo_edits` wins.
-        if let (Ok(drift), Ok(restored)) = (&mut drift, restored) {
-            drift.retain(|change| restored.iter().all(|other| other.path != change.path));
-            drift.extend(restored);
+        if let (Ok(drift), Ok(recorded_drift)) = (&mut drift, recorded_drift) {
+            drift.retain(|change| recorded_drift.iter().all(|other| other.path != change.path));
+            drift.extend(recorded_drift);
         }
 
-        let is_scaled = drift.iter().flatten().any(|change| change.path == replicas::path());
+        let is_scaled = drift
+            .as_ref()
+            .is_ok_and(|drift| drift.iter().any(|change| change.path == replicas::path()));
         let autoscaler = if is_scaled && resource.group == "apps" {
             self.find_autoscaler(namespace, kind, name, context.autoscalers).await
         } else {
@@ -204,19 +209,19 @@ async fn forecast_drift(
 ) -> kube::Result<Result<Vec<Drift>, UnknownReason>> {
     let mut result = dry_run(api, name, &comparison.body, &settings.helm_manager).await;
 
-    let mut refused = Vec::new();
+    let mut rejected_drift = Vec::new();
     if let Err(kube::Error::Api(status)) = &result {
         let causes = status.details.iter().flat_map(|details| &details.causes);
         let fields: Vec<_> = causes.map(|cause| cause.field.as_str()).collect();
-        refused = comparison.exclude_rejected(&fields, settings);
+        rejected_drift = comparison.exclude_rejected(&fields, settings);
     }
-    if !refused.is_empty() {
+    if !rejected_drift.is_empty() {
         result = dry_run(api, name, &comparison.body, &settings.helm_manager).await;
     }
 
     let DryRunResult { conflicts, applied } = result?;
     Ok(match comparison.compute_drift(&conflicts, &json!(applied), settings) {
-        Ok(drift) => Ok([refused, drift].concat()),
+        Ok(drift) => Ok([rejected_drift, drift].concat()),
         Err(error) => Err(UnknownReason::Failed(error.to_string())),
     })
 }

@@ -117,8 +117,8 @@ impl fmt::Display for Outage {
 }
 
 impl Operator {
-    /// Interprets an operator's Lease. `now` is the API server's time, because this machine's clock
-    /// may differ from the cluster's.
+    /// Interprets an operator's Lease, which `instance` names as `NAMESPACE/NAME`. `now` is the API
+    /// server's time, because this machine's clock may differ from the cluster's.
     fn from_lease(instance: &str, lease: Option<&Lease>, now: Timestamp) -> Self {
         let namespace = instance.split('/').next().unwrap_or_default();
         let outage = describe_outage(instance, lease, now);
@@ -205,6 +205,7 @@ impl Cluster {
             StatusCode::OK => Some(serde_json::from_slice(&body).map_err(kube::Error::SerdeError)?),
             StatusCode::NOT_FOUND => None,
             other => {
+                // Report the failure as kube's own methods do. The body may not be a `Status`.
                 let code = other.as_u16();
                 let status = Status { code, ..serde_json::from_slice(&body).unwrap_or_default() };
                 return Err(kube::Error::Api(status.into()));

@@ -32,6 +32,7 @@ pub struct SnapshotParts {
     pub pods: bool,
     /// The records of the Helm release that the workload belongs to.
     pub helm_records: bool,
+    /// The operator's Deployments.
     pub operator: bool,
     /// The members of its group.
     pub group: bool,

@@ -47,6 +47,7 @@ impl Cluster {
 
     /// Returns the migration's Job that the status names, unless it is known to be gone.
     async fn read_migration_job(&self, snapshot: &Snapshot) -> Option<MigrationJob> {
+        // The status has no field for the Job. Only its messages name it.
         let status = snapshot.status()?;
         let conditions = status.conditions.iter().map(|condition| &condition.message);
         let candidates =
@@ -79,7 +80,8 @@ impl Cluster {
         })
     }
 
-    /// Whether the namespace has the annotation `hold`. Returns `None` if it cannot be read.
+    /// Whether the namespace has the annotation `hold` with a value other than `false`. Returns
+    /// `None` if the namespace cannot be read.
     pub async fn is_frozen(&self, namespace: &str, prefix: &AnnotationPrefix) -> Option<bool> {
         let object = self.get(&api_resource::<Namespace>(), None, namespace).await.ok()?;
         let annotations = object.and_then(|object| object.metadata.annotations).unwrap_or_default();

@@ -42,8 +42,15 @@ struct AnnotatedWorkload {
     kind: ApiResource,
     namespace: String,
     name: String,
-    /// The ReleaseTarget that the operator keeps for it.
+    /// The name of its ReleaseTarget, or `None` if the operator does not follow it.
     target: Option<String>,
+}
+
+/// The result of a search for annotated workloads.
+struct AnnotatedWorkloads {
+    workloads: Vec<AnnotatedWorkload>,
+    /// The errors of the lists that failed.
+    errors: Vec<Error>,
 }
 
 impl AnnotatedWorkload {
@@ -53,6 +60,7 @@ impl AnnotatedWorkload {
         let kind_name = &kind.kind;
         let why = describe_kind_limit(kind_name).unwrap_or_default();
 
+        // Belay supports some kinds only if the chart's value `kinds` lists them.
         let is_followable =
             kind_name.parse().is_ok_and(|known| WorkloadKind::FOLLOWABLE.contains(&known));
         let fix = if is_followable {
@@ -76,9 +84,10 @@ impl Cluster {
         name: Option<&str>,
         prefix: &AnnotationPrefix,
     ) -> (Vec<UnfollowedWorkload>, Vec<Error>) {
-        let (annotated, errors) = self.list_annotated(namespace, name, prefix).await;
-        let annotated = annotated.into_iter().filter(|workload| workload.target.is_none());
-        (annotated.map(|workload| workload.into_unfollowed(prefix)).collect(), errors)
+        let AnnotatedWorkloads { workloads, errors } =
+            self.list_annotated(namespace, name, prefix).await;
+        let unfollowed = workloads.into_iter().filter(|workload| workload.target.is_none());
+        (unfollowed.map(|workload| workload.into_unfollowed(prefix)).collect(), errors)
     }
 
     /// Finds the workloads that have `repo` only on their pod template. `name` may be a workload's
@@ -120,14 +129,14 @@ impl Cluster {
         unfollowed
     }
 
-    /// Lists the workloads other than Deployments that have the annotation `repo`. Also returns the
-    /// errors of the lists that failed.
+    /// Lists the workloads other than Deployments that have the annotation `repo`.
     async fn list_annotated(
         &self,
         namespace: Option<&str>,
         name: Option<&str>,
         prefix: &AnnotationPrefix,
-    ) -> (Vec<AnnotatedWorkload>, Vec<Error>) {
+    ) -> AnnotatedWorkloads {
+        // Belay cannot follow these kinds, but they have pod templates, so users may annotate them.
         let custom_kinds =
             [("argoproj.io", "Rollout"), ("keda.sh", "ScaledJob")].map(|(group, kind)| {
                 ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1alpha1", kind))
@@ -155,15 +164,15 @@ impl Cluster {
                         }
                     }
                 }
-                // Authorization runs before routing, so a 403 does not show that the CRD is
-                // installed.
+                // Most clusters lack the custom kinds, so their errors are not reported. Even a 403
+                // does not show that the CRD is installed, because authorization runs first.
                 Err(error)
                     if error.class == ErrorClass::NotFound || custom_kinds.contains(kind) => {}
                 Err(error) => errors.push(error),
             }
         }
         if annotated.is_empty() {
-            return (Vec::new(), errors);
+            return AnnotatedWorkloads { workloads: Vec::new(), errors };
         }
 
         let unfiltered = ListParams::default();
@@ -172,7 +181,9 @@ impl Cluster {
                 Ok(targets) => targets,
                 Err(error) if error.class == ErrorClass::NotFound => Vec::new(),
                 // Without the ReleaseTargets, a followed workload would be reported as unfollowed.
-                Err(error) => return (Vec::new(), vec![error]),
+                Err(error) => {
+                    return AnnotatedWorkloads { workloads: Vec::new(), errors: vec![error] };
+                }
             };
 
         let mut by_workload_uid = HashMap::new();
@@ -191,7 +202,7 @@ impl Cluster {
                 target: target.map(DynamicObject::name_any),
             }
         });
-        (annotated.collect(), errors)
+        AnnotatedWorkloads { workloads: annotated.collect(), errors }
     }
 
     /// Like [`Snapshot::required_target`], but if the name belongs to a workload that Belay does
@@ -222,7 +233,8 @@ impl Cluster {
         let namespace = &snapshot.namespace;
         let name = without_kind(&snapshot.name);
 
-        let (mut annotated, _) = self.list_annotated(Some(namespace), Some(name), prefix).await;
+        let mut annotated =
+            self.list_annotated(Some(namespace), Some(name), prefix).await.workloads;
         if let Some(workload) = annotated.pop() {
             if let Some(target) = &workload.target {
                 let kind = &workload.kind.kind;

@@ -198,7 +198,8 @@ fn from_rollback(evidence: &Evidence<'_>) -> Option<Cause> {
     Some(cause.with_message(why).explained_by::<TargetReadyReason>())
 }
 
-/// Whether the selected release waits at a gate that the last rollback does not explain.
+/// Whether the selected release waits at a gate that the last rollback does not explain. That is so
+/// if it has never run, or if the gate is a harmless one, such as a hold or a time window.
 fn waits_for_something_else(evidence: &Evidence<'_>) -> bool {
     let Some(candidate) = selected_candidate(evidence.status) else { return false };
     if candidate.gate.is_none() {
@@ -223,6 +224,7 @@ fn from_candidate(evidence: &Evidence<'_>) -> Option<Cause> {
         Some(gate) => gate.step()?,
         None => UpdateStep::Release,
     };
+    // A gate that only a newer operator knows counts as one that needs a person.
     let severity = match gate {
         Some(Gate::WaitingForMigration) => Severity::Busy,
         Some(gate) if gate.attention() != Attention::Needed => Severity::Waiting,
@@ -244,6 +246,7 @@ fn from_candidate(evidence: &Evidence<'_>) -> Option<Cause> {
     Some(Cause { explanation, ..cause.with_message(message) })
 }
 
+/// Returns a cause if the operator cannot tell which release is next.
 fn from_selection(evidence: &Evidence<'_>) -> Option<Cause> {
     if selected_candidate(evidence.status).is_some() {
         return None;
@@ -267,6 +270,7 @@ fn from_observe_mode(evidence: &Evidence<'_>) -> Option<Cause> {
     Some(cause.with_message("Belay does not change the workload"))
 }
 
+/// Says what the operator waits for and how much longer, if that time is still to come.
 fn describe_wait(evidence: &Evidence<'_>) -> Option<String> {
     let waiting = evidence.status.waiting.as_ref()?;
     let until = waiting.until.as_ref()?.0;

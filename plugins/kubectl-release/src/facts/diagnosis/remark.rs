@@ -49,8 +49,8 @@ pub(super) fn collect(evidence: &Evidence<'_>) -> Vec<Remark> {
 
 /// Returns `None` if the condition is not a note, or is shown elsewhere.
 fn to_remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
-    // A note is a condition whose reason equals its type. Among the other conditions, that is true
-    // only of `Ready`.
+    // A note that only a newer operator knows can still be recognized, because a note's reason
+    // equals its type. Among the other conditions, that is true only of `Ready`.
     let note = condition.type_.parse::<Note>().ok();
     let is_note =
         note.is_some() || (condition.type_ == condition.reason && condition.type_ != "Ready");
@@ -59,6 +59,7 @@ fn to_remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
     }
 
     let is_shown_elsewhere = note.is_some_and(|note| SHOWN_ELSEWHERE.contains(&note));
+    // If the message of `Ready` ends with this note, the user sees it there already.
     let is_the_cause =
         !condition.message.is_empty() && evidence.state.message.ends_with(&condition.message);
     if is_shown_elsewhere || is_the_cause {
@@ -76,6 +77,6 @@ fn to_remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
         reason: condition.type_.clone(),
         message,
         is_warning: note.is_none_or(|note| !GOOD_TO_KNOW.contains(&note)),
-        next_step: steps.into_iter().flatten().next(),
+        next_step: steps.and_then(|steps| steps.into_iter().next()),
     })
 }

@@ -57,6 +57,7 @@ pub(super) fn find(
     steps
 }
 
+/// Whether `helm upgrade` runs a hook with a followed image, which an update by Belay would skip.
 fn skips_a_hook(evidence: &Evidence<'_>) -> bool {
     let Some(live) = evidence.live else { return false };
     let helm_release = HelmRelease::from_records(live, &evidence.snapshot.helm_records);
@@ -112,9 +113,11 @@ fn for_stuck_release(evidence: &Evidence<'_>, earlier: &[String]) -> Option<Stri
 fn serves_nothing(evidence: &Evidence<'_>) -> bool {
     let Some(live) = evidence.live else { return false };
     let has_no_pod = live.replicas.wanted > 0 && live.replicas.available == 0;
-    let is_about_its_version = match &evidence.state.stalled {
+
+    // A stall counts only if an earlier version has caused it, and not, for example, a setting.
+    let has_version_failed = match &evidence.state.stalled {
         Some(stalled) => stalled.reason.is_some_and(StalledReason::is_ended_by_update),
         None => evidence.state.is_bad(),
     };
-    live.has_replicas() && has_no_pod && is_about_its_version
+    live.has_replicas() && has_no_pod && has_version_failed
 }

@@ -99,12 +99,12 @@ impl Guards {
 
         // Only the policy of the mode `keep` validates the annotation `kept`.
         let kept_key = prefix.key(AnnotationKey::Kept);
-        let keeps = policies.iter().any(|policy| {
+        let is_keep_mode = policies.iter().any(|policy| {
             binding_specs.iter().any(|spec| spec["policyName"] == policy.name_any())
                 && policy.data["spec"]["validations"].to_string().contains(&kept_key)
         });
 
-        if !keeps && !has_action(&binding_specs, "Deny") {
+        if !is_keep_mode && !has_action(&binding_specs, "Deny") {
             return if has_action(&binding_specs, "Warn") { Guard::Warn } else { Guard::Off };
         }
 
@@ -115,14 +115,17 @@ impl Guards {
         if !is_updated {
             return Guard::Pending;
         }
-        if keeps { Guard::Keep } else { Guard::Deny }
+        if is_keep_mode { Guard::Keep } else { Guard::Deny }
     }
 }
 
 /// Whether a policy is the chart's guard for workloads of this kind and annotation prefix.
 fn is_guard_for(policy: &DynamicObject, kind: &str, prefix: &AnnotationPrefix) -> bool {
+    // The policy is searched as text. Its CEL expressions have the annotation's key in single
+    // quotes, and its JSON has the plural of the kind in double quotes.
     let repo_key = format!("'{}'", prefix.key(AnnotationKey::Repo));
     let resource = format!("\"{}s\"", kind.to_lowercase());
+
     policy.name_any().ends_with(".helm-guard")
         && policy.data["spec"]["matchConditions"].to_string().contains(&repo_key)
         && policy.data["spec"]["matchConstraints"].to_string().contains(&resource)

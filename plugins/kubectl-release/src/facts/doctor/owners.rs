@@ -83,9 +83,14 @@ fn may_take_from(
     // The API server gives every field to `before-first-apply` after `managedFields` were cleared,
     // so that manager stands for nobody's choice of an image.
     let manager = owner.manager();
-    tools.may_lose_image(manager, owner.operation() == Operation::Apply)
+    if tools.may_lose_image(manager, owner.operation() == Operation::Apply)
         || manager == BEFORE_FIRST_APPLY
-        || setting(AnnotationKey::Adopt) == format!("{manager}={}", container.image)
+    {
+        return true;
+    }
+
+    // With `adopt`, a person lets Belay overwrite exactly this image of this manager.
+    setting(AnnotationKey::Adopt) == format!("{manager}={}", container.image)
 }
 
 /// Detects that another manager took the image: the operator's entry owns the container, but not

@@ -16,14 +16,15 @@ pub(super) enum Remedy {
     Kept,
     /// `--fields all` keeps it.
     KeptWithAll,
-    /// The chart renders a new value each time, so it needs this `--keep-field`.
+    /// The chart renders a new value each time, so the command needs `--keep-field` with this
+    /// argument.
     KeptByName(String),
     /// `--fields all` keeps it. The last upgrade also had this `--keep-field`, but the record does
     /// not show whether that is still needed.
     OnceKeptByName(String),
     /// `--owner` keeps this image.
     KeptByOwner,
-    /// The chart has changed it since the deployed revision.
+    /// The chart has changed it since the deployed revision, so the upgrade applies the new value.
     Delivered,
     /// No controller owns the live value, so the chart's value wins.
     Overwritten,
@@ -61,6 +62,7 @@ impl Remedy {
 /// A field that differs from the chart, as far as the suggested command needs to know it.
 pub(super) struct DriftedField {
     pub remedy: Remedy,
+    /// Whether server-side apply of the chart's value conflicts with another manager.
     pub conflicts: bool,
 }
 
@@ -75,7 +77,8 @@ pub(super) struct SuggestedUpgrade {
 }
 
 impl SuggestedUpgrade {
-    /// Builds the command. `default_owners` are the managers whose images `belay` keeps without
+    /// Builds the command. The user must replace `CHART`, because Helm does not record where a
+    /// chart came from. `default_owners` are the managers whose images `belay` keeps without
     /// `--owner`.
     pub(super) fn command(&self, record: &Record, default_owners: &[String]) -> String {
         let mut options = Vec::new();

@@ -149,7 +149,7 @@ fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
     };
     let message = if details.is_empty() { headline } else { format!("{headline}: {details}") };
     let finding = target.finding(Check::Summary, level, message);
-    if level <= Level::Note {
+    if matches!(level, Level::Ok | Level::Note) {
         return finding;
     }
 
@@ -271,15 +271,9 @@ fn apply_guard(forecast: &mut Forecast, guard: &Guard) {
 /// Puts the line about the guard between those about plain Helm and those about the post-renderer.
 /// A guard that protects the image makes the lines about plain Helm untrue, so they are dropped.
 fn describe_forecast(forecast: &Forecast, guard: &Guard) -> String {
-    let mut lines = forecast.lines();
-    let first_rendered = lines.iter().position(|line| line.contains("--post-renderer belay`"));
-    let rendered_lines = lines.split_off(first_rendered.unwrap_or(lines.len()));
-    if guard.protects() {
-        lines.clear();
-    }
-
+    let mut lines = if guard.protects() { Vec::new() } else { forecast.plain_helm_lines() };
     lines.push(guard.describe().to_owned());
-    lines.extend(rendered_lines);
+    lines.extend(forecast.post_renderer_lines());
     lines.join("; ")
 }
 

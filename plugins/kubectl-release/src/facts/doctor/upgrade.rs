@@ -67,29 +67,30 @@ impl<'a> Upgrade<'a> {
             ApplyMethod::ServerSide => ApplyMode::ServerSide,
             ApplyMethod::ClientSide | ApplyMethod::Unspecified => ApplyMode::ClientSide,
         };
-        let newest = chart::to_history(&record.namespace, Some(record));
+        let newest = chart::history_of(record);
         let deployed = chart::to_history(&record.namespace, deployed);
         let settings = Settings { apply, ..Settings::default() };
         let used_belay = chart::used_belay(record);
         Self { settings, newest, deployed, used_belay, record, prefix, reported_uids }
     }
 
-    /// Returns the findings for the manifest's `objects`. `installed` has the live state of each.
+    /// Returns the findings for the manifest's `objects`. `installed` has the live state of each,
+    /// and `parse_errors` has the errors of the manifest's malformed documents.
     pub fn findings(
         &self,
         objects: &[Value],
         installed: &[Result<Option<InstalledObject>, UnknownReason>],
-        unreadable: &[String],
+        parse_errors: &[String],
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
-        for why in unreadable {
+        for why in parse_errors {
             findings.push(self.report_unknown("a document of its manifest", why));
         }
 
         let mut suggestion = SuggestedUpgrade {
             fields: Vec::new(),
             image_owners: BTreeSet::new(),
-            is_all_read: unreadable.is_empty() && installed.iter().all(Result::is_ok),
+            is_all_read: parse_errors.is_empty() && installed.iter().all(Result::is_ok),
         };
         for (object, installed) in objects.iter().zip(installed) {
             match installed {
@@ -136,8 +137,10 @@ impl<'a> Upgrade<'a> {
 
         let live = LiveWorkload::from_object(&installed.live, self.prefix);
         let kept = self.containers_with_kept_image(&live);
-        let reported = match &installed.live.metadata.uid {
-            Some(uid) if self.reported_uids.contains(uid) => live.followed(&[], self.prefix),
+        let reported_elsewhere = match &installed.live.metadata.uid {
+            Some(uid) if self.reported_uids.contains(uid) => {
+                live.followed_by_annotations(self.prefix)
+            }
             _ => Vec::new(),
         };
         suggestion.image_owners.extend(self.controllers_of_changed_images(&live));
@@ -155,7 +158,7 @@ impl<'a> Upgrade<'a> {
             };
 
             // Another check reports this image, but the suggested command must still allow for it.
-            if !reported.iter().any(|container| is_image_of(drift, &live, container)) {
+            if !reported_elsewhere.iter().any(|container| is_image_of(drift, &live, container)) {
                 findings.push(self.report_drift(&live, drift, &remedy));
             }
             suggestion.fields.push(DriftedField { remedy, conflicts: drift.conflicts });
@@ -187,9 +190,9 @@ impl<'a> Upgrade<'a> {
         &self,
         installed: &[Result<Option<InstalledObject>, UnknownReason>],
     ) -> Vec<Finding> {
-        let live = installed.iter().flatten().flatten();
+        let existing = installed.iter().filter_map(|read| read.as_ref().ok()?.as_ref());
         let live: Vec<_> =
-            live.map(|object| LiveWorkload::from_object(&object.live, self.prefix)).collect();
+            existing.map(|object| LiveWorkload::from_object(&object.live, self.prefix)).collect();
         let workloads = review::chart_workloads(self.record, &Vec::from_iter(&live), self.prefix);
         let chart =
             Chart { workloads: &workloads, prefix: self.prefix, release: Some(&self.record.name) };
@@ -226,7 +229,7 @@ impl<'a> Upgrade<'a> {
         if live.annotation(self.prefix, AnnotationKey::Repo).is_none() {
             return Vec::new();
         }
-        live.followed(&[], self.prefix)
+        live.followed_by_annotations(self.prefix)
     }
 
     fn report_drift(&self, object: &LiveWorkload, drift: &Drift, remedy: &Remedy) -> Finding {
@@ -281,7 +284,7 @@ impl<'a> Upgrade<'a> {
         Finding { field: Some(field), ..finding }
     }
 
-    /// Predicts how `belay` treats a field other than an image.
+    /// Predicts how `belay` treats a field other than an image. `object` is from the manifest.
     fn choose_remedy(
         &self,
         object: &Value,
@@ -290,33 +293,37 @@ impl<'a> Upgrade<'a> {
         installed: &InstalledObject,
     ) -> Remedy {
         let newest = self.newest.find(object);
-        let is_changed = match (self.deployed.find(object), newest.clone()) {
+        let has_chart_changed = match (self.deployed.find(object), newest.clone()) {
             (Ok(deployed), Ok(newest)) => drift.is_changed_since(deployed, newest, &self.settings),
             _ => false,
         };
 
-        if let Some(remedy) = remedy_for_replicas(drift, installed, is_changed) {
+        if let Some(remedy) = remedy_for_replicas(drift, installed, has_chart_changed) {
             return remedy;
         }
+
+        // `belay` keeps only the fields of some managers, such as controllers.
         if !drift.owners.iter().any(|owner| self.settings.keeps_fields_of(owner)) {
             return Remedy::Overwritten;
         }
 
-        let field = KeepField::new(&live.kind, &live.name, &drift.path).to_string();
+        let keep_field = KeepField::new(&live.kind, &live.name, &drift.path).to_string();
+        // The chart's own value, if `belay` has kept the field and recorded that in a comment.
         let chart_value =
             newest.as_ref().ok().and_then(|newest| newest.chart_values().get(&drift.path));
         if newest.is_ok_and(|newest| newest.is_random(&drift.path)) {
-            Remedy::KeptByName(field)
+            Remedy::KeptByName(keep_field)
         } else if chart_value.is_some_and(ChartValue::is_always_kept) {
-            Remedy::OnceKeptByName(field)
-        } else if is_changed {
+            Remedy::OnceKeptByName(keep_field)
+        } else if has_chart_changed {
             Remedy::Delivered
         } else if chart_value.is_none()
             && self.record.status == "failed"
             && self.deployed.find(object).is_err()
             && !drift.owners.iter().any(|owner| self.settings.was_kept_without_comments(owner))
         {
-            // `belay` cannot know whether the failed revision delivered the value.
+            // The failed revision may come from a version of `belay` that wrote no comments, and no
+            // deployed one can be compared. So `belay` cannot know whether it delivered the value.
             Remedy::Overwritten
         } else {
             Remedy::KeptWithAll
@@ -376,7 +383,7 @@ impl Guards {
         }
 
         let namespace = workload.namespace().unwrap_or_default();
-        for container in live.followed(&[], prefix) {
+        for container in live.followed_by_annotations(prefix) {
             let path = live.workload_kind().image_path(&container.name).to_string();
             for finding in
                 findings.iter_mut().filter(|finding| finding.is_about_field(&live, &path))
@@ -395,11 +402,11 @@ impl Guards {
 }
 
 /// Predicts how `belay` treats `replicas`, if the search for an autoscaler settles that.
-/// `is_changed` says whether the chart has changed the field since the deployed revision.
+/// `has_chart_changed` says whether the chart has changed the field since the deployed revision.
 fn remedy_for_replicas(
     drift: &Drift,
     installed: &InstalledObject,
-    is_changed: bool,
+    has_chart_changed: bool,
 ) -> Option<Remedy> {
     if drift.path != replicas::path() {
         return None;
@@ -407,7 +414,8 @@ fn remedy_for_replicas(
 
     let search = installed.autoscaler.as_ref()?;
     match search {
-        Ok(Some(_)) if is_changed && drift.chart == 0 => Some(Remedy::Delivered),
+        // A chart that changes the number to 0 stops the workload in spite of its autoscaler.
+        Ok(Some(_)) if has_chart_changed && drift.chart == 0 => Some(Remedy::Delivered),
         // Only KEDA scales a workload up from zero.
         Ok(Some(scaler)) if drift.chart == 0 && !scaler.is_keda => Some(Remedy::Overwritten),
         Ok(Some(_)) => Some(Remedy::Kept),

@@ -7,7 +7,11 @@
 use belay_api::AnnotationPrefix;
 use belay_connect::file::{self, FileError};
 use belay_engine::{image::ImageRef, workload::WorkloadKind};
-use belay_render_rules::{chart::ChartWorkload, chart_value::COMMENT_PREFIX, history::History};
+use belay_render_rules::{
+    chart::ChartWorkload,
+    chart_value::COMMENT_PREFIX,
+    history::{History, PreviousObject},
+};
 use serde_json::Value;
 
 use super::record::Record;
@@ -27,6 +31,11 @@ pub enum ChartImage {
     /// The chart does not contain the object or its container.
     Absent,
 }
+
+/// Why the chart's image is unknown, as a part of a sentence.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+#[error("{0}")]
+pub struct UnknownChartImage(pub String);
 
 /// Identifies a container in a manifest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,11 +87,12 @@ fn image_before_post_renderer(record: &Record, wanted: ContainerId<'_>) -> Optio
         return None;
     }
 
-    let history = to_history(&record.namespace, Some(record));
+    let history = history_of(record);
     let stored = history
         .current_objects()
         .find(|stored| find_container(stored.object(), wanted).is_some())?;
-    let workload = ChartWorkload::from_revision(stored, None, &AnnotationPrefix::default())?;
+    // The prefix affects only the workload's settings, which are not used here.
+    let workload = workload_as_rendered(stored, &AnnotationPrefix::default())?;
     let mut containers = workload.containers.into_iter();
     let rendered = containers.find(|container| {
         container.name.name == wanted.name && container.name.list_field() == wanted.list
@@ -132,7 +142,22 @@ fn find_container<'v>(object: &'v Value, wanted: ContainerId<'_>) -> Option<&'v 
     pod_spec[wanted.list].as_array()?.iter().find(|container| container["name"] == wanted.name)
 }
 
-/// One revision as the post-renderer's rules read it, or an empty history without one.
+/// Returns a workload of a revision as the chart rendered it, before `belay` kept any image.
+pub fn workload_as_rendered(
+    stored: PreviousObject<'_>,
+    prefix: &AnnotationPrefix,
+) -> Option<ChartWorkload> {
+    // Only the post-renderer has the manifests of the next revision.
+    let in_next_revision = None;
+    ChartWorkload::from_revision(stored, in_next_revision, prefix)
+}
+
+/// Returns one revision in the form that the post-renderer's rules take.
+pub fn history_of(record: &Record) -> History {
+    to_history(&record.namespace, Some(record))
+}
+
+/// Like [`history_of`], but returns an empty history if there is no record.
 pub fn to_history(namespace: &str, record: Option<&Record>) -> History {
     History::new(namespace, record.cloned(), readable_objects)
 }

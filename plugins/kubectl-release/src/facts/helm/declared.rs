@@ -4,18 +4,21 @@
 //! start the declared image, so users need to see how far behind it is.
 
 use belay_api::AnnotationPrefix;
-use belay_render_rules::{chart::ChartWorkload, history::ChartChange};
+use belay_render_rules::history::ChartChange;
 use serde_json::{Value, json};
 
-use super::{chart::to_history, record::Record, release::HelmRelease};
+use super::{
+    chart::{UnknownChartImage, history_of, workload_as_rendered},
+    record::Record,
+    release::HelmRelease,
+};
 use crate::facts::live::{LiveContainer, LiveWorkload, tag};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeclaredImage {
     /// The name of the Helm release.
     pub release: String,
-    /// The image, or why it is unknown.
-    pub image: Result<String, String>,
+    pub image: Result<String, UnknownChartImage>,
 }
 
 impl DeclaredImage {
@@ -29,12 +32,13 @@ impl DeclaredImage {
         match helm_release {
             HelmRelease::NotHelm => None,
             HelmRelease::Unreadable { name, why } => {
-                Some(Self { release: name.clone(), image: Err(why.clone()) })
+                Some(Self { release: name.clone(), image: Err(UnknownChartImage(why.clone())) })
             }
             HelmRelease::Release(record) => {
                 let release = record.name.clone();
                 let image = recorded_image(record, live, container, prefix).ok_or_else(|| {
-                    format!("the release {release} does not record the chart's image")
+                    let why = format!("the release {release} does not record the chart's image");
+                    UnknownChartImage(why)
                 });
                 Some(Self { release, image })
             }
@@ -45,7 +49,7 @@ impl DeclaredImage {
     pub fn to_json(&self) -> Value {
         match &self.image {
             Ok(image) => json!({ "release": self.release, "image": image, "tag": tag(image) }),
-            Err(why) => json!({ "release": self.release, "unknown": why }),
+            Err(why) => json!({ "release": self.release, "unknown": why.to_string() }),
         }
     }
 }
@@ -57,21 +61,23 @@ fn recorded_image(
     container: &LiveContainer,
     prefix: &AnnotationPrefix,
 ) -> Option<String> {
-    let history = to_history(&record.namespace, Some(record));
+    let history = history_of(record);
     let stored = history.current_objects().find(|stored| {
         let object = stored.object();
         object["kind"] == *live.kind && object["metadata"]["name"] == *live.name
     })?;
-    let workload = ChartWorkload::from_revision(stored, None, prefix)?;
+    let workload = workload_as_rendered(stored, prefix)?;
     let image =
         workload.containers.into_iter().find(|declared| declared.name == container.name)?.image;
 
     // The record may hold the live image instead of the chart's, because the post-renderer kept it
     // or because the chart reads it with `lookup`.
-    match stored.change_of(&live.workload_kind().image_path(&container.name), &image) {
-        ChartChange::No if !record.looks_up_live_images() || record.mentions(&tag(&image)) => {
-            Some(image)
-        }
-        _ => None,
+    let image_path = live.workload_kind().image_path(&container.name);
+    if stored.change_of(&image_path, &image) != ChartChange::No {
+        return None;
     }
+    if record.looks_up_live_images() && !record.mentions(&tag(&image)) {
+        return None;
+    }
+    Some(image)
 }

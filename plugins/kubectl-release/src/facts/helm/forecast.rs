@@ -6,7 +6,7 @@ use belay_ownership::Identity;
 use belay_render_rules::hooks::runs_first;
 
 use super::{
-    chart::{ChartImage, ContainerId, annotation, readable_objects},
+    chart::{ChartImage, ContainerId, UnknownChartImage, annotation, readable_objects},
     predict::{HelmVersion, PostRenderer, UpgradeInputs, UpgradeOutcome, predict},
     record::Record,
     release::HelmRelease,
@@ -52,7 +52,7 @@ impl Forecast {
         let wanted = ContainerId::new(live, container);
         let (chart, record) = match helm_release {
             HelmRelease::NotHelm => return None,
-            HelmRelease::Unreadable { why, .. } => (Err(why.clone()), None),
+            HelmRelease::Unreadable { why, .. } => (Err(UnknownChartImage(why.clone())), None),
             HelmRelease::Release(record) => {
                 (Ok(ChartImage::infer(record, wanted)), Some(&**record))
             }
@@ -67,7 +67,8 @@ impl Forecast {
             live_image: image,
             owners,
             operator: &live.operator_manager,
-            // If `copies` is `lost`, Belay reads `repo` from the pod template.
+            // After an upgrade without the post-renderer, `repo` may be only on the pod template.
+            // The annotation `copies` then says so, and Belay reads it there.
             has_repo: live.annotation(prefix, AnnotationKey::Repo).is_some()
                 || live.annotation(prefix, AnnotationKey::Copies) == Some(COPIES_LOST),
             has_release: live.annotation(prefix, AnnotationKey::Release).is_some(),
@@ -87,16 +88,33 @@ impl Forecast {
 
     /// Formats the forecast, merging equal outcomes into one line.
     pub fn lines(&self) -> Vec<String> {
-        let shown = tag(&self.live_image);
-        let plain = [&self.helm3, &self.helm4].map(|outcome| outcome.describe(&shown));
-        let with_belay = [&self.helm3_with_belay, &self.helm4_with_belay]
-            .map(|outcome| outcome.describe(&shown));
-
-        let mut lines = command_lines("", &plain);
-        if lines.len() > 1 || plain != with_belay {
-            lines.extend(command_lines(" --post-renderer belay", &with_belay));
-        }
+        let mut lines = self.plain_helm_lines();
+        lines.extend(self.post_renderer_lines());
         lines
+    }
+
+    /// Formats the outcomes without the post-renderer.
+    pub fn plain_helm_lines(&self) -> Vec<String> {
+        command_lines("", &self.describe([&self.helm3, &self.helm4]))
+    }
+
+    /// Formats the outcomes with the post-renderer. There are no lines if all four outcomes are the
+    /// same, because the line about plain Helm then says it all.
+    pub fn post_renderer_lines(&self) -> Vec<String> {
+        let plain = self.describe([&self.helm3, &self.helm4]);
+        let with_belay = self.describe([&self.helm3_with_belay, &self.helm4_with_belay]);
+
+        let [helm3, helm4] = &plain;
+        if helm3 == helm4 && plain == with_belay {
+            return Vec::new();
+        }
+        command_lines(" --post-renderer belay", &with_belay)
+    }
+
+    /// Describes the outcomes under Helm 3 and Helm 4.
+    fn describe(&self, outcomes: [&UpgradeOutcome; 2]) -> [String; 2] {
+        let live_tag = tag(&self.live_image);
+        outcomes.map(|outcome| outcome.describe(&live_tag))
     }
 }
 

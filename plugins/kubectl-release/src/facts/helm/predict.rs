@@ -12,7 +12,10 @@ use belay_render_rules::{
     ApplyMode, Followed, ImageDecision, LiveContainer, LiveObject, LiveState, Owner, Role, Settings,
 };
 
-use super::{chart::ChartImage, record::ApplyMethod};
+use super::{
+    chart::{ChartImage, UnknownChartImage},
+    record::ApplyMethod,
+};
 
 /// A major version of Helm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,11 +34,11 @@ pub enum PostRenderer {
 /// The inputs of a prediction for one container.
 #[derive(Debug, Clone)]
 pub struct UpgradeInputs<'a> {
-    /// The chart's image, or the reason why it is unknown.
-    pub chart: Result<ChartImage, String>,
+    pub chart: Result<ChartImage, UnknownChartImage>,
     /// How the newest revision was applied, or `None` if the records cannot be read.
     pub method: Option<ApplyMethod>,
-    /// Whether a hook runs before the upgrade applies, so that `belay` strips nothing.
+    /// Whether a hook runs before Helm applies the workload. The hook might delete the workload, so
+    /// `belay` then does not remove the image from the manifest.
     pub has_hook: bool,
     pub live_image: &'a str,
     /// The field managers that own the live image.
@@ -101,11 +104,12 @@ pub fn predict(
 
 fn without_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> UpgradeOutcome {
     let manifest_image = match &inputs.chart {
-        Err(why) => return UpgradeOutcome::Unknown(why.clone()),
+        Err(why) => return UpgradeOutcome::Unknown(why.to_string()),
         Ok(ChartImage::Absent) => ManifestImage::Nothing,
         Ok(ChartImage::FollowsLive) => ManifestImage::Live,
         Ok(ChartImage::Sets(image)) if image == inputs.live_image => ManifestImage::Live,
         Ok(ChartImage::Sets(image)) => ManifestImage::Different(Some(image)),
+        // `belay` has replaced or removed the chart's image, so that is presumably another one.
         Ok(ChartImage::Hidden | ChartImage::Stripped) => ManifestImage::Different(None),
     };
     predict_apply(inputs, version, &manifest_image)
@@ -139,11 +143,9 @@ fn predict_apply(
     };
     let others = owners_besides_helm(inputs);
 
-    match (manifest_image, is_server_side) {
-        // With client-side apply, an unchanged value is a no-op.
-        (ManifestImage::Nothing, _) | (ManifestImage::Live, false) => UpgradeOutcome::Keeps,
+    match manifest_image {
         // With server-side apply, an unchanged value makes Helm a co-owner.
-        (ManifestImage::Live, true) => {
+        ManifestImage::Live if is_server_side => {
             let helm_applies = inputs
                 .owners
                 .iter()
@@ -154,13 +156,13 @@ fn predict_apply(
                 UpgradeOutcome::Shares
             }
         }
-        (ManifestImage::Different(_), true) if !others.is_empty() => {
+        // With client-side apply, an unchanged value is a no-op.
+        ManifestImage::Nothing | ManifestImage::Live => UpgradeOutcome::Keeps,
+        ManifestImage::Different(_) if is_server_side && !others.is_empty() => {
             UpgradeOutcome::Conflicts(others)
         }
         // A three-way merge overwrites the live value, whoever owns it.
-        (ManifestImage::Different(image), _) => {
-            UpgradeOutcome::Resets(image.map(ToOwned::to_owned))
-        }
+        ManifestImage::Different(image) => UpgradeOutcome::Resets(image.map(ToOwned::to_owned)),
     }
 }
 
@@ -379,8 +381,8 @@ mod tests {
     #[test]
     fn unreadable_record_gives_an_unknown_outcome() {
         let owners = [owner("OP")];
-        let blind =
-            UpgradeInputs { chart: Err("forbidden".to_owned()), method: None, ..inputs(&owners) };
+        let chart = Err(UnknownChartImage("forbidden".to_owned()));
+        let blind = UpgradeInputs { chart, method: None, ..inputs(&owners) };
         assert_eq!(predict(&blind, Three, Plain), UpgradeOutcome::Unknown("forbidden".to_owned()));
         assert_eq!(predict(&blind, Four, Plain), UpgradeOutcome::Unknown("forbidden".to_owned()));
         assert_eq!(predict(&blind, Four, Belay), Keeps);

@@ -16,10 +16,10 @@ pub fn chart_workloads(
     live: &[&LiveWorkload],
     prefix: &AnnotationPrefix,
 ) -> Vec<ChartWorkload> {
-    let history = chart::to_history(&record.namespace, Some(record));
+    let history = chart::history_of(record);
     let mut workloads: Vec<_> = history
         .current_objects()
-        .filter_map(|previous| ChartWorkload::from_revision(previous, None, prefix))
+        .filter_map(|stored| chart::workload_as_rendered(stored, prefix))
         .collect();
 
     for workload in &mut workloads {

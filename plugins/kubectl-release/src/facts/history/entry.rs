@@ -14,7 +14,10 @@ use belay_engine::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::rollback::{given_reason, rollback_to};
+use super::{
+    rollback::{given_reason, rollback_to},
+    status_word,
+};
 use crate::{
     facts::live::{shorten_image_with_version, tag},
     print::Paint,
@@ -30,7 +33,7 @@ pub struct HistoryEntry {
     /// The version and commit that the image of a digest claims.
     pub label: Option<String>,
     pub digest: Option<String>,
-    /// The STATUS column.
+    /// The STATUS column. The module `status_word` lists its usual values.
     pub status: String,
     /// Whether it is the active Release.
     pub is_active: bool,
@@ -90,12 +93,7 @@ impl HistoryEntry {
 
     /// The colour of the status.
     pub fn paint(&self) -> Paint {
-        match self.status.as_str() {
-            "active" => Paint::Good,
-            "failed" | "blocked" | "rolled-back" => Paint::Bad,
-            "migrating" | "pausing" | "rolling" | "baking" => Paint::Warn,
-            _ => Paint::Plain,
-        }
+        status_word::paint(&self.status)
     }
 }
 
@@ -167,27 +165,30 @@ fn revision_author(release: &Release) -> Option<String> {
 fn describe_status(release: &Release) -> String {
     let is_active = is_active(release);
     if !is_active && is_true(release, ReleaseCondition::Blocked) {
-        return "blocked".to_owned();
+        return status_word::BLOCKED.to_owned();
     }
 
     let Some(ready) = condition(release, ReleaseCondition::Ready.as_str()) else {
-        return if is_active { "active" } else { "new" }.to_owned();
+        return if is_active { status_word::ACTIVE } else { status_word::NEW }.to_owned();
     };
     let Ok(reason) = parse::<ReleaseReadyReason>(&ready.reason) else {
+        // Only a newer operator knows this reason.
         return ready.reason.to_ascii_lowercase();
     };
 
     let status = match reason {
-        ReleaseReadyReason::Pausing => "pausing",
-        ReleaseReadyReason::Rolling => "rolling",
-        ReleaseReadyReason::Baking => "baking",
-        ReleaseReadyReason::Healthy | ReleaseReadyReason::ScaledToZero if is_active => "active",
+        ReleaseReadyReason::Pausing => status_word::PAUSING,
+        ReleaseReadyReason::Rolling => status_word::ROLLING,
+        ReleaseReadyReason::Baking => status_word::BAKING,
+        ReleaseReadyReason::Healthy | ReleaseReadyReason::ScaledToZero if is_active => {
+            status_word::ACTIVE
+        }
         ReleaseReadyReason::Healthy
         | ReleaseReadyReason::ScaledToZero
-        | ReleaseReadyReason::Superseded => "superseded",
-        ReleaseReadyReason::Failed => "failed",
-        ReleaseReadyReason::RolledBack => "rolled-back",
-        ReleaseReadyReason::Blocked => "blocked",
+        | ReleaseReadyReason::Superseded => status_word::SUPERSEDED,
+        ReleaseReadyReason::Failed => status_word::FAILED,
+        ReleaseReadyReason::RolledBack => status_word::ROLLED_BACK,
+        ReleaseReadyReason::Blocked => status_word::BLOCKED,
     };
     status.to_owned()
 }
@@ -231,6 +232,7 @@ fn choose_note<'r>(
         return Some(message.clone());
     }
 
+    // The row names only who began the last activation, so the note names who began the first.
     let first_initiator = activations(release).first()?.initiator.as_ref()?;
     if last.initiator.as_ref() == Some(first_initiator) {
         return None;

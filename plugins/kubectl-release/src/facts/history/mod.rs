@@ -3,10 +3,10 @@
 
 mod entry;
 mod rollback;
+mod status_word;
 
 use belay_api::{
-    AnnotationPrefix, NamedValue as _, Release, Rollback,
-    conditions::find,
+    AnnotationPrefix, Release, Rollback,
     reasons::HealthyReason,
     target::{CandidateStatus, Gate, Note, TargetStatus},
 };
@@ -22,7 +22,7 @@ pub use self::{
     entry::{HistoryEntry, describe_initiator, image_tag, is_active},
     rollback::{DEFAULT_REASON, describe_requester, given_reason, rollback_to},
 };
-use super::summary::TargetSummary;
+use super::{obstacle::note_message, summary::TargetSummary};
 use crate::read::Snapshot;
 
 /// Summarizes all Releases, most recently activated first.
@@ -61,7 +61,7 @@ pub fn find_digest<'r>(
 /// Returns the note that the running version uses a database schema that a higher version has
 /// migrated.
 pub fn newer_schema(status: &TargetStatus) -> Option<&str> {
-    Some(&find(&status.conditions, Note::NewerSchema.as_str())?.message)
+    note_message(status, Note::NewerSchema)
 }
 
 /// Adds what the target's status says about migrations. The Releases alone are not enough, because
@@ -76,12 +76,13 @@ pub fn add_migrations(entries: &mut [HistoryEntry], releases: &[&Release], statu
         if wanted == Some(&entry.name)
             && let Some(migration) = summary.migrating()
         {
-            "migrating".clone_into(&mut entry.status);
+            status_word::MIGRATING.clone_into(&mut entry.status);
             entry.note = Some(migration.message.clone());
         } else if let Some(candidate) = find_candidate(status, history::tag(release))
             && let Some(message) = &candidate.message
             && job_in(message).is_some()
         {
+            // The message names a migration's Job, so that migration is what stops this version.
             entry.note = Some(message.clone());
         }
     }
@@ -106,10 +107,10 @@ pub fn add_reviews(
         if !entry.is_active
             && let Some(rejected) = rejections.iter().find(|rejected| rejected.tag == tag)
         {
-            "rejected".clone_into(&mut entry.status);
+            status_word::REJECTED.clone_into(&mut entry.status);
             review = Some(format!("rejected by {}", rejected.by));
         } else if matches!(gate, Some(Gate::Approval | Gate::Window)) {
-            "waiting".clone_into(&mut entry.status);
+            status_word::WAITING.clone_into(&mut entry.status);
         }
 
         if let Some(review) = review {
@@ -124,7 +125,9 @@ pub fn add_reviews(
 /// Returns who approved a Release, if that approval has been used or is still valid.
 fn approver(release: &Release, prefix: &AnnotationPrefix) -> Option<String> {
     let approved = Approved::from_release(release, prefix)?;
-    let is_used = activations(release).iter().any(|run| run.ordinal == approved.ordinal);
+    // An approval is for one activation, which it names by its number.
+    let is_used =
+        activations(release).iter().any(|activation| activation.ordinal == approved.ordinal);
     if is_used || Approved::from_release_if_valid(release, prefix).is_some() {
         Some(approved.by)
     } else {

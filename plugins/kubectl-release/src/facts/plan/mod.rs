@@ -70,6 +70,7 @@ pub fn plan_rollback<'s>(
     if lacks_release {
         for other in members_on_same_version(snapshot).filter(|member| member.name != snapshot.name)
         {
+            // Only success matters here, so the preview may describe this target's `live`.
             if plan_member(other, members, live, prefix, request, now).is_ok() {
                 return Ok(RollbackMethod::WithMember(&other.name));
             }

@@ -57,7 +57,7 @@ pub struct ImageChange {
 pub enum RollbackPreviewError {
     /// The requested version already runs. Holds its tag or image.
     Unchanged(String),
-    /// The operator would reject it.
+    /// The operator would reject it. Holds the reason, and its description for the user.
     Rejected(Rejection, String),
     /// An input is unknown or invalid.
     Unknown(String),

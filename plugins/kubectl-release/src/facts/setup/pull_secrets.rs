@@ -16,6 +16,14 @@ use super::{
 };
 use crate::facts::live::parse_workload;
 
+// No reason in the status tells these two cases from others, so the operator's messages are
+// searched for them.
+
+/// A part of the message that the operator may not read the namespace's pull secrets.
+const SECRETS_FORBIDDEN: &str = "RoleBinding";
+/// A part of the message that the registry has denied an anonymous request.
+const ANONYMOUS_DENIED: &str = "without a pull secret";
+
 /// Finds what the operator lacks to log in. `operator` is `None` if the user may not read its
 /// Deployment.
 pub(super) fn find_problem(
@@ -24,12 +32,12 @@ pub(super) fn find_problem(
     operator: Option<OperatorDeployment<'_>>,
 ) -> Option<SetupProblem> {
     let RoleBinding { role, command } = RoleBinding::new(&object.namespace()?, status, operator);
-    if registry_message_contains(status, "RoleBinding") {
+    if registry_message_contains(status, SECRETS_FORBIDDEN) {
         let message = format!("its namespace lacks a RoleBinding to the ClusterRole {role}");
         return Some(SetupProblem::certain(message, vec![command]));
     }
 
-    let is_denied = registry_message_contains(status, "without a pull secret");
+    let is_denied = registry_message_contains(status, ANONYMOUS_DENIED);
     let secrets = pull_secret_names(object);
     if let Some(operator) = operator
         && !operator.has_option("read-pull-secrets")
@@ -111,6 +119,7 @@ fn pull_secret_names(object: &DynamicObject) -> Vec<String> {
 fn needs_no_pull_secret(object: &DynamicObject, operator: OperatorDeployment<'_>) -> bool {
     let has_login = operator.has_option("registry-credentials-file")
         || operator.has_option("registry-identity");
+    // The annotation counts with any prefix.
     let skips_check = object
         .annotations()
         .iter()

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::AnnotationPrefix;
 use belay_engine::{annotations::ContainerName, image::ImageRef};
-use belay_render_rules::chart::ChartWorkload;
 use k8s_openapi::ByteString;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -16,7 +15,7 @@ use super::{
 };
 use crate::facts::helm::{
     Record,
-    chart::{readable_objects, to_history},
+    chart::{history_of, readable_objects, workload_as_rendered},
 };
 
 /// The values and templates of one revision. The values may be secret and must not be printed.
@@ -78,15 +77,17 @@ impl ChartContainer {
 /// All containers of a revision, with the images from before the post-renderer.
 pub fn containers(record: &Record) -> Vec<ChartContainer> {
     let template_paths = template_paths(&record.manifest);
-    let history = to_history(&record.namespace, Some(record));
+    let history = history_of(record);
 
     let mut containers = Vec::new();
     for stored in history.current_objects() {
-        let Some(workload) =
-            ChartWorkload::from_revision(stored, None, &AnnotationPrefix::default())
-        else {
+        // The prefix affects only the workload's settings, which are not used here.
+        let Some(workload) = workload_as_rendered(stored, &AnnotationPrefix::default()) else {
             continue;
         };
+
+        // In `shop/charts/api/templates/web.yaml`, the part before `/templates/` names the main
+        // chart `shop`, and then each subchart after a `/charts/`.
         let path = template_paths.get(&object_key(stored.object())).copied().unwrap_or_default();
         let (charts, template) = path.split_at(path.find("/templates/").unwrap_or(0));
         let label = &stored.object()["metadata"]["labels"]["app.kubernetes.io/version"];

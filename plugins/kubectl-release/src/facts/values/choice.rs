@@ -181,11 +181,12 @@ impl<'a> SearchResult<'a> {
             return true;
         }
 
-        let users: Vec<_> = results
+        let sharing: Vec<_> = results
             .iter()
             .filter(|other| slots.iter().any(|slot| other.has_candidate(&slot.key)))
             .collect();
-        let are_in_use = *certainty == Certainty::ReadByTemplate || users.len() >= slots.len();
-        are_in_use && users.iter().all(|other| other.image.version() == self.image.version())
+        // If there are fewer such containers than keys, some key is not used by any of them.
+        let are_in_use = *certainty == Certainty::ReadByTemplate || sharing.len() >= slots.len();
+        are_in_use && sharing.iter().all(|other| other.image.version() == self.image.version())
     }
 }

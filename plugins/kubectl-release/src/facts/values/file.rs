@@ -31,11 +31,11 @@ pub enum ValuesError {
     #[error(transparent)]
     Unreadable(#[from] FileError),
     #[error("it has several YAML documents, of which Helm 3 reads only the first")]
-    Documents,
+    SeveralDocuments,
     #[error("it is not a mapping of keys to values")]
     NotAMapping,
     #[error("it is a Kubernetes object, and not a file of Helm values")]
-    Object,
+    KubernetesObject,
     #[error("SOPS has encrypted it, and an edit would break its checksum")]
     Encrypted,
     #[error(transparent)]
@@ -96,6 +96,7 @@ fn decode_utf8(bytes: &[u8]) -> Option<String> {
     String::from_utf8(bytes.to_vec()).ok()
 }
 
+/// Returns `None` if the bytes are not UTF-16, for example because their number is odd.
 fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
     let (pairs, []) = bytes.as_chunks() else { return None };
     char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
@@ -105,7 +106,7 @@ fn parse_values(text: &str) -> Result<Value, ValuesError> {
     let mut documents = file::parse_documents(text)?;
     documents.retain(|document| !document.is_null());
     if documents.len() > 1 {
-        return Err(ValuesError::Documents);
+        return Err(ValuesError::SeveralDocuments);
     }
 
     let values = documents.pop().unwrap_or_else(|| json!({}));
@@ -113,7 +114,7 @@ fn parse_values(text: &str) -> Result<Value, ValuesError> {
         return Err(ValuesError::NotAMapping);
     }
     if ["apiVersion", "kind", "metadata"].iter().all(|key| values.get(key).is_some()) {
-        return Err(ValuesError::Object);
+        return Err(ValuesError::KubernetesObject);
     }
     if values["sops"].get("mac").is_some() {
         return Err(ValuesError::Encrypted);

@@ -41,10 +41,13 @@ pub(super) fn choose_release<'r>(
 
     let proven = releases.filter(|release| history::is_proven(release));
     let allowed = proven.filter(|release| is_active(release) || !is_blocked(release, status));
+    // The active Release wins. Among the others, the one that started last wins, and of two that
+    // started in the same second, the one that ended last.
     let latest = allowed.max_by_key(|release| {
-        let run = history::last_activation(release);
-        let ended = run.and_then(|run| Some(run.end_time.as_ref()?.0));
-        (is_active(release), run.map(|run| run.start_time.0), ended)
+        let activation = history::last_activation(release);
+        let started = activation.map(|activation| activation.start_time.0);
+        let ended = activation.and_then(|activation| Some(activation.end_time.as_ref()?.0));
+        (is_active(release), started, ended)
     });
     let latest = latest.ok_or(Unhealthy::Unproven)?;
 

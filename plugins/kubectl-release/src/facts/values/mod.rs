@@ -46,7 +46,10 @@ impl Installation {
         files: &[ValuesFile],
         named_keys: &[NamedKey],
     ) -> Result<ValuesPlan, Error> {
-        let (mut plan, all_wanted) = self.start_plan(files.to_vec(), named_keys)?;
+        let WantedValues { values: all_wanted, notes, is_complete } =
+            WantedValues::collect(self, named_keys, &edit::merged_values(files))?;
+        let mut plan =
+            ValuesPlan { files: files.to_vec(), changes: Vec::new(), notes, is_complete };
 
         let before = edit::effective_values(&self.chart, files);
         for wanted in &all_wanted {
@@ -81,7 +84,11 @@ impl Installation {
         );
         let file = ValuesFile::parse("a new file", heading.as_bytes())
             .map_err(|why| Error::other(why.to_string()))?;
-        let (mut plan, all_wanted) = self.start_plan(vec![file], named_keys)?;
+        let files = vec![file];
+
+        let WantedValues { values: all_wanted, notes, is_complete } =
+            WantedValues::collect(self, named_keys, &edit::merged_values(&files))?;
+        let mut plan = ValuesPlan { files, changes: Vec::new(), notes, is_complete };
 
         for wanted in &all_wanted {
             let Setting { key, value } = &wanted.setting;
@@ -105,17 +112,6 @@ impl Installation {
         let mut changing = all_wanted.iter().filter(|other| !other.is_rendered);
         wanted.is_rendered
             && !changing.any(|other| self.chart.falls_back(&wanted.setting.key, &other.setting.key))
-    }
-
-    /// Returns a plan in which no file is edited yet, and the values that the files must get.
-    fn start_plan(
-        &self,
-        files: Vec<ValuesFile>,
-        named_keys: &[NamedKey],
-    ) -> Result<(ValuesPlan, Vec<WantedValue>), Error> {
-        let WantedValues { values, notes, is_complete } =
-            WantedValues::collect(self, named_keys, &edit::merged_values(&files))?;
-        Ok((ValuesPlan { files, changes: Vec::new(), notes, is_complete }, values))
     }
 }
 

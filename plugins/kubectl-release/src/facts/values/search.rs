@@ -16,6 +16,7 @@ use super::{
     templates::ImageLines,
 };
 
+/// How the names of keys for a digest end, such as `digest` or `imageSha`.
 const DIGEST_NAMES: [&str; 3] = ["digest", "sha256", "sha"];
 
 /// The keys that may have set an image.
@@ -76,7 +77,7 @@ impl<'a> Search<'a> {
         let readable: Vec<_> = possible.iter().filter(|key| self.may_be_read(key)).collect();
         let is_template_clear = self.template_keys.is_some();
 
-        let holding: Vec<_> =
+        let with_version: Vec<_> =
             readable.iter().copied().filter(|key| self.holds_version(key)).collect();
         let (empty_with_repository, other_empty): (Vec<_>, Vec<_>) = readable
             .into_iter()
@@ -85,17 +86,19 @@ impl<'a> Search<'a> {
 
         // A key that holds the rendered tag but is not beside the repository may do so by
         // coincidence.
-        if !is_template_clear && holding.iter().any(|key| !self.has_same_repository(key)) {
-            let is_alone =
-                holding.len() == 1 && (empty_with_repository.is_empty() || holding[0].is_global());
+        if !is_template_clear && with_version.iter().any(|key| !self.has_same_repository(key)) {
+            // It is trusted only if it has no rival. An empty tag beside the repository is no rival
+            // of a global key, because an empty tag commonly falls back to the global one.
+            let is_alone = with_version.len() == 1
+                && (empty_with_repository.is_empty() || with_version[0].is_global());
             if is_alone && self.container.rendered.is_some() {
-                return self.accept(&holding);
+                return self.accept(&with_version);
             }
-            return self.guess(&[holding, empty_with_repository].concat());
+            return self.guess(&[with_version, empty_with_repository].concat());
         }
 
-        if !holding.is_empty() {
-            return self.accept(&holding);
+        if !with_version.is_empty() {
+            return self.accept(&with_version);
         }
         if !empty_with_repository.is_empty() {
             return self.accept(&empty_with_repository);
@@ -146,6 +149,7 @@ impl<'a> Search<'a> {
         keys.retain(|key| {
             // Helm copies the global values into each subchart, and the original wins.
             let is_copy = key.as_global().is_some_and(|global| global.value_in(values).is_some());
+            // The values of any other subchart are out of reach, unless it contains this one.
             let mut others = subcharts.iter().filter(|other| !subchart.is_within(other));
             !is_copy && !others.any(|other| key.is_within(other))
         });
@@ -158,6 +162,7 @@ impl<'a> Search<'a> {
         keys
     }
 
+    /// Whether the key's name and its neighbours allow that it sets this image's version.
     fn may_be_version(&self, key: &Key) -> bool {
         let is_named_by_template =
             self.template_keys.as_ref().is_some_and(|keys| keys.contains(key));
@@ -204,6 +209,7 @@ impl<'a> Search<'a> {
         (has_digest && !digest.is_empty()) || self.shown_affixes(key).is_some()
     }
 
+    /// Whether the chart knows the key, but has no value for it, so that a default applies.
     fn is_empty_tag(&self, key: &Key) -> bool {
         let is_declared = key.value_in(&self.chart.values).is_some()
             || (!self.container.is_in_subchart() && self.chart.templates.mentions(key));
@@ -265,6 +271,7 @@ impl<'a> Search<'a> {
         Slot { key: key.clone(), repository, form }
     }
 
+    /// Finds where a digest can go, if the key `tag` takes the tag.
     fn digest_location(&self, tag: &Key) -> DigestLocation {
         if self.text(tag).contains('@') {
             return DigestLocation::AfterTag;
@@ -274,6 +281,8 @@ impl<'a> Search<'a> {
         }
 
         let KeyOwner::This(repository) = self.owner(tag) else { return DigestLocation::Nowhere };
+        // A digest after the tag would break a label or another image that uses the same value. The
+        // templates can rule that out, but Helm stores only those of the main chart.
         let is_safe = !self.container.is_in_subchart()
             && self.chart.templates.mentions(tag)
             && self.chart.templates.uses_only_with(tag, &repository);
@@ -292,7 +301,8 @@ impl<'a> Search<'a> {
             .cloned()
     }
 
-    /// Works out whether a key takes its digest with or without `sha256:`.
+    /// Works out whether a key takes its digest with or without `sha256:`. Its present value shows
+    /// that best, then the templates, and last its name: a `digest` usually has it, a `sha` not.
     fn digest_form(&self, key: Key) -> DigestKey {
         let text = self.text(&key);
         let is_bare = if !text.is_empty() {
@@ -306,23 +316,37 @@ impl<'a> Search<'a> {
     }
 
     fn owner(&self, key: &Key) -> KeyOwner {
-        let mut names = Vec::new();
-        if self.reference(key).is_some() {
-            names.push(key.clone());
-        } else {
-            let endings = ["repository", "repo", "image", "name", ""];
-            names.extend(endings.iter().filter_map(|ending| self.sibling(key, ending)));
-            // A plain `name` is more often that of the component.
-            let is_image = is_image_block(&key.parent());
-            names.retain(|name| name.name() != "name" || is_image || self.text(name).contains('/'));
-            names.retain(|name| !self.text(name).is_empty());
-        }
+        let repository_keys = self.repository_keys(key);
+        let matching = repository_keys
+            .iter()
+            .find(|candidate| names_repository(&self.text(candidate), self.repository));
 
-        match names.iter().find(|name| names_repository(&self.text(name), self.repository)) {
-            Some(name) => KeyOwner::This(name.clone()),
-            None if names.is_empty() => KeyOwner::Unnamed,
+        match matching {
+            Some(repository_key) => KeyOwner::This(repository_key.clone()),
+            None if repository_keys.is_empty() => KeyOwner::Unnamed,
             None => KeyOwner::Another,
         }
+    }
+
+    /// Returns the keys that may name the repository for `key`. If `key` holds a whole reference,
+    /// that is `key` itself.
+    fn repository_keys(&self, key: &Key) -> Vec<Key> {
+        if self.reference(key).is_some() {
+            return vec![key.clone()];
+        }
+
+        // The empty ending finds `image` beside `imageTag`.
+        let endings = ["repository", "repo", "image", "name", ""];
+        let mut siblings: Vec<_> =
+            endings.iter().filter_map(|ending| self.sibling(key, ending)).collect();
+
+        // A plain `name` is more often that of the component.
+        let is_image = is_image_block(&key.parent());
+        siblings.retain(|sibling| {
+            sibling.name() != "name" || is_image || self.text(sibling).contains('/')
+        });
+        siblings.retain(|sibling| !self.text(sibling).is_empty());
+        siblings
     }
 
     /// Whether the repository in the key, or beside it, is that of the container.
@@ -386,6 +410,7 @@ fn is_digest(key: &Key) -> bool {
     DIGEST_NAMES.iter().any(|ending| name.ends_with(ending))
 }
 
+/// Whether the key is a mapping about an image, such as `image` or `sidecarImage`, by its name.
 fn is_image_block(key: &Key) -> bool {
     normalize(key.name()).contains("image")
 }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{key::Key, slot::Affixes};
 
+/// How a template reads the `appVersion` of `Chart.yaml`.
 const APP_VERSION: &str = ".Chart.AppVersion";
 
 #[derive(Debug, Clone, Default)]
@@ -38,6 +39,8 @@ impl Templates {
         files.remove("templates/NOTES.txt");
 
         let mut definitions = BTreeMap::new();
+        // A named template starts with `{{ define "name" }}`. Its `end` is hard to find without a
+        // parser, so its text is taken to last until the next `define` or the end of the file.
         for definition in files.values().flat_map(|text| text.split("define \"").skip(1)) {
             if let Some((name, rest)) = definition.split_once('"')
                 && let Some((_, body)) = rest.split_once("}}")
@@ -103,6 +106,7 @@ impl Templates {
     fn with_called_templates<'t>(&'t self, mut lines: Vec<&'t str>) -> ImageLines<'t> {
         let mut seen = BTreeSet::new();
         let mut is_partial = false;
+        // The list grows while it is read, so that the added lines are searched for calls too.
         let mut next = 0;
         while let Some(&line) = lines.get(next) {
             next += 1;
@@ -128,12 +132,14 @@ impl ImageLines<'_> {
 
         let mut keys = BTreeSet::new();
         for action in self.lines.iter().flat_map(|line| actions(line)) {
+            // In `include "name" .`, the dot reads no value by itself.
             let passes_context = called_templates(action.code).next().is_some();
             for word in words(action.code).filter(|word| word.starts_with(['.', '$'])) {
                 let is_context = passes_context && matches!(word, "." | "$");
                 if let Some(key) = key_of(word) {
                     keys.insert(key);
                 } else if !is_context && !word.contains(".Chart.") {
+                    // Any other reference than one to the chart's metadata may lead to a value.
                     return None;
                 }
             }
@@ -155,7 +161,9 @@ impl TemplateAction<'_> {
         words(self.code).filter_map(key_of).any(|named| named == *key)
     }
 
+    /// What this action puts around a tag that is set. `tag` is what it rendered from an empty one.
     fn affixes(&self, tag: &str, app_version: &str) -> Option<Affixes> {
+        // If the `appVersion` stood in for the empty tag, the result shows what is put around it.
         let uses_printf = self.code.contains("print");
         if !uses_printf
             && self.code.contains(APP_VERSION)
@@ -171,6 +179,8 @@ impl TemplateAction<'_> {
         } else {
             self.before
         };
+
+        // The prefix is what stands between the colon after the repository and the tag.
         match before_tag.rsplit_once(':')?.1 {
             prefix @ ("" | "v") => Some(Affixes::from_prefix(prefix)),
             _ => None,
