@@ -1,7 +1,7 @@
 //! Blocks: versions that Belay refuses because they failed or were rolled back.
 //!
 //! A block is stored as JSON in the `blocked` annotation of the Release that was abandoned. That
-//! Release is never culled while the block is in effect.
+//! Release is never deleted while the block is in effect.
 
 use std::cmp::Ordering;
 
@@ -45,7 +45,7 @@ pub struct Block {
     pub count: i32,
     /// The ordinal of the activation that ended in this block.
     pub ordinal: i64,
-    /// Set once the `allow` annotation has been used on this block.
+    /// Set once a person has used the `allow` annotation to try a version despite this block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed: Option<Allowed>,
     /// When `from` was abandoned. This is taken from the activation, so it also works for
@@ -190,7 +190,10 @@ impl Block {
     /// Whether a version was published after `from` was abandoned. Without dates, `last_patch`
     /// shows that.
     fn is_hotfix(&self, rank: &Rank, pattern: &TagPattern) -> bool {
-        if self.abandoned_at.zip(rank.published).is_some_and(|(left, published)| published > left) {
+        if let Some(abandoned_at) = self.abandoned_at
+            && let Some(published) = rank.published
+            && published > abandoned_at
+        {
             return true;
         }
 

@@ -63,9 +63,13 @@ impl Trial {
 /// Whether a release failed in one of these trials and has not succeeded in any since.
 pub fn still_fails(trials: impl IntoIterator<Item = Trial>) -> bool {
     // If a success began in the second in which a failure ended, the success counts as later.
-    let latest = trials.into_iter().max_by_key(|trial| match *trial {
-        Trial::Failed(end) => (end, false),
-        Trial::Healthy(start) => (Some(start), true),
+    let latest = trials.into_iter().max_by_key(|trial| {
+        let time = match *trial {
+            Trial::Failed(end) => end,
+            Trial::Healthy(start) => Some(start),
+        };
+        let is_success = matches!(trial, Trial::Healthy(_));
+        (time, is_success)
     });
     matches!(latest, Some(Trial::Failed(_)))
 }
@@ -94,15 +98,18 @@ fn parse_block(release: &Release, prefix: &AnnotationPrefix) -> Option<Block> {
 /// Whether a Release has failed through its own fault. A temporary block means that the cluster was
 /// at fault instead.
 fn failed_by_itself(release: &Release, prefix: &AnnotationPrefix) -> bool {
-    has_failed(release)
-        && parse_block(release, prefix).is_some_and(|block| {
-            // The Release alone does not say whether its target has `fail-fast`, so the default
-            // applies.
-            let fail_fast = false;
-            let ran_out_of_tries = block.count >= EARLIER_MAX_TRIES
-                && Evidence::from_release(release, fail_fast) != Evidence::Faulty;
-            block.reason == BlockedReason::RolloutFailed && !ran_out_of_tries
-        })
+    if !has_failed(release) {
+        return false;
+    }
+    let Some(block) = parse_block(release, prefix) else { return false };
+
+    // The Release alone does not say whether its target has `fail-fast`, so the default applies.
+    let fail_fast = false;
+    // A block at this count may be permanent only because an earlier version of Belay ran out of
+    // tries. Its reason then does not show who was at fault, so the Release's runs must.
+    let ran_out_of_tries = block.count >= EARLIER_MAX_TRIES
+        && Evidence::from_release(release, fail_fast) != Evidence::Faulty;
+    block.reason == BlockedReason::RolloutFailed && !ran_out_of_tries
 }
 
 #[cfg(test)]

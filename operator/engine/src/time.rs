@@ -1,14 +1,17 @@
-//! Saturating time arithmetic. Users may write any duration.
+//! Saturating time arithmetic. Users may write any duration, so a sum must not overflow.
+//!
+//! Annotations and options have the [`Duration`] of `belay-api`, which is whole seconds and never
+//! negative. Constants and computed durations are jiff's [`SignedDuration`].
 
 use belay_api::Duration;
 use jiff::{SignedDuration, Timestamp};
 
-/// Adds `duration`, saturating at the latest representable time.
+/// The time that lies `duration` after `time`, or the latest representable time.
 pub(crate) fn after(time: Timestamp, duration: Duration) -> Timestamp {
     plus(time, signed(duration))
 }
 
-/// Adds a signed `duration`, saturating at the latest representable time.
+/// Like [`after`], for a [`SignedDuration`].
 pub(crate) fn plus(time: Timestamp, duration: SignedDuration) -> Timestamp {
     time.saturating_add(duration).unwrap_or(Timestamp::MAX).min(latest())
 }
@@ -32,7 +35,7 @@ pub(crate) fn unsigned(duration: SignedDuration) -> Duration {
     Duration::from_secs(u64::try_from(duration.as_secs()).unwrap_or_default())
 }
 
-/// Moves `wake` to `time` if that is earlier.
+/// Moves `wake`, the time of the next reconcile, to `time` if that is earlier or none is set.
 pub(crate) fn keep_earliest(wake: &mut Option<Timestamp>, time: Timestamp) {
     *wake = Some(wake.map_or(time, |wake| wake.min(time)));
 }

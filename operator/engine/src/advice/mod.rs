@@ -24,6 +24,7 @@ pub const NO_DESTINATION: &str =
     "no Release is left to go back to: publish a release that corrects the cause";
 
 /// The step to give when the right one depends on something that could not be read.
+/// [`Placeholders::fill`] puts the target's name in place of `{t}`.
 pub(crate) const WHY: &str = "kubectl release why {t}";
 
 /// Whether a step is a command that can be pasted. Any other step is a sentence.

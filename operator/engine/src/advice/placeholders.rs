@@ -2,7 +2,8 @@
 //!
 //! People paste these commands, and tags and names come from others. So a command is always a fixed
 //! text, such as `kubectl release approve {t} TAG`, in which each placeholder becomes one quoted
-//! word. A command is left out if one of its names is unknown.
+//! word. `{t}` stands for the target, and a word in capitals for what it names. A command is left
+//! out if one of its names is unknown.
 
 use belay_api::shell::quote;
 
@@ -89,6 +90,7 @@ impl Placeholders<'_> {
         Some(words.join(" "))
     }
 
+    /// Fills in one word of a command. `previous` is the word before it.
     fn fill_word(&self, previous: &str, word: &str) -> Option<String> {
         let filled = match word {
             "{t}" => in_namespace(self.target, self.namespace),

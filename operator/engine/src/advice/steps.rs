@@ -14,6 +14,7 @@ use belay_api::{
 use super::{Explanation, NO_DESTINATION, PUBLISH, Placeholders, plugin_verb, remedy};
 use crate::history::{is_proven, tag};
 
+// `Placeholders::fill` puts the target's name in place of `{t}`.
 const HISTORY: &str = "kubectl release history {t}";
 const ALLOW: &str = "kubectl release resume {t} --allow TAG";
 
@@ -75,13 +76,15 @@ impl Adviser<'_> {
         next.retain(|step| !self.lifts_a_block(step));
         let mut retry = self.retry(was_retry_proposed);
 
-        if let Some(rescue) = self.steps_without_publishing(&next, &mut retry) {
+        if let Some(steps) = self.steps_without_publishing(&next, &mut retry) {
             next.retain(|step| !asks_to_publish(step));
-            next.splice(..0, rescue);
+            next.splice(..0, steps);
         }
         Steps { next: without_repeats(next), retry }
     }
 
+    /// Whether the step is a command that allows a blocked version. Steps are plain text by now, so
+    /// this looks for the end of [`ALLOW`].
     fn lifts_a_block(&self, step: &str) -> bool {
         self.status.candidates.iter().any(|candidate| {
             candidate.known_gate().is_some_and(is_block)
@@ -89,6 +92,8 @@ impl Adviser<'_> {
         })
     }
 
+    /// The command that allows the best candidate, if a block stops it. `was_proposed` says whether
+    /// the steps had such a command before [`Self::make_safe`] removed it.
     fn retry(&self, was_proposed: bool) -> Option<Retry> {
         let blocked = stuck_candidate(self.status)?;
         if !blocked.known_gate().is_some_and(is_block) {

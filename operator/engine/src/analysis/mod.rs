@@ -51,6 +51,7 @@ pub struct AnalysisFacts {
 pub struct AnalysisRunFacts {
     pub name: String,
     /// The UID of its Release.
+    #[serde(rename = "release")]
     pub release: String,
     /// The ordinal of the activation that it analyses.
     pub ordinal: i64,

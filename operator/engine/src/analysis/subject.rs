@@ -24,7 +24,7 @@ const ROLLBACK_LABEL: &str = "rollback";
 const INSTANCE_LABEL: &str = "argo-rollouts.argoproj.io/controller-instance-id";
 /// The longest stored reason for a skipped template.
 const MAX_MESSAGE: usize = 500;
-/// The longest part of a run's name before its hash.
+/// The longest part of a run's name before its hash, so that the whole has at most 63 characters.
 const MAX_STEM: usize = 55;
 /// How long before the activation the argument `pre-release-timestamp` lies.
 const PRE_RELEASE_SECONDS: i64 = 5;
@@ -56,9 +56,10 @@ impl AnalysisSubject<'_> {
             let name = self.run_name(id, template, &template["spec"].to_string());
             let stored = checks.get(id).and_then(TemplateCheck::run_name);
             // Earlier versions of Belay stored no checks, and did not hash the spec into the name.
-            let earlier = if old.is_none() { Some(self.run_name(id, template, "")) } else { None };
+            let legacy_name =
+                if old.is_none() { Some(self.run_name(id, template, "")) } else { None };
 
-            let state = match existing_run(&name, stored, earlier.as_deref(), runs) {
+            let state = match existing_run(&name, stored, legacy_name.as_deref(), runs) {
                 Some(existing) => CheckState::Run(existing.to_owned()),
                 None => self.add_run(id, name, template, &mut missing_runs),
             };
@@ -69,7 +70,8 @@ impl AnalysisSubject<'_> {
         }
 
         if let Some(error) = &templates.bad_selector {
-            // An invalid selector might have been meant to select either kind of check.
+            // An invalid selector might have been meant to select either kind of check. It has no
+            // template, so its entry gets a fixed key in place of `KIND/NAME`.
             let state = CheckState::Skipped(clip(error, MAX_MESSAGE));
             let check = TemplateCheck { affects_health: true, affects_rollback: true, state };
             checks.insert("selector".to_owned(), check);
@@ -99,10 +101,13 @@ impl AnalysisSubject<'_> {
         }
     }
 
+    /// The name of a template's run. `id` is the template's `KIND/NAME`. The name ends with a hash
+    /// of the Release's UID, `id`, the activation and `spec`.
     fn run_name(&self, id: &str, template: &Value, spec: &str) -> String {
         let metadata = &self.release.metadata;
-        let version = format!("{}{spec}", self.activation.ordinal);
-        let hash = Signature::of(metadata.uid.as_deref().unwrap_or_default(), [(id, &*version)]);
+        let uid = metadata.uid.as_deref().unwrap_or_default();
+        let ordinal_and_spec = format!("{}{spec}", self.activation.ordinal);
+        let hash = Signature::of(uid, [(id, ordinal_and_spec.as_str())]);
 
         let release = metadata.name.as_deref().unwrap_or_default();
         let stem = format!("{release}-{}", text(&template["metadata"]["name"])).replace('.', "-");
@@ -149,7 +154,8 @@ impl AnalysisSubject<'_> {
         labels
     }
 
-    /// Returns the value of an argument that Belay supplies.
+    /// Returns the value of an argument that Belay supplies. `pre-release-timestamp` is a Unix time
+    /// just before the activation, and `label_KEY` is the value of the Release's label `KEY`.
     fn argument(&self, name: &str) -> Option<String> {
         if name == "pre-release-timestamp" {
             let start = self.activation.start_time.0.as_second();
@@ -162,7 +168,7 @@ impl AnalysisSubject<'_> {
 }
 
 /// The run that a template already has, if any. `name` is what a new run would be called, `stored`
-/// is the run in the stored checks, and `earlier` is the name that an earlier version of Belay
+/// is the run in the stored checks, and `legacy_name` is the name that an earlier version of Belay
 /// used.
 ///
 /// If a run ended in an error and the template's spec has changed since, the new name starts a new
@@ -170,13 +176,13 @@ impl AnalysisSubject<'_> {
 fn existing_run<'n>(
     name: &'n str,
     stored: Option<&'n str>,
-    earlier: Option<&'n str>,
+    legacy_name: Option<&'n str>,
     runs: &[AnalysisRunFacts],
 ) -> Option<&'n str> {
     if stored.is_some_and(|stored| stored == name || is_usable(stored, runs)) {
         stored
-    } else if earlier.is_some_and(|earlier| is_usable(earlier, runs)) {
-        earlier
+    } else if legacy_name.is_some_and(|legacy_name| is_usable(legacy_name, runs)) {
+        legacy_name
     } else if runs.iter().any(|run| run.name == name) {
         Some(name)
     } else {

@@ -6,6 +6,9 @@ use serde_json::{Value, json};
 
 use crate::json::{list, text};
 
+/// The longest quotation of an unknown placeholder in a message.
+const MAX_PLACEHOLDER: usize = 100;
+
 /// Why a run of a template would never produce a result.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum UnusableTemplate {
@@ -64,7 +67,8 @@ fn fill_arguments(
 }
 
 fn validate_metrics(metrics: &[Value], args: &[Value]) -> Result<(), UnusableTemplate> {
-    // Argo Rollouts also validates a metric's limits without reading Secrets.
+    // An argument from a Secret has no value here, so a fixed word stands in for it. Argo Rollouts
+    // also validates a metric's limits without reading Secrets.
     let values = args
         .iter()
         .map(|argument| (text(&argument["name"]), argument["value"].as_str().unwrap_or("secret")))
@@ -102,7 +106,7 @@ fn resolve_text(text: &str, args: &BTreeMap<&str, &str>) -> Result<String, Unkno
         let (placeholder, after) = after.split_once("}}").unwrap_or(("", ""));
         let name = placeholder.trim().strip_prefix("args.");
         let Some(value) = name.and_then(|name| args.get(name)) else {
-            return Err(UnknownPlaceholder(format!("{placeholder:.100}")));
+            return Err(UnknownPlaceholder(format!("{placeholder:.MAX_PLACEHOLDER$}")));
         };
 
         resolved.push_str(before);

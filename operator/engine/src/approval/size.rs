@@ -7,8 +7,11 @@ use crate::version::{Rank, Version};
 /// The numbers that identify a major version, up to the first that is not 0: `[2, 0, 0]` for 2.3.1,
 /// but `[0, 3, 0]` for 0.3.1, because before 1.0 each minor version may break compatibility.
 pub(crate) fn major_version(version: &Version) -> [u64; 3] {
-    let first_nonzero = (0..3).position(|index| version.number(index) != 0).unwrap_or(2);
-    std::array::from_fn(|index| if index <= first_nonzero { version.number(index) } else { 0 })
+    match [version.number(0), version.number(1), version.number(2)] {
+        [0, 0, patch] => [0, 0, patch],
+        [0, minor, _] => [0, minor, 0],
+        [major, _, _] => [major, 0, 0],
+    }
 }
 
 /// The least strict value of `approval` that holds this update back. For a patch, that is `all`.

@@ -16,6 +16,9 @@ use serde_json::Value;
 
 use crate::{annotations::RepoSlug, json::text};
 
+/// The longest quotation from a server's error message.
+const MAX_DETAIL: usize = 500;
+
 /// The drivers that a target may use.
 #[derive(Debug, Clone, Default)]
 pub struct Drivers {
@@ -32,6 +35,7 @@ pub struct Drivers {
 pub struct DriverRequest {
     /// The Rollback's UID. Empty for a probe, which checks in advance that a policy's Rollback
     /// would work.
+    #[serde(rename = "rollback")]
     pub rollback: String,
     /// Counted from 1.
     pub attempt: i32,
@@ -72,6 +76,7 @@ pub enum DriverDeployment {
 #[serde(rename_all = "camelCase", default)]
 pub struct Journal {
     /// The Rollback's UID, so that a copy of the object starts afresh.
+    #[serde(rename = "rollback")]
     pub rollback: String,
     /// Tells the user what remains changed if the Rollback ends without an outcome.
     pub left_behind: String,
@@ -138,7 +143,7 @@ impl DriverAnswer {
             403 | 404 => (DeployState::Refused, "; check the permissions of the operator's token"),
             _ => (DeployState::Refused, ""),
         };
-        Self::new(state, format!("{operation}: {status} {detail:.500}{advice}"))
+        Self::new(state, format!("{operation}: {status} {detail:.MAX_DETAIL$}{advice}"))
     }
 
     /// Turns an error into one that is retried.
@@ -188,6 +193,7 @@ impl ResolvedRollback<'_> {
             Driver::Argocd => {
                 DriverDeployment::Argocd(argocd::ApplicationSync::for_rollback(self)?)
             }
+            // The plan builds no request for the drivers `native` and `noop`.
             _ => DriverDeployment::Github(github::GithubDeployment::for_rollback(self, attempt)?),
         };
 
@@ -202,6 +208,7 @@ impl ResolvedRollback<'_> {
         })
     }
 
+    /// Reads one of the Rollback's `deploymentOptions`.
     fn option(&self, name: &'static str) -> Result<Option<&str>, InvalidOptions> {
         match self.rollback.spec.deployment_options.get(name) {
             None => Ok(None),
@@ -210,7 +217,8 @@ impl ResolvedRollback<'_> {
         }
     }
 
-    /// Among the revisions of type `kind`, finds the one that `option` names, or else the only one.
+    /// Finds the revision that `option` names, or else the only one. With `kind`, only revisions of
+    /// that type count.
     fn find_revision(
         &self,
         option: &'static str,

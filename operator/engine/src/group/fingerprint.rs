@@ -124,6 +124,7 @@ impl Hashers {
             let holds_group = gate.is_some_and(Gate::holds_group);
             let awaits_migration = gate == Some(Gate::WaitingForMigration);
             (&candidate.tag, holds_group, awaits_migration).hash(&mut self.facts);
+            // Members do not quote this message, because they would quote each other without end.
             if gate != Some(Gate::WaitingForGroup) {
                 candidate.message.hash(&mut self.wording);
             }
@@ -133,6 +134,7 @@ impl Hashers {
         stall.map(|stall| &stall.reason).hash(&mut self.facts);
         stall.map(|stall| &stall.message).hash(&mut self.wording);
 
+        // The other members quote this condition only for a failed write or a migration.
         let progress = find(&status.conditions, "Progressing");
         let quoted = progress.filter(|progress| has_failed_write || progress.reason == "Migrating");
         quoted.map(|progress| &progress.message).hash(&mut self.wording);
@@ -147,6 +149,7 @@ impl Hashers {
         (tag(release), last, health, blocked).hash(&mut self.facts);
         pinned_images(release, prefix).hash(&mut self.facts);
 
+        // This annotation is only a backup of the status.
         let saved_status = prefix.key(AnnotationKey::SavedStatus);
         let annotations = release.metadata.annotations.iter().flatten();
         for annotation in annotations.filter(|(key, _)| **key != saved_status) {

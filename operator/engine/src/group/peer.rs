@@ -40,8 +40,9 @@ pub(crate) struct MemberSummary {
     /// `None` if its annotations are invalid.
     pub(crate) config: Option<Box<TargetSettings>>,
     pub(crate) active: Option<Arc<Release>>,
-    /// Its blocks, including expired ones.
+    /// Its blocks, including expired ones, each with the Release that stores it.
     pub(crate) blocks: Vec<(Arc<Release>, Block)>,
+    /// The readable records of its migrations, each with the Release that stores it.
     pub(crate) migrations: Vec<(Arc<Release>, MigrationRecord)>,
     pub(super) fingerprint: Fingerprint,
 }
@@ -55,6 +56,7 @@ impl Peer {
         releases: Vec<Arc<Release>>,
         rollbacks: impl Iterator<Item = Arc<Rollback>>,
     ) -> Self {
+        // A Rollback that has not ended wins over a newer one that has.
         let rollback =
             rollbacks.max_by_key(|rollback| (!has_ended(rollback), created(&rollback.metadata)));
         Self { workload, status, releases, rollback, summary: Derived::default() }

@@ -79,6 +79,7 @@ impl Cause {
             .unwrap_or_else(|| Self::from_texts(release, run))
     }
 
+    /// Derives the cause of a run that has none stored, from the texts that Belay wrote for people.
     fn from_texts(release: &Release, run: &Activation) -> Self {
         let began = match run.initiator.as_deref().unwrap_or_default() {
             stored::ACCEPTED => Began::Accepted,
@@ -94,8 +95,10 @@ impl Cause {
 
         // The condition `Active` describes only the run that is still open.
         let active = if run.end_time.is_none() { condition(release, "Active") } else { None };
-        let group =
-            active.and_then(|active| active.message.strip_prefix(&stored::updated_with("")));
+        let group = active.and_then(|active| {
+            let words_before_group = stored::updated_with("");
+            active.message.strip_prefix(&words_before_group)
+        });
         Self {
             began,
             group: group.map(str::to_owned),
@@ -133,8 +136,8 @@ impl History<'_> {
 
     /// The field manager whose change of the image ended the run, if any.
     pub(crate) fn changed_by(&self, release: &Release, run: &Activation) -> Option<String> {
-        run.end_time.as_ref()?;
-        self.cause(release, run).changed_by.clone()
+        let has_ended = run.end_time.is_some();
+        if has_ended { self.cause(release, run).changed_by.clone() } else { None }
     }
 }
 
@@ -145,6 +148,6 @@ pub fn began(release: &Release, run: &Activation) -> Began {
 
 /// The field manager whose change of the image ended the run, if any.
 pub fn changed_by(release: &Release, run: &Activation) -> Option<String> {
-    run.end_time.as_ref()?;
-    Cause::from_run(release, run).changed_by
+    let has_ended = run.end_time.is_some();
+    if has_ended { Cause::from_run(release, run).changed_by } else { None }
 }

@@ -103,7 +103,8 @@ fn is_baseline(release: &Release, run: &Activation) -> bool {
     is_first && run.ordinal == 1 && !is_update(release, run)
 }
 
-/// Drops the oldest runs above `limit`, but not the last healthy or the last failed one.
+/// Drops the oldest runs above `limit`. The last healthy and the last failed one stay, because
+/// [`Evidence`] follows from them.
 pub(crate) fn forget_runs(runs: &mut Vec<Activation>, limit: usize) {
     let last_with = |wanted| Some(runs.iter().rfind(|run| verdict(run) == Some(wanted))?.ordinal);
     let needed = [Verdict::Healthy, Verdict::Failed].map(last_with);

@@ -97,6 +97,7 @@ impl<'a> History<'a> {
     /// The name of an automatic Rollback. It follows from the activation, so that each activation
     /// gets at most one.
     pub(crate) fn system_rollback_name(&self, from: &Release, ordinal: i64) -> String {
+        // A Release's name usually ends with its hash. If it does not, the hash is computed.
         let hash = ShortHash::of_release(&self.target, name(from))
             .unwrap_or_else(|_| from.config().signature().short());
 

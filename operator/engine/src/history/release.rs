@@ -20,6 +20,7 @@ use crate::{text, version::VersionId};
 const FULL_COMMIT_LENGTH: usize = 40;
 /// The number of digits to which Git abbreviates a commit.
 const SHORT_COMMIT_LENGTH: usize = 7;
+/// The longest text that [`label`] returns.
 const MAX_LABEL_LENGTH: usize = 140;
 
 pub fn name(release: &Release) -> &str {
@@ -134,13 +135,13 @@ pub fn verdict(activation: &Activation) -> Option<Verdict> {
     activation.verdict.as_ref()?.known()
 }
 
-pub fn condition<'r>(release: &'r Release, kind: &str) -> Option<&'r Condition> {
-    find(&release.status.as_ref()?.conditions, kind)
+pub fn condition<'r>(release: &'r Release, condition_type: &str) -> Option<&'r Condition> {
+    find(&release.status.as_ref()?.conditions, condition_type)
 }
 
 /// The reason of a condition, as its enum.
-pub fn reason<R: FromStr>(release: &Release, kind: &str) -> Option<R> {
-    condition(release, kind)?.reason.parse().ok()
+pub fn reason<R: FromStr>(release: &Release, condition_type: &str) -> Option<R> {
+    condition(release, condition_type)?.reason.parse().ok()
 }
 
 /// Whether the Release is active because another field manager wrote its image.
@@ -173,8 +174,9 @@ pub fn analysis_failure(release: &Release) -> Option<&str> {
     failed_analysis(release, "RollbackRequired").or_else(|| failed_analysis(release, "Healthy"))
 }
 
-fn failed_analysis<'r>(release: &'r Release, kind: &str) -> Option<&'r str> {
-    let condition = condition(release, kind)?;
+/// The message of a condition, if its reason says that an analysis has failed.
+fn failed_analysis<'r>(release: &'r Release, condition_type: &str) -> Option<&'r str> {
+    let condition = condition(release, condition_type)?;
     (condition.reason == HealthyReason::AnalysisFailed.as_str()).then_some(&*condition.message)
 }
 

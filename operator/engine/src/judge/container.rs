@@ -7,6 +7,9 @@ use super::{ContainerFacts, Exit};
 /// The exit codes of a process that the kubelet stopped: it exited on SIGTERM, was killed by
 /// SIGKILL, or was killed by SIGTERM.
 const STOPPED_BY_KUBELET: [i32; 3] = [0, 137, 143];
+/// The phrases in a `CreateContainerError` which show that the node's container runtime is at
+/// fault, and not the image.
+const RUNTIME_FAULT_PHRASES: [&str; 3] = ["deadline exceeded", "is reserved", "no space left"];
 
 /// Why a container does not run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,13 +41,7 @@ impl ContainerFacts {
                 Problem::ImageCannotRun
             }
             Some("CreateContainerConfigError") => Problem::Config,
-            Some("CreateContainerError")
-                if self.message_mentions(&[
-                    "deadline exceeded",
-                    "is reserved",
-                    "no space left",
-                ]) =>
-            {
+            Some("CreateContainerError") if self.message_mentions(&RUNTIME_FAULT_PHRASES) => {
                 Problem::Runtime
             }
             Some("CreateContainerError") => Problem::ImageCannotRun,
@@ -110,7 +107,7 @@ impl ContainerFacts {
 
     /// How long its problem must last before it fails a rollout early. A crash needs about 45
     /// seconds to reach its third restart. `CreateContainerError` causes no restarts, so it gets
-    /// the same time.
+    /// the same time: one and a half times the `usual` period, which is 30 seconds by default.
     pub(super) fn grace_period(&self, usual: SignedDuration) -> SignedDuration {
         if self.waiting.as_deref() == Some("CreateContainerError") {
             usual.saturating_add(usual / 2)

@@ -19,6 +19,7 @@ pub struct RolloutFacts {
     /// `spec.paused`, or an update strategy of a StatefulSet that holds the rollout.
     pub paused: bool,
     /// `spec.replicas`.
+    #[serde(rename = "wanted")]
     pub wanted: i32,
     /// `status.replicas`, which includes old pods.
     pub replicas: i32,
@@ -121,6 +122,7 @@ pub struct StatefulSetFacts {
     /// The pods' `terminationGracePeriodSeconds`.
     pub grace_seconds: i64,
     /// The field, and its value, that keeps a new template from reaching all pods.
+    #[serde(rename = "unsupported")]
     pub unsupported: Option<String>,
 }
 
@@ -219,6 +221,7 @@ pub struct ContainerFacts {
     pub message: Option<String>,
     #[serde(default)]
     pub restarts: i32,
+    /// Whether the node has pulled its image.
     #[serde(default)]
     pub pulled: bool,
     /// The digest under which the node pulled the image.

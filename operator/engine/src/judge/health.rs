@@ -91,21 +91,22 @@ fn wake_if_ahead(moment: Option<Timestamp>, now: Timestamp, wake: &mut Option<Ti
 /// When a running container has run for long enough to end its crash loop.
 fn stable_at(container: &ContainerFacts, min_uptime: Duration) -> Option<Timestamp> {
     let started = container.started?;
-    let twice_last_run = match last_run(container) {
-        Some(run) if run < LONGEST_RUN => run.saturating_mul(2).min(LONGEST_RUN),
+    // The kubelet has forgotten the crashes before a longer uptime, so that one does not count.
+    let twice_last_uptime = match last_uptime(container) {
+        Some(uptime) if uptime < LONGEST_RUN => uptime.saturating_mul(2).min(LONGEST_RUN),
         _ => SignedDuration::ZERO,
     };
-    Some(time::plus(started, twice_last_run.max(time::signed(min_uptime))))
+    Some(time::plus(started, twice_last_uptime.max(time::signed(min_uptime))))
 }
 
 /// How long the container ran before its last exit.
-fn last_run(container: &ContainerFacts) -> Option<SignedDuration> {
+fn last_uptime(container: &ContainerFacts) -> Option<SignedDuration> {
     let exit = container.exit.as_ref()?;
     Some(time::between(exit.started?, exit.finished?))
 }
 
-/// If pods are missing only because they are starting, the time at which the first is overdue. A
-/// pod from before `served` has been available, so it is not starting.
+/// If pods are missing only because they are starting, the time at which the first is overdue.
+/// `served` is a time at which the workload was available, so an older pod is not starting.
 pub(crate) fn starting_until(
     observed: &[PodFacts],
     served: Timestamp,

@@ -49,6 +49,7 @@ pub struct RolloutLimits {
     /// Whether the rollout fails early even while the workload is as available as its strategy
     /// promises.
     pub fail_fast: bool,
+    /// The containers whose image Belay sets.
     pub followed: Vec<ContainerName>,
     /// Whether a Rollback began this rollout.
     pub is_rollback: bool,

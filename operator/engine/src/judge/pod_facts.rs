@@ -13,7 +13,9 @@ use crate::{
 
 /// The longest message that is kept, because other programs write these messages.
 const MAX_MESSAGE: usize = 1024;
+/// The longest reason of a container's state that is kept.
 const MAX_REASON: usize = 64;
+/// How many of a pod's volumes are kept for messages.
 const MAX_VOLUMES: usize = 10;
 /// The values of a pod's `status.reason` that mean that something outside the pod ended it.
 const DISRUPTIONS: [&str; 6] =
@@ -31,6 +33,7 @@ impl PodFacts {
             name: metadata.name.clone().unwrap_or_default(),
             uid: metadata.uid.clone().unwrap_or_default(),
             is_new,
+            // Only the ReplicaSets show this, so the caller fills it in.
             is_previous: false,
             created: metadata.creation_timestamp.as_ref().map_or(Timestamp::MIN, |time| time.0),
             started: status.and_then(|status| status.start_time.as_ref()).map(|time| time.0),
@@ -83,12 +86,15 @@ fn containers(pod: &Pod) -> Vec<ContainerFacts> {
     init.chain(regular).collect()
 }
 
-fn find_condition<'c>(conditions: &'c [PodCondition], kind: &str) -> Option<&'c PodCondition> {
-    conditions.iter().find(|condition| condition.type_ == kind)
+fn find_condition<'c>(
+    conditions: &'c [PodCondition],
+    condition_type: &str,
+) -> Option<&'c PodCondition> {
+    conditions.iter().find(|condition| condition.type_ == condition_type)
 }
 
-fn has_status(conditions: &[PodCondition], kind: &str, status: &str) -> bool {
-    find_condition(conditions, kind).is_some_and(|condition| condition.status == status)
+fn has_status(conditions: &[PodCondition], condition_type: &str, status: &str) -> bool {
+    find_condition(conditions, condition_type).is_some_and(|condition| condition.status == status)
 }
 
 fn ready_changed(conditions: &[PodCondition]) -> Option<Timestamp> {
@@ -120,8 +126,8 @@ fn why_unschedulable(conditions: &[PodCondition]) -> Option<String> {
 fn images_hash(spec: &PodSpec) -> Option<u64> {
     let containers = spec.init_containers.iter().flatten().chain(&spec.containers);
     let mut images = containers.filter_map(|container| container.image.as_deref()).peekable();
-    images.peek()?;
-    Some(PodFacts::hash_images(images))
+    let has_images = images.peek().is_some();
+    if has_images { Some(PodFacts::hash_images(images)) } else { None }
 }
 
 fn describe_volumes(spec: &PodSpec) -> Vec<String> {

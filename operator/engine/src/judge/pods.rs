@@ -112,8 +112,10 @@ pub(crate) fn find_crash_loop(pods: &[PodFacts], limits: &RolloutLimits) -> Opti
 /// because its current run may still become ready. Only pods created since Belay's apply count,
 /// because the restarts of older pods may have had other causes.
 fn is_in_crash_loop(pod: &PodFacts, container: &ContainerFacts, limits: &RolloutLimits) -> bool {
+    let restarts_needed =
+        if container.running { CRASH_LOOP_RESTARTS + 1 } else { CRASH_LOOP_RESTARTS };
     container.problem() == Some(Problem::Crash)
-        && container.restarts >= CRASH_LOOP_RESTARTS + i32::from(container.running)
+        && container.restarts >= restarts_needed
         && pod.created >= limits.applied
 }
 
@@ -320,7 +322,8 @@ pub(super) fn last_replacement(pods: &[PodFacts], succeeded: Timestamp) -> Optio
 }
 
 /// Finds a Ready pod that has restarted too often, most recently after `succeeded`. Without a
-/// readiness probe, restarts never show in the workload's status.
+/// readiness probe, restarts never show in the workload's status. In a pod that was created after
+/// `succeeded`, only the followed containers count.
 pub(super) fn describe_restarting_pod(
     pods: &[PodFacts],
     succeeded: Timestamp,
@@ -331,7 +334,7 @@ pub(super) fn describe_restarting_pod(
         pod.ready
             && pod.created >= limits.applied
             && container.restarts >= CRASH_LOOP_RESTARTS
-            && stopped > Some(succeeded)
+            && stopped.is_some_and(|stopped| stopped > succeeded)
             && (limits.followed.contains(&container.name) || existed_before(pod, succeeded))
     });
 

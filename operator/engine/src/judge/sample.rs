@@ -53,7 +53,9 @@ impl PodSample {
 
     /// Whether there are pods and none fails. Among four or more, one may fail.
     pub(crate) fn serves(&self) -> bool {
-        let only_one_of_many_fails = self.failed == 1 && self.is_small_minority(0);
+        // Whatever the strategy allows, the one pod must be at most a quarter of all.
+        let max_unavailable = 0;
+        let only_one_of_many_fails = self.failed == 1 && self.is_small_minority(max_unavailable);
         self.pods > 0 && (self.failed == 0 || only_one_of_many_fails)
     }
 
@@ -61,6 +63,7 @@ impl PodSample {
     pub(crate) fn is_as_bad_as(&self, release: &Self) -> bool {
         let most_fail = self.failed.saturating_mul(2) > self.pods;
         let both_fail = self.failed > 0 && release.failed > 0;
+        // This compares `failed / pods` of both samples without dividing.
         let has_as_large_a_share =
             self.failed.saturating_mul(release.pods) >= release.failed.saturating_mul(self.pods);
         most_fail || (both_fail && has_as_large_a_share)

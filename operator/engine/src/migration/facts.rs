@@ -38,9 +38,10 @@ pub struct MigrationQuery {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MigrationFacts {
-    /// The answer to the latest query.
+    /// The latest query, with its answer.
     pub answer: Option<(MigrationQuery, Fact<MigrationObjects>)>,
     /// The latest write to a Job, if it was refused. It is lost with the process.
+    #[serde(rename = "refused")]
     pub refused: Option<RefusedJob>,
 }
 

@@ -19,7 +19,8 @@ use crate::{
 pub struct MigrationTags<'a> {
     /// The images that the group will run, the migrating member's first.
     pub images: &'a [&'a str],
-    /// Tags of earlier versions, each with the release's tag of the same form.
+    /// Tags of earlier versions, each followed by the release's tag of the same form, as in
+    /// `("1.4-alpine", "2.0-alpine")`.
     pub earlier: &'a [(&'a str, &'a str)],
 }
 
@@ -155,8 +156,8 @@ fn earlier_tag<'i>(old: &'i ImageRef, new_images: &'i [ImageRef]) -> Option<(&'i
     Some((old_tag, new.tag()?))
 }
 
-/// The release's image from the repository of `old` or a mirror of it, preferably of the same
-/// variant.
+/// The release's image from the repository of `old` or a mirror of it. One of the same variant is
+/// preferred, and among those, one from the very same repository.
 fn counterpart<'i>(old: &ImageRef, new_images: &'i [ImageRef]) -> Option<&'i ImageRef> {
     new_images
         .iter()

@@ -33,7 +33,7 @@ use crate::{
 
 /// Separates the group or target from the release in a Job's name.
 const JOB_INFIX: &str = "-migrate-";
-/// The longest part of a Job's name before [`JOB_INFIX`].
+/// The longest part of a Job's name before [`JOB_INFIX`], so that the whole name fits in a label.
 const MAX_STEM: usize = 32;
 /// How often a running Job is read. Jobs are not watched, so they cost nothing at rest.
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
@@ -103,6 +103,7 @@ pub struct Migration<'a> {
 
 /// The name of the Job for a version. All members of a group arrive at the same one.
 pub(crate) fn job_name(target: &TargetSettings, tag: &str, attempt: u32) -> String {
+    // The kind is hashed too, so that a group and a target of the same name get different Jobs.
     let (kind, name) = match &target.group {
         Some(group) => ("group", group.as_str()),
         None => ("target", target.target.as_str()),

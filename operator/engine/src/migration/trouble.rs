@@ -12,6 +12,7 @@ use crate::{
     workload::may_be_followed,
 };
 
+/// The longest description of a problem that is kept.
 const MAX_MESSAGE: usize = 500;
 /// The exit codes after SIGKILL and SIGTERM.
 const KILLED_EXIT_CODES: [i32; 2] = [137, 143];
@@ -105,7 +106,11 @@ fn has_ended(container: &ContainerFacts) -> bool {
 }
 
 fn describe_waiting(container: &ContainerFacts) -> Option<String> {
-    container.waiting.as_ref()?;
+    let is_waiting = container.waiting.is_some();
+    if !is_waiting {
+        return None;
+    }
+
     let (status, details) = container.summary()?;
     Some(format!("{} {status}: {details}", container.name))
 }
@@ -125,6 +130,7 @@ pub(super) fn describe_refusal(events: &[Event]) -> Option<String> {
     let attempts = events
         .iter()
         .filter(|event| is_created(event) || event.reason.as_deref() == Some("FailedCreate"));
+    // If a success and a failure have the same time, the success counts as the later one.
     let event = attempts.max_by_key(|event| (last_seen(event), is_created(event)))?;
     if is_created(event) {
         return None;

@@ -5,6 +5,7 @@
 
 use super::{Event, urgent_flags};
 
+/// How many events can wait for one webhook.
 const CAPACITY: usize = 1_000;
 /// This many events keep an ordinary message near 25 kB. Mattermost refuses requests above 300 kB.
 const EVENTS_PER_MESSAGE: usize = 100;

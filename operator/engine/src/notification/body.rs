@@ -93,7 +93,7 @@ fn lines_within(limit: usize, events: &[Event]) -> Vec<Line> {
     let mut omitted = BTreeMap::new();
     for (event, _) in ordered {
         let line = Line::for_event(event);
-        length += line.to_string().len() + 1;
+        length += line.to_string().len() + "\n".len();
         // The first event is shown however long it is.
         if lines.is_empty() || length + RESERVED_LENGTH <= limit {
             lines.push(line);

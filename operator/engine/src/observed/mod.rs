@@ -55,7 +55,7 @@ pub struct Observed {
     #[serde(default)]
     pub images: BTreeMap<String, Fact<ImageAnswer>>,
     /// The registry's responses to checks that ask only for the digest, by image reference.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(rename = "heads", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub heads: BTreeMap<String, Fact<ImageAnswer>>,
     /// The workload's pods. Needed only during a rollout.
     pub pods: Fact<Vec<PodFacts>>,
@@ -70,7 +70,7 @@ pub struct Observed {
     #[serde(rename = "surroundings")]
     pub neighbours: Fact<Neighbours>,
     /// Set if this process's last apply was refused. After a restart the apply is simply retried.
-    #[serde(default)]
+    #[serde(rename = "refused", default)]
     pub refused: Option<RefusedApply>,
     /// Set if this process's last pause write was refused or had no effect. After a restart the
     /// write is simply retried.
@@ -97,7 +97,7 @@ pub struct Automation {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub dry_runs: BTreeMap<String, Arc<DryRun>>,
     /// The updates that admission has denied since the last accepted apply, latest first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "denied", default, skip_serializing_if = "Vec::is_empty")]
     pub denied: Vec<RefusedApply>,
 }
 
@@ -137,7 +137,8 @@ pub struct PipelineFacts {
 pub struct TargetRecord {
     pub uid: String,
     pub status: TargetStatus,
-    /// The annotation `sightings`.
+    /// The annotation `sightings`, which says when Belay first saw each tag that waits for
+    /// `min-age`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sightings: Option<String>,
 }

@@ -13,6 +13,7 @@ pub struct Neighbours {
     /// An older workload with the same target name, as `Kind/name`.
     pub duplicate_of: Option<String>,
     /// An older workload that uses the same ScaledObject, as `Kind/name`.
+    #[serde(rename = "scaledObjectOf")]
     pub scaled_object_of: Option<String>,
     /// The Leases that other operators currently hold, as `NAMESPACE/NAME`.
     pub held_leases: Vec<String>,
@@ -22,10 +23,11 @@ pub struct Neighbours {
     /// namespace, and have not succeeded anywhere since.
     pub failed_elsewhere: Vec<String>,
     /// How accurate `rollouts_elsewhere` and `failed_elsewhere` are.
+    #[serde(rename = "accuracy")]
     pub accuracy: Accuracy,
     /// For each release tag of the same repository, one other target in the namespace that was
     /// rolled back from that tag.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(rename = "rolledBack", skip_serializing_if = "BTreeMap::is_empty")]
     pub rolled_back: BTreeMap<String, String>,
     #[serde(rename = "peers", skip_serializing_if = "Group::is_empty")]
     pub group: Arc<Group>,
@@ -48,8 +50,10 @@ pub struct Neighbours {
 pub enum Accuracy {
     #[default]
     Exact,
-    /// There are no more rollouts and failures than reported, but there may be fewer.
+    /// An estimate from the other targets' statuses. There are no more rollouts and failures than
+    /// reported, but there may be fewer.
     AtWorst,
+    /// Belay has updated another workload, but that has no status to estimate from.
     Unknown,
 }
 
@@ -79,6 +83,7 @@ pub enum Registries {
     /// There is an allow-list.
     Listed {
         /// The images of the target's Releases that the list forbids, as Belay applied them.
+        #[serde(rename = "refused")]
         refused: Vec<String>,
     },
 }

@@ -33,7 +33,9 @@ pub struct RefusedApply {
 }
 
 impl RefusedApply {
-    /// Counts how often in a row an apply was refused in this way, and brings `denied` up to date.
+    /// Builds the record of a refusal, and counts how often in a row the apply was refused in this
+    /// way. `last` is the previous refusal. `denied` lists the updates that admission has denied,
+    /// latest first, and is brought up to date.
     pub fn record(
         last: Option<&Self>,
         denied: &mut Vec<Self>,
@@ -54,6 +56,7 @@ impl RefusedApply {
         denied.retain(|old| old.release != refused.release);
         let is_update = attempt.is_none();
         if is_update && matches!(refused.cause, RefusalCause::Denied { .. }) {
+            // With the new entry, the list has room for the chosen version and all its fallbacks.
             denied.truncate(MAX_FALLBACKS);
             denied.insert(0, refused.clone());
         }

@@ -57,7 +57,7 @@ pub struct PauseKey {
     #[serde(default)]
     pub is_ours: bool,
     /// Whether another manager owns or co-owns it, or it has no owner.
-    #[serde(default)]
+    #[serde(rename = "isOthers", default)]
     pub is_others: bool,
 }
 

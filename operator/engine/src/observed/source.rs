@@ -69,14 +69,14 @@ pub enum ImageAnswer {
     },
     /// The tag names something that cannot run.
     NoImage {
+        /// Whether it is a Helm chart.
         is_chart: bool,
     },
+    /// The registry does not have the image.
     Missing,
     /// The image index exists, but the registry has none of the manifests that the nodes would pull
     /// from it.
-    ManifestMissing {
-        manifest: String,
-    },
+    ManifestMissing { manifest: String },
     /// The registry denied access.
     Denied {
         /// The pull secret that was used.
@@ -89,7 +89,7 @@ pub enum ImageAnswer {
     Throttled {
         until: Timestamp,
         /// Whether the request had no credential.
-        #[serde(default)]
+        #[serde(rename = "anonymous", default)]
         anonymous: bool,
     },
 }
@@ -117,8 +117,10 @@ pub struct ImageDetails {
     /// The OCI annotation or label `revision`.
     pub revision: Option<String>,
     /// The digests of an index's images. Some runtimes report one of these for a pod.
+    #[serde(rename = "members")]
     pub members: Vec<String>,
-    /// The manifests that the nodes would pull: some of the members, or the image's own digest.
+    /// The manifests that the nodes would pull: some of the index's, or the image's own digest.
+    #[serde(rename = "for_nodes")]
     pub for_nodes: Vec<String>,
 }
 

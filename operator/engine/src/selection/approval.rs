@@ -130,12 +130,14 @@ impl Gates<'_> {
 
             // The candidates are sorted, so the first of each kind is the highest.
             let size = self.update_size(candidate);
+            // Only `approval: all` holds a patch back, so that is the size of a patch.
+            let is_patch = size == Approval::All;
             let is_next_major = next_major == Some(major_version_of(candidate));
             let is_best_of_kind = seen_kinds.insert((size, is_next_major));
             let stays = if is_below_choice {
                 false
             } else if is_below_window {
-                is_best_of_kind && size == Approval::All
+                is_best_of_kind && is_patch
             } else if gate == Gate::Window || is_best_of_kind {
                 true
             } else if self.approval(candidate).is_some_and(|approval| approval.is_requested) {

@@ -27,6 +27,7 @@ impl Gates<'_> {
     /// first.
     pub(super) fn find_dead_end(&self, tags: &[Ranked<'_>]) -> Option<Obstacle> {
         let shape = self.running.shape.as_ref()?;
+        // An image without a tag means `latest`.
         let tag = limits::clip(self.context.running.image_tag.unwrap_or("latest"), MAX_IMAGE_TAG);
         let Some(version) = &self.running.rank.version else {
             return Some(Obstacle::Form(self.describe_missing_version(&tag)));
@@ -94,7 +95,7 @@ impl Gates<'_> {
         // Some projects give their releases only two numbers.
         let has_longer_tags =
             tags.iter().any(|listed| listed.mismatch == Some(Mismatch::Shape(Difference::Length)));
-        let (within, next) = match shape.count() {
+        let (short_tag, next) = match shape.count() {
             1 => (format!("{major}"), format!("{}.0.0", major.saturating_add(1))),
             2 if has_longer_tags => {
                 (format!("{major}.{minor}"), format!("{major}.{}.0", minor.saturating_add(1)))
@@ -103,10 +104,11 @@ impl Gates<'_> {
         };
 
         // The range must end before the next such tag, and contain an early or a late release
-        // within this one.
+        // within this one. `.1` and `.999` stand for those two releases.
         let contains =
             |text: &str| Version::parse(text).is_some_and(|version| range.contains(&version));
-        !contains(&next) && (contains(&format!("{within}.1")) || contains(&format!("{within}.999")))
+        !contains(&next)
+            && (contains(&format!("{short_tag}.1")) || contains(&format!("{short_tag}.999")))
     }
 
     /// Finds newer versions that exist only with another suffix than the running tag's.

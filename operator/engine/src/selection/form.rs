@@ -46,10 +46,11 @@ impl TagForm {
         settings: &TargetSettings,
     ) -> Self {
         if let Some(template) = &settings.tag_template {
-            let written = template.version_in(image_tag, &settings.tag_pattern);
-            let written = written.as_deref().unwrap_or(image_tag);
+            // The prefix is left out from now on if the running image's tag has left it out.
+            let in_image_tag = template.version_in(image_tag, &settings.tag_pattern);
+            let in_image_tag = in_image_tag.as_deref().unwrap_or(image_tag);
             let strips_prefix = version.and_then(TagParts::parse).is_some_and(|parts| {
-                !parts.product().is_empty() && !written.contains(parts.prefix)
+                !parts.product().is_empty() && !in_image_tag.contains(parts.prefix)
             });
             return Self { template: Ok(template.clone()), strips_prefix };
         }
@@ -83,6 +84,7 @@ impl TagForm {
     pub(super) fn for_image_tags(settings: &TargetSettings) -> Self {
         let template = match &settings.tag_template {
             Some(template) => Ok(template.clone()),
+            // Each tag is used as it is, which is the template `{tag}`.
             None => Placeholder::Tag.name().parse().map_err(|_| Ambiguity::Unknown),
         };
         Self { template, strips_prefix: false }
@@ -132,17 +134,25 @@ fn without_prefix(text: &str) -> &str {
 
 /// Where a release's version is in an image tag.
 pub(super) struct VersionPosition<'t> {
+    /// The part of the image tag before the version.
     before: &'t str,
     /// How the image tag spells the version.
     placeholder: Placeholder,
+    /// The length of the version in that spelling.
     pub(super) length: usize,
+    /// The part of the image tag after the version.
     pub(super) after: &'t str,
 }
 
 impl<'t> VersionPosition<'t> {
+    /// Looks for the version in each spelling that an image tag may have for it.
     pub(super) fn find(image_tag: &'t str, version: &str) -> Option<Self> {
+        // None of these placeholders reads the release's tag or its commit.
+        let release_tag = version;
+        let commit = None;
+
         for placeholder in [Placeholder::Version, Placeholder::Dashed, Placeholder::Base] {
-            let spelling = placeholder.value(version, version, None).unwrap_or_default();
+            let spelling = placeholder.value(release_tag, version, commit).unwrap_or_default();
             if spelling.is_empty() {
                 continue;
             }
@@ -187,12 +197,18 @@ fn is_main_version(before: &str, version: &str, after: &str) -> bool {
     let follows_a_version =
         count_dots(before) > 0 || before.trim_start_matches('v').starts_with(is_digit);
 
-    // Two dots mean a full version, such as `1.6.0`, which is rarely that of a base image.
     if follows_a_version {
-        count_dots(version) >= 2 && count_dots(before) < 2
+        // The first version in a tag is the application's, unless only the later one is full.
+        has_full_version(version) && !has_full_version(before)
     } else {
-        count_dots(version) > 0 || count_dots(after) < 2
+        // A single number gives way to a full version that follows it.
+        count_dots(version) > 0 || !has_full_version(after)
     }
+}
+
+/// Two dots mean a full version, such as `1.6.0`, which is rarely that of a base image.
+fn has_full_version(text: &str) -> bool {
+    count_dots(text) >= 2
 }
 
 /// Counts the dots that are between two digits.

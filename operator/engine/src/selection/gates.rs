@@ -31,18 +31,22 @@ pub(super) const MAX_IMAGE_TAG: usize = 128;
 /// A listed version, with what the gates need to know about it.
 pub(super) struct Ranked<'a> {
     pub(super) release: &'a ListedVersion,
+    /// Why it cannot follow the running version, whatever its number.
     pub(super) mismatch: Option<Mismatch>,
     pub(super) rank: Rank,
+    /// `None` if there is a mismatch, or if no image tag can be derived for it.
     pub(super) image_tag: Option<String>,
 }
 
 impl<'a> Ranked<'a> {
+    /// Ranks a release. `allowed` is the tag that the annotation `allow` names.
     pub(super) fn new(
         release: &'a ListedVersion,
         running: &RunningVersion,
         settings: &TargetSettings,
         allowed: Option<&str>,
     ) -> Self {
+        // The digest of a fixed tag can always follow the running one.
         if let Some(pinned_tag) = release.pinned_tag() {
             let rank = Rank::from_tag(&release.tag, &settings.tag_pattern, None);
             return Self { release, mismatch: None, rank, image_tag: Some(pinned_tag) };
@@ -270,7 +274,8 @@ impl Gates<'_> {
     fn check_contradiction(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         let is_later = candidate.rank.published > self.running.rank.published;
         let is_plain = candidate.rank.version.as_ref().is_some_and(|version| !version.has_suffix());
-        // npm's prerelease `1.6.0-1` looks like a build.
+        // npm's prerelease `1.6.0-1` looks like a build, and so sorts above `1.6.0`. If GitHub
+        // marks it as a prerelease, the plain version that follows it is an update all the same.
         if is_later && is_plain && self.running.is_marked_prerelease && !candidate.is_prerelease() {
             return None;
         }
@@ -298,9 +303,9 @@ impl Gates<'_> {
             return None;
         }
         let running = &self.running.rank;
-        let (own, version) = candidate.rank.comparable_versions(running)?;
+        let (own_version, running_version) = candidate.rank.comparable_versions(running)?;
         let is_older = candidate.rank.published? < running.published?;
-        if !is_older || own.major() == version.major() {
+        if !is_older || own_version.major() == running_version.major() {
             return None;
         }
 
@@ -312,6 +317,7 @@ impl Gates<'_> {
         Some(GateRefusal::new(Gate::Range, message).with_concern(Concern::MayBeNewer))
     }
 
+    /// Refuses a candidate for which no valid image tag can be derived.
     fn check_image_tag(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         if candidate.image_tag.is_some() && candidate.release.tag.chars().count() <= limits::TAG {
             return None;
@@ -352,7 +358,8 @@ impl Gates<'_> {
     }
 
     fn check_image_flaws(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
-        let (message, concern) = match self.context.flaws.get(candidate.image_tag.as_ref()?)? {
+        let image_tag = candidate.image_tag.as_ref()?;
+        let (message, concern) = match self.context.flaws.get(image_tag)? {
             ImageFlaw::NoImage(message) => (message, Concern::NoImage),
             ImageFlaw::Older(message) => (message, Concern::MayBeNewer),
         };
@@ -373,9 +380,13 @@ impl Gates<'_> {
             block.is_in_effect_at(self.context.now) && block.covers(tag, &candidate.rank, pattern)
         };
         let blocks = self.context.blocks.iter().filter(covers);
-        // The candidate is unblocked when the last of its blocks ends.
-        let block = blocks
-            .max_by_key(|block| (block.until.unwrap_or(Timestamp::MAX), block.from.tag == *tag))?;
+        // The candidate is unblocked when the last of its blocks ends. Among blocks that end
+        // together, its own explains most.
+        let block = blocks.max_by_key(|block| {
+            let end = block.until.unwrap_or(Timestamp::MAX);
+            let is_own = block.from.tag == *tag;
+            (end, is_own)
+        })?;
 
         if let Some(until) = block.until {
             selection.record_wait(WaitReason::BlockExpires, until);
@@ -425,14 +436,14 @@ impl Gates<'_> {
             return Some("the registry has not had its image for 1h".to_owned());
         }
 
-        let releases = self.context.releases;
-        let latest = releases.get(releases.latest.as_ref()?)?;
-        (latest.published? > candidate.release.published?).then(|| {
-            format!(
-                "the registry does not have its image, and {} is the latest release",
-                latest.tag
-            )
-        })
+        let latest = self.context.releases.latest_version()?;
+        if latest.published? <= candidate.release.published? {
+            return None;
+        }
+        Some(format!(
+            "the registry does not have its image, and {} is the latest release",
+            latest.tag
+        ))
     }
 }
 

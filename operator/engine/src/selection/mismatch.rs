@@ -57,6 +57,8 @@ impl Gates<'_> {
         let running = self.running_tag();
         let key = self.key(AnnotationKey::TagPattern);
         let versions = candidate.rank.comparable_versions(&self.running.rank);
+        // Only the tags of a registry need the shape of the running one.
+        let follows_registry = self.running.shape.is_some();
 
         if difference == Difference::Scheme {
             format!(
@@ -70,7 +72,7 @@ impl Gates<'_> {
                 "the number in its suffix may name another variant than {running}, which runs; in \
                  {key}, end with {{build}} if it counts builds, or else spell the suffix out"
             )
-        } else if self.running.shape.is_some() {
+        } else if follows_registry {
             format!(
                 "it has a different form from {running}, which runs; to follow such tags, set the \
                  image yourself once"
@@ -103,6 +105,7 @@ impl Gates<'_> {
 
         let may_be_newer = match difference {
             Difference::Commit | Difference::Unrelated => false,
+            // Versions of two schemes have no order, so only the times of publication can tell.
             Difference::Scheme => match (candidate.rank.published, self.running.rank.published) {
                 (Some(published), Some(running_published)) => published >= running_published,
                 _ => true,

@@ -147,7 +147,7 @@ pub struct Selection {
     pub unclear_note: Option<String>,
     /// A message that names the higher tags which are not images, such as Helm charts.
     pub no_images_note: Option<String>,
-    /// The earliest time at which a temporary gate opens, and the reason for the wait.
+    /// The reason and the end of the wait that ends first, such as for `min-age` or a block.
     pub next_opening: Option<(WaitReason, Timestamp)>,
     /// When the next window opens, if a candidate waits for it.
     pub window_opens: Option<Timestamp>,
@@ -169,8 +169,8 @@ impl Selected {
 pub enum Obstacle {
     /// This candidate cannot be compared with the running version.
     Order(Box<Candidate>),
-    /// The next image tag cannot be derived from the running one. The message names the annotation
-    /// to set.
+    /// The next image tag cannot be derived from the running one, or no tag can follow that. The
+    /// message names the annotation to set.
     Form(String),
     /// No tag can follow the running one, unless the publisher is still pushing them. The message
     /// names the annotation to set.

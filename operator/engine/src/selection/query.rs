@@ -155,17 +155,17 @@ impl SourceQuery {
             return None;
         };
 
-        let live = target.containers.first().and_then(|name| workload.image(name));
-        let live = live.unwrap_or_default();
+        let live_image = target.containers.first().and_then(|name| workload.image(name));
+        let live_image = live_image.unwrap_or_default();
         let query = match &target.repo {
             Source::Github(repo) => {
                 let annotated = workload.annotation(&settings.prefix, AnnotationKey::Release);
                 let wanted =
-                    wanted_releases(releases, live, annotated, &target, || latest(repo), now);
+                    wanted_releases(releases, live_image, annotated, &target, || latest(repo), now);
                 Self::Releases(ReleaseQuery { repo: repo.clone(), wanted })
             }
             Source::Registry(repository) => {
-                let image = asked_image(releases, live).parse::<ImageRef>().ok();
+                let image = asked_image(releases, live_image).parse::<ImageRef>().ok();
                 let tag = image.as_ref().and_then(ImageRef::tag).unwrap_or_default();
                 Self::Tags(TagQuery {
                     repository: repository.clone(),
@@ -183,11 +183,11 @@ impl SourceQuery {
     }
 }
 
-/// What a target that runs the `live` image needs of its GitHub repository. `annotated` is the
+/// What a target that runs `live_image` needs of its GitHub repository. `annotated` is the
 /// Release that the workload's annotation `release` names.
 fn wanted_releases<'r>(
     releases: impl IntoIterator<Item = &'r Release>,
-    live: &str,
+    live_image: &str,
     annotated: Option<&str>,
     target: &TargetSettings,
     latest: impl FnOnce() -> Option<ListedVersion>,
@@ -202,8 +202,8 @@ fn wanted_releases<'r>(
         };
     }
 
-    let RecordedTags { tags, live_tag } = recorded_tags(releases, live, annotated, target);
-    let image = live.parse::<ImageRef>().ok();
+    let RecordedTags { tags, live_tag } = recorded_tags(releases, live_image, annotated, target);
+    let image = live_image.parse::<ImageRef>().ok();
     let running =
         RunningImage { release_tag: live_tag, image_tag: image.as_ref().and_then(ImageRef::tag) };
 
@@ -234,22 +234,23 @@ fn unexplained_tag(running: RunningImage<'_>) -> Option<&str> {
     if running.release_tag.is_none() { running.image_tag } else { None }
 }
 
-/// The `live` image as Belay wrote it. Admission may have replaced its tag with a digest.
+/// `live_image` as Belay wrote it. Admission may have replaced its tag with a digest.
 fn asked_image<'i, 'r: 'i>(
     releases: impl IntoIterator<Item = &'r Release>,
-    live: &'i str,
+    live_image: &'i str,
 ) -> &'i str {
     let statuses = releases.into_iter().filter_map(|release| release.status.as_ref());
     let applied = statuses.filter_map(|status| {
-        let image = status.images.iter().find(|image| image.stored.as_deref() == Some(live))?;
+        let image =
+            status.images.iter().find(|image| image.stored.as_deref() == Some(live_image))?;
         let last_start = status.activations.last().map(|last| last.start_time.0);
         Some((last_start, image.asked.as_str()))
     });
 
     // If several Releases have this image, the one that ran last wins.
     match applied.max() {
-        Some((_, asked)) => asked,
-        None => live,
+        Some((_, image)) => image,
+        None => live_image,
     }
 }
 
@@ -263,7 +264,7 @@ struct RecordedTags<'r> {
 
 fn recorded_tags<'r>(
     releases: impl IntoIterator<Item = &'r Release>,
-    live: &str,
+    live_image: &str,
     annotated: Option<&str>,
     target: &TargetSettings,
 ) -> RecordedTags<'r> {
@@ -278,7 +279,7 @@ fn recorded_tags<'r>(
 
         let is_live = images(release)
             .iter()
-            .any(|image| image.stored.as_deref() == Some(live) || image.asked == live);
+            .any(|image| image.stored.as_deref() == Some(live_image) || image.asked == live_image);
         let is_named = annotated.is_some() && release.metadata.name.as_deref() == annotated;
         if (is_named && is_live) || open_activation(release).is_some() {
             tags.insert(tag.to_owned());
@@ -311,13 +312,16 @@ fn guess_release_tags(image_tag: &str, target: &TargetSettings) -> BTreeSet<Stri
     }
 
     let Some(parts) = TagParts::parse(image_tag) else {
+        // The tag has no version, but a commit in it may be the release's tag.
         let mut tags = possible_tags(image_tag, pattern, &TagTemplate::default());
         tags.extend(image_tag.split(SEPARATORS).find(|word| is_commit(word)).map(Into::into));
         return tags;
     };
 
-    // A suffix either belongs to the release or names a variant.
-    let versions = [parts.numbers, &image_tag[parts.prefix.len()..].replacen('_', "+", 1)];
+    // A suffix either belongs to the release or names a variant, so both are tried. An image tag
+    // cannot contain `+`, so its `_` may stand for that.
+    let with_suffix = image_tag[parts.prefix.len()..].replacen('_', "+", 1);
+    let versions = [parts.numbers, with_suffix.as_str()];
     versions.into_iter().flat_map(|version| [version.to_owned(), format!("v{version}")]).collect()
 }
 

@@ -41,6 +41,7 @@ pub struct RunningVersion {
 /// The reason why a release cannot follow the running one, whatever its version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mismatch {
+    /// Its tag does not match `tag-pattern`.
     Pattern,
     /// For example `cli-v3.0.0` while `v1.0.0` runs.
     Product,
@@ -97,23 +98,26 @@ impl RunningVersion {
             Some(tag) => Ok(Some(tag)),
             None => identify_release(image_tag, releases, settings),
         };
-        let tag = identified.as_ref().copied().unwrap_or_default();
+        let tag = match identified {
+            Ok(Some(tag)) => Some(tag),
+            Ok(None) | Err(_) => None,
+        };
 
         let release = tag.and_then(|tag| releases.get(tag));
         let mut is_marked_prerelease = release.is_some_and(|release| release.prerelease);
-        let mut text = tag.and_then(|tag| pattern.version_of(tag)).map(ToOwned::to_owned);
-        if text.is_none()
+        let mut version_text = tag.and_then(|tag| pattern.version_of(tag)).map(ToOwned::to_owned);
+        if version_text.is_none()
             && let Some(guess) = guess_version(image_tag, releases, settings)
         {
             is_marked_prerelease |= guess.is_marked_prerelease;
-            text = Some(guess.text);
+            version_text = Some(guess.text);
         }
 
         let form = match identified {
-            Ok(_) => TagForm::for_github(image_tag, text.as_deref(), settings),
+            Ok(_) => TagForm::for_github(image_tag, version_text.as_deref(), settings),
             Err(ambiguity) => TagForm::ambiguous(ambiguity),
         };
-        let version = text.as_deref().and_then(Version::find);
+        let version = version_text.as_deref().and_then(Version::find);
         let rank = Rank {
             version,
             published: release.and_then(|release| release.published),

@@ -25,6 +25,7 @@ pub(super) enum Scope {
     /// All recent releases, because the latest one is below the running one, or belongs to another
     /// product or variant.
     Recent,
+    /// Every listed version, because the annotations choose among them or the source is a registry.
     All,
 }
 

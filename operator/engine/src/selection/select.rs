@@ -21,6 +21,8 @@ use crate::{
 
 /// How many tags one note names.
 const TAGS_PER_NOTE: usize = 4;
+/// How many of the best candidates the status lists whatever their gates are.
+const ALWAYS_LISTED: usize = 4;
 
 /// The inputs of selection, apart from the settings.
 #[derive(Debug, Clone, Copy)]
@@ -319,14 +321,15 @@ enum Relevance {
 }
 
 /// Truncates the list to the length that a status allows. The chosen candidate stays, and those
-/// that may be updates take the place of those that are below the running version.
+/// that may be updates take the place of those that are below the running version. `has_concern`
+/// says for each candidate whether its refusal has a [`Concern`].
 fn truncate_candidates(selection: &mut Selection, has_concern: &[bool]) {
     let candidates = std::mem::take(&mut selection.candidates);
     let mut kept: Vec<_> = candidates.into_iter().enumerate().collect();
 
     kept.sort_by_key(|(index, candidate)| match candidate.gate {
         _ if selection.choice == Some(*index) => Relevance::Chosen,
-        _ if *index < TAGS_PER_NOTE => Relevance::PossibleUpdate,
+        _ if *index < ALWAYS_LISTED => Relevance::PossibleUpdate,
         Some(Gate::Pattern) if has_concern[*index] => Relevance::OtherForm,
         Some(Gate::Lower | Gate::Pattern) if !has_concern[*index] => Relevance::NoUpdate,
         Some(Gate::Outranked | Gate::Draft | Gate::Prerelease | Gate::Range) => Relevance::Excluded,

@@ -129,7 +129,7 @@ impl Shape {
     fn has_scheme_of(&self, tag: &Self) -> bool {
         // The build numbers can be compared only if everything before them is alike.
         let comparable = if self.has_length_of(tag) && self.suffix == tag.suffix {
-            usize::MAX
+            self.kinds.len()
         } else {
             self.count().min(tag.count())
         };

@@ -36,9 +36,16 @@ pub struct TagFilter {
     prereleases: bool,
     /// With `approval`, the running major and minor version. The highest update within each is
     /// kept, however many higher versions wait for approval.
-    running_numbers: Option<[u64; 2]>,
+    running_numbers: Option<MajorAndMinor>,
     /// How many extra tags to keep, to make up for those whose images turn out to be unusable.
     spare_tags: usize,
+}
+
+/// The first two numbers of a version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct MajorAndMinor {
+    major: u64,
+    minor: u64,
 }
 
 impl TagFilter {
@@ -52,7 +59,7 @@ impl TagFilter {
         let prereleases = settings.prereleases && range.is_some();
         let running_numbers = match running {
             Some(version) if settings.approval.is_some() => {
-                Some([version.number(0), version.number(1)])
+                Some(MajorAndMinor { major: version.number(0), minor: version.number(1) })
             }
             _ => None,
         };
@@ -64,6 +71,7 @@ impl TagFilter {
     /// number grows in steps, because each change of the filter lists the repository again.
     #[must_use]
     pub fn after_checks(self, checked: usize) -> Self {
+        // Each time that half a shortlist has been checked, a whole one is added.
         let steps = checked / (MAX_ELIGIBLE / 2);
         Self { spare_tags: (steps * MAX_ELIGIBLE).min(MAX_SPARE), ..self }
     }
@@ -80,10 +88,14 @@ struct VersionedTag {
 #[derive(Debug)]
 pub struct Shortlist<'f> {
     filter: &'f TagFilter,
+    /// The highest tags that the target may deploy.
     eligible: BTreeSet<VersionedTag>,
+    /// The highest prereleases and tags outside the range that it may not deploy.
     excluded: BTreeSet<VersionedTag>,
-    /// The highest eligible tags of the running major version, and of the running minor version.
-    highest_within: [Option<VersionedTag>; 2],
+    /// The highest eligible tag of the running major version.
+    highest_of_major: Option<VersionedTag>,
+    /// The highest eligible tag of the running minor version.
+    highest_of_minor: Option<VersionedTag>,
     /// The highest tags that would be eligible but for their shape.
     similar: BTreeMap<Difference, BTreeSet<VersionedTag>>,
 }
@@ -94,7 +106,8 @@ impl<'f> Shortlist<'f> {
             filter,
             eligible: BTreeSet::new(),
             excluded: BTreeSet::new(),
-            highest_within: [None, None],
+            highest_of_major: None,
+            highest_of_minor: None,
             similar: BTreeMap::new(),
         }
     }
@@ -130,18 +143,20 @@ impl<'f> Shortlist<'f> {
     /// Keeps an eligible tag if it is the highest of the running major or minor version.
     fn add_within_running(&mut self, version: &Version, tag: &str) {
         let Some(running) = self.filter.running_numbers else { return };
-        for (index, highest) in self.highest_within.iter_mut().enumerate() {
-            if version.number(index) != running[index] {
-                return;
-            }
-            let added = VersionedTag { version: version.clone(), tag: tag.to_owned() };
-            *highest = highest.take().max(Some(added));
+        if version.number(0) != running.major {
+            return;
+        }
+
+        keep_higher(&mut self.highest_of_major, version, tag);
+        if version.number(1) == running.minor {
+            keep_higher(&mut self.highest_of_minor, version, tag);
         }
     }
 
     /// The result, once every tag of the repository was added.
     pub fn finish(mut self) -> Versions {
-        self.eligible.extend(self.highest_within.into_iter().flatten());
+        self.eligible.extend(self.highest_of_major);
+        self.eligible.extend(self.highest_of_minor);
 
         // A tag of another shape is worth reporting only if its version is above every eligible
         // one.
@@ -155,4 +170,10 @@ impl<'f> Shortlist<'f> {
             kept.map(|kept| ListedVersion { tag: kept.tag.into(), ..ListedVersion::default() });
         Versions { items: items.collect(), ..Versions::default() }
     }
+}
+
+/// Replaces `highest` with this tag, if the tag is higher or `highest` is empty.
+fn keep_higher(highest: &mut Option<VersionedTag>, version: &Version, tag: &str) {
+    let added = VersionedTag { version: version.clone(), tag: tag.to_owned() };
+    *highest = highest.take().max(Some(added));
 }

@@ -1,7 +1,7 @@
 //! Estimates whether a target has an update, before its Releases are known.
 //!
-//! After a start, the operator uses that to let such targets start before it has listed all
-//! Releases.
+//! After a restart, listing all Releases takes a while. The operator uses this estimate to let
+//! targets with an update go ahead before that list is complete.
 
 use std::collections::BTreeMap;
 
@@ -36,13 +36,14 @@ pub fn has_update(
 
     let live = target.containers.first().and_then(|name| workload.image(name));
     let live = live.and_then(|image| image.parse::<ImageRef>().ok());
-    let digest = live.as_ref().and_then(|image| target.repo.pinned_version(image));
+    // For a fixed tag, the running version is the digest that the image is pinned to.
+    let pinned_version = live.as_ref().and_then(|image| target.repo.pinned_version(image));
     let context = SelectionContext {
         releases,
         prefix: &settings.prefix,
         namespace: None,
         running: RunningImage {
-            release_tag: digest.as_deref(),
+            release_tag: pinned_version.as_deref(),
             image_tag: live.as_ref().and_then(ImageRef::tag),
         },
         blocks: &[],

@@ -42,17 +42,20 @@ pub struct WorkloadFacts {
     pub deleting: bool,
     /// All annotations except kubectl's copy of the manifest, which may be large.
     pub annotations: BTreeMap<String, String>,
-    /// Whether only its pod template says what to follow. If its annotation `copies` is `lost`,
-    /// `annotations` includes the settings from there.
-    #[serde(default)]
+    /// Whether only its pod template says what to follow. The post-renderer copies the settings
+    /// from there to the workload's own annotations, and an upgrade without it removes the copies.
+    /// If the annotation `copies` is `lost`, `annotations` includes the pod template's settings.
+    #[serde(rename = "lacksCopies", default)]
     pub lacks_copies: bool,
     /// The managers that own its `release` annotation.
     #[serde(rename = "annotationHeldBy", default)]
     pub annotation_owners: Vec<FieldOwner>,
+    /// Its last `kubectl rollout undo`, if `managedFields` show one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<Box<Undo>>,
     /// The containers of its pod template, init containers first.
     pub containers: Vec<ContainerState>,
+    /// The containers to which the operator last applied an image.
     #[serde(default)]
     pub applied: AppliedContainers,
     /// When Helm last changed any of its fields.
@@ -145,6 +148,7 @@ impl WorkloadFacts {
             .filter(|(key, _)| *key != LAST_APPLIED)
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect();
+        // The key without its name is the prefix of Belay's annotations, with its slash.
         let prefix = release_key.trim_end_matches(AnnotationKey::Release.as_str());
         let lacks_copies = recover_pod_settings(object, prefix, &mut annotations);
         let release_path = FieldPath::of_fields(["metadata", "annotations", release_key]);
@@ -198,13 +202,13 @@ impl WorkloadFacts {
 
         let mut parsed = parse_annotations(&settings.prefix, workload, features);
         if self.lacks_copies
-            && let ParsedAnnotations::Followed { settings: config, .. } = &mut parsed
+            && let ParsedAnnotations::Followed { settings: target, .. } = &mut parsed
         {
             let problem = "only the pod template has it, as after a Helm upgrade without the \
                            post-renderer, so updates have stopped; upgrade again with \
                            --post-renderer belay";
             let key = settings.prefix.key(AnnotationKey::Repo);
-            config.gate_problems.push(AnnotationProblem::new(key, None, problem));
+            target.gate_problems.push(AnnotationProblem::new(key, None, problem));
         }
         parsed
     }

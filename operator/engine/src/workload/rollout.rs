@@ -100,17 +100,19 @@ impl WorkloadObject {
         // present is in effect.
         let configured =
             strategy.rolling_update.as_ref().and_then(|update| update.max_unavailable.as_ref());
-        let at_once =
+        // It is rounded down to whole pods, and is at least one.
+        let max_unavailable =
             self.hundredths_of_a_pod(configured).map_or(1, |hundredths| (hundredths / 100).max(1));
+
         // Pods that a scale-out has not created yet do not count as unavailable.
-        let needed = counts.wanted.min(counts.replicas).saturating_sub(at_once).max(1);
+        let needed = counts.wanted.min(counts.replicas).saturating_sub(max_unavailable).max(1);
         let available = counts.wanted == 0 || counts.available >= needed;
         let grace = self.spec.pod().and_then(|pod| pod.termination_grace_period_seconds);
 
         RolloutFacts {
             // Such a strategy holds a rollout as `spec.paused` does, so no deadline may run.
             paused: unsupported.is_some(),
-            max_unavailable: if is_recreated { 0 } else { at_once },
+            max_unavailable: if is_recreated { 0 } else { max_unavailable },
             recreates: is_recreated,
             availability: Some(Availability { available, since: self.status_written() }),
             kind: KindFacts::StatefulSet(StatefulSetFacts {
@@ -142,8 +144,8 @@ impl WorkloadObject {
         Some(format!("spec.updateStrategy.rollingUpdate.partition is {partition}"))
     }
 
-    fn condition(&self, kind: &str) -> Option<&DeploymentCondition> {
-        self.status.conditions.as_ref()?.iter().find(|condition| condition.type_ == kind)
+    fn condition(&self, condition_type: &str) -> Option<&DeploymentCondition> {
+        self.status.conditions.as_ref()?.iter().find(|condition| condition.type_ == condition_type)
     }
 
     /// The `maxUnavailable` of a Deployment, as its controller computes it: rounded down, but 1 if
@@ -152,11 +154,11 @@ impl WorkloadObject {
         let update = self.spec.strategy.rolling_update.as_ref()?;
         let pods = self.hundredths_of_a_pod(update.max_unavailable.as_ref())? / 100;
         let allows_no_surge = self.hundredths_of_a_pod(update.max_surge.as_ref()) == Some(0);
-        let least = i32::from(allows_no_surge);
-        Some(pods.max(least))
+        if allows_no_surge { Some(pods.max(1)) } else { Some(pods.max(0)) }
     }
 
-    /// A number of pods or a percentage of the replicas, in hundredths of a pod.
+    /// A number of pods or a percentage of the replicas, in hundredths of a pod. Nothing is rounded
+    /// in that unit, so a small percentage can still be told from zero.
     fn hundredths_of_a_pod(&self, value: Option<&IntOrString>) -> Option<i32> {
         match value? {
             IntOrString::Int(pods) => pods.checked_mul(100),

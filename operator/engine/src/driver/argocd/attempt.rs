@@ -84,15 +84,19 @@ impl Attempt<'_> {
         }
 
         let Syncs { application, wanted, baseline, .. } = self.syncs;
+        // The baseline has only the revisions that Belay changes. The others were right already.
         let mut original = wanted.clone();
         original.extend(baseline.revisions.clone());
-        let is_original = has_revisions(&application["spec"], &original);
+        if !has_revisions(&application["spec"], &original) {
+            return true;
+        }
 
-        // A sync of the Release proves that the patch took effect, even if its response was lost.
-        !is_original || baseline.was_set || self.has_begun()
+        // The spec has the original revisions. If Belay's patch took effect, somebody has put them
+        // back. A sync of the Release proves that it did, even if its response was lost.
+        baseline.was_set || self.has_begun()
     }
 
-    /// Returns `spec.syncPolicy.automated` if it is enabled.
+    /// Returns `spec.syncPolicy.automated` if it is enabled, which it is unless it says otherwise.
     fn automated(&self) -> Option<&Value> {
         let automated = &self.syncs.application["spec"]["syncPolicy"]["automated"];
         let is_enabled = automated.is_object() && automated["enabled"] != false;
@@ -138,6 +142,7 @@ impl Attempt<'_> {
         };
 
         let ApplicationSync { application, namespace, .. } = self.application_sync;
+        // An empty namespace means Argo CD's own, and the command then takes the bare name.
         let name = format!("{namespace}/{application}");
         let command = format!("argocd app terminate-op {}", name.trim_start_matches('/'));
 

@@ -20,7 +20,9 @@ use self::{
     },
     syncs::{Syncs, history_id},
 };
-use super::{DeployState, DriverAnswer, DriverRequest, InvalidOptions, Journal, ResolvedRollback};
+use super::{
+    DeployState, DriverAnswer, DriverRequest, InvalidOptions, Journal, MAX_DETAIL, ResolvedRollback,
+};
 use crate::json::{list, text};
 
 const APP_NAME: &str = "argocd_app_name";
@@ -146,7 +148,7 @@ impl ApplicationSync {
             400 if detail.contains("unable to resolve") => answer,
             403 if detail.contains("sync window") => DriverAnswer::new(
                 DeployState::Pending,
-                format!("{operation}: {detail:.500}; Belay waits for it"),
+                format!("{operation}: {detail:.MAX_DETAIL$}; Belay waits for it"),
             ),
             _ => answer.into_retry(),
         }
@@ -230,6 +232,7 @@ impl ApplicationSync {
         let mut patch = vec![test_operation(&consent_path, &json!(value))];
         for (index, source) in sources(spec).iter().enumerate() {
             let Some(id) = revisions.get(&index) else { continue };
+            // An Application has either the list `sources` or a single `source`.
             let path = match list(&spec["sources"]) {
                 [] => "/spec/source".to_owned(),
                 _ => format!("/spec/sources/{index}"),

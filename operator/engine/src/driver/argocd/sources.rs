@@ -165,6 +165,7 @@ fn normalize_url(url: &str) -> String {
     let url = url.trim_end_matches('/');
     let url = url.strip_suffix(".git").unwrap_or(url);
 
+    // Git's short syntax for SSH is that of `scp`: `git@github.com:acme/web`.
     let is_scp = url.split_once('@').is_some_and(|(user, _)| !user.contains(['/', ':']));
     match url.strip_prefix("ssh://") {
         Some(rest) => rest.to_owned(),

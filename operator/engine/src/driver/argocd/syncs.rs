@@ -78,17 +78,17 @@ impl<'a> Syncs<'a> {
     fn last_deploys_release(&self) -> bool {
         let operation = self.operation();
         let result = &self.operation_state()["syncResult"];
-        let asked = &operation["sync"];
-        let sync = if sources(result).is_empty() { asked } else { result };
+        let requested = &operation["sync"];
+        let sync = if sources(result).is_empty() { requested } else { result };
         // Belay's own request is a full sync and names no sources, so it counts even before its
         // result lists them.
         if self.is_marked() {
             return sources(sync).is_empty() || has_revisions(sync, self.wanted);
         }
 
-        let is_dry_run = asked["dryRun"] == true;
-        let is_partial =
-            !list(&asked["resources"]).is_empty() && operation["initiatedBy"]["automated"] != true;
+        let is_dry_run = requested["dryRun"] == true;
+        let is_partial = !list(&requested["resources"]).is_empty()
+            && operation["initiatedBy"]["automated"] != true;
         !is_dry_run && !is_partial && self.is_of_release(sync)
     }
 
@@ -103,7 +103,8 @@ impl<'a> Syncs<'a> {
     /// Returns the full syncs that succeeded since the baseline, oldest first.
     fn history(&self) -> impl Iterator<Item = &'a Value> {
         let since = self.baseline.last_history;
-        list(&self.status()["history"]).iter().filter(move |entry| Some(history_id(entry)) > since)
+        let entries = list(&self.status()["history"]);
+        entries.iter().filter(move |entry| since.is_none_or(|since| history_id(entry) > since))
     }
 
     /// Whether any sync of the Release started during this attempt.

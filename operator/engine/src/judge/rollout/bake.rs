@@ -34,6 +34,7 @@ struct Disruption {
 }
 
 impl Judge<'_> {
+    /// Judges a rollout whose new pods were all available at the time `succeeded`.
     pub(super) fn judge_after_success(
         &self,
         progress: &Progress,
@@ -45,11 +46,11 @@ impl Judge<'_> {
             return self.judge_bake(progress, succeeded);
         }
 
-        let known = self.known_pods();
+        let known_pods = self.known_pods();
         // Somebody has changed the pod template, and the release's own pods still serve, so only
         // that change can be failing. A rollback would keep the change, and take the working pods
         // away.
-        if pods::earlier_template_serves(known) && !self.is_degraded(&progress) {
+        if pods::earlier_template_serves(known_pods) && !self.is_degraded(&progress) {
             let interrupted =
                 Progress { bake_since: None, bake_total: None, broken_since: None, ..progress };
             return self.judge_bake(interrupted, succeeded);
@@ -57,9 +58,9 @@ impl Judge<'_> {
 
         // A few failing pods only interrupt the bake. Their node may be the cause, and if the
         // release is, more will follow.
-        let only_few_fail = pods::only_few_fail(known, succeeded, self.facts.max_unavailable);
+        let only_few_fail = pods::only_few_fail(known_pods, succeeded, self.facts.max_unavailable);
         if !only_few_fail
-            && let Some(message) = pods::describe_restarting_pod(known, succeeded, self.limits)
+            && let Some(message) = pods::describe_restarting_pod(known_pods, succeeded, self.limits)
         {
             return failed(progress, RolloutFailure::new(HealthyReason::BakeFailed, message));
         }
@@ -78,7 +79,7 @@ impl Judge<'_> {
         }
 
         if !only_few_fail
-            && let Some(message) = pods::evidence_against(known, succeeded, self.limits)
+            && let Some(message) = pods::evidence_against(known_pods, succeeded, self.limits)
         {
             let broken_since = progress.broken_since.get_or_insert(Time(self.now)).0;
             if self.now >= time::after(broken_since, self.limits.early_failure_after) {
@@ -213,11 +214,11 @@ impl Judge<'_> {
     }
 
     fn disruption(&self, progress: &Progress, succeeded: Timestamp) -> Option<Disruption> {
-        let known = self.known_pods();
+        let known_pods = self.known_pods();
         // The cluster is not the cause if no pod is missing, or if one shows that the release is
         // broken.
         if self.is_success(progress)
-            || pods::evidence_against(known, succeeded, self.limits).is_some()
+            || pods::evidence_against(known_pods, succeeded, self.limits).is_some()
         {
             return None;
         }
@@ -229,12 +230,12 @@ impl Judge<'_> {
             return Some(Disruption { reason: kind.healthy_reason(), cause: message });
         }
 
-        let cause = match pods::explain_unready(known, self.limits) {
+        let cause = match pods::explain_unready(known_pods, self.limits) {
             Some(unready) if unready.never_started => unready.cause,
             // The release has started in this pod, so it may be why the pod is not ready.
             Some(_) => return None,
             None => {
-                let lost = known.iter().find(|pod| pod.is_new && pod.disrupted)?;
+                let lost = known_pods.iter().find(|pod| pod.is_new && pod.disrupted)?;
                 format!("pod {} was evicted, or its node is lost", lost.name)
             }
         };

@@ -88,6 +88,7 @@ impl Judge<'_> {
         self.facts.available < promised.max(1)
     }
 
+    /// Whether all pods are new, and enough of them are available.
     fn is_success(&self, progress: &Progress) -> bool {
         let facts = self.facts;
         let needed = self.needed_pods(progress);

@@ -25,6 +25,7 @@ use crate::{
     workload::facts::WorkloadFacts,
 };
 
+/// The longest `cause` of an event.
 const MAX_CAUSE: usize = 500;
 
 /// The target that a write belongs to.
@@ -89,7 +90,10 @@ impl NotifiedTarget<'_> {
 
     fn release_notes(&self, release: &Release) -> Option<String> {
         // A pipeline may record a commit, which has no release notes.
-        self.workload?;
+        let is_from_pipeline = self.workload.is_none();
+        if is_from_pipeline {
+            return None;
+        }
 
         let revision = revision(release)?;
         if revision.type_.as_deref() != Some("github") {

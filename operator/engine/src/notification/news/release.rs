@@ -198,6 +198,7 @@ impl NotifiedTarget<'_> {
         };
         let placeholders = Placeholders { candidate: Some(tag(after)), ..self.placeholders() };
         let steps = Explanation::from_reason(Gate::Approval).commands_for(&placeholders);
+        // These steps neither lift a block nor ask for a new release, so they need no status.
         Some(self.advise(event, &TargetStatus::default(), steps))
     }
 
@@ -224,7 +225,8 @@ impl NotifiedTarget<'_> {
 
     fn availability_event(&self, before: &Release, after: &Release) -> Option<Event> {
         let available = condition(after, AVAILABLE)?;
-        let kind = match (is_unavailable(before), available.status.as_str()) {
+        let was_unavailable = is_unavailable(before);
+        let kind = match (was_unavailable, available.status.as_str()) {
             (false, "False") => EventKind::Unavailable,
             (true, "True") => EventKind::Available,
             _ => return None,

@@ -143,11 +143,16 @@ impl NotifiedTarget<'_> {
         }
 
         // An event needs a condition, but this one takes neither its reason nor a cause from it.
-        let ready = after.conditions.first()?;
+        let any_condition = after.conditions.first()?;
         Some(Event {
             reason: PassiveReason::Observed.as_str().to_owned(),
             release_notes: self.notes_of_chosen_candidate(after),
-            ..self.event(EventKind::Offered, running_tag(after), wanted.tag.as_deref(), ready)
+            ..self.event(
+                EventKind::Offered,
+                running_tag(after),
+                wanted.tag.as_deref(),
+                any_condition,
+            )
         })
     }
 
@@ -178,7 +183,8 @@ fn new_note<'s>(
     find(&after.conditions, note.as_str())
 }
 
-/// A stall that began, changed its reason or ended, with its condition.
+/// Finds a stall that began, changed its reason or ended. Returns `Stalled` with the new condition,
+/// or `Resumed` with the old one.
 fn stall_change<'c>(
     condition_type: &str,
     before: &'c [Condition],
