@@ -1,4 +1,4 @@
-//! The annotation `held-by`, which says who set a hold or a freeze, when and why.
+//! Holds and freezes: whether one is set, and who set it, when and why.
 
 use std::fmt;
 
@@ -10,7 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{annotations::annotation, text};
 
-/// The annotation's value, which is a stored format.
+/// Whether this value of the annotation `hold` stops updates. Every value does, except `false`.
+pub fn stops_updates(hold: &str) -> bool {
+    hold != "false"
+}
+
+/// The value of `held-by`, which is a stored format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoldRecord {
     /// The value of `hold` that it is about.

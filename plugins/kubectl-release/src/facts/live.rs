@@ -9,7 +9,7 @@ use belay_api::{
 };
 use belay_engine::{
     annotations::{self, ContainerName, Source},
-    hold::HoldRecord,
+    hold::{HoldRecord, stops_updates},
     image::ImageRef,
     version::{TagPattern, VersionId},
     workload::{AppliedContainers, ContainerChoice, WorkloadKind, WorkloadObject},
@@ -141,7 +141,7 @@ impl LiveWorkload {
 
     /// Returns the value of the workload's `hold`, unless that is `false`, which holds nothing.
     pub fn hold(&self, prefix: &AnnotationPrefix) -> Option<&str> {
-        self.annotation(prefix, AnnotationKey::Hold).filter(|hold| *hold != "false")
+        self.annotation(prefix, AnnotationKey::Hold).filter(|hold| stops_updates(hold))
     }
 
     /// Whether the workload itself is on hold. A freeze of its namespace does not count.

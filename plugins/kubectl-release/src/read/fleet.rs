@@ -12,6 +12,7 @@ use super::{
     api::{api_resource, is_bad_request, workload_resource},
     fact::{Fact, UnknownReason},
     lease::Operators,
+    namespaced_name::NamespacedName,
     object::Object,
 };
 use crate::{
@@ -51,6 +52,21 @@ impl ListedTarget {
     pub fn live(&self) -> Option<&LiveWorkload> {
         self.live.value()?.as_ref()
     }
+
+    fn workload_name(&self) -> Option<NamespacedName> {
+        let name = self.status()?.workload.as_ref()?.name.clone();
+        Some(NamespacedName { namespace: self.target.value.namespace().unwrap_or_default(), name })
+    }
+
+    fn helm_release_name(&self) -> Option<NamespacedName> {
+        let annotations = &self.live()?.annotations;
+        let name = annotations.get(RELEASE_NAME)?.clone();
+        let namespace = match annotations.get(RELEASE_NAMESPACE) {
+            Some(namespace) => namespace.clone(),
+            None => self.target.value.namespace().unwrap_or_default(),
+        };
+        Some(NamespacedName { namespace, name })
+    }
 }
 
 /// The targets of a namespace or of the cluster.
@@ -83,34 +99,6 @@ pub enum Depth {
     Workload,
     /// Also the image in the workload's chart.
     Chart,
-}
-
-/// Identifies a workload among those of its kind, or a Helm release.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct NamespacedName {
-    namespace: String,
-    name: String,
-}
-
-impl NamespacedName {
-    fn of_object(object: &DynamicObject) -> Self {
-        Self { namespace: object.namespace().unwrap_or_default(), name: object.name_any() }
-    }
-
-    fn of_workload(listed: &ListedTarget) -> Option<Self> {
-        let name = listed.status()?.workload.as_ref()?.name.clone();
-        Some(Self { namespace: listed.target.value.namespace().unwrap_or_default(), name })
-    }
-
-    fn of_helm_release(listed: &ListedTarget) -> Option<Self> {
-        let annotations = &listed.live()?.annotations;
-        let name = annotations.get(RELEASE_NAME)?.clone();
-        let namespace = match annotations.get(RELEASE_NAMESPACE) {
-            Some(namespace) => namespace.clone(),
-            None => listed.target.value.namespace().unwrap_or_default(),
-        };
-        Some(Self { namespace, name })
-    }
 }
 
 impl Cluster {
@@ -179,7 +167,8 @@ impl Cluster {
         // the selector.
         let mut matching_by_kind = BTreeMap::new();
         for kind in WorkloadKind::FOLLOWABLE {
-            if targets.iter().filter_map(workload_of).any(|(used, _)| used == kind.as_str()) {
+            if targets.iter().filter_map(workload_of).any(|workload| workload.kind == kind.as_str())
+            {
                 let listed = self.list_all(&workload_resource(kind), namespace, selector).await?;
                 let matching: BTreeSet<_> = listed.iter().map(NamespacedName::of_object).collect();
                 matching_by_kind.insert(kind.as_str(), matching);
@@ -224,7 +213,7 @@ impl Cluster {
 
         let mut reads = Vec::new();
         for ((api_version, kind), targets) in &by_kind {
-            let wanted = targets.iter().filter_map(|listed| NamespacedName::of_workload(listed));
+            let wanted = targets.iter().filter_map(|listed| listed.workload_name());
             reads.push(self.read_workloads_of_kind(api_version, kind, namespace, wanted.collect()));
         }
         let results = join_all(reads).await;
@@ -233,7 +222,7 @@ impl Cluster {
             for listed in targets {
                 listed.live = match &result {
                     Ok(objects) => {
-                        let key = NamespacedName::of_workload(listed);
+                        let key = listed.workload_name();
                         let object = key.and_then(|key| objects.get(&key));
                         let prefix = prefix_of(&listed.target.value, prefix);
                         Fact::Known(object.map(|object| LiveWorkload::from_object(object, &prefix)))
@@ -248,7 +237,7 @@ impl Cluster {
     async fn read_charts(&self, targets: &mut [ListedTarget], prefix: Option<&AnnotationPrefix>) {
         let mut by_release: BTreeMap<_, Vec<&mut ListedTarget>> = BTreeMap::new();
         for listed in targets {
-            if let Some(release) = NamespacedName::of_helm_release(listed) {
+            if let Some(release) = listed.helm_release_name() {
                 by_release.entry(release).or_default().push(listed);
             }
         }
@@ -299,17 +288,24 @@ pub fn prefix_of(target: &ReleaseTarget, flag: Option<&AnnotationPrefix>) -> Ann
     recorded.and_then(|prefix| prefix.parse().ok()).unwrap_or_default()
 }
 
-/// The kind and name of a ReleaseTarget's workload.
-pub fn workload_of(target: &DynamicObject) -> Option<(&str, &str)> {
+/// Identifies a workload within its namespace.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct WorkloadName<'a> {
+    pub kind: &'a str,
+    pub name: &'a str,
+}
+
+/// The workload that a ReleaseTarget's status names.
+pub fn workload_of(target: &DynamicObject) -> Option<WorkloadName<'_>> {
     let workload = &target.data["status"]["workload"];
-    Some((workload["kind"].as_str()?, workload["name"].as_str()?))
+    Some(WorkloadName { kind: workload["kind"].as_str()?, name: workload["name"].as_str()? })
 }
 
 fn has_workload_in(
     target: &DynamicObject,
     workloads_by_kind: &BTreeMap<&str, BTreeSet<NamespacedName>>,
 ) -> bool {
-    let Some((kind, name)) = workload_of(target) else { return false };
+    let Some(WorkloadName { kind, name }) = workload_of(target) else { return false };
     let namespace = target.namespace().unwrap_or_default();
     let workload = NamespacedName { namespace, name: name.to_owned() };
     workloads_by_kind.get(kind).is_some_and(|workloads| workloads.contains(&workload))

@@ -13,23 +13,20 @@ use kube::{
 };
 use serde::Deserialize as _;
 
-use super::api::api_resource;
+use super::{NamespacedName, api::api_resource};
 use crate::{Cluster, Error};
 
 impl Cluster {
-    /// Returns the namespace and name of each Helm release in one namespace, or in all.
+    /// Lists the Helm releases in one namespace, or in all.
     pub async fn list_helm_releases(
         &self,
         namespace: Option<&str>,
-    ) -> Result<BTreeSet<(String, String)>, Error> {
+    ) -> Result<BTreeSet<NamespacedName>, Error> {
         let params = ListParams::default().labels("owner=helm,status in (deployed,failed)");
         let (api, resource) = self.helm_storage(namespace)?;
         let records = self.request(&format!("list {resource}"), api.list_metadata(&params)).await?;
 
-        Ok(records
-            .iter()
-            .filter_map(|record| Some((record.namespace()?, record.labels().get("name")?.clone())))
-            .collect())
+        Ok(records.iter().filter_map(NamespacedName::of_helm_record).collect())
     }
 
     /// Reads a release's newest record, and the deployed one if that is different. A record stored

@@ -5,9 +5,12 @@ use std::collections::BTreeSet;
 use belay_api::{AnnotationPrefix, shell::quote};
 use belay_render_rules::record::Record;
 use futures::{StreamExt as _, stream};
-use kube::ResourceExt as _;
 
-use super::{fleet::workload_of, snapshot::SnapshotParts};
+use super::{
+    NamespacedName,
+    fleet::{WorkloadName, workload_of},
+    snapshot::SnapshotParts,
+};
 use crate::{
     Cluster, Error, ErrorClass,
     facts::{
@@ -48,11 +51,12 @@ impl Cluster {
         for namespace in namespaces {
             for target in self.list_targets(Some(&namespace), None).await? {
                 let is_in_release = containers.iter().any(|container| {
-                    let workload = (container.kind.as_str(), container.workload.as_str());
+                    let workload =
+                        WorkloadName { kind: &container.kind, name: &container.workload };
                     container.namespace == namespace && workload_of(&target) == Some(workload)
                 });
                 if is_in_release {
-                    targets.push((namespace.clone(), target.name_any()));
+                    targets.push(NamespacedName::of_object(&target));
                 }
             }
         }
@@ -60,7 +64,7 @@ impl Cluster {
         let parts = SnapshotParts { releases: true, lease: true, ..SnapshotParts::default() };
         let reads: Vec<_> = targets
             .iter()
-            .map(|(namespace, name)| self.read_snapshot(namespace, name, parts))
+            .map(|target| self.read_snapshot(&target.namespace, &target.name, parts))
             .collect();
         let snapshots: Vec<_> = stream::iter(reads).buffered(CONCURRENCY).collect().await;
         Installation::new(record, chart, containers, &snapshots, prefix)

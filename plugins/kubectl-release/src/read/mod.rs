@@ -10,6 +10,7 @@ mod helm_records;
 pub mod helm_release;
 mod installation;
 pub mod lease;
+mod namespaced_name;
 mod object;
 mod operator;
 mod records;
@@ -20,6 +21,7 @@ pub mod unsupported;
 
 pub use self::{
     fact::{Fact, UnknownReason},
+    namespaced_name::NamespacedName,
     object::Object,
     snapshot::{Snapshot, SnapshotParts},
 };

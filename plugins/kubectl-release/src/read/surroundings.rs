@@ -2,7 +2,9 @@
 //! other workloads there. They only add advice, so what the user may not read is left out.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
-use belay_engine::{migration::JOB_LABEL, stored::job_in, workload::WorkloadKind};
+use belay_engine::{
+    hold::stops_updates, migration::JOB_LABEL, stored::job_in, workload::WorkloadKind,
+};
 use futures::{future::join_all, join};
 use k8s_openapi::api::{
     autoscaling::v2::HorizontalPodAutoscaler,
@@ -86,7 +88,7 @@ impl Cluster {
         let object = self.get(&api_resource::<Namespace>(), None, namespace).await.ok()?;
         let annotations = object.and_then(|object| object.metadata.annotations).unwrap_or_default();
         let hold = annotations.get(&prefix.key(AnnotationKey::Hold));
-        Some(hold.is_some_and(|hold| hold != "false"))
+        Some(hold.is_some_and(|hold| stops_updates(hold)))
     }
 
     /// Finds the workloads of a namespace that ran a target's image, and now run another version.

@@ -46,11 +46,11 @@ struct AnnotatedWorkload {
     target: Option<String>,
 }
 
-/// The result of a search for annotated workloads.
-struct AnnotatedWorkloads {
-    workloads: Vec<AnnotatedWorkload>,
-    /// The errors of the lists that failed.
-    errors: Vec<Error>,
+/// The result of a search through several kinds of workload.
+pub struct WorkloadSearch<Found> {
+    pub workloads: Vec<Found>,
+    /// One error for each kind that could not be listed.
+    pub errors: Vec<Error>,
 }
 
 impl AnnotatedWorkload {
@@ -77,17 +77,18 @@ impl AnnotatedWorkload {
 
 impl Cluster {
     /// Finds the annotated workloads of a kind that the operator does not follow, in one namespace
-    /// or in all. Also returns the errors of the kinds that could not be listed.
+    /// or in all.
     pub async fn find_unsupported(
         &self,
         namespace: Option<&str>,
         name: Option<&str>,
         prefix: &AnnotationPrefix,
-    ) -> (Vec<UnfollowedWorkload>, Vec<Error>) {
-        let AnnotatedWorkloads { workloads, errors } =
+    ) -> WorkloadSearch<UnfollowedWorkload> {
+        let WorkloadSearch { workloads, errors } =
             self.list_annotated(namespace, name, prefix).await;
         let unfollowed = workloads.into_iter().filter(|workload| workload.target.is_none());
-        (unfollowed.map(|workload| workload.into_unfollowed(prefix)).collect(), errors)
+        let workloads = unfollowed.map(|workload| workload.into_unfollowed(prefix)).collect();
+        WorkloadSearch { workloads, errors }
     }
 
     /// Finds the workloads that have `repo` only on their pod template. `name` may be a workload's
@@ -135,7 +136,7 @@ impl Cluster {
         namespace: Option<&str>,
         name: Option<&str>,
         prefix: &AnnotationPrefix,
-    ) -> AnnotatedWorkloads {
+    ) -> WorkloadSearch<AnnotatedWorkload> {
         // Belay cannot follow these kinds, but they have pod templates, so users may annotate them.
         let custom_kinds =
             [("argoproj.io", "Rollout"), ("keda.sh", "ScaledJob")].map(|(group, kind)| {
@@ -172,7 +173,7 @@ impl Cluster {
             }
         }
         if annotated.is_empty() {
-            return AnnotatedWorkloads { workloads: Vec::new(), errors };
+            return WorkloadSearch { workloads: Vec::new(), errors };
         }
 
         let unfiltered = ListParams::default();
@@ -182,7 +183,7 @@ impl Cluster {
                 Err(error) if error.class == ErrorClass::NotFound => Vec::new(),
                 // Without the ReleaseTargets, a followed workload would be reported as unfollowed.
                 Err(error) => {
-                    return AnnotatedWorkloads { workloads: Vec::new(), errors: vec![error] };
+                    return WorkloadSearch { workloads: Vec::new(), errors: vec![error] };
                 }
             };
 
@@ -202,7 +203,7 @@ impl Cluster {
                 target: target.map(DynamicObject::name_any),
             }
         });
-        AnnotatedWorkloads { workloads: annotated.collect(), errors }
+        WorkloadSearch { workloads: annotated.collect(), errors }
     }
 
     /// Like [`Snapshot::required_target`], but if the name belongs to a workload that Belay does

@@ -14,7 +14,7 @@ use crate::{
     error::ErrorClass,
     read::{
         api::{api_resource, workload_resource},
-        fleet::workload_of,
+        fleet::{WorkloadName, workload_of},
     },
 };
 
@@ -124,7 +124,8 @@ async fn resolve_target(text: &str, session: &mut Session<'_>) -> Result<String,
         .map_or(name.to_owned(), |target_name| target_name.to_string());
     // Without the permission to list targets, only the default name can be tried.
     let targets = cluster.list_targets(Some(&cluster.namespace), None).await.unwrap_or_default();
-    if let Some(target) = targets.iter().find(|target| workload_of(target) == Some((kind, name))) {
+    let workload = WorkloadName { kind, name };
+    if let Some(target) = targets.iter().find(|target| workload_of(target) == Some(workload)) {
         return Ok(target.name_any());
     }
 

@@ -164,13 +164,17 @@ pub fn to_history(namespace: &str, record: Option<&Record>) -> History {
 
 /// Parses a manifest, and skips its malformed documents.
 pub fn readable_objects(text: &str) -> Vec<Value> {
-    let (readable, _errors) = parse_manifest(text);
-    readable
+    parse_manifest(text).objects
 }
 
-/// Parses a manifest into its objects and the errors of its malformed documents. One malformed
-/// document does not hide the others.
-pub fn parse_manifest(text: &str) -> (Vec<Value>, Vec<String>) {
+pub struct ParsedManifest {
+    pub objects: Vec<Value>,
+    /// One message for each malformed document.
+    pub errors: Vec<String>,
+}
+
+/// Parses each document of a manifest by itself, so that a malformed one does not hide the others.
+pub fn parse_manifest(text: &str) -> ParsedManifest {
     let mut documents = vec![String::new()];
     for line in text.lines() {
         if is_document_separator(line) {
@@ -182,15 +186,15 @@ pub fn parse_manifest(text: &str) -> (Vec<Value>, Vec<String>) {
     }
 
     let mut objects = Vec::new();
-    let mut unreadable = Vec::new();
+    let mut errors = Vec::new();
     for document in documents {
         match file::parse_objects(document.as_bytes()) {
             Ok(parsed) => objects.extend(parsed),
             Err(FileError::Empty) => {}
-            Err(why) => unreadable.push(why.to_string()),
+            Err(why) => errors.push(why.to_string()),
         }
     }
-    (objects, unreadable)
+    ParsedManifest { objects, errors }
 }
 
 fn is_document_separator(line: &str) -> bool {

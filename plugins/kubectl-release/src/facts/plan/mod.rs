@@ -58,16 +58,9 @@ pub fn plan_rollback<'s>(
     let members = snapshot.require_members().unwrap_or_default();
 
     let planned = plan_member(snapshot, members, live, prefix, request, now);
-    let lacks_release = matches!(
-        planned,
-        Err(RollbackPreviewError::Rejected(
-            Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound,
-            _
-        ))
-    );
     // A member that joined its group later lacks the earlier Release. It can still follow the
     // rollback of a member that has it.
-    if lacks_release {
+    if planned.as_ref().is_err_and(RollbackPreviewError::lacks_release) {
         for other in members_on_same_version(snapshot).filter(|member| member.name != snapshot.name)
         {
             // Only success matters here, so the preview may describe this target's `live`.

@@ -57,8 +57,18 @@ pub struct ImageChange {
 pub enum RollbackPreviewError {
     /// The requested version already runs. Holds its tag or image.
     Unchanged(String),
-    /// The operator would reject it. Holds the reason, and its description for the user.
-    Rejected(Rejection, String),
+    /// The operator would reject it.
+    Rejected { reason: Rejection, detail: String },
     /// An input is unknown or invalid.
     Unknown(String),
+}
+
+impl RollbackPreviewError {
+    /// Whether the target has no Release that the rollback could go to.
+    pub fn lacks_release(&self) -> bool {
+        matches!(
+            self,
+            Self::Rejected { reason: Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound, .. }
+        )
+    }
 }

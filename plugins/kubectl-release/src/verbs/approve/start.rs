@@ -8,7 +8,9 @@ use belay_api::{
     conditions::find,
     target::{CandidateStatus, Gate, StalledReason},
 };
-use belay_engine::{annotations::Windows, history::last_activation, plan::ClosedGate};
+use belay_engine::{
+    annotations::Windows, history::last_activation, hold::stops_updates, plan::ClosedGate,
+};
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 
@@ -94,11 +96,10 @@ fn waits_in_status(
         |kind| find(&status.conditions, kind).filter(|condition| condition.status == "True");
     let mut waits = Vec::new();
 
-    // Read the hold from the workload, because the status may be a moment behind. The value `false`
-    // holds nothing.
+    // Read the hold from the workload, because the status may be a moment behind.
     let hold_key = target.prefix.key(AnnotationKey::Hold);
     let hold = member.workload().and_then(|workload| workload.annotations().get(&hold_key));
-    if hold.is_some_and(|hold| hold != "false") {
+    if hold.is_some_and(|hold| stops_updates(hold)) {
         waits.push(if is_group {
             format!("the hold of {name} has ended")
         } else {

@@ -27,7 +27,7 @@ use crate::{
         version::operator_version,
     },
     print::{Line, object},
-    read::api::api_resource,
+    read::{NamespacedName, api::api_resource},
 };
 
 /// The object of a finding that concerns the installation as a whole.
@@ -69,7 +69,8 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
         // be a Helm release.
         Err(_) if lacks_crds => {
             if let Some(name) = &args.name {
-                checked.helm_releases.insert((cluster.namespace.clone(), name.clone()));
+                let namespace = cluster.namespace.clone();
+                checked.helm_releases.insert(NamespacedName { namespace, name: name.clone() });
             }
         }
         // A wrong name or option fails the command. Any other error becomes a finding, so that the

@@ -11,9 +11,12 @@ use crate::{
     error::ErrorClass,
     facts::{
         doctor::{Check, Finding, Guards, Level, Upgrade},
-        helm::{chart, record},
+        helm::{
+            chart::{self, ParsedManifest},
+            record,
+        },
     },
-    read::helm_release::AutoscalerCache,
+    read::{NamespacedName, helm_release::AutoscalerCache},
 };
 
 /// How many releases are read concurrently.
@@ -50,10 +53,11 @@ impl<'a> HelmReleaseChecker<'a> {
             }
         }
 
-        let checks = releases.into_iter().map(|(namespace, name)| async move {
-            match self.check_release(&namespace, &name, &checked.workload_uids).await {
+        let checks = releases.into_iter().map(|release| async move {
+            let NamespacedName { namespace, name } = &release;
+            match self.check_release(namespace, name, &checked.workload_uids).await {
                 Ok(findings) => findings,
-                Err(error) => vec![unknown_forecast(format!("{namespace}/{name}"), &error)],
+                Err(error) => vec![unknown_forecast(release.to_string(), &error)],
             }
         });
         stream::iter(checks).buffered(MAX_CONCURRENT_READS).concat().await
@@ -80,7 +84,7 @@ impl<'a> HelmReleaseChecker<'a> {
             return Err(Error::new(ErrorClass::NotFound, message).with_hint(hint));
         };
 
-        let (objects, unreadable) = chart::parse_manifest(&newest.manifest);
+        let ParsedManifest { objects, errors } = chart::parse_manifest(&newest.manifest);
         let previous = records.get(1);
         let upgrade = Upgrade::new(newest, previous, self.prefix, reported_uids);
         let installed = self
@@ -94,7 +98,7 @@ impl<'a> HelmReleaseChecker<'a> {
             )
             .await;
 
-        let mut findings = upgrade.findings(&objects, &installed, &unreadable);
+        let mut findings = upgrade.findings(&objects, &installed, &errors);
         for read in &installed {
             // Skip an object that could not be read, or does not exist.
             let Ok(Some(object)) = read else { continue };

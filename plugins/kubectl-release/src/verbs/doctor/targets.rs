@@ -22,10 +22,10 @@ use crate::{
         summary::TargetSummary,
     },
     read::{
-        Fact, Snapshot, SnapshotParts,
+        Fact, NamespacedName, Snapshot, SnapshotParts,
         api::{api_resource, deserialize_object},
         slim::Deployment,
-        unsupported::UnfollowedWorkload,
+        unsupported::{UnfollowedWorkload, WorkloadSearch},
     },
 };
 
@@ -38,8 +38,8 @@ pub(super) struct CheckedTargets {
     pub(super) findings: Vec<Finding>,
     /// The UIDs of the targets' workloads.
     pub(super) workload_uids: BTreeSet<String>,
-    /// The namespace and name of each target's Helm release, if it has records.
-    pub(super) helm_releases: BTreeSet<(String, String)>,
+    /// Each target's Helm release, if that has records.
+    pub(super) helm_releases: BTreeSet<NamespacedName>,
 }
 
 impl CheckedTargets {
@@ -48,12 +48,6 @@ impl CheckedTargets {
         self.workload_uids.extend(other.workload_uids);
         self.helm_releases.extend(other.helm_releases);
     }
-}
-
-/// Identifies a ReleaseTarget.
-struct TargetKey {
-    namespace: String,
-    name: String,
 }
 
 /// Checks the targets that `args` select.
@@ -78,17 +72,11 @@ pub(super) async fn check(
         }
         None => cluster.list_targets(scope, args.selector.as_deref()).await?,
     };
-    let keys: Vec<TargetKey> = targets
-        .iter()
-        .map(|target| TargetKey {
-            namespace: target.namespace().unwrap_or_else(|| default_namespace.to_owned()),
-            name: target.name_any(),
-        })
-        .collect();
+    let names: Vec<_> = targets.iter().map(NamespacedName::of_object).collect();
 
     let findings = check_operators(cluster, &targets).await;
     let mut checked = CheckedTargets { findings, ..CheckedTargets::default() };
-    let checks = keys.iter().map(|TargetKey { namespace, name }| async move {
+    let checks = names.iter().map(|NamespacedName { namespace, name }| async move {
         let mut snapshot = read_target(cluster, namespace, name).await;
         snapshot.operator_deployments = operators.clone();
         check_snapshot(cluster, &snapshot, prefix_flag, guards, now)
@@ -100,7 +88,7 @@ pub(super) async fn check(
     // These checks search whole namespaces. They also need the full list of targets, or the
     // workloads of the targets that were not selected would seem to have none.
     if args.name.is_none() && args.selector.is_none() {
-        checked.findings.extend(find_unfollowed(cluster, scope, &keys, &prefix).await);
+        checked.findings.extend(find_unfollowed(cluster, scope, &names, &prefix).await);
         checked.findings.extend(find_unsupported(cluster, scope, &prefix).await);
     }
     Ok(checked)
@@ -113,7 +101,8 @@ async fn explain_missing_target(
     prefix: &AnnotationPrefix,
 ) -> Result<CheckedTargets, Error> {
     let namespace = cluster.namespace.as_str();
-    let (mut workloads, _) = cluster.find_unsupported(Some(namespace), Some(name), prefix).await;
+    let mut workloads =
+        cluster.find_unsupported(Some(namespace), Some(name), prefix).await.workloads;
     workloads.extend(cluster.find_misplaced(Some(namespace), Some(name), prefix).await);
     if workloads.is_empty() {
         let message =
@@ -173,11 +162,7 @@ fn check_snapshot(
         check_target(&TargetInputs { snapshot, prefix: &prefix, namespace, guards }, now);
 
     let uid = snapshot.workload().and_then(|workload| workload.metadata.uid.clone());
-    // Helm labels each of its records with the name of the release.
-    let release = snapshot.helm_records.items().first().and_then(|record| {
-        let name = record.labels().get("name")?;
-        Some((record.namespace()?, name.clone()))
-    });
+    let release = snapshot.helm_records.items().first().and_then(NamespacedName::of_helm_record);
     CheckedTargets {
         findings,
         workload_uids: uid.into_iter().collect(),
@@ -191,7 +176,8 @@ async fn find_unsupported(
     namespace: Option<&str>,
     prefix: &AnnotationPrefix,
 ) -> Vec<Finding> {
-    let (mut workloads, errors) = cluster.find_unsupported(namespace, None, prefix).await;
+    let WorkloadSearch { mut workloads, errors } =
+        cluster.find_unsupported(namespace, None, prefix).await;
     workloads.extend(cluster.find_misplaced(namespace, None, prefix).await);
 
     let mut findings: Vec<_> = workloads.into_iter().map(unsupported_finding).collect();
@@ -212,11 +198,11 @@ fn unsupported_finding(workload: UnfollowedWorkload) -> Finding {
 async fn find_unfollowed(
     cluster: &Cluster,
     namespace: Option<&str>,
-    targets: &[TargetKey],
+    targets: &[NamespacedName],
     prefix: &AnnotationPrefix,
 ) -> Vec<Finding> {
     let known: BTreeSet<(&str, &str)> =
-        targets.iter().map(|key| (key.namespace.as_str(), key.name.as_str())).collect();
+        targets.iter().map(|target| (target.namespace.as_str(), target.name.as_str())).collect();
     let kind = api_resource::<Deployment>();
     let deployments = match cluster.list(&kind, namespace, &ListParams::default()).await {
         Ok(deployments) => deployments,

@@ -6,7 +6,10 @@ use std::collections::BTreeMap;
 use belay_api::{
     AnnotationPrefix, annotations::AnnotationKey, conditions::find, target::TargetStatus,
 };
-use belay_engine::{annotations::annotation, hold::HoldRecord};
+use belay_engine::{
+    annotations::annotation,
+    hold::{HoldRecord, stops_updates},
+};
 use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Namespace;
@@ -89,8 +92,7 @@ impl CurrentHolds {
             match read {
                 Ok(Some(namespace)) => {
                     let hold = annotation(&namespace.metadata, &prefix, AnnotationKey::Hold);
-                    // The value `false` holds nothing.
-                    if hold.is_some_and(|hold| hold != "false") {
+                    if hold.is_some_and(stops_updates) {
                         let record = HoldRecord::from_namespace(&namespace.metadata, &prefix);
                         holds.rows.push(TimelineRow::from_hold(name, None, record, since));
                     }

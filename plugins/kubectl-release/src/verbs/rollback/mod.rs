@@ -152,12 +152,7 @@ async fn roll_back(
             }
             return Ok(Exit::Done);
         }
-        Err(
-            error @ RollbackPreviewError::Rejected(
-                Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound,
-                _,
-            ),
-        ) if matches!(destination, Destination::Named(_)) => {
+        Err(error) if error.lacks_release() && matches!(destination, Destination::Named(_)) => {
             return Err(plan_error(target.to_ref(), error)
                 .with_hint(
                     "to run a version that never ran, hold updates and use `kubectl set image`",
@@ -323,12 +318,11 @@ fn plan_error(target: TargetRef<'_>, failure: RollbackPreviewError) -> Error {
     match failure {
         RollbackPreviewError::Unchanged(tag) => Error::other(format!("{name} already runs {tag}")),
         RollbackPreviewError::Unknown(why) => Error::other(format!("roll back {name}: {why}")),
-        RollbackPreviewError::Rejected(rejection, detail) => {
-            let explanation = Explanation::from_reason(rejection);
+        RollbackPreviewError::Rejected { reason, detail } => {
+            let explanation = Explanation::from_reason(reason);
             let error = Error::other(format!("roll back {name}: {}", explanation.clause()));
             // A detail that only repeats the general description would add nothing.
-            let error =
-                if detail == rejection.describe() { error } else { error.with_cause(detail) };
+            let error = if detail == reason.describe() { error } else { error.with_cause(detail) };
             target.suggested_commands(explanation).into_iter().fold(error, Error::with_hint)
         }
     }

@@ -160,8 +160,8 @@ async fn note_unfollowed(
 ) -> Result<(), Error> {
     let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
     // `doctor` reports the kinds that cannot be listed.
-    let (unsupported, _) = cluster.find_unsupported(scope, None, &prefix).await;
-    for workload in unsupported {
+    let unsupported = cluster.find_unsupported(scope, None, &prefix).await;
+    for workload in unsupported.workloads {
         let name = format!("{}/{}", workload.namespace, workload.name);
         session.out.print_note(format!("note: {name}: {}", workload.message))?;
     }

@@ -18,6 +18,7 @@ use crate::{
     cli::output::Format,
     print::object,
     read::{
+        NamespacedName,
         api::api_resource,
         fleet::{Fleet, ListedTarget},
         snapshot::explain_not_installed,
@@ -87,8 +88,8 @@ struct ListPrinter {
     /// Whether the table is redrawn in place. Otherwise the changed rows are appended.
     redraws: bool,
     has_printed: bool,
-    /// The last row printed for each target, by its namespace and name.
-    last_rows: BTreeMap<(String, String), String>,
+    /// The last row printed for each target.
+    last_rows: BTreeMap<NamespacedName, String>,
     /// The column widths of the first table.
     widths: Option<Vec<usize>>,
     screen: Screen,
@@ -137,8 +138,7 @@ impl ListPrinter {
         let mut changed = Fleet { operators: fleet.operators.clone(), ..Fleet::default() };
 
         for listed in &fleet.targets {
-            let target = &listed.target.value;
-            let key = (target.namespace().unwrap_or_default(), target.name_any());
+            let key = NamespacedName::of_object(&listed.target.value);
             let text = self.comparable_row(fleet, listed, args, session);
             if self.last_rows.get(&key) != Some(&text) {
                 self.last_rows.insert(key, text);
