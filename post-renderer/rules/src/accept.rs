@@ -53,7 +53,10 @@ pub fn decide(
     let ImageQuestion { kind, namespace, name, .. } = question;
     let chart = question.chart_image?.trim();
     // A placeholder that is not an image reference was never meant to run.
-    parse_image(chart)?;
+    let is_placeholder = parse_image(chart).is_none();
+    if is_placeholder {
+        return None;
+    }
 
     let running = match &verdict.decision {
         ImageDecision::Pass { .. } if following != Following::No => question.live_image()?,

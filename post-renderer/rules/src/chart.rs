@@ -136,7 +136,7 @@ impl ChartWorkload {
             && self.kind.parse().is_ok_and(|kind| WorkloadKind::FOLLOWABLE.contains(&kind))
     }
 
-    /// The containers that the operator will update, the leading one first.
+    /// The containers that the operator will update. The first one's image stands for the workload.
     pub(crate) fn followed(&self) -> Vec<&LiveContainer> {
         if !self.is_followable()
             || self.setting(AnnotationKey::Repo).is_none()

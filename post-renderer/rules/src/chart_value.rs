@@ -1,7 +1,12 @@
 //! The comment in which `belay` records the chart's value for a field that it edits.
 //!
 //! Helm stores `belay`'s output, not what the chart rendered. Without this comment, the next
-//! upgrade could not tell whether the chart has changed the field.
+//! upgrade could not tell whether the chart has changed the field. The comment has the format's
+//! version, a checksum, and a [`ChartValue`] as JSON:
+//!
+//! ```text
+//! # belay-chart-value: v1 CHECKSUM {"object":"Deployment/web","path":".spec.replicas","value":2}
+//! ```
 //!
 //! Helm stores comments in its release record, keeps them through a rollback, and never sends them
 //! to the cluster. **The comment is a stored format:** all later versions must be able to read it.
@@ -46,9 +51,14 @@ enum StoredValue {
     /// Null if the chart does not render the field.
     Value(Value),
     Sha256(String),
-    /// The live value was kept although the chart may have changed the field. The `bool` is always
-    /// true, and only gives the stored key a value.
+    /// The live value was kept although the chart may have changed the field.
     Unknown(bool),
+}
+
+impl StoredValue {
+    /// This is stored as `"unknown":true`. The `bool` only gives that key a value, and is never
+    /// read.
+    const UNKNOWN: Self = Self::Unknown(true);
 }
 
 impl ChartValue {
@@ -77,7 +87,7 @@ impl ChartValue {
 
     /// Records that the value which Helm applied last is unknown.
     pub(crate) fn into_unknown(self) -> Self {
-        Self { chart: StoredValue::Unknown(true), ..self }
+        Self { chart: StoredValue::UNKNOWN, ..self }
     }
 
     pub(crate) fn is_unknown(&self) -> bool {
@@ -127,6 +137,7 @@ impl ChartValue {
         let query: Query = self.path.parse().ok()?;
         let mut elements = Vec::new();
         for segment in query.segments() {
+            // A path with a wildcard names no single field.
             let Segment::One(element) = segment else { return None };
             elements.push(element.clone());
         }
@@ -137,6 +148,7 @@ impl ChartValue {
     /// Unicode line breaks.
     pub fn to_comment(&self) -> String {
         let mut json = String::new();
+        // JSON's `\u` escapes are UTF-16 code units.
         for unit in json!(self).to_string().encode_utf16() {
             // Writing to a String cannot fail.
             let _ = match u8::try_from(unit) {

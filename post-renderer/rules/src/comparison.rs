@@ -23,10 +23,10 @@ pub struct Comparison {
     pub body: Value,
     pub live: Value,
     pub(crate) ownership: Ownership,
-    /// A Secret's `stringData`. `body` has it as `data`, because only `data` appears in
+    /// A Secret's `stringData`. `rendered` has it as `data`, because only `data` appears in
     /// managedFields.
     string_data: Value,
-    /// Whether undoing `belay`'s edits made `body` differ from Helm's stored manifest.
+    /// Whether undoing `belay`'s edits made `rendered` differ from Helm's stored manifest.
     pub(crate) is_restored: bool,
 }
 
@@ -37,6 +37,17 @@ pub enum OwnershipError {
     Unreadable(#[from] ReadError),
     #[error("its managedFields: the entry of {manager:?}: {problem}")]
     UndecodableEntry { manager: String, problem: Problem },
+}
+
+impl OwnershipError {
+    /// Fails if any entry could not be decoded, because that entry might own any field.
+    pub fn check(ownership: &Ownership) -> Result<(), Self> {
+        let Some(entry) = ownership.undecodable().first() else { return Ok(()) };
+        Err(Self::UndecodableEntry {
+            manager: entry.manager.clone(),
+            problem: entry.problem.clone(),
+        })
+    }
 }
 
 impl Comparison {
@@ -58,13 +69,15 @@ impl Comparison {
     /// parent program's name is used only if it has applied the object, since it may be just a
     /// wrapper.
     pub fn helm_manager(&self, settings: &Settings) -> &str {
-        self.ownership
+        let helm_managers = self
+            .ownership
             .entries()
             .filter(|entry| entry.operation() == Operation::Apply)
             .filter(|entry| settings.is_helm(entry.identity()))
-            .map(Entry::manager)
-            .max_by_key(|manager| *manager == settings.helm_manager)
-            .unwrap_or("helm")
+            .map(Entry::manager);
+
+        // Among several, the manager of this run is preferred, since `true` sorts after `false`.
+        helm_managers.max_by_key(|manager| *manager == settings.helm_manager).unwrap_or("helm")
     }
 
     pub(crate) fn owners(&self, path: &FieldPath) -> Vec<Identity> {
@@ -109,12 +122,7 @@ pub(crate) fn move_string_data(object: &mut Value) -> Value {
 /// Decodes an object's managedFields. Fails if any entry cannot be decoded.
 pub(crate) fn decode_ownership(object: &Value) -> Result<Ownership, OwnershipError> {
     let ownership = Ownership::from_value(&object["metadata"]["managedFields"])?;
-    if let Some(entry) = ownership.undecodable().first() {
-        return Err(OwnershipError::UndecodableEntry {
-            manager: entry.manager.clone(),
-            problem: entry.problem.clone(),
-        });
-    }
+    OwnershipError::check(&ownership)?;
     Ok(ownership.with_schema(Schema::Metadata))
 }
 

@@ -49,7 +49,8 @@ pub struct Drift {
 }
 
 impl Drift {
-    /// Whether the chart changed the field between these two revisions.
+    /// Whether the chart changed the field between these two revisions. If the older revision does
+    /// not tell what the chart rendered, that counts as a change.
     pub fn is_changed_since(
         &self,
         older: PreviousObject<'_>,
@@ -57,6 +58,7 @@ impl Drift {
         settings: &Settings,
     ) -> bool {
         let path = &self.path;
+        // If `belay` has kept the field, the newest revision does not store the chart's value.
         if newest.chart_values().contains_key(path) {
             return false;
         }
@@ -67,7 +69,6 @@ impl Drift {
             .rendered(field, settings)
             .is_ok_and(|chart_value| chart_value.matches(field.chart));
         !was_the_same
-            && (older.stored(path) != field.chart || older.chart_values().contains_key(path))
     }
 }
 
@@ -114,7 +115,7 @@ impl Comparison {
         let others = self.ownership.entries().filter(|entry| !settings.is_helm(entry.identity()));
         let paths: BTreeSet<_> = others.flat_map(leaves).collect();
 
-        let mut refused = Vec::new();
+        let mut rejected = Vec::new();
         for path in &paths {
             if !fields.contains(&path.api_spelling().trim_start_matches('.')) {
                 continue;
@@ -123,9 +124,9 @@ impl Comparison {
             let drift = self.field_drift(path, chart.clone(), settings);
             set_field(&mut self.body, path.elements(), drift.live.clone());
             let conflicts = settings.apply == ApplyMode::ServerSide;
-            refused.push(Drift { conflicts, is_refused: true, ..drift });
+            rejected.push(Drift { conflicts, is_refused: true, ..drift });
         }
-        refused
+        rejected
     }
 
     fn field_drift(&self, path: &FieldPath, chart: Value, settings: &Settings) -> Drift {
@@ -169,6 +170,7 @@ impl Comparison {
 
         let mut drifts = Vec::new();
         for path in rendered.unwrap_or_default() {
+            // An item that is missing as a whole is one drift, and not one for each of its fields.
             let path = self.missing_item(&path).unwrap_or(path);
             let chart = path.value_in(applied).unwrap_or(&Value::Null);
             let live = path.value_in(&self.live).unwrap_or(&Value::Null);
@@ -205,6 +207,7 @@ impl Comparison {
 /// Whether Helm knows the object's type, as opposed to a custom resource.
 pub(crate) fn is_built_in(object: &Value) -> bool {
     let group = api_group(object);
+    // The group of a custom resource must have a dot.
     !group.contains('.')
         || group.strip_suffix(".k8s.io").is_some_and(|prefix| BUILT_IN_GROUPS.contains(&prefix))
 }

@@ -22,13 +22,14 @@ pub enum HandedPart {
     Image(ContainerName),
     /// Helm gets the annotation of this name, whose value the chart replaces.
     Setting(String),
-    /// The operator gets the annotation of this name, which opens the guard for an accepted image.
-    /// Its next apply then removes the annotation, whichever version of the operator runs.
+    /// The operator gets the annotation of this name, which lets an accepted image pass the
+    /// admission policy `helmGuard`. The operator's next apply then removes the annotation,
+    /// whichever version of the operator runs.
     Mark(String),
 }
 
 impl HandedPart {
-    /// The keys that lead to it in `fieldsV1`.
+    /// The keys that lead to it in `fieldsV1`, where `f:` starts a field and `k:` a list's item.
     fn keys(&self, kind: WorkloadKind) -> Vec<String> {
         let container = match self {
             Self::Container(container) | Self::Image(container) => container,

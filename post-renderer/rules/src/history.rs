@@ -40,7 +40,8 @@ impl ObjectKey {
     }
 }
 
-/// The objects in some revisions of a release.
+/// The objects in some revisions of a release. The first revision is the one that Helm diffs
+/// against, and a failed one may follow it.
 #[derive(Debug)]
 pub struct History {
     namespace: String,
@@ -50,6 +51,7 @@ pub struct History {
 #[derive(Debug)]
 struct Revision {
     record: Record,
+    /// Whether any document has one of `belay`'s comments, even a damaged one.
     has_chart_values: bool,
     /// Whether it has the [signature](ChartValue::signature). If so, every edited image has a
     /// comment.
@@ -69,6 +71,7 @@ impl Revision {
             has_chart_values |= !chart_values.is_empty();
             is_signed |=
                 chart_values.iter().flatten().any(|comment| *comment == ChartValue::signature());
+            // Helm writes the path of the template above each document.
             let source = document.lines().find_map(|line| line.strip_prefix("# Source: "));
 
             for mut object in parse(document) {
@@ -96,6 +99,7 @@ struct StoredObject {
     /// The path of its template.
     source: String,
     chart_values: BTreeMap<FieldPath, ChartValue>,
+    /// Whether a comment in its document cannot be parsed. It might be about any field.
     has_damaged_chart_value: bool,
 }
 
@@ -288,7 +292,7 @@ impl<'h> PreviousObject<'h> {
             stored.as_str().is_some_and(|stored| record.has_probably_rendered(stored));
         // A signed revision would have a comment on an edited image, and in an install an older
         // `belay` had no image to keep. In both, the stored image is therefore the chart's.
-        if self.revision.is_signed || record.revision == 1 || is_from_chart {
+        if self.revision.is_signed || record.is_install() || is_from_chart {
             if stored == image { ChartChange::No } else { ChartChange::Yes }
         } else if record.has_probably_rendered(image) {
             ChartChange::No
@@ -307,7 +311,7 @@ impl<'h> PreviousObject<'h> {
             .owners
             .iter()
             .any(|owner| settings.is_helm(owner) && owner.operation() == Operation::Update);
-        if *has_chart_values || record.revision == 1 || is_patched_by_helm {
+        if *has_chart_values || record.is_install() || is_patched_by_helm {
             return false;
         }
 
@@ -316,6 +320,7 @@ impl<'h> PreviousObject<'h> {
             // Only under server-side apply did `belay` strip fields.
             server_side
         } else {
+            // It wrote the live value if it could not strip, or was told to preserve.
             !server_side || settings.mode == Mode::Preserve
         }
     }

@@ -76,17 +76,18 @@ pub fn images(object: &Value) -> Vec<Image<'_>> {
     images
 }
 
-/// A hook, a Job or a CronJob in the manifest.
+/// A hook, a Job or a CronJob in the manifest, with what is needed to decide its images.
 #[derive(Debug, Clone, Copy)]
-pub struct Follower<'a> {
+pub struct HookOrJob<'a> {
     pub object: &'a Value,
     pub namespace: &'a str,
     /// The object in the deployed revision, and then in a failed one after it.
     pub revisions: &'a [PreviousObject<'a>],
+    /// The live images that the chart's workloads keep.
     pub kept: &'a [KeptImage],
 }
 
-impl<'a> Follower<'a> {
+impl<'a> HookOrJob<'a> {
     /// Whether the object needs a decision. It does if the chart gives it the same image as a
     /// workload whose live image is kept, or if it is a Job that may already exist with another
     /// image than the chart's.
@@ -134,7 +135,7 @@ impl<'a> Follower<'a> {
         Image { path, container, image, .. }: &Image<'_>,
         live: Result<Option<&'a Value>, &FetchError>,
     ) -> Option<JobChoice<'a>> {
-        let leader = if self.has_own_verdict(container) {
+        let to_copy = if self.has_own_verdict(container) {
             None
         } else {
             find_leader(image, self.namespace, self.kept)
@@ -148,11 +149,11 @@ impl<'a> Follower<'a> {
                 {
                     return Some(choice);
                 }
-                leader.map(|leader| self.follow(path, image, leader))
+                to_copy.map(|to_copy| self.follow(path, image, to_copy))
             }
             Err(FetchError::Forbidden(why)) => {
-                let leader = leader?;
-                let warning = format!("may not run {}: {why}", leader.live);
+                let to_copy = to_copy?;
+                let warning = format!("may not run {}: {why}", to_copy.live);
                 Some(JobChoice::pass(format!("warning: it {warning}"), Some(warning)))
             }
             Err(FetchError::Failed(why)) => Some(JobChoice {
@@ -185,7 +186,7 @@ impl<'a> Follower<'a> {
         image: &str,
         live: &'a str,
     ) -> Option<JobChoice<'a>> {
-        let has_leader = find_leader(image, self.namespace, self.kept).is_some();
+        let has_image_to_copy = find_leader(image, self.namespace, self.kept).is_some();
         let change = self.revisions.first().map(|deployed| deployed.change_of(path, image));
         // A revision in which the chart said the same as now has given the Job its image.
         let is_unchanged = self.revisions.iter().any(|revision| {
@@ -197,9 +198,11 @@ impl<'a> Follower<'a> {
         // no revision has the Job. If the change is unknown, it keeps it only if a workload keeps
         // its live image too, since `belay` may then have given the Job that image.
         let stays = if live == image {
-            has_leader
+            has_image_to_copy
         } else {
-            is_unchanged || change.is_none() || (has_leader && change != Some(ChartChange::Yes))
+            is_unchanged
+                || change.is_none()
+                || (has_image_to_copy && change != Some(ChartChange::Yes))
         };
         if !stays {
             return None;
@@ -219,12 +222,12 @@ impl<'a> Follower<'a> {
         Some(JobChoice::preserve(live, reason, warning))
     }
 
-    /// Gives the container the image that `leader` runs, unless that would do harm.
-    fn follow(self, path: &FieldPath, image: &str, leader: &'a KeptImage) -> JobChoice<'a> {
-        let live = &leader.live;
-        let workload = leader.workload_name();
+    /// Gives the container the live image of `to_copy`, unless that would do harm.
+    fn follow(self, path: &FieldPath, image: &str, to_copy: &'a KeptImage) -> JobChoice<'a> {
+        let live = &to_copy.live;
+        let workload = to_copy.workload_name();
         let own_change = self.own_change(path, image);
-        let change = own_change.as_ref().unwrap_or(&leader.change);
+        let change = own_change.as_ref().unwrap_or(&to_copy.change);
         let is_same = is_pinned(image, live) || image == live;
 
         // A CronJob resolves its tag again for each run, whereas a digest would stay until the next
@@ -433,10 +436,10 @@ mod tests {
             ..KeptImage::default()
         }));
         let revisions = &history.find_all(&rendered).collect::<Vec<_>>();
-        let follower = Follower { object: &rendered, namespace: "shop", revisions, kept: &kept };
-        assert!(follower.needs_decision());
+        let job = HookOrJob { object: &rendered, namespace: "shop", revisions, kept: &kept };
+        assert!(job.needs_decision());
 
-        let verdicts = follower.decide(Ok(stored.as_ref().filter(|job| is_immutable(job))));
+        let verdicts = job.decide(Ok(stored.as_ref().filter(|job| is_immutable(job))));
 
         let image = verdicts[0].live.as_str().unwrap_or(&now);
         assert_eq!((&image["till:".len()..], verdicts[0].warning.is_some()), expected);
@@ -468,7 +471,8 @@ mod tests {
         let history = History::new("shop", records, |_| vec![object.clone()]);
 
         for revisions in [&[][..], &[history.find(object).unwrap()]] {
-            let verdicts = Follower { object, namespace: "shop", revisions, kept }.decide(Ok(None));
+            let verdicts =
+                HookOrJob { object, namespace: "shop", revisions, kept }.decide(Ok(None));
             assert_eq!((verdicts[0].decision, verdicts[0].warning.is_some()), (expected, true));
         }
     }

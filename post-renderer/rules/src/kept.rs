@@ -152,25 +152,29 @@ pub fn find_leader<'k>(
     kept: impl IntoIterator<Item = &'k KeptImage>,
 ) -> Option<&'k KeptImage> {
     let candidates = kept.into_iter().filter(|kept| kept.chart == image);
-    candidates.min_by_key(|kept| (kept.namespace != namespace, version_of(&kept.live)))
+    candidates.min_by_key(|kept| {
+        let is_in_other_namespace = kept.namespace != namespace;
+        (is_in_other_namespace, version_of(&kept.live))
+    })
 }
 
 /// Decides the image of a group's member that Belay has not updated yet, and that would otherwise
-/// get the chart's. `leader` is a followed member with the same image in the chart.
+/// get the chart's. `to_copy` is the image of a followed member, for which the chart renders the
+/// same image.
 ///
-/// A member that this upgrade adds starts on the leader's image, because the group's migrations
-/// have run. From then on it keeps what it runs, and the operator moves it.
+/// A member that this upgrade adds starts on the live image of `to_copy`, because the group's
+/// migrations have run. From then on it keeps what it runs, and the operator moves it.
 pub fn decide_group_member(
     question: &ImageQuestion<'_>,
     is_new: bool,
-    leader: &KeptImage,
+    to_copy: &KeptImage,
 ) -> Option<ImageVerdict> {
-    if leader.live == leader.chart {
+    if to_copy.live == to_copy.chart {
         return None;
     }
 
     let (image, reason) = if is_new {
-        (leader.live.as_str(), "starts as")
+        (to_copy.live.as_str(), "starts as")
     } else {
         (question.live_image()?, "in a group with")
     };
@@ -179,10 +183,11 @@ pub fn decide_group_member(
     }
 
     let decision = ImageDecision::Preserve { image: image.to_owned() };
-    Some(ImageVerdict::new(question, decision, &format!("{reason} {}", leader.workload_name())))
+    Some(ImageVerdict::new(question, decision, &format!("{reason} {}", to_copy.workload_name())))
 }
 
-/// Whether Belay follows a container after this upgrade, and why.
+/// Whether Belay follows a container after this upgrade, and why. Unlike
+/// [`Followed`](crate::Followed), this does not ask whether Belay has updated it yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Following {
     No,
@@ -192,17 +197,17 @@ pub enum Following {
     ByName,
 }
 
-/// Decides whether a container that would get the chart's image gets `leader` instead, which the
+/// Decides whether a container that would get the chart's image gets `pod_image` instead, which the
 /// rest of its pod keeps. The container may be new, renamed, or left behind by an earlier update.
 pub fn decide_like_rest_of_pod(
     question: &ImageQuestion<'_>,
     following: Following,
     is_init: bool,
-    leader: &str,
+    pod_image: &str,
 ) -> Option<ImageVerdict> {
     let chart = question.chart_image?;
-    let is_ahead = is_higher(chart, leader);
-    let joins = match following {
+    let is_ahead = is_higher(chart, pod_image);
+    let gets_pod_image = match following {
         // An init container must not run ahead of its pod, even if Belay does not follow it.
         Following::No => is_init && is_ahead,
         // A container that already runs the chart's image is left alone. Otherwise the first
@@ -210,11 +215,11 @@ pub fn decide_like_rest_of_pod(
         Following::ByImage => is_ahead || question.live_image() != Some(chart),
         Following::ByName => true,
     };
-    if !joins || !is_writable(leader) {
+    if !gets_pod_image || !is_writable(pod_image) {
         return None;
     }
 
-    let decision = ImageDecision::Preserve { image: leader.to_owned() };
+    let decision = ImageDecision::Preserve { image: pod_image.to_owned() };
     Some(ImageVerdict::new(question, decision, "as the rest of its pod"))
 }
 
@@ -253,7 +258,8 @@ pub fn describe_acceptance(
     )
 }
 
-/// Builds a valid name for a Job, such as `migrate-3-0-0`. It has at most 63 characters.
+/// Builds a valid name for a Job, such as `migrate-3-0-0`. Both parts are cut, to 40 and to 20
+/// characters, so that it stays within the limit of 63.
 fn job_name(cron_job: &str, image: &str) -> String {
     let tag = image.rsplit(':').next().unwrap_or_default();
     let name = format!("{cron_job:.40}-{tag:.20}").to_lowercase();
@@ -355,7 +361,7 @@ mod tests {
     #[rstest]
     #[case::the_lowest_version("shop", "web:1.9.0")]
     #[case::its_own_namespace("stage", "web:2.0.0")]
-    fn the_leader_is_the_lowest_version_in_the_same_namespace(
+    fn the_image_to_copy_is_the_lowest_version_in_the_same_namespace(
         #[case] namespace: &str,
         #[case] expected: &str,
     ) {

@@ -17,7 +17,7 @@ use jiff::{SignedDuration, Timestamp};
 const HELM_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Helm grants its timeout to the hooks before an upgrade, to the rollout, and to the hooks after.
-const PHASES: u64 = 3;
+const TIMED_PHASES: u64 = 3;
 
 /// A followed container of a live workload.
 #[derive(Debug, Clone, Copy)]
@@ -42,7 +42,8 @@ pub struct WorkloadUpgrade<'a> {
     pub is_first_upgrade: bool,
     /// The mark of the previous upgrade.
     pub earlier_mark: Option<UpgradeMark>,
-    /// Whether the operator has updated the workload, so that `helmGuard` protects it.
+    /// Whether the operator has updated the workload, so that the admission policy `helmGuard`
+    /// protects it.
     pub is_guarded: bool,
     /// Whether Helm rolls back by itself if the upgrade fails.
     pub is_atomic: bool,
@@ -56,6 +57,8 @@ impl WorkloadUpgrade<'_> {
     /// Builds the mark. Returns `None` if neither this upgrade nor its rollback can change an
     /// image, and no earlier mark lists one. That is the usual case under server-side apply.
     pub fn build_mark(&self) -> Option<UpgradeMark> {
+        // These become the fields of the same names in `UpgradeMark` and `UpgradeStart`. `images`
+        // starts with all that Helm may write, and then loses those that somebody has chosen.
         let mut keeps = BTreeSet::new();
         let mut accepted = BTreeSet::new();
         let mut images: BTreeSet<_> = self.restorable_images.iter().flatten().copied().collect();
@@ -88,7 +91,7 @@ impl WorkloadUpgrade<'_> {
             return None;
         }
 
-        // The guard must let Helm write the accepted image, and also whatever a rollback of this
+        // `helmGuard` must let Helm write the accepted image, and also whatever a rollback of this
         // upgrade restores.
         let mut unguarded = BTreeSet::new();
         if self.is_guarded && !accepted.is_empty() {
@@ -116,6 +119,8 @@ impl WorkloadUpgrade<'_> {
         if container.output.is_some() && container.output != container.live {
             return container.output;
         }
+        // An image that only Helm owns was written by an earlier upgrade. It is not a choice if it
+        // merely dates from the install, or if that upgrade put it back by accident.
         let is_chosen = container.is_owned_by_helm
             && !self.is_first_upgrade
             && self.unrepaired_upgrade(container).is_none();
@@ -138,7 +143,7 @@ impl WorkloadUpgrade<'_> {
             Some(timeout) if timeout.as_secs() > 0 => timeout,
             _ => HELM_TIMEOUT,
         };
-        let seconds = timeout.as_secs().saturating_mul(PHASES);
+        let seconds = timeout.as_secs().saturating_mul(TIMED_PHASES);
         let length = SignedDuration::from_secs(seconds.try_into().unwrap_or(i64::MAX));
         self.now.checked_add(length).unwrap_or(Timestamp::MAX)
     }

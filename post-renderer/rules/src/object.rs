@@ -53,6 +53,7 @@ pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
 /// Returns the index of the item that `element` selects, if `list` is a list and has one.
 pub fn item_index(list: &Value, element: &Element) -> Option<usize> {
     let items = list.as_array()?;
+    // `value_in` returns the item but not its index, so the item is found again by its address.
     let selected = FieldPath::new(vec![element.clone()]).value_in(list)?;
     items.iter().position(|item| std::ptr::eq(item, selected))
 }

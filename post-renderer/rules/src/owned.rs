@@ -165,7 +165,7 @@ impl Comparison {
             .iter()
             .any(|kept| kept.covers(kind, name, &path) || kept.covers(kind, name, &rendered_path));
         let option = quote(&KeepField::new(kind, name, &rendered_path).to_string()).to_string();
-        let was_always_kept = self.was_always_kept(&path, settings);
+        let was_kept_without_comments = self.was_always_kept(&path, settings);
 
         let is_unchanged = match &previous {
             Ok(previous) => self.is_unchanged(&path, field, *previous, settings),
@@ -183,7 +183,7 @@ impl Comparison {
                 return field.verdict(FieldDecision::Pass, path, &detail);
             }
             // These owners, such as autoscalers, must not be reset because of a mere doubt.
-            Err(why) if was_always_kept => Some(why),
+            Err(why) if was_kept_without_comments => Some(why),
             Err(why) => {
                 let warning = Some(format!(
                     "is left to Helm although {} set it, because the chart's earlier value is \
@@ -198,8 +198,8 @@ impl Comparison {
             }
         };
 
-        let needed = self.value_to_write(&path, field, previous.ok(), settings);
-        if needed == field.chart {
+        let value_to_write = self.value_to_write(&path, field, previous.ok(), settings);
+        if value_to_write == field.chart {
             return field.verdict(FieldDecision::Pass, path, " owns it, and Helm leaves it alone");
         }
 
@@ -207,7 +207,7 @@ impl Comparison {
             ChartValue::in_object(&self.body, &path, &field.chart).with_always_kept(is_always_kept);
         let detail = if is_always_kept { ", --keep-field" } else { "" };
         FieldVerdict {
-            live: needed,
+            live: value_to_write,
             chart_value: Some(match doubt {
                 Some(_) => chart_value.into_unknown(),
                 None => chart_value,
@@ -243,7 +243,8 @@ impl Comparison {
         // value came from the chart, and the chart has changed it since.
         if matches!(rendered, Err(UnknownPrevious::Uncommented(_)))
             && !self.was_always_kept(path, settings)
-            && ![&Value::Null, &field.live].contains(&previous.stored(path))
+            && !previous.stored(path).is_null()
+            && *previous.stored(path) != field.live
         {
             return Ok(false);
         }
@@ -290,6 +291,7 @@ impl Comparison {
 
         // Helm patches a custom resource with the diff of its two manifests, replacing whole lists.
         let ignores_live = !is_built_in(&self.body) && !settings.take_ownership;
+        // So the patch touches the outermost list around the field, or else the field itself.
         let fields =
             path.elements().iter().take_while(|element| matches!(element, Element::Field(_)));
         let patched = FieldPath::new(fields.cloned().collect());

@@ -18,7 +18,7 @@ const RANDOM_FUNCTIONS: &[&str] = &[
 const FILTERS: &[&str] =
     &["b64enc", "quote", "squote", "lower", "upper", "trim", "toString", "toJson", "sha256sum"];
 
-/// How many variables a value may pass through.
+/// How many variables a value may pass through. This also ends the search in `$a = $a`.
 const MAX_DEPTH: usize = 4;
 
 /// How many lines may render a field, or assign a variable. This bounds the search.
@@ -77,6 +77,7 @@ fn yields_random(template: &str, pipeline: &str, depth: usize) -> bool {
     let mut words = commands.next().unwrap_or_default().split([' ', '(', ')']);
     let first = words.find(|word| !word.is_empty() && !FILTERS.contains(word)).unwrap_or_default();
 
+    // A variable may be followed by a field, as in `$ca.Cert`.
     let name = first.split('.').next().unwrap_or_default();
     let starts_random = if name.starts_with('$') && depth > 0 {
         let assigned: Vec<_> = assignments(template, name).collect();

@@ -55,6 +55,25 @@ pub struct Record {
 }
 
 impl Record {
+    /// Whether this is the release's first revision.
+    pub fn is_install(&self) -> bool {
+        self.revision == 1
+    }
+
+    pub fn is_deployed(&self) -> bool {
+        self.status == "deployed"
+    }
+
+    /// Whether this revision is deployed, or was until a later one replaced it.
+    pub fn has_been_deployed(&self) -> bool {
+        self.is_deployed() || self.status == "superseded"
+    }
+
+    /// Whether `helm uninstall --keep-history` has left this record.
+    pub fn is_uninstalled(&self) -> bool {
+        self.status == "uninstalled"
+    }
+
     pub(crate) fn has_failed(&self) -> bool {
         self.status == "failed"
     }
@@ -68,8 +87,8 @@ impl Record {
     /// the user's values may override it.
     pub(crate) fn has_probably_rendered(&self, image: &str) -> bool {
         let sources = if self.overrides.is_empty() { &self.sources } else { &self.overrides };
-        let word = image.rsplit(':').next().unwrap_or(image);
-        sources.iter().any(|source| has_word(source, word))
+        let tag_or_digest = image.rsplit(':').next().unwrap_or(image);
+        sources.iter().any(|source| has_word(source, tag_or_digest))
     }
 
     /// Whether a template looks up a live workload's containers. A record omits the templates of
@@ -112,15 +131,18 @@ struct RawRecord {
     name: String,
     #[serde(default)]
     namespace: String,
+    /// The number of the revision.
     #[serde(default)]
     version: u64,
     #[serde(default)]
     info: RawInfo,
     #[serde(default)]
     chart: RawChart,
+    /// The values that the user has supplied.
     #[serde(default)]
     config: Value,
     manifest: Option<String>,
+    /// `ssa` for server-side apply, and `csa` for client-side apply.
     apply_method: Option<String>,
     hooks: Option<Vec<RawHook>>,
 }

@@ -37,6 +37,7 @@ pub fn decide(
         return None;
     }
 
+    // `asked` is the image as the operator applied it, before admission control could change it.
     let mut images = status.images.iter().map(|image| &image.asked);
     let image = images.find(|image| is_newer_version(image, chart_image))?;
 

@@ -239,9 +239,9 @@ pub fn is_outgoing<'h>(
 ) -> bool {
     let metadata = &live["metadata"];
     let owner = &metadata["ownerReferences"][0];
-    let is_owned = owner["kind"] == "ScaledObject";
-    let scaler = if is_owned { owner } else { live };
-    let name = if is_owned { &owner["name"] } else { &metadata["name"] };
+    let belongs_to_scaled_object = owner["kind"] == "ScaledObject";
+    let scaler = if belongs_to_scaled_object { owner } else { live };
+    let name = if belongs_to_scaled_object { &owner["name"] } else { &metadata["name"] };
     let is_replaced = rendered
         .iter()
         .any(|object| object["kind"] == scaler["kind"] && object["metadata"]["name"] == *name);
@@ -250,7 +250,7 @@ pub fn is_outgoing<'h>(
     }
 
     let release = metadata["annotations"]["meta.helm.sh/release-name"].as_str();
-    if survives_removal(live) || (release.is_none() && !is_owned) {
+    if survives_removal(live) || (release.is_none() && !belongs_to_scaled_object) {
         return false;
     }
 
@@ -286,6 +286,7 @@ pub fn combine_searches(left: AutoscalerSearch, right: AutoscalerSearch) -> Auto
 pub(crate) fn how_to_start(workload: ObjectName<'_>, chart: &Value, settings: &Settings) -> String {
     let ObjectName { kind, namespace, name } = workload;
     let workload = format!("{}/{name}", kind.to_lowercase());
+    // If the chart sets no count, Kubernetes' default is 1.
     let count = chart.as_i64().unwrap_or(1);
     format!(
         "to start it, run `kubectl scale {} -n {}{} --replicas={count}`",

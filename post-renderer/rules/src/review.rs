@@ -95,43 +95,47 @@ pub fn describe_kind_limit(kind: &str) -> Option<String> {
     }
 }
 
-/// The messages for Helm's log, by the followed workload of their application.
+/// What a review of a chart has found.
+struct Review<'a> {
+    hints: Vec<Hint>,
+    applications: Vec<Application<'a>>,
+}
+
+/// The messages for Helm's log, by the main workload of their application.
 #[derive(Default)]
 struct Messages {
-    by_leader: BTreeMap<String, Advice>,
+    by_main_workload: BTreeMap<String, Advice>,
 }
 
 impl Messages {
     /// Starts the application's message, or appends to it.
-    fn add(&mut self, leader: &str, advice: Advice) {
-        let Some(message) = self.by_leader.get_mut(leader) else {
-            self.by_leader.insert(leader.to_owned(), advice);
+    fn add(&mut self, main_workload: &str, advice: Advice) {
+        let Some(message) = self.by_main_workload.get_mut(main_workload) else {
+            self.by_main_workload.insert(main_workload.to_owned(), advice);
             return;
         };
         message.is_harmful |= advice.is_harmful;
         message.sentence = format!("{}. {}", message.sentence, advice.sentence);
     }
 
-    fn add_hint(&mut self, leader: &str, text: &str) {
-        let sentence = if self.by_leader.contains_key(leader) {
+    fn add_hint(&mut self, main_workload: &str, text: &str) {
+        let sentence = if self.by_main_workload.contains_key(main_workload) {
             capitalized(text)
         } else {
-            format!("{leader}: {text}")
+            format!("{main_workload}: {text}")
         };
-        self.add(leader, Advice { is_harmful: false, sentence });
+        self.add(main_workload, Advice { is_harmful: false, sentence });
     }
 }
 
 impl<'a> Chart<'a> {
     pub fn find_hints(self) -> Vec<Hint> {
-        let (hints, _) = self.review();
-        hints
+        self.review().hints
     }
 
-    /// All hints, and the chart's applications.
-    fn review(self) -> (Vec<Hint>, Vec<Application<'a>>) {
+    fn review(self) -> Review<'a> {
         let mut hints = Vec::new();
-        let mut leaders = Vec::new();
+        let mut followed = Vec::new();
         let source_images = self.source_images();
         for workload in self.workloads.iter().filter(|workload| workload.runs == Runs::Always) {
             if workload.setting(AnnotationKey::Repo).is_none() {
@@ -140,15 +144,15 @@ impl<'a> Chart<'a> {
                 hints.push(hint);
             } else if workload.is_followable() {
                 hints.extend(self.invalid_setting_hints(workload));
-                leaders.push(workload);
+                followed.push(workload);
             } else {
                 hints.extend(self.never_followed_hint(workload));
             }
         }
 
-        let applications = Application::find_all(self, leaders);
+        let applications = Application::find_all(self, followed);
         hints.extend(applications.iter().flat_map(Application::find_hints));
-        (hints, applications)
+        Review { hints, applications }
     }
 
     /// Builds the messages for Helm's log, one for each application. A message starts with the
@@ -161,7 +165,7 @@ impl<'a> Chart<'a> {
         overrides: Vec<Override<'_>>,
         earlier: impl FnOnce() -> Vec<ChartWorkload>,
     ) -> Vec<Advice> {
-        let (hints, applications) = self.review();
+        let Review { hints, applications } = self.review();
         let earlier_hints = if hints.is_empty() {
             Vec::new()
         } else {
@@ -174,20 +178,20 @@ impl<'a> Chart<'a> {
         for Override { image, warning, .. } in overrides {
             let application =
                 applications.iter().find(|application| application.workload_of(image).is_some());
-            let leader = match application {
-                Some(application) => application.leader.to_string(),
+            let main_workload = match application {
+                Some(application) => application.main_workload.to_string(),
                 None => image.workload_name(),
             };
-            messages.add(&leader, Advice { is_harmful: true, sentence: warning });
-            overridden.insert(leader);
+            messages.add(&main_workload, Advice { is_harmful: true, sentence: warning });
+            overridden.insert(main_workload);
         }
 
         let mut skewed = BTreeSet::new();
         for application in &applications {
             if let Some(skew) = skew::describe(application, kept) {
-                let leader = application.leader.to_string();
-                messages.add(&leader, skew);
-                skewed.insert(leader);
+                let main_workload = application.main_workload.to_string();
+                messages.add(&main_workload, skew);
+                skewed.insert(main_workload);
             }
         }
 
@@ -207,11 +211,15 @@ impl<'a> Chart<'a> {
                 messages.add_hint(workload, &format!("{problem}. {fix}"));
             }
         }
-        messages.by_leader.into_values().collect()
+        messages.by_main_workload.into_values().collect()
     }
 
     fn missing_repo_hint(self, workload: &ChartWorkload) -> Option<Hint> {
-        workload.setting(AnnotationKey::Range)?;
+        let has_range = workload.setting(AnnotationKey::Range).is_some();
+        if !has_range {
+            return None;
+        }
+
         let range = self.prefix.key(AnnotationKey::Range);
         let repo = self.prefix.key(AnnotationKey::Repo);
         let problem = format!("it has {range} but no {repo}, so Belay does not follow it");
@@ -241,9 +249,9 @@ impl<'a> Chart<'a> {
         };
 
         // Only the operator knows which of its features are enabled.
-        let support = EnabledFeatures { scaled_objects: true, image_check_skip: true };
+        let features = EnabledFeatures { scaled_objects: true, image_check_skip: true };
         let (problems, unknown) =
-            match annotations::parse_annotations(self.prefix, subject, support) {
+            match annotations::parse_annotations(self.prefix, subject, features) {
                 ParsedAnnotations::NotFollowed => return Vec::new(),
                 ParsedAnnotations::Problems(problems) => (problems, Vec::new()),
                 ParsedAnnotations::Followed { settings, unknown } => {
@@ -405,6 +413,7 @@ fn is_named_like(repo: &str, image: &ImageRef) -> bool {
 /// source, or else the first one, and lists the containers of that image and of its siblings.
 fn likely_containers(workload: &ChartWorkload) -> Option<String> {
     let repo = workload.setting(AnnotationKey::Repo)?;
+    // `false` sorts first, so the name counts most, and then any container beats an init container.
     let likely = workload.containers.iter().min_by_key(|container| {
         let is_named =
             parse_image(&container.image).is_some_and(|image| is_named_like(repo, &image));

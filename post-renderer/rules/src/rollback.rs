@@ -87,9 +87,11 @@ pub struct LeftBehind {
 /// The upgrade of one object.
 #[derive(Debug, Clone, Copy)]
 pub struct Upgrade<'a> {
+    /// The object in the revision that the rollback would return to.
     pub previous: PreviousObject<'a>,
+    /// The live object, or `Ok(None)` if it does not exist.
     pub live: Result<Option<&'a Value>, &'a FetchError>,
-    /// The object in the manifests that Helm is about to apply.
+    /// The object in the manifests that Helm is about to apply, unless they drop it.
     pub next: Option<&'a Value>,
     /// Whether the rollback would use client-side apply, whatever the revision was applied with.
     pub rolls_back_client_side: bool,
@@ -224,10 +226,10 @@ impl Upgrade<'_> {
         // The field goes with a list's item that this upgrade drops, unless another manager owns
         // the item. But a client-side patch removes an item whoever owns it, and a container with a
         // kept image is handed over to Helm.
-        let owners_count = settings.apply != ApplyMode::ClientSide && !is_image_field(path);
+        let can_stay_with_owner = settings.apply != ApplyMode::ClientSide && !is_image_field(path);
         enclosing_items(path)
             .filter(|item| item.value_in(&comparison.body).is_none())
-            .any(|item| !(owners_count && comparison.has_other_owner(&item, settings)))
+            .any(|item| !(can_stay_with_owner && comparison.has_other_owner(&item, settings)))
     }
 }
 

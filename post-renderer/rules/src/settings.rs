@@ -52,6 +52,7 @@ pub struct Settings {
     pub release: Option<String>,
     /// That release's namespace, if known.
     pub release_namespace: Option<String>,
+    /// `--accept-repository`: the chart may move a followed image to another repository.
     pub accept_repository: bool,
     pub accept_image: AcceptImage,
     /// Whether the chart gives its followed containers more than one image.
@@ -60,6 +61,7 @@ pub struct Settings {
     pub hides_hooks: bool,
     /// Helm's `--take-ownership`.
     pub take_ownership: bool,
+    /// `--offline`: no cluster is read, and nothing is kept.
     pub offline: bool,
     /// What a suggested `kubectl` needs to reach Helm's cluster, such as ` --context=prod`.
     pub cluster_flags: String,

@@ -19,15 +19,23 @@ use crate::cluster::{ConfigError, Destination};
 
 const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
 
-/// Size limit of a response, in bytes. By default etcd stores objects of at most 1.5 MiB, and their
-/// JSON is not much larger.
-const MAX_RESPONSE_BYTES: usize = 8 << 20;
+/// Size limit of a response. By default etcd stores objects of at most 1.5 MiB, and their JSON is
+/// not much larger.
+const MAX_RESPONSE_MIB: usize = 8;
+const MAX_RESPONSE_BYTES: usize = MAX_RESPONSE_MIB * 1024 * 1024;
+
+/// What the API server has answered, whether or not the request succeeded.
+pub(super) struct ApiResponse {
+    pub(super) status: StatusCode,
+    pub(super) body: Bytes,
+}
 
 /// A client for one API server and one identity.
 #[derive(Clone)]
 pub struct Cluster {
     service: Transport,
     pub(super) server: String,
+    /// Kept only to remove it from error responses.
     token: Option<SecretString>,
     /// The `Date` of the first response.
     first_response_time: Arc<OnceLock<Timestamp>>,
@@ -73,7 +81,7 @@ impl Cluster {
         &self,
         path: &str,
         accept: &'static str,
-    ) -> Result<(StatusCode, Bytes), FetchError> {
+    ) -> Result<ApiResponse, FetchError> {
         self.send(Request::get(path).header(header::ACCEPT, accept), Body::empty()).await
     }
 
@@ -81,7 +89,7 @@ impl Cluster {
         &self,
         request: http::request::Builder,
         body: Body,
-    ) -> Result<(StatusCode, Bytes), FetchError> {
+    ) -> Result<ApiResponse, FetchError> {
         let request = request.body(body).map_err(|error| self.unreachable_error(&error))?;
         let response = self.service.clone().oneshot(request).await;
         let response = response.map_err(|error| self.unreachable_error(error.as_ref()))?;
@@ -95,20 +103,19 @@ impl Cluster {
         let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES);
         let body = body.collect().await.map_err(|error| {
             if error.is::<LengthLimitError>() {
-                let limit = MAX_RESPONSE_BYTES >> 20;
                 return self.server_error(&format!(
-                    "gave an answer that is larger than {limit} MiB, as no object is"
+                    "gave an answer that is larger than {MAX_RESPONSE_MIB} MiB, as no object is"
                 ));
             }
             self.unreachable_error(error.as_ref())
         })?;
         let body = body.to_bytes();
         if status == StatusCode::OK {
-            return Ok((status, body));
+            return Ok(ApiResponse { status, body });
         }
 
         // Error responses are shown to the user, and may quote the token.
-        Ok((status, self.without_token(body)))
+        Ok(ApiResponse { status, body: self.without_token(body) })
     }
 
     fn without_token(&self, body: Bytes) -> Bytes {

@@ -97,6 +97,7 @@ fn load(access: &Access) -> Result<Destination, ConfigError> {
         server: value(access.server),
         certificate_authority: value(access.ca_file),
         tls_server_name: value(access.tls_server_name),
+        // Without the flag, the kubeconfig decides.
         insecure_skip_tls_verify: access.insecure_skip_tls_verify.then_some(true),
         login: AuthInfo {
             token: value(access.token).map(|token| token.expose().into()),

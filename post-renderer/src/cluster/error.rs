@@ -1,8 +1,7 @@
 //! Errors in reading live objects, worded so that the user can act on them.
 
 use belay_connect::{ProxyError, error_chain, helm_record::InvalidRecord};
-use belay_ownership::Undecodable;
-use belay_render_rules::FetchError;
+use belay_render_rules::{FetchError, OwnershipError};
 use http::StatusCode;
 
 use crate::cluster::{Cluster, status::Status};
@@ -58,8 +57,8 @@ pub(super) enum InvalidResponse {
     AnotherKind(String),
     #[error("it has no {0}")]
     Missing(&'static str),
-    #[error("its managedFields: the entry of {:?}: {}", .0.manager, .0.problem)]
-    ManagedFields(Box<Undecodable>),
+    #[error(transparent)]
+    ManagedFields(#[from] OwnershipError),
     #[error("a 404 that is not the API server's: {0}")]
     ForeignNotFound(String),
     #[error(transparent)]

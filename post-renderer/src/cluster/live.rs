@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt};
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_ownership::{FieldPath, Ownership};
 use belay_render_rules::{
-    FetchError, Followed, LiveContainer, LiveObject, LiveState, Owner,
+    FetchError, Followed, LiveContainer, LiveObject, LiveState, Owner, OwnershipError,
     replicas::{self, Replicas},
 };
 use belay_workload::{AppliedContainers, ContainerChoice, ContainerName, Spec};
@@ -17,6 +17,7 @@ use serde_json::Value;
 use crate::{
     cluster::{
         Cluster,
+        client::ApiResponse,
         error::InvalidResponse,
         objects::{FetchedObject, JSON, first_then_rest},
         path::{collection_path, encode_segment, rbac_rule},
@@ -81,11 +82,11 @@ pub struct LiveWorkload {
     containers: Vec<belay_workload::LiveContainer>,
     prefix: AnnotationPrefix,
     /// Kept so that `--fields all` needs no second GET.
-    response: Option<Response>,
+    response: Option<CachedResponse>,
 }
 
 #[derive(Debug)]
-struct Response {
+struct CachedResponse {
     request_path: String,
     body: Bytes,
 }
@@ -127,13 +128,13 @@ impl Cluster {
         prefix: &AnnotationPrefix,
     ) -> WorkloadRead {
         let path = key.api_path()?;
-        let (status, body) = self.get(&path, JSON).await?;
+        let ApiResponse { status, body } = self.get(&path, JSON).await?;
 
         let invalid = |why: InvalidResponse| self.invalid_response(&key.to_string(), &why);
         match status {
             StatusCode::OK => {
                 let workload = parse(key, &body, prefix).map_err(invalid)?;
-                let response = Some(Response { request_path: path, body });
+                let response = Some(CachedResponse { request_path: path, body });
                 Ok(Some(LiveWorkload { response, ..workload }))
             }
             StatusCode::NOT_FOUND => {
@@ -161,10 +162,7 @@ pub(super) fn parse(
     {
         return Err(InvalidResponse::AnotherObject);
     }
-    if let Some(undecodable) = managed_fields.undecodable().first() {
-        // The entry that cannot be decoded might own the image.
-        return Err(InvalidResponse::ManagedFields(Box::new(undecodable.clone())));
-    }
+    OwnershipError::check(&managed_fields)?;
 
     let pod = object.spec.pod().ok_or(InvalidResponse::Missing("pod template"))?;
     Ok(LiveWorkload {
@@ -182,7 +180,7 @@ pub(super) fn parse(
 impl LiveWorkload {
     /// Returns the whole object, or `None` if it came from a file.
     pub(crate) fn whole_object(&self) -> Option<FetchedObject> {
-        let Response { request_path, body } = self.response.as_ref()?;
+        let CachedResponse { request_path, body } = self.response.as_ref()?;
         let value = serde_json::from_slice(body).ok()?;
         Some(FetchedObject { value, path: Some(request_path.clone()) })
     }
@@ -268,16 +266,18 @@ impl LiveWorkload {
             }
             AfterUpgrade::NoRepo => Followed::No,
             AfterUpgrade::LeftOut => {
+                // Belay's own operator is the manager of the annotation `release`.
                 // Another operator may own the image of a container that Belay leaves out.
                 let operators = self.annotation_owners(AnnotationKey::Release);
                 let is_belays = operators.iter().any(|operator| owners.contains(operator));
                 if is_belays { Followed::Formerly } else { Followed::No }
             }
             AfterUpgrade::Followed { is_followed_now } => {
-                // A rollback that creates the workload again brings back the kept image, but
-                // neither the operator's annotation nor its ownership.
                 // A container without a live image is one that this upgrade adds. It is not
                 // followed yet, but counts as updated if its workload is.
+                //
+                // `was_kept` covers a rollback that creates the workload again. That brings back
+                // the kept image, but neither the operator's annotation nor its ownership.
                 let was_updated = has(AnnotationKey::Repo)
                     && (is_followed_now || image.is_none())
                     && (has(AnnotationKey::Release) || image.is_some_and(was_kept));

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_ownership::conflict::ReportedConflict;
 use belay_render_rules::{FetchError, is_secret, replicas::ApiKind};
-use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::{Request, StatusCode, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -13,6 +12,7 @@ use serde_json::Value;
 use crate::cluster::{
     Cluster,
     built_in::{self, ApiResource},
+    client::ApiResponse,
     error::InvalidResponse,
     path::{base_path, collection_path, encode_segment, rbac_rule},
     status::check_not_found,
@@ -22,6 +22,16 @@ pub(super) const JSON: &str = "application/json";
 
 /// Limit on concurrent requests.
 const MAX_IN_FLIGHT: usize = 16;
+
+/// How many items one page of a list has. This is also the default of `kubectl get`.
+const PAGE_SIZE: usize = 500;
+
+/// What a server-side apply does about a field that another manager owns.
+#[derive(Clone, Copy)]
+enum OnConflict {
+    Fail,
+    Force,
+}
 
 /// Identifies an object of any kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,7 +143,7 @@ impl Cluster {
             encode_segment(name)?
         );
 
-        let (status, body) = self.get(&path, JSON).await?;
+        let ApiResponse { status, body } = self.get(&path, JSON).await?;
         let value: Value = serde_json::from_slice(&body).unwrap_or_default();
         match status {
             StatusCode::OK if value["kind"] == kind && value["metadata"]["name"] == name => {
@@ -158,8 +168,8 @@ impl Cluster {
         namespace: &str,
         field_selector: Option<&str>,
     ) -> Result<Vec<Value>, FetchError> {
-        let mut first_path =
-            collection_path(api_version, resource, Some(namespace))? + "?limit=500";
+        let collection = collection_path(api_version, resource, Some(namespace))?;
+        let mut first_path = format!("{collection}?limit={PAGE_SIZE}");
         if let Some(selector) = field_selector {
             first_path.push_str("&fieldSelector=");
             first_path.extend(utf8_percent_encode(selector, NON_ALPHANUMERIC));
@@ -191,7 +201,7 @@ impl Cluster {
         key: &'static str,
         rule: &str,
     ) -> Result<Page, FetchError> {
-        let (status, body) = self.get(path, JSON).await?;
+        let ApiResponse { status, body } = self.get(path, JSON).await?;
         let mut list: Value = serde_json::from_slice(&body).unwrap_or_default();
         // The API server reports an unserved kind in one of these two ways. A proxy's 404 matches
         // neither.
@@ -207,27 +217,30 @@ impl Cluster {
         }
     }
 
-    /// Sends a server-side apply as a dry run. `more_query` is appended to the URL.
+    /// Sends a server-side apply as a dry run.
     async fn try_apply(
         &self,
         path: &str,
         object: &Value,
         manager: &str,
-        more_query: &str,
-    ) -> Result<(StatusCode, Bytes), FetchError> {
+        on_conflict: OnConflict,
+    ) -> Result<ApiResponse, FetchError> {
+        let force = match on_conflict {
+            OnConflict::Fail => "",
+            OnConflict::Force => "&force=true",
+        };
         let manager = utf8_percent_encode(manager, NON_ALPHANUMERIC);
-        let request =
-            Request::patch(format!("{path}?dryRun=All&fieldManager={manager}{more_query}"))
-                .header(header::ACCEPT, JSON)
-                .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
+        let request = Request::patch(format!("{path}?dryRun=All&fieldManager={manager}{force}"))
+            .header(header::ACCEPT, JSON)
+            .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
         self.send(request, object.to_string().into_bytes().into()).await
     }
 
     /// Whether validation and admission accept `object` in a forced dry run. `None` if the answer
     /// does not tell.
     pub(crate) async fn accepts(&self, path: &str, object: &Value, manager: &str) -> Option<bool> {
-        let (status, _) = self.try_apply(path, object, manager, "&force=true").await.ok()?;
-        match status {
+        let response = self.try_apply(path, object, manager, OnConflict::Force).await.ok()?;
+        match response.status {
             StatusCode::OK | StatusCode::CREATED => Some(true),
             StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN | StatusCode::UNPROCESSABLE_ENTITY => {
                 Some(false)
@@ -243,7 +256,8 @@ impl Cluster {
         object: &Value,
         manager: &str,
     ) -> Result<Vec<ReportedConflict>, FetchError> {
-        let (status, body) = self.try_apply(path, object, manager, "").await?;
+        let ApiResponse { status, body } =
+            self.try_apply(path, object, manager, OnConflict::Fail).await?;
         let response: Value = serde_json::from_slice(&body).unwrap_or_default();
         let conflicts = ReportedConflict::of_status(&response);
         if (status.is_success() && response["kind"] == object["kind"]) || !conflicts.is_empty() {

@@ -26,11 +26,11 @@ pub(super) fn base_path(api_version: &str) -> Result<String, FetchError> {
 }
 
 pub(super) fn collection_path(
-    version: &str,
+    api_version: &str,
     resource: &str,
     namespace: Option<&str>,
 ) -> Result<String, FetchError> {
-    let base = base_path(version)?;
+    let base = base_path(api_version)?;
     let resource = encode_segment(resource)?;
     Ok(match namespace {
         Some(namespace) => format!("{base}/namespaces/{}/{resource}", encode_segment(namespace)?),
@@ -40,12 +40,12 @@ pub(super) fn collection_path(
 
 /// Formats the RBAC rule that would allow a request.
 pub(super) fn rbac_rule(
-    version: &str,
+    api_version: &str,
     resource: &str,
     verb: &str,
     namespace: Option<&str>,
 ) -> String {
-    let group = version.split_once('/').map_or("", |(group, _)| group);
+    let group = api_version.split_once('/').map_or("", |(group, _)| group);
     let role = match namespace {
         Some(name) => format!("Role of the namespace {name}"),
         None => "ClusterRole".to_owned(),

@@ -14,11 +14,13 @@ use serde_json::Value;
 
 use crate::cluster::{
     Cluster,
+    client::ApiResponse,
     error::InvalidResponse,
     objects::JSON,
     path::{collection_path, encode_segment, rbac_rule},
 };
 
+/// The `Accept` header that asks for a list of objects' metadata, without their contents.
 const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
 #[derive(Debug, Deserialize)]
@@ -45,7 +47,7 @@ struct Metadata {
 pub(crate) struct Records {
     /// The newest record, and then the deployed one if that is another.
     pub(crate) current: Vec<NamedRecord>,
-    /// The record that Helm's automatic rollback restores, unless that is the last of `current`.
+    /// The record that Helm's automatic rollback restores, unless that is the last of the above.
     pub(crate) restored: Option<Record>,
 }
 
@@ -65,7 +67,7 @@ impl Cluster {
         release: &str,
     ) -> Result<Records, FetchError> {
         let get = async |path: String, accept, verb| -> Result<Bytes, FetchError> {
-            let (status, body) = self.get(&path, accept).await?;
+            let ApiResponse { status, body } = self.get(&path, accept).await?;
             if status == StatusCode::OK {
                 return Ok(body);
             }
@@ -112,6 +114,7 @@ impl Cluster {
 fn decode(driver: StorageDriver, object: &[u8]) -> Result<Record, InvalidResponse> {
     let object: Value = serde_json::from_slice(object)?;
     let release = object["data"]["release"].as_str().ok_or(InvalidRecord::NoReleaseKey)?;
+    // The API server encodes a Secret's data in base64, on top of Helm's own encoding.
     let release = match driver {
         StorageDriver::Secret => {
             BASE64_STANDARD.decode(release).map_err(|_| InvalidRecord::NotBase64)?

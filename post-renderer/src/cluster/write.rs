@@ -5,7 +5,7 @@ use belay_render_rules::{FetchError, Settings};
 use http::{Request, header};
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, WorkloadKey, objects::JSON};
+use crate::cluster::{Cluster, WorkloadKey, client::ApiResponse, objects::JSON};
 
 impl WorkloadKey {
     /// Returns the `kubectl` command with which a person can send this patch to the workload.
@@ -55,7 +55,8 @@ impl Cluster {
             .header(header::ACCEPT, JSON)
             .header(header::CONTENT_TYPE, content_type);
 
-        let (status, body) = self.send(request, patch.to_string().into_bytes().into()).await?;
+        let ApiResponse { status, body } =
+            self.send(request, patch.to_string().into_bytes().into()).await?;
         if status.is_success() {
             return Ok(());
         }

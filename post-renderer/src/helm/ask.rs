@@ -31,5 +31,8 @@ pub fn ask(helm: &Path, arguments: &[&str]) -> Option<String> {
         // The wait only keeps the child from remaining as a zombie, so its result does not matter.
         let _ = child.wait();
     }
-    answer.ok()??
+
+    // There is no text if the thread could not start, timed out, or failed to read.
+    let Ok(Some(text)) = answer else { return None };
+    text
 }

@@ -30,7 +30,8 @@ pub enum Arity {
 pub enum Meaning {
     /// Irrelevant, except that the flag and its value are not positional arguments.
     Nothing,
-    /// Irrelevant, except that a value that is not an integer ends Helm's first pass.
+    /// Irrelevant, except that a value that is not an integer is an error. Helm first looks through
+    /// its arguments for global flags alone, and ignores those that come after such an error.
     Integer,
     PostRenderer,
     Namespace,
@@ -106,21 +107,23 @@ impl Flag {
     }
 }
 
-const fn switch(name: &'static str, on: &'static [Scope]) -> Flag {
-    Flag::new(name, Arity::Switch, on)
+const fn switch(name: &'static str, scopes: &'static [Scope]) -> Flag {
+    Flag::new(name, Arity::Switch, scopes)
 }
 
-const fn value(name: &'static str, on: &'static [Scope]) -> Flag {
-    Flag::new(name, Arity::Value, on)
+const fn value(name: &'static str, scopes: &'static [Scope]) -> Flag {
+    Flag::new(name, Arity::Value, scopes)
 }
 
-const fn optional(name: &'static str, on: &'static [Scope]) -> Flag {
-    Flag::new(name, Arity::OptionalValue, on)
+const fn optional(name: &'static str, scopes: &'static [Scope]) -> Flag {
+    Flag::new(name, Arity::OptionalValue, scopes)
 }
 
 const ROOT: &[Scope] = &[Scope::Root];
 const ALL: &[Scope] = &[Scope::Install, Scope::Upgrade, Scope::Template];
+/// The commands that write to a cluster.
 const APPLYING: &[Scope] = &[Scope::Install, Scope::Upgrade];
+/// The commands that can generate the name of a release.
 const NAMING: &[Scope] = &[Scope::Install, Scope::Template];
 const UPGRADE: &[Scope] = &[Scope::Upgrade];
 const TEMPLATE: &[Scope] = &[Scope::Template];
@@ -128,6 +131,7 @@ const TEMPLATE: &[Scope] = &[Scope::Template];
 const HELM_3: &[u8] = &[3];
 const HELM_4: &[u8] = &[4];
 
+// The reasons why `--help` hides a flag.
 const KLOG: &str = "a flag of the logging library, hidden so as not to pollute the help";
 const RENAMED: &str = "deprecated: the name it had in Helm 3";
 const NO_EFFECT: &str = "deprecated: without effect in `helm template`";
@@ -256,7 +260,8 @@ pub const FLAGS: &[Flag] = &[
 ];
 
 /// The four things that a flag can be if [`FLAGS`] lacks it: a switch or a flag with a value, and
-/// either of a command or global.
+/// either of a command or global. Their name is only a placeholder, because [`LearnedFlags`] has
+/// the real one.
 pub(super) static UNKNOWN_FLAG_KINDS: [Flag; 4] =
     [switch("new", ALL), value("new", ALL), switch("new", ROOT), value("new", ROOT)];
 

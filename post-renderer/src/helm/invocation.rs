@@ -15,7 +15,7 @@ pub enum Command {
     /// A plugin's command, or no command. The word is not stored: it might be the secret value of
     /// an unknown flag.
     #[default]
-    Foreign,
+    PluginOrNone,
 }
 
 /// The value of `--server-side`, for Helm and for belay. With `auto`, Helm applies the same way as
@@ -132,7 +132,9 @@ pub struct Invocation {
     pub post_renderer: Option<String>,
     /// Whether Helm started this process indirectly, for example through a shell script.
     pub is_behind_script: bool,
+    /// The ID of Helm's process.
     pub process_id: Option<u32>,
+    /// Helm's executable, if the operating system shows it.
     pub executable: Option<PathBuf>,
 }
 

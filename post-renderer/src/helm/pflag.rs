@@ -52,6 +52,7 @@ pub(super) fn parse<'a>(
                 reader.parsed.positional.push(word);
                 Ok(())
             }
+            // After `--`, all arguments are positional.
             Some("-") => {
                 while let Some(word) = reader.next_word() {
                     reader.parsed.positional.push(word);
@@ -167,10 +168,12 @@ impl<'a> ArgumentReader<'_, 'a> {
             // Each letter sees the same next argument, even if the previous letter consumed it.
             self.next = next_argument;
             let rest = &text.as_bytes()[index..];
+            // pflag leaves `-test.…` to Go's test runner.
             if rest.starts_with(b"test.") {
                 return Ok(());
             }
 
+            // The sign counts only with a value after it, as in `-n=shop`.
             let has_equals_sign = rest.len() > 2 && rest[1] == b'=';
             let dashed = format!("-{}", char::from(letter));
             let mut flag = flags::find_short(letter, self.scope);
@@ -179,6 +182,7 @@ impl<'a> ArgumentReader<'_, 'a> {
             }
 
             let Some(flag) = flag else {
+                // An undeclared `-h` is an error, like `--help` in `read_long`.
                 if self.scope == Scope::Root && letter == b'h' {
                     return Err(ParseProblem::UnknownFlag { argument: self.position });
                 }

@@ -19,6 +19,7 @@ pub fn open(helm: u32) -> Option<Stderr> {
 
     use rustix::fs::OFlags;
 
+    // Standard error is descriptor 2. Its `fdinfo` has the flags that it was opened with, in octal.
     let fdinfo = fs::read_to_string(format!("/proc/{helm}/fdinfo/2")).ok()?;
     let flags = fdinfo.lines().find_map(|line| line.strip_prefix("flags:"))?;
     let flags = OFlags::from_bits_retain(u32::from_str_radix(flags.trim(), 8).ok()?);
@@ -48,7 +49,8 @@ pub fn open(helm: u32) -> Option<Stderr> {
 fn share(helm: u32) -> Option<File> {
     use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-    // A seccomp filter may kill the process instead of refusing the system call.
+    // A seccomp filter may kill the process instead of refusing the system call. Mode 0 means that
+    // there is none.
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let mut modes = status.lines().filter_map(|line| line.strip_prefix("Seccomp:"));
     if modes.any(|mode| mode.trim() != "0") {

@@ -11,7 +11,8 @@ use super::{
     flags::{Arity, LearnedFlags, Scope, UNKNOWN_FLAG_KINDS},
 };
 
-/// With more unknown flags than this, the readings are not tried.
+/// With more unknown flags than this, the readings are not tried, because each flag multiplies
+/// their number by four.
 const MAX_UNKNOWN: usize = 3;
 
 /// Parses the arguments that follow the program name. `help` returns Helm's help for a command, and
@@ -25,6 +26,7 @@ pub fn parse(args: &[String], help: impl FnOnce(&str) -> Option<String>) -> Invo
     let command = match uncertain.command {
         Command::Install => "install",
         Command::Template => "template",
+        // An unknown flag may have hidden the command itself.
         _ => "upgrade",
     };
     let mut candidates = readings(args, &LearnedFlags::new(), MAX_UNKNOWN);
@@ -73,11 +75,12 @@ fn flags_in(help: &str) -> LearnedFlags {
             continue;
         }
 
-        let head = line.trim_start().split("  ").next().unwrap_or_default();
+        // Two spaces separate the flag's names and type from its description.
+        let usage = line.trim_start().split("  ").next().unwrap_or_default();
         let (names, value_type): (Vec<_>, Vec<_>) =
-            head.split(' ').partition(|word| word.starts_with('-'));
+            usage.split(' ').partition(|word| word.starts_with('-'));
         // `[=…]` shows the value that the flag has if it stands alone.
-        let takes_next = !value_type.is_empty() && !head.contains("[=");
+        let takes_next = !value_type.is_empty() && !usage.contains("[=");
         let kind = UNKNOWN_FLAG_KINDS.iter().find(|flag| {
             (flag.arity == Arity::Value) == takes_next
                 && (flag.scopes == [Scope::Root]) == is_global

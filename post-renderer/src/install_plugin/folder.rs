@@ -63,6 +63,7 @@ fn find_installed(helm: &Helm) -> Result<Option<PathBuf>, InstallError> {
             let file = entry.path().join(MANIFEST);
             let Some(bytes) = if_present(&file, fs::read(&file))? else { continue };
             let text = String::from_utf8_lossy(&bytes);
+            // Another plugin's manifest may start with a byte order mark.
             let plugin =
                 serde_yaml::from_str::<serde_yaml::Value>(text.trim_start_matches('\u{feff}'));
             if text.starts_with(MANIFEST_HEADER) {

@@ -10,7 +10,7 @@ mod resolve;
 use std::{fmt, path::PathBuf};
 
 pub use self::options::LocationOptions;
-use crate::helm::{Environment, Parent, Secret};
+use crate::helm::{Environment, Parent, ParseProblem, Secret};
 use resolve::{Sources, ensure_agreement};
 
 /// Where the value of a setting comes from.
@@ -56,6 +56,7 @@ impl<T> Sourced<T> {
         Self { value, source }
     }
 
+    /// Whether the value comes from one of belay's own options, and not from Helm.
     fn is_belays(&self) -> bool {
         matches!(self.source, Source::BelayOption(_) | Source::BelayVariable(_))
     }
@@ -117,28 +118,28 @@ pub enum LocateError {
     },
 }
 
-/// Works out where Helm applies. `named_by_documents` means that every workload sets its own
-/// namespace.
+/// Works out where Helm applies. If `workloads_set_namespace`, every workload sets its own
+/// namespace, so that no default is required.
 ///
 /// # Errors
 ///
 /// Fails if sources disagree, or if none gives a required setting.
 pub fn locate(
-    given: &LocationOptions,
+    options: &LocationOptions,
     environment: &Environment,
     parent: &Parent,
-    named_by_documents: bool,
+    workloads_set_namespace: bool,
 ) -> Result<Location, LocateError> {
     let helm = parent.helm();
-    let mut access = resolve_access(&Sources { given, environment, helm })?;
-    let namespace = resolve_namespace(given, environment, parent)?;
+    let mut access = resolve_access(&Sources { options, environment, helm })?;
+    let namespace = resolve_namespace(options, environment, parent)?;
 
     if let Some(why) = why_defaults_are_unknown(parent) {
         if access.kubeconfig.is_none() && access.context.is_none() && access.server.is_none() {
             let add = "--kube-context NAME";
             return Err(LocateError::Unknown { setting: "the cluster", why, add });
         }
-        if namespace.is_none() && !named_by_documents {
+        if namespace.is_none() && !workloads_set_namespace {
             let add = "--namespace NAME";
             return Err(LocateError::Unknown { setting: "the namespace", why, add });
         }
@@ -156,34 +157,36 @@ pub fn locate(
 
 /// Returns the namespace from belay's options, the environment or Helm's command line.
 pub(crate) fn resolve_namespace(
-    given: &LocationOptions,
+    options: &LocationOptions,
     environment: &Environment,
     parent: &Parent,
 ) -> Result<Option<Sourced<String>>, LocateError> {
-    let sources = Sources { given, environment, helm: parent.helm() };
+    let sources = Sources { options, environment, helm: parent.helm() };
     sources
         .resolve("the namespace", "namespace", "HELM_NAMESPACE", |flags| flags.namespace.as_ref())
 }
 
 /// Returns the release name from belay's options or Helm's command line.
 pub(crate) fn resolve_release(
-    given: &LocationOptions,
+    options: &LocationOptions,
     parent: &Parent,
 ) -> Result<Option<Sourced<String>>, LocateError> {
     let helms = parent.helm().and_then(|helm| helm.release.clone());
     let helms = helms.map(|name| Sourced::new(name, Source::HelmCommandLine));
-    ensure_agreement("the release", given.sourced("release", given.release.clone()), helms)
+    ensure_agreement("the release", options.sourced("release", options.release.clone()), helms)
 }
 
 /// Returns the reason why Helm's defaults cannot be assumed, if there is one.
 fn why_defaults_are_unknown(parent: &Parent) -> Option<String> {
-    Some(match parent {
-        Parent::Helm(helm) => helm.problem?.explain(),
-        Parent::Other { program } => {
-            format!("the parent process is {program}, not Helm, so its command line tells nothing")
+    match parent {
+        Parent::Helm(helm) => helm.problem.map(ParseProblem::explain),
+        Parent::Other { program } => Some(format!(
+            "the parent process is {program}, not Helm, so its command line tells nothing"
+        )),
+        Parent::Hidden { reason } => {
+            Some(format!("the parent's command line cannot be read: {reason}"))
         }
-        Parent::Hidden { reason } => format!("the parent's command line cannot be read: {reason}"),
-    })
+    }
 }
 
 fn resolve_access(sources: &Sources<'_>) -> Result<Access, LocateError> {
@@ -233,7 +236,7 @@ fn resolve_access(sources: &Sources<'_>) -> Result<Access, LocateError> {
             "HELM_KUBETLS_SERVER_NAME",
             |flags| flags.kube_tls_server_name.as_ref(),
         )?,
-        insecure_skip_tls_verify: sources.given.kube.kube_insecure_skip_tls_verify
+        insecure_skip_tls_verify: sources.options.kube.kube_insecure_skip_tls_verify
             || helms_tls.kube_insecure_skip_tls_verify,
     })
 }

@@ -9,7 +9,7 @@ use crate::{
 
 /// belay's options, Helm's environment variables, and Helm's command line if Helm was found.
 pub(super) struct Sources<'s> {
-    pub(super) given: &'s LocationOptions,
+    pub(super) options: &'s LocationOptions,
     pub(super) environment: &'s Environment,
     pub(super) helm: Option<&'s Invocation>,
 }
@@ -23,7 +23,7 @@ impl Sources<'_> {
         variable: &'static str,
         field: fn(&KubeFlags) -> Option<&T>,
     ) -> Result<Option<Sourced<T>>, LocateError> {
-        let ours = self.given.sourced(flag, field(&self.given.kube).cloned());
+        let ours = self.options.sourced(flag, field(&self.options.kube).cloned());
         let setting_from = |flags, source| Some(Sourced::new(field(flags)?.clone(), source));
         let variable = setting_from(&self.environment.kube, Source::HelmVariable(variable));
 

@@ -19,6 +19,8 @@ use crate::{
 };
 
 const USAGE: &str = "belay [OPTIONS]\n       belay install-plugin    (once, for Helm 4)";
+
+// The headings in `--help`.
 const KEEP: &str = "What to keep";
 const LOCATION: &str = "Where Helm applies (read from Helm's command line if not given)";
 const RUN: &str = "The run and its report";
@@ -311,14 +313,14 @@ impl Cli {
         let mut matches =
             command.try_get_matches_from(arguments.into_iter().map(Into::<OsString>::into))?;
 
-        let variables = matches
+        let set_by_variable = matches
             .ids()
             .filter(|id| matches.value_source(id.as_str()) == Some(ValueSource::EnvVariable))
             .map(|id| id.as_str().replace('_', "-"))
             .collect();
 
         let mut cli = Self::from_arg_matches_mut(&mut matches)?;
-        cli.location = cli.location_options(variables);
+        cli.location = cli.location_options(set_by_variable);
         if cli.keeps(Fields::Jobs) && !cli.keeps(Fields::Image) {
             let why = "--fields jobs copies the images that are kept; use --fields image,jobs";
             return Err(Self::command().error(clap::error::ErrorKind::ArgumentConflict, why));
@@ -411,18 +413,29 @@ fn parse_keep_owner(name: &str) -> Result<String, &'static str> {
     }
 }
 
+/// Why a value of `--timeout` is invalid.
+#[derive(Debug, thiserror::Error)]
+enum TimeoutError {
+    #[error("{0:?} is no duration")]
+    Milliseconds(String),
+    #[error("{0:?} is no duration such as 10s or 500ms")]
+    Syntax(String),
+    #[error("a run needs some time")]
+    Zero,
+}
+
 /// Parses a duration such as `10s`, `1m30s` or `500ms`.
-fn parse_timeout(text: &str) -> Result<Duration, String> {
+fn parse_timeout(text: &str) -> Result<Duration, TimeoutError> {
     let duration = match text.strip_suffix("ms") {
-        Some(number) => {
-            Duration::from_millis(number.parse().map_err(|_| format!("{text:?} is no duration"))?)
-        }
+        Some(number) => Duration::from_millis(
+            number.parse().map_err(|_| TimeoutError::Milliseconds(text.to_owned()))?,
+        ),
         None => text
             .parse::<belay_api::Duration>()
-            .map_err(|_| format!("{text:?} is no duration such as 10s or 500ms"))?
+            .map_err(|_| TimeoutError::Syntax(text.to_owned()))?
             .into(),
     };
-    if duration.is_zero() { Err("a run needs some time".to_owned()) } else { Ok(duration) }
+    if duration.is_zero() { Err(TimeoutError::Zero) } else { Ok(duration) }
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use crate::{
 /// Helm 4 rejects empty output, but accepts this.
 const NO_DOCUMENT: &[u8] = b"# belay: the chart renders no document\n";
 
+/// Returns what to write for empty input. Fails if that might delete the release's objects.
 pub(super) fn output_for<'i>(
     context: &Context,
     manifest: &Manifest<'i>,
@@ -48,13 +49,15 @@ fn may_delete(
         Some(helm) => helm.command == Command::Upgrade && !helm.is_dry_run(),
         // Without the release's name, an install of a chart with nothing but hooks looks the same.
         None if context.is_embedded() => context.cli.location().release.is_some(),
+        // Helm 4 has started the plugin, but its command line is hidden, so it may be upgrading.
         None => {
             matches!(context.parent, Parent::Hidden { .. })
                 && context.environment.plugin_name.is_some()
         }
     };
     if !is_upgrade || is_named_by_helm(context) {
-        // Helm 3 still runs the chart's hooks, so the cluster must be the expected one.
+        // Helm 3 still runs the chart's hooks, so the cluster must be the expected one. `observe`
+        // fails if it is not.
         if context.is_deploying() && context.cli.expect_server.is_some() && !context.cli.offline {
             observe(context, manifest, &[], report)?;
         }

@@ -119,6 +119,7 @@ pub fn main() -> ExitCode {
 
 /// Prints the help, the version, or a usage error.
 fn print_usage(error: &clap::Error, under_helm: bool, helm_id: Option<u32>) -> Exit {
+    // clap returns `--help` and `--version` as errors that belong on standard output.
     if !error.use_stderr() {
         return if error.print().is_ok() { Exit::Done } else { Exit::Failed };
     }

@@ -34,13 +34,13 @@ pub(super) fn render<'i>(
         // The copied annotations move the byte offsets, and the decisions must see them, so the
         // manifests are scanned again.
         let manifest = scan::read(&annotated, prefix)?;
-        return Ok(keep_fields(context, &manifest, report)?.into_owned().into());
+        return Ok(run_steps(context, &manifest, report)?.into_owned().into());
     }
-    keep_fields(context, &manifest, report)
+    run_steps(context, &manifest, report)
 }
 
 /// Runs the five steps: read, decide, edit, check and write.
-fn keep_fields<'i>(
+fn run_steps<'i>(
     context: &Context,
     manifest: &Manifest<'i>,
     report: &mut Report,
@@ -82,10 +82,10 @@ fn keep_fields<'i>(
 }
 
 fn refuse_if_strict(context: &Context, report: &Report) -> Result<(), RunError> {
-    if !context.cli.strict || report.alerts.is_empty() {
+    if !context.cli.strict || report.warnings.is_empty() {
         return Ok(());
     }
-    Err(RunError::Strict(report.alerts.clone()))
+    Err(RunError::Strict(report.warnings.clone()))
 }
 
 /// Rejects `--offline` and `--live` if Helm is about to write to a cluster, since it then needs the

@@ -49,7 +49,7 @@ pub struct Report {
     pub notes: Vec<String>,
     /// The notes that are warnings, for Helm's standard error.
     #[serde(skip)]
-    pub alerts: Vec<String>,
+    pub warnings: Vec<String>,
     /// The notes that also go to Helm's standard error, but that `--strict` does not refuse.
     #[serde(skip)]
     pub hints: Vec<String>,
@@ -169,7 +169,7 @@ impl Report {
             decisions: Vec::new(),
             fields: Vec::new(),
             notes: Vec::new(),
-            alerts: Vec::new(),
+            warnings: Vec::new(),
             hints: Vec::new(),
         }
     }
@@ -177,9 +177,9 @@ impl Report {
     /// Adds warnings of a harm, each only once. People see them, and `--strict` refuses the run.
     pub fn warn(&mut self, warnings: impl IntoIterator<Item = String>) {
         for warning in warnings {
-            if !self.alerts.contains(&warning) {
+            if !self.warnings.contains(&warning) {
                 self.notes.push(warning.clone());
-                self.alerts.push(warning);
+                self.warnings.push(warning);
             }
         }
     }

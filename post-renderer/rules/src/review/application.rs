@@ -47,8 +47,8 @@ pub(crate) struct ApplicationPart<'a> {
 #[derive(Debug)]
 pub(crate) struct Application<'a> {
     chart: Chart<'a>,
-    /// A followed workload. It is also the first part.
-    pub(crate) leader: &'a ChartWorkload,
+    /// A followed workload, by which messages name the application. It is also the first part.
+    pub(crate) main_workload: &'a ChartWorkload,
     pub(crate) parts: Vec<ApplicationPart<'a>>,
     /// The name to suggest for its group.
     group: String,
@@ -61,28 +61,29 @@ struct Addition<'a> {
 }
 
 impl<'a> Application<'a> {
-    /// Divides a chart into applications. `leaders` are the followed workloads whose settings fit
-    /// their image.
-    pub(crate) fn find_all(chart: Chart<'a>, mut leaders: Vec<&'a ChartWorkload>) -> Vec<Self> {
-        sort_workloads(&mut leaders);
-        let followed: BTreeSet<_> = leaders
+    /// Divides a chart into applications. `candidates` are the followed workloads whose settings
+    /// fit their image.
+    pub(crate) fn find_all(chart: Chart<'a>, mut candidates: Vec<&'a ChartWorkload>) -> Vec<Self> {
+        sort_workloads(&mut candidates);
+        let followed: BTreeSet<_> = candidates
             .iter()
-            .flat_map(|leader| leader.followed())
+            .flat_map(|candidate| candidate.followed())
             .map(|container| container.image.as_str())
             .collect();
         let mut unassigned = possible_parts(chart);
 
         let mut applications = Vec::new();
-        for leader in leaders {
-            // A leader that an earlier application has taken in starts none of its own.
-            let Some(position) = unassigned.iter().position(|other| std::ptr::eq(*other, leader))
+        for main_workload in candidates {
+            // A workload that an earlier application has taken in starts none of its own.
+            let Some(position) =
+                unassigned.iter().position(|other| std::ptr::eq(*other, main_workload))
             else {
                 continue;
             };
-            let Some(product) = Product::new(leader, &followed) else { continue };
+            let Some(product) = Product::new(main_workload, &followed) else { continue };
 
             unassigned.remove(position);
-            let mut parts = Vec::from_iter(product.find_part(leader));
+            let mut parts = Vec::from_iter(product.find_part(main_workload));
             unassigned.retain(|workload| {
                 let Some(part) = product.find_part(workload) else { return true };
                 // An argument does not tie the workload's own image to this application.
@@ -90,7 +91,12 @@ impl<'a> Application<'a> {
                 parts.push(part);
                 stays_unassigned
             });
-            applications.push(Self { chart, leader, parts, group: leader.name.clone() });
+            applications.push(Self {
+                chart,
+                main_workload,
+                parts,
+                group: main_workload.name.clone(),
+            });
         }
 
         // The release's name suits a group only if no other application would get it too.
@@ -113,15 +119,15 @@ impl<'a> Application<'a> {
 
         let mut members = self.updatable_parts().map(|part| part.workload);
         let hook = members.find_map(|member| self.chart.skipped_hook_hint(member));
-        hints.extend(hook.map(|hint| Hint { workload: self.leader.to_string(), ..hint }));
+        hints.extend(hook.map(|hint| Hint { workload: self.main_workload.to_string(), ..hint }));
         hints
     }
 
     fn hint(&self, topic: Topic, problem: String, fix: String) -> Hint {
-        Hint::new(topic, self.leader, problem, fix)
+        Hint::new(topic, self.main_workload, problem, fix)
     }
 
-    /// The parts whose containers Belay could update together with the leader's.
+    /// The parts whose containers Belay could update together with those of the main workload.
     fn updatable_parts(&self) -> impl Iterator<Item = &ApplicationPart<'a>> {
         self.parts
             .iter()
@@ -129,14 +135,14 @@ impl<'a> Application<'a> {
     }
 
     fn can_update(&self, workload: &ChartWorkload) -> bool {
-        workload.is_followable() && workload.namespace == self.leader.namespace
+        workload.is_followable() && workload.namespace == self.main_workload.namespace
     }
 
-    /// The parts that could be in the leader's group, but are not.
+    /// The parts that could be in the main workload's group, but are not.
     fn outsiders(&self) -> Vec<&ApplicationPart<'a>> {
         self.updatable_parts()
-            .filter(|part| part.workload != self.leader)
-            .filter(|part| !self.leader.is_in_group_with(part.workload))
+            .filter(|part| part.workload != self.main_workload)
+            .filter(|part| !self.main_workload.is_in_group_with(part.workload))
             .collect()
     }
 
@@ -150,7 +156,7 @@ impl<'a> Application<'a> {
         let follows = |workload: &ChartWorkload| {
             workload.followed().iter().any(|container| container.image == image)
         };
-        !follows(self.leader) && !follows(workload)
+        !follows(self.main_workload) && !follows(workload)
     }
 
     fn is_guessed_part(&self, part: &ApplicationPart<'_>) -> bool {
@@ -220,7 +226,7 @@ impl<'a> Application<'a> {
         let mut names = Vec::new();
         for ApplicationPart { workload, containers, arguments } in &self.parts {
             if !self.can_update(workload) && !containers.is_empty() {
-                let is_elsewhere = workload.namespace != self.leader.namespace;
+                let is_elsewhere = workload.namespace != self.main_workload.namespace;
                 names.push(if is_elsewhere { workload.to_string() } else { workload.short_name() });
             }
             for image in arguments.iter().filter_map(|image| parse_image(image)) {
@@ -236,7 +242,7 @@ impl<'a> Application<'a> {
             "the chart gives the same version to {}, which Belay cannot update with it",
             names.join(" and ")
         );
-        let advice = self.chart.how_to_deploy_with_helm(self.leader);
+        let advice = self.chart.how_to_deploy_with_helm(self.main_workload);
         let fix = format!("If the versions must match, {advice}");
         Some(Hint { is_note: true, ..self.hint(Topic::OutOfReach, problem, fix) })
     }
@@ -286,7 +292,9 @@ impl<'a> Application<'a> {
             for key in INHERITED_SETTINGS {
                 // Another image keeps its own repository.
                 if key != AnnotationKey::Image || !self.is_guessed_part(part) {
-                    wanted.extend(self.leader.setting(key).map(|value| (key, value.to_owned())));
+                    wanted.extend(
+                        self.main_workload.setting(key).map(|value| (key, value.to_owned())),
+                    );
                 }
             }
         }
@@ -305,7 +313,7 @@ impl<'a> Application<'a> {
         wanted.iter().map(|(key, value)| self.chart.annotation_line(*key, value)).collect()
     }
 
-    /// The leader's value of a setting, or else that of another part.
+    /// The main workload's value of a setting, or else that of another part.
     fn setting(&self, key: AnnotationKey) -> Option<&'a str> {
         self.updatable_parts().find_map(|part| part.workload.setting(key))
     }
@@ -339,10 +347,12 @@ fn is_cron_job(workload: &ChartWorkload) -> bool {
     workload.kind == WorkloadKind::CronJob.as_str()
 }
 
-/// Tells which images belong with those of a followed workload.
+/// Tells which images belong with those of an application's main workload.
 struct Product<'a, 'f> {
-    leader: &'a ChartWorkload,
+    main_workload: &'a ChartWorkload,
+    /// The containers that the main workload follows.
     containers: Vec<&'a LiveContainer>,
+    /// The image of the first of them.
     image: ImageRef,
     /// Whether images of the same folder and tag count.
     has_siblings: bool,
@@ -351,16 +361,22 @@ struct Product<'a, 'f> {
 }
 
 impl<'a, 'f> Product<'a, 'f> {
-    fn new(leader: &'a ChartWorkload, followed: &'f BTreeSet<&'a str>) -> Option<Self> {
-        let image = followed_image(leader)?;
-        let source: Source = leader.setting(AnnotationKey::Repo)?.parse().ok()?;
+    fn new(main_workload: &'a ChartWorkload, followed: &'f BTreeSet<&'a str>) -> Option<Self> {
+        let image = followed_image(main_workload)?;
+        let source: Source = main_workload.setting(AnnotationKey::Repo)?.parse().ok()?;
         // A GitHub repository needs a tag pattern if it releases several products.
         let is_monorepo =
-            !source.is_registry() && leader.setting(AnnotationKey::TagPattern).is_some();
+            !source.is_registry() && main_workload.setting(AnnotationKey::TagPattern).is_some();
         let has_version =
             source.fixed_tag().is_none() && image.tag().and_then(Version::find).is_some();
         let has_siblings = has_version && !is_monorepo;
-        Some(Self { leader, containers: leader.followed(), image, has_siblings, followed })
+        Some(Self {
+            main_workload,
+            containers: main_workload.followed(),
+            image,
+            has_siblings,
+            followed,
+        })
     }
 
     /// Returns the images of a workload that belong to this product, if there are any.
@@ -393,7 +409,7 @@ impl<'a, 'f> Product<'a, 'f> {
 
         let mut containers = Vec::new();
         for container in &workload.containers {
-            let is_left_out = has_list && !self.is_leaders_image(&container.image);
+            let is_left_out = has_list && !self.is_main_image(&container.image);
             if (follows_same_version && followed.contains(&container))
                 || (!is_left_out && self.includes(workload, &container.image))
             {
@@ -409,27 +425,27 @@ impl<'a, 'f> Product<'a, 'f> {
         let is_hook = workload.runs != Runs::Always;
         // Whoever gives a workload a source of its own has said that it is another product.
         let has_other_source = self.differs_in(workload, AnnotationKey::Repo);
-        (!is_hook && self.is_leaders_image(image)) || (!has_other_source && self.is_sibling(image))
+        (!is_hook && self.is_main_image(image)) || (!has_other_source && self.is_sibling(image))
     }
 
-    /// Whether a workload has a source, and another value of this setting than the leader.
+    /// Whether a workload has a source, and another value of this setting than the main workload.
     fn differs_in(&self, workload: &ChartWorkload, key: AnnotationKey) -> bool {
         workload.setting(AnnotationKey::Repo).is_some()
-            && workload.setting(key) != self.leader.setting(key)
+            && workload.setting(key) != self.main_workload.setting(key)
     }
 
     fn has_same_tag(&self, image: &str) -> bool {
         parse_image(image).is_some_and(|image| image.tag() == self.image.tag())
     }
 
-    fn is_leaders_image(&self, image: &str) -> bool {
+    fn is_main_image(&self, image: &str) -> bool {
         self.containers.iter().any(|container| container.image == image)
     }
 
     fn is_sibling(&self, image: &str) -> bool {
         self.has_siblings
             && !self.followed.contains(image)
-            && self.containers.first().is_some_and(|leading| are_siblings(&leading.image, image))
+            && self.containers.first().is_some_and(|first| are_siblings(&first.image, image))
     }
 }
 

@@ -18,7 +18,8 @@ use crate::{
 /// A message for Helm's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advice {
-    /// Whether this upgrade takes a part of the application ahead of the followed workload.
+    /// Whether this is a warning and not only a hint. It is if the chart's change of an image is
+    /// not applied, or if a part of the application gets a newer version than the main workload.
     pub is_harmful: bool,
     pub sentence: String,
 }
@@ -55,14 +56,15 @@ pub(super) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Opt
         .iter()
         .filter(|image| image.target.is_some() && application.workload_of(image).is_some())
         .collect();
-    let leaders_image = followed.iter().find(|image| application.leader.has_kept_image(image));
-    let chart_image = &leaders_image.or(followed.first())?.chart;
+    let main_image = followed.iter().find(|image| application.main_workload.has_kept_image(image));
+    let chart_image = &main_image.or(followed.first())?.chart;
     let running =
-        find_leader(chart_image, &application.leader.namespace, followed.iter().copied())?;
-    let leading = application.workload_of(running)?;
+        find_leader(chart_image, &application.main_workload.namespace, followed.iter().copied())?;
+    // All other parts are compared with the workload that runs this image.
+    let reference = application.workload_of(running)?;
     let may_have_changed = running.change != ChartChange::No;
 
-    let mut uses = unfollowed_uses(application, leading, running, kept);
+    let mut uses = unfollowed_uses(application, reference, running, kept);
     uses.retain(|other| {
         // A guess is mentioned only when the chart changes the image. A wrong guess would otherwise
         // be repeated at every upgrade.
@@ -81,14 +83,14 @@ pub(super) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Opt
     let version = without_repository(without_needless_digest(&running.live, &running.chart));
     Some(Advice {
         is_harmful: may_have_changed && uses.iter().any(|other| other.goes_ahead_of(running)),
-        sentence: format!("{leading}: it runs {version}, but {}", others.join(", and ")),
+        sentence: format!("{reference}: it runs {version}, but {}", others.join(", and ")),
     })
 }
 
-/// The containers and arguments that the operator does not keep on the version of `leading`.
+/// The containers and arguments that the operator does not keep on the version of `reference`.
 fn unfollowed_uses<'a>(
     application: &Application<'a>,
-    leading: &ChartWorkload,
+    reference: &ChartWorkload,
     running: &KeptImage,
     kept: &'a [KeptImage],
 ) -> Vec<ImageUse<'a>> {
@@ -106,7 +108,7 @@ fn unfollowed_uses<'a>(
                 || (followed.contains(container)
                     && workload.kind == WorkloadKind::Deployment.as_str());
             let moves_along =
-                is_watched && (workload == leading || leading.is_in_group_with(workload));
+                is_watched && (workload == reference || reference.is_in_group_with(workload));
             // The rule for Jobs gives such a CronJob the running image, so it is not left behind.
             let gets_live_image =
                 workload.kind == WorkloadKind::CronJob.as_str() && container.image == running.chart;
@@ -114,7 +116,7 @@ fn unfollowed_uses<'a>(
                 continue;
             }
 
-            let name = if workload == leading {
+            let name = if workload == reference {
                 format!("its container {}", container.name)
             } else {
                 workload.short_name()

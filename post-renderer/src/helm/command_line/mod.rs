@@ -37,12 +37,12 @@ pub(super) struct Reading {
 /// Parses the arguments like [`parse`], but also knows the `learned` flags.
 pub(super) fn parse_with(args: &[String], learned: &LearnedFlags) -> Reading {
     let command_index = find_command(args, learned);
-    let command = command_index.map_or(Command::Foreign, |index| parse_command(&args[index]));
+    let command = command_index.map_or(Command::PluginOrNone, |index| parse_command(&args[index]));
     let scope = match command {
         Command::Install => Some(Scope::Install),
         Command::Upgrade => Some(Scope::Upgrade),
         Command::Template => Some(Scope::Template),
-        Command::Other(_) | Command::Foreign => None,
+        Command::Other(_) | Command::PluginOrNone => None,
     };
 
     // Helm's first pass knows only the global flags.
@@ -106,6 +106,7 @@ fn takes_next_argument(word: &str, learned: &LearnedFlags) -> bool {
         _ => return false,
     };
     let learned = learned.get(word).copied().filter(|flag| flag.is_known_to(Scope::Root));
+    // cobra assumes that a flag which it does not know has a value.
     known.or(learned).is_none_or(|flag| flag.arity == Arity::Value)
 }
 
@@ -120,7 +121,7 @@ fn parse_command(word: &str) -> Command {
         | "history" | "inspect" | "lint" | "list" | "ls" | "package" | "plugin" | "pull"
         | "push" | "registry" | "repo" | "rollback" | "search" | "show" | "status" | "test"
         | "un" | "uninstall" | "verify" | "version" => Command::Other(word.to_owned()),
-        _ => Command::Foreign,
+        _ => Command::PluginOrNone,
     }
 }
 
@@ -185,9 +186,9 @@ impl<'a> InvocationBuilder<'a> {
 
         // Only the connection flags are recorded, because each of them overrides one of Helm's
         // variables by being present.
-        let is_setting = flag.scopes == [Scope::Root]
+        let is_connection_flag = flag.scopes == [Scope::Root]
             && !matches!(flag.meaning, Meaning::Nothing | Meaning::Integer);
-        if is_setting && !invocation.given_flags.contains(&flag.name) {
+        if is_connection_flag && !invocation.given_flags.contains(&flag.name) {
             invocation.given_flags.push(flag.name);
         }
         Ok(())
@@ -196,6 +197,7 @@ impl<'a> InvocationBuilder<'a> {
     /// Picks the release name from the positional arguments.
     fn release(&self, positional: &[&str], scope: Scope) -> Result<Option<String>, ParseProblem> {
         let is_generated = self.generate_name || self.name_template;
+        // The arguments are `RELEASE CHART`, or only `CHART` if Helm makes up the name.
         match positional {
             [_, _] if is_generated => Err(ParseProblem::NamedTwice),
             [release, _] => Ok(Some((*release).to_owned())),

@@ -92,15 +92,15 @@ fn every_flag_sets_its_own_field() {
 // Helm assumes that the word after an unknown flag is its value.
 #[case("-f values.yaml upgrade web ./c", Command::Upgrade)]
 #[case("--post-renderer-args template upgrade web ./c", Command::Upgrade)]
-#[case("--version", Command::Foreign)]
-#[case("-- upgrade web ./c", Command::Foreign)]
+#[case("--version", Command::PluginOrNone)]
+#[case("-- upgrade web ./c", Command::PluginOrNone)]
 #[case("- upgrade web ./c", Command::Upgrade)]
-#[case("diff upgrade web ./c", Command::Foreign)]
+#[case("diff upgrade web ./c", Command::PluginOrNone)]
 #[case("list", Command::Other("list".to_owned()))]
 #[case("hist web", Command::Other("hist".to_owned()))]
 #[case("version", Command::Other("version".to_owned()))]
-#[case("up web ./c", Command::Foreign)]
-#[case("UPGRADE web ./c", Command::Foreign)]
+#[case("up web ./c", Command::PluginOrNone)]
+#[case("UPGRADE web ./c", Command::PluginOrNone)]
 fn the_command_is_the_first_word_that_does_not_belong_to_a_flag(
     #[case] args: &str,
     #[case] command: Command,

@@ -85,12 +85,13 @@ pub fn is_planning() -> bool {
 
 fn is_planning_above(id: u32, read: impl Fn(u32) -> io::Result<Process>) -> bool {
     let terraform = ancestors(id, &read)
-        .map(|(_, process)| process)
+        .map(|ancestor| ancestor.process)
         .find(|process| matches!(&*process.program(), "tofu" | "terraform"));
     let Some(terraform) = terraform else { return false };
 
     let mut words = terraform.arguments.iter().skip(1).map(|word| word.to_string_lossy());
     let command = words.find(|word| !word.starts_with('-')).unwrap_or_default();
+    // Only these commands write to the cluster.
     !matches!(&*command, "apply" | "destroy" | "test")
 }
 
@@ -116,13 +117,18 @@ impl Process {
     }
 }
 
-/// The process `id` and those above it, each with its ID.
+struct Ancestor {
+    id: u32,
+    process: Process,
+}
+
+/// The process `id` and those above it.
 fn ancestors(
     id: u32,
     read: &impl Fn(u32) -> io::Result<Process>,
-) -> impl Iterator<Item = (u32, Process)> {
-    let read_with_id = |id| Some((id, read(id).ok()?));
-    std::iter::successors(read_with_id(id), move |(_, child)| read_with_id(child.parent?))
+) -> impl Iterator<Item = Ancestor> {
+    let read_ancestor = |id| Some(Ancestor { id, process: read(id).ok()? });
+    std::iter::successors(read_ancestor(id), move |child| read_ancestor(child.process.parent?))
         .take(MAX_ANCESTORS)
 }
 
@@ -137,14 +143,14 @@ fn search(parent: u32, read: impl Fn(u32) -> io::Result<Process>) -> Parent {
         other => other,
     };
 
-    for (id, ancestor) in ancestors(parent, &read).skip(1) {
+    for ancestor in ancestors(parent, &read).skip(1) {
         // A Helm further up counts only if it has `--post-renderer`. Otherwise it has started the
         // script for another purpose, such as downloading a chart.
-        if let Parent::Helm(helm) = identify(&ancestor)
+        if let Parent::Helm(helm) = identify(&ancestor.process)
             && helm.post_renderer.is_some()
         {
             return Parent::Helm(Invocation {
-                process_id: Some(id),
+                process_id: Some(ancestor.id),
                 is_behind_script: true,
                 ..helm
             });
@@ -175,7 +181,7 @@ fn identify(process: &Process) -> Parent {
         invocation = invocation.with_problem(ParseProblem::Encoding);
     }
 
-    if invocation.command == Command::Foreign {
+    if invocation.command == Command::PluginOrNone {
         return Parent::Other { program: format!("{program} (a plugin's command)") };
     }
     // Helm starts a post-renderer in Helm's own working directory.

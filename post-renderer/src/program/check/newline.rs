@@ -16,8 +16,8 @@ use crate::{
     scan::{FILENAME_ANNOTATION, Manifest},
 };
 
-/// These versions cut every document that another one follows in its file. The others cut only a
-/// file that does not end with a newline.
+/// These versions of Helm cut every document that another one follows in its file. The others cut
+/// only a file that does not end with a newline.
 const CUTTING_VERSIONS: [&str; 4] = ["v4.2.0", "v4.2.1", "v4.2.2", "v4.2.3"];
 
 pub(super) fn find_warnings(Run { context, manifest, observed, .. }: &Run<'_>) -> Vec<String> {
@@ -31,7 +31,9 @@ pub(super) fn find_warnings(Run { context, manifest, observed, .. }: &Run<'_>) -
         observed.parse_history(|document| names.iter().any(|name| document.contains(name)));
     let helm_cuts = LazyCell::new(|| {
         let version = context.parent.helm().and_then(Invocation::ask_version).unwrap_or_default();
-        CUTTING_VERSIONS.contains(&version.split(['+', '-', '\n']).next().unwrap_or_default())
+        // Helm prints something like `v4.2.0+g1a2b3c4`.
+        let numbers = version.split(['+', '-', '\n']).next().unwrap_or_default();
+        CUTTING_VERSIONS.contains(&numbers)
     });
 
     let mut warnings = Vec::new();
@@ -92,7 +94,7 @@ fn ends_in_a_cut_block(body: &[u8]) -> bool {
     false
 }
 
-/// Returns the value that is written last in an object, if it is a string.
+/// Returns the value that is written last in an object, with its path, if it is a string.
 fn last_text(mut value: &Value) -> Option<(FieldPath, &str)> {
     let mut path = FieldPath::root();
     loop {

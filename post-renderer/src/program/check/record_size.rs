@@ -6,7 +6,7 @@ use belay_render_rules::FieldDecision;
 use crate::program::{decide::DecidedField, read::Observed};
 
 /// If the kept values add fewer bytes than this, the manifests are not compressed for an estimate.
-const MIN_GROWTH: usize = 1 << 10;
+const MIN_GROWTH_BYTES: usize = 1024;
 
 /// Helm uses another compressor, so the estimate may be off by this much.
 const MARGIN: usize = MAX_STORED_BYTES / 100;
@@ -17,7 +17,7 @@ pub(super) fn find_warning(
     output: &[u8],
 ) -> Option<String> {
     let preserved = fields.iter().filter(|field| field.verdict.decision == FieldDecision::Preserve);
-    if preserved.clone().map(growth).sum::<usize>() < MIN_GROWTH {
+    if preserved.clone().map(growth).sum::<usize>() < MIN_GROWTH_BYTES {
         return None;
     }
 
@@ -28,8 +28,8 @@ pub(super) fn find_warning(
     if !is_too_large(last.stored_size + output.len() * 2) {
         return None;
     }
-    let rest = last.stored_size.saturating_sub(stored_size(&last.manifest));
-    let size = rest + stored_size(&String::from_utf8_lossy(output));
+    let size_without_manifest = last.stored_size.saturating_sub(stored_size(&last.manifest));
+    let size = size_without_manifest + stored_size(&String::from_utf8_lossy(output));
     if !is_too_large(size) {
         return None;
     }
@@ -39,7 +39,7 @@ pub(super) fn find_warning(
         "Helm may fail to store this revision: with the live values that belay keeps, its record \
          takes about {} KiB, and the limit is 1024. The largest is {} of {} {}/{}. Take that field \
          out of the chart, or leave its owner out with --keep-owner",
-        size >> 10,
+        size / 1024,
         largest.path,
         largest.kind,
         largest.namespace,

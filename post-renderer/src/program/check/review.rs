@@ -49,8 +49,8 @@ pub(super) fn review_chart(
     {
         for manifest in &record.upgrade_hooks {
             let hooks = parse_hooks(run, manifest);
-            // `hooks` omits those that get their image from the library chart `belay-image`, which
-            // looks up the live image itself.
+            // A hook that gets its image from the library chart `belay-image` needs no warning,
+            // because that chart looks up the live image itself.
             if record.hooks.contains(manifest) {
                 advice
                     .extend(hooks.iter().filter_map(|hook| skew::describe_hidden_hook(hook, kept)));
@@ -88,6 +88,7 @@ fn rendered_workloads(run: &Run<'_>) -> Vec<ChartWorkload> {
     let mut workloads: Vec<_> = run.non_hook_workloads().map(from_scanned).collect();
 
     // The scan skips hooks, other kinds and arguments, so documents that may have any are parsed.
+    // A CRD may mention any of these words in its schema.
     let containers = Finder::new("containers");
     let words = [HOOK_ANNOTATION, "ScaledJob", "Rollout"].map(Finder::new);
     let definition = Finder::new("CustomResourceDefinition");
@@ -161,7 +162,7 @@ fn parse_hooks(run: &Run<'_>, manifest: &str) -> Vec<ChartWorkload> {
 fn deployed_workloads(run: &Run<'_>, next: &[ChartWorkload]) -> Vec<ChartWorkload> {
     let Run { context, observed, revisions, settings, .. } = run;
     let Some(record) = observed.deployed_record() else { return Vec::new() };
-    if record.status != "deployed" {
+    if !record.is_deployed() {
         return Vec::new();
     }
     let Ok(history) = &revisions.history else { return Vec::new() };

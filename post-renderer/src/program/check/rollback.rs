@@ -31,7 +31,7 @@ use crate::{
 };
 
 /// The field manager of a dry run that the chart's `helmGuard` judges as if Helm had written it.
-const ROLLBACK_CHECK: &str = "belay-rollback-check";
+const ROLLBACK_CHECK_MANAGER: &str = "belay-rollback-check";
 
 pub(super) struct RollbackCheck<'a> {
     pub(super) run: &'a Run<'a>,
@@ -54,16 +54,16 @@ impl RollbackCheck<'_> {
             return Ok(());
         }
 
-        let is_automatic = self.is_automatic();
+        let rolls_back_on_failure = self.rolls_back_on_failure();
         let history = match (&revisions.restored, &revisions.history) {
-            (Some(restored), _) if is_automatic => restored,
+            (Some(restored), _) if rolls_back_on_failure => restored,
             (_, Ok(history)) => history,
             (_, Err(why)) => {
                 // Warn only if a rollback could do harm: the revision may lack stripped fields, or
                 // Helm may restore an outdated image by itself. A new release has nothing to roll
                 // back to.
                 let may_break = settings.apply == ApplyMode::ServerSide
-                    || (is_automatic && (*is_helm_4 || !self.decisions.kept.is_empty()));
+                    || (rolls_back_on_failure && (*is_helm_4 || !self.decisions.kept.is_empty()));
                 if may_break && !observed.is_new() {
                     report.warn([format!(
                         "whether a rollback of this upgrade would work is unknown: {why}"
@@ -75,7 +75,7 @@ impl RollbackCheck<'_> {
 
         let deployed: Vec<_> = history
             .current_objects()
-            .filter(|object| matches!(&*object.record().status, "deployed" | "superseded"))
+            .filter(|object| object.record().has_been_deployed())
             .collect();
         let mut stripped = deployed.clone();
         stripped.retain(|object| !rollback::stripped_fields(*object).is_empty());
@@ -93,14 +93,14 @@ impl RollbackCheck<'_> {
         }
 
         self.check_stripped(history, &stripped, output, report)?;
-        if is_automatic {
+        if rolls_back_on_failure {
             report.warn(deployed.iter().filter_map(|object| self.describe_outdated_image(*object)));
         }
         Ok(())
     }
 
     /// Whether Helm rolls back by itself if the upgrade fails.
-    fn is_automatic(&self) -> bool {
+    fn rolls_back_on_failure(&self) -> bool {
         self.run.context.parent.helm().is_some_and(|helm| helm.rollback_on_failure)
     }
 
@@ -119,8 +119,8 @@ impl RollbackCheck<'_> {
             .collect();
         let next = objects_in_output(output, &references);
         let chart_values: Vec<_> =
-            self.decisions.chart_values.iter().map(|(_, chart_value)| chart_value).collect();
-        let is_automatic = self.is_automatic();
+            self.decisions.comments.iter().map(|comment| &comment.chart_value).collect();
+        let rolls_back_on_failure = self.rolls_back_on_failure();
 
         let mut dangers = Vec::new();
         for (&previous, live) in
@@ -133,8 +133,10 @@ impl RollbackCheck<'_> {
                     .iter()
                     .map(|object| &object.value)
                     .find(|object| history.is_same_object(object, previous.object())),
+                // Helm 3 always rolls back client-side. With Helm 4, this run's method counts only
+                // for its automatic rollback, and for `--force-replace`, which needs that method.
                 rolls_back_client_side: settings.apply == ApplyMode::ClientSide
-                    && (is_automatic || settings.force_replace || !is_helm_4),
+                    && (rolls_back_on_failure || settings.force_replace || !is_helm_4),
             };
 
             if let Some(left_behind) = upgrade.find_left_behind(&chart_values, settings)
@@ -145,7 +147,9 @@ impl RollbackCheck<'_> {
             }
 
             match upgrade.find_danger(settings) {
-                Some(danger) if danger.is_certain && is_automatic => dangers.push(danger.sentence),
+                Some(danger) if danger.is_certain && rolls_back_on_failure => {
+                    dangers.push(danger.sentence);
+                }
                 Some(danger) => self.report_danger(&danger, previous, report),
                 None => {}
             }
@@ -200,7 +204,7 @@ impl RollbackCheck<'_> {
         object["apiVersion"] = reference.api_version.into();
         object["kind"] = reference.kind.into();
         object["metadata"] = json!({ "name": reference.name });
-        runtime.block_on(cluster.accepts(&path, &object, ROLLBACK_CHECK)) == Some(false)
+        runtime.block_on(cluster.accepts(&path, &object, ROLLBACK_CHECK_MANAGER)) == Some(false)
     }
 
     /// Returns a warning if the revision has an image that is no longer the live one, unless

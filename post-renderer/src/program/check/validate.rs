@@ -26,7 +26,7 @@ pub(crate) fn give_up_invalid_values(
         related.shared.iter().map(|shared| find_refused_values(run, cluster, shared, fields));
     let results = runtime.block_on(concurrently(dry_runs));
 
-    let refused: Vec<_> = results.into_iter().flatten().flatten().collect();
+    let refused: Vec<_> = results.into_iter().flat_map(Option::unwrap_or_default).collect();
     for field in fields.iter_mut().filter(|field| refused.contains(&field.location)) {
         field.change(FieldVerdict::into_refused);
     }
@@ -37,7 +37,7 @@ pub(crate) fn give_up_invalid_values(
 async fn find_refused_values(
     run: &Run<'_>,
     cluster: &Cluster,
-    SharedObject { object, path, comparison, fields, .. }: &SharedObject<'_>,
+    SharedObject { object, dry_run_path, comparison, fields, .. }: &SharedObject<'_>,
     decided: &[DecidedField],
 ) -> Option<Vec<FieldLocation>> {
     let locate = |path: &FieldPath| FieldLocation::in_object(object, path);
@@ -52,13 +52,14 @@ async fn find_refused_values(
         return None;
     }
 
-    let whole = comparison.with_kept_values(fields, &kept);
+    let with_all_kept = comparison.with_kept_values(fields, &kept);
+    // An object that does not change is valid, so it needs no dry run.
     let previous = run.revisions.find(&object.value);
-    if previous.is_ok_and(|previous| comparison.stays_as_it_is(&whole, previous)) {
+    if previous.is_ok_and(|previous| comparison.stays_as_it_is(&with_all_kept, previous)) {
         return None;
     }
 
-    let path = (*path)?;
+    let path = (*dry_run_path)?;
     let manager = comparison.helm_manager(&run.settings);
     let accepts = async |kept: &[&FieldPath]| {
         cluster.accepts(path, &comparison.with_kept_values(fields, kept), manager).await
@@ -68,14 +69,16 @@ async fn find_refused_values(
         return None;
     }
 
-    // Two values may be valid only together, so those that fail get a second try.
+    // Add the values one by one. Some are valid only beside another value that is added later, so
+    // those that fail get a second round.
     let mut valid = Vec::new();
     let mut refused = kept;
     for _ in 0..2 {
         for field in std::mem::take(&mut refused) {
             valid.push(field);
             if accepts(&valid).await != Some(true) {
-                refused.extend(valid.pop());
+                valid.pop();
+                refused.push(field);
             }
         }
     }

@@ -5,7 +5,7 @@ use belay_render_rules::{ApplyMode, by_hand::Effect, chart_value::ChartValue, ma
 use belay_workload::UpgradeMark;
 use serde_json::{Map, Value};
 
-use super::Decisions;
+use super::{ChartValueComment, Decisions, WorkloadAnnotations};
 use crate::{
     program::read::{Run, Workload},
     report::Report,
@@ -30,7 +30,8 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
                 let chart = setting.chart.into();
                 let chart_value =
                     ChartValue::new(scanned.kind.as_str(), workload.name(), &path, &chart);
-                decisions.chart_values.push((scanned.document, chart_value));
+                let document = scanned.document;
+                decisions.comments.push(ChartValueComment { document, chart_value });
                 annotations.insert(name, setting.live.into());
             }
         }
@@ -39,7 +40,7 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
             annotations.insert(prefix.key(AnnotationKey::HelmUpgrade), mark);
         }
         if !annotations.is_empty() {
-            decisions.annotations.push((scanned, annotations));
+            decisions.annotations.push(WorkloadAnnotations { scanned, annotations });
         }
     }
 }
@@ -68,7 +69,8 @@ fn mark_for_manifest(
 
     let write = decisions.writes.iter().find(|write| workload.key.as_ref() == Some(write.key))?;
     let mark = write.mark.as_ref()?;
-    // Once Helm has applied this manifest, the accepted images need no exception from the guard.
+    // Once Helm has applied this manifest, the accepted images need no exception from the admission
+    // policy `helmGuard`.
     let unguarded = mark.unguarded.difference(&mark.accepted).cloned().collect();
     Some(UpgradeMark { unguarded, ..mark.clone() }.to_annotation().into())
 }

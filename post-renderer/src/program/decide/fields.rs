@@ -6,7 +6,7 @@ use belay_render_rules::{
     FieldDecision, FieldVerdict, ObjectName, Settings,
     hooks::is_hook,
     is_secret,
-    jobs::{self, Follower},
+    jobs::{self, HookOrJob},
     kept::KeptImage,
     replicas,
 };
@@ -140,7 +140,7 @@ fn decide_shared_fields(
     related: &RelatedObjects<'_>,
     decided: &mut Vec<DecidedField>,
 ) {
-    let settled = fields_with_own_rule(run, related);
+    let excluded = fields_with_own_rule(run, related);
     for SharedObject { object, comparison, fields, conflicts, .. } in &related.shared {
         let previous = || run.revisions.find(&object.value);
         for verdict in comparison.decide(fields, conflicts.as_deref(), previous, &run.settings) {
@@ -150,7 +150,7 @@ fn decide_shared_fields(
                 ObjectRef::from_object(&comparison.live, ""),
                 verdict,
             );
-            if settled.contains(&new.location) {
+            if excluded.contains(&new.location) {
                 continue;
             }
             match decided.iter_mut().find(|known| known.location == new.location) {
@@ -208,16 +208,17 @@ fn decide_jobs(
         let revisions =
             if is_hook(&object.value) { Vec::new() } else { run.revisions.find_all(&object.value) };
         let namespace = reference.namespace;
-        let follower = Follower { object: &object.value, namespace, revisions: &revisions, kept };
-        if !follower.needs_decision() {
+        let hook_or_job =
+            HookOrJob { object: &object.value, namespace, revisions: &revisions, kept };
+        if !hook_or_job.needs_decision() {
             continue;
         }
 
-        let live = match related.jobs.iter().find(|(job, _)| job.value == object.value) {
-            Some((_, read)) => read.as_ref().map(|live| live.as_ref().map(|live| &live.value)),
+        let live = match related.jobs.iter().find(|job| job.rendered.value == object.value) {
+            Some(job) => job.live.as_ref().map(|live| live.as_ref().map(|live| &live.value)),
             None => Ok(None),
         };
-        let verdicts = follower.decide(live).into_iter();
+        let verdicts = hook_or_job.decide(live).into_iter();
         decided.extend(verdicts.map(|verdict| DecidedField::in_object(object, reference, verdict)));
     }
     decided

@@ -10,7 +10,7 @@ use belay_render_rules::{
     recreated,
 };
 
-use super::FieldLocation;
+use super::{ChartValueComment, FieldLocation};
 use crate::{
     program::{
         process::error::RunError,
@@ -79,9 +79,9 @@ pub(super) fn decide<'a>(
         return Ok(pods);
     }
 
-    let leaders = kept_images(run, &pods);
+    let kept = kept_images(run, &pods);
     for pod in &mut pods {
-        join_group(pod, &leaders);
+        join_group(pod, &kept);
         align_containers(pod);
     }
 
@@ -138,14 +138,15 @@ fn restore_deleted_version(
 fn join_group(pod: &mut PodVerdicts<'_>, kept: &[KeptImage]) {
     let workload = pod.workload;
     for (container, verdict) in pod.containers_mut() {
-        let Some(leader) = find_group_leader(workload, container, kept) else { continue };
+        let Some(to_copy) = find_image_of_group(workload, container, kept) else { continue };
+        // A member is new if it does not exist yet, is not followed yet, or joins the group now.
         let is_new = workload.live().is_none_or(|live| {
             live.annotation(AnnotationKey::Repo).is_none()
                 || live.annotation(AnnotationKey::Group) != upcoming_group(workload, container)
         });
         if verdict.decision == ImageDecision::PASS
             && let Some(member_verdict) =
-                kept::decide_group_member(&workload.question(container), is_new, leader)
+                kept::decide_group_member(&workload.question(container), is_new, to_copy)
         {
             *verdict = member_verdict;
         }
@@ -169,12 +170,13 @@ fn align_containers(pod: &mut PodVerdicts<'_>) {
         }
         let same = kept.iter().find(|(chart, _)| container.image.as_deref() == Some(chart));
         let same = same.map(|(_, live)| live.as_str());
-        let Some(leader) = same.or_else(|| workload.predecessor(container)) else { continue };
+        let Some(pod_image) = same.or_else(|| workload.predecessor(container)) else { continue };
 
         let question = workload.question(container);
         let following = workload.following(container);
         let is_init = container.full_name().is_init;
-        if let Some(aligned) = kept::decide_like_rest_of_pod(&question, following, is_init, leader)
+        if let Some(aligned) =
+            kept::decide_like_rest_of_pod(&question, following, is_init, pod_image)
         {
             *verdict = aligned;
         }
@@ -203,8 +205,8 @@ fn accept(run: &Run<'_>, pod: &mut PodVerdicts<'_>, report: &mut Report) {
     for (container, verdict) in pod.containers_mut() {
         let question = workload.question(container);
         let following = workload.following(container);
-        // Any change of the chart counts here, so there is no live image to compare with.
-        let change = change_in_chart(run, workload, container, "");
+        // Any change of the chart counts here, even one to the live image.
+        let change = change_in_chart(run, workload, container, None);
         report.hint(accept::decide(&question, verdict, following, &change, &run.settings));
     }
 }
@@ -217,8 +219,9 @@ fn upcoming_group<'a>(workload: &Workload<'a>, container: &Container) -> Option<
     workload.upcoming_annotation(AnnotationKey::Group)
 }
 
-/// A followed member of the container's group that has the same image in the chart.
-fn find_group_leader<'k>(
+/// The kept image of a followed member of the container's group, for which the chart renders the
+/// same image.
+fn find_image_of_group<'k>(
     workload: &Workload<'_>,
     container: &Container,
     kept: &'k [KeptImage],
@@ -245,11 +248,11 @@ pub(super) fn kept_images(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<KeptIm
         }
     }
 
-    // A new member has no earlier image. It counts as changed if its group's leader does.
+    // A new member has no earlier image. It counts as changed if the image that it copies does.
     for (index, (workload, container)) in containers.into_iter().enumerate() {
         if workload.live().is_none() {
-            let leader = find_group_leader(workload, container, &kept);
-            kept[index].change = leader.map(|leader| leader.change.clone()).unwrap_or_default();
+            let copied = find_image_of_group(workload, container, &kept);
+            kept[index].change = copied.map(|copied| copied.change.clone()).unwrap_or_default();
         }
     }
     kept
@@ -275,26 +278,27 @@ fn kept_image<'a>(
         live: live.to_owned(),
         target: if is_followed { workload.target_name() } else { None },
         group: upcoming_group(workload, container).map(str::to_owned),
-        change: change_in_chart(run, workload, container, live),
+        change: change_in_chart(run, workload, container, Some(live)),
     })
 }
 
 /// Whether the chart has changed a container's image since the deployed revision. A change to
-/// `live` does not count.
+/// `live`, if that is given, does not count.
 fn change_in_chart(
     run: &Run<'_>,
     workload: &Workload<'_>,
     container: &Container,
-    live: &str,
+    live: Option<&str>,
 ) -> ChartChange {
     let Some(chart) = container.image.as_deref() else { return ChartChange::No };
-    if chart == live {
+    if Some(chart) == live {
         return ChartChange::No;
     }
     if !run.context.is_deploying() && run.observed.newest_record().is_err() {
         // Without Helm, there may never be a revision to compare with. Only a higher version is
         // certainly a change.
-        return if kept::is_higher(chart, live) { ChartChange::Yes } else { ChartChange::No };
+        let is_higher = live.is_some_and(|live| kept::is_higher(chart, live));
+        return if is_higher { ChartChange::Yes } else { ChartChange::No };
     }
 
     let previous = match &workload.previous {
@@ -311,13 +315,13 @@ fn change_in_chart(
     change_of(&container.full_name())
 }
 
-/// The comments that record the chart's images, each with the index of its document.
-pub(super) fn chart_values(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<(usize, ChartValue)> {
+/// The comments that record the chart's images.
+pub(super) fn comments(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<ChartValueComment> {
     if !run.may_be_stored() {
         return Vec::new();
     }
 
-    let mut chart_values = Vec::new();
+    let mut comments = Vec::new();
     for pod in pods.iter().filter(|pod| !pod.workload.scanned.is_hook) {
         let scanned = pod.workload.scanned;
         for (container, verdict) in pod.containers() {
@@ -331,9 +335,9 @@ pub(super) fn chart_values(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<(usiz
                     &path,
                     &chart.into(),
                 );
-                chart_values.push((scanned.document, chart_value));
+                comments.push(ChartValueComment { document: scanned.document, chart_value });
             }
         }
     }
-    chart_values
+    comments
 }

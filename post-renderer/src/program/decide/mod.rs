@@ -28,16 +28,30 @@ use crate::{
     scan::ScannedWorkload,
 };
 
+/// The annotations to set in the manifest of one workload.
+pub(crate) struct WorkloadAnnotations<'a> {
+    pub(crate) scanned: &'a ScannedWorkload,
+    pub(crate) annotations: Map<String, Value>,
+}
+
+/// A comment to add to a document, which records the chart's value of a kept field.
+pub(crate) struct ChartValueComment {
+    /// The document's index.
+    pub(crate) document: usize,
+    pub(crate) chart_value: ChartValue,
+}
+
 /// Everything that `belay` has decided about a run.
 #[derive(Default)]
 pub(crate) struct Decisions<'a> {
+    /// The verdicts about the images of workloads.
     pub(crate) pods: Vec<PodVerdicts<'a>>,
+    /// The verdicts about all other fields.
     pub(crate) fields: Vec<DecidedField>,
+    /// The live images that `pods` keep in place of the chart's.
     pub(crate) kept: Vec<KeptImage>,
-    /// The annotations to set in the manifest of each workload.
-    pub(crate) annotations: Vec<(&'a ScannedWorkload, Map<String, Value>)>,
-    /// The comments to add, each with the index of its document.
-    pub(crate) chart_values: Vec<(usize, ChartValue)>,
+    pub(crate) annotations: Vec<WorkloadAnnotations<'a>>,
+    pub(crate) comments: Vec<ChartValueComment>,
     /// What `belay` itself writes to the cluster.
     pub(crate) writes: Vec<WorkloadPatches<'a>>,
 }
@@ -76,17 +90,21 @@ impl<'a> Decisions<'a> {
         report.warn(self.fields.iter().flat_map(|field| field.warnings(&run.settings)));
 
         // A Job's image has a warning of its own, and must not count among the kept images. So the
-        // verdicts about Jobs are merged only after those are collected.
+        // verdicts about Jobs, which alone name a container, are merged only after those are
+        // collected.
         self.merge_image_verdicts(|verdict| verdict.container.is_none());
         if self.failures().is_empty() {
             self.kept = images::kept_images(run, &self.pods);
         }
         self.merge_image_verdicts(|verdict| verdict.container.is_some());
 
-        self.chart_values = images::chart_values(run, &self.pods);
+        self.comments = images::comments(run, &self.pods);
         for field in &self.fields {
             if let Some(chart_value) = &field.verdict.chart_value {
-                self.chart_values.push((field.location.document, chart_value.clone()));
+                self.comments.push(ChartValueComment {
+                    document: field.location.document,
+                    chart_value: chart_value.clone(),
+                });
             }
         }
 

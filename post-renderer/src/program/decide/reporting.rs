@@ -57,7 +57,7 @@ impl Decisions<'_> {
                 // There is no warning for an accepted image, because the user has asked for it and
                 // `--strict` must not refuse it.
                 if is_warned && !verdict.is_accepted {
-                    report.alerts.push(verdict.sentence.clone());
+                    report.warnings.push(verdict.sentence.clone());
                 }
                 report.decisions.push(Line {
                     decision: (&verdict.decision).into(),

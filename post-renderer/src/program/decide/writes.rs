@@ -49,8 +49,8 @@ pub(super) fn decide<'a>(
         if run.settings.apply == ApplyMode::ClientSide {
             parts.clear();
         }
-        // This mark lets Helm past the guard. If the operator owns it, the operator's next update
-        // removes it, which ends that exception.
+        // This mark lets Helm past the admission policy `helmGuard`. If the operator owns the mark,
+        // the operator's next update removes it, which ends that exception.
         if mark.as_ref().is_some_and(|mark| !mark.unguarded.is_empty()) {
             let name = run.context.cli.annotation_prefix.key(AnnotationKey::HelmUpgrade);
             parts.push(HandedPart::Mark(name));
@@ -102,7 +102,7 @@ fn build_mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Opti
         is_first_upgrade: run
             .observed
             .newest_record()
-            .is_ok_and(|newest| newest.record.revision == 1),
+            .is_ok_and(|newest| newest.record.is_install()),
         earlier_mark: live.annotation(AnnotationKey::HelmUpgrade).and_then(UpgradeMark::parse),
         // A program that embeds Helm does not show whether it rolls back by itself.
         is_atomic: helm.is_none_or(|helm| helm.rollback_on_failure),

@@ -11,7 +11,7 @@ use crate::{
     helm::Command,
     program::{
         Context,
-        decide::{DecidedField, Decisions},
+        decide::{DecidedField, Decisions, WorkloadAnnotations},
         process::error::RunError,
         read::Run,
     },
@@ -28,10 +28,10 @@ pub(super) fn apply<'i>(
     decisions: &Decisions<'_>,
     report: &mut Report,
 ) -> Result<Cow<'i, [u8]>, RunError> {
-    let (mut edits, sentences) = image_edits(decisions);
+    let ImageEdits { mut edits, sentences } = image_edits(decisions);
     let fields: Vec<_> = decisions.fields.iter().filter(|field| field.is_edit()).collect();
     edits.extend(fields.iter().map(|field| field_edit(manifest, field)));
-    for (scanned, annotations) in &decisions.annotations {
+    for WorkloadAnnotations { scanned, annotations } in &decisions.annotations {
         edits.extend(annotations::build_edits(manifest, scanned, annotations.clone()));
     }
 
@@ -75,9 +75,9 @@ fn record_chart_values<'i>(
     advice: &'static str,
 ) -> Result<Cow<'i, [u8]>, RunError> {
     let comments: Vec<_> = decisions
-        .chart_values
+        .comments
         .iter()
-        .map(|(document, chart_value)| (*document, chart_value.to_comment()))
+        .map(|comment| (comment.document, comment.chart_value.to_comment()))
         .collect();
     if comments.is_empty() {
         return Ok(output);
@@ -116,8 +116,13 @@ fn apply_and_verify<'i>(
     Ok(spliced)
 }
 
-/// Returns the edits, and the line in the report for each.
-fn image_edits<'d>(decisions: &'d Decisions<'_>) -> (Vec<Edit>, Vec<&'d str>) {
+struct ImageEdits<'d> {
+    edits: Vec<Edit>,
+    /// The line in the report for each edit.
+    sentences: Vec<&'d str>,
+}
+
+fn image_edits<'d>(decisions: &'d Decisions<'_>) -> ImageEdits<'d> {
     let mut edits = Vec::new();
     let mut sentences = Vec::new();
     for pod in &decisions.pods {
@@ -132,7 +137,7 @@ fn image_edits<'d>(decisions: &'d Decisions<'_>) -> (Vec<Edit>, Vec<&'d str>) {
             sentences.push(verdict.sentence.as_str());
         }
     }
-    (edits, sentences)
+    ImageEdits { edits, sentences }
 }
 
 fn field_edit(manifest: &Manifest<'_>, field: &DecidedField) -> Edit {

@@ -57,7 +57,12 @@ pub(crate) enum RunError {
         "how Helm applies: --server-side says {ours}, but {helms}; belay must know how Helm \
          applies, so make them agree or leave --server-side out"
     )]
-    ServerSideContradiction { ours: bool, helms: &'static str },
+    ServerSideContradiction {
+        /// The value of `belay`'s own option.
+        ours: bool,
+        /// What contradicts it, as part of a sentence.
+        helms: &'static str,
+    },
     #[error(
         "--accept-image names {name:?}, but the chart has no such workload; name one of: {}",
         workloads.join(", ")

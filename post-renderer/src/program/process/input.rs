@@ -8,6 +8,7 @@ use crate::MAX_INPUT;
 /// Reads to the end. Fails if there is more than [`MAX_INPUT`].
 pub(crate) fn read(stream: impl Read) -> Result<Vec<u8>, RunError> {
     let mut input = Vec::new();
+    // One more byte is enough to tell that the input is too large.
     let limit = u64::try_from(MAX_INPUT).unwrap_or(u64::MAX).saturating_add(1);
     stream.take(limit).read_to_end(&mut input).map_err(RunError::Input)?;
 

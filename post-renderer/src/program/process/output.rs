@@ -49,6 +49,7 @@ pub(crate) fn write_failure() {
     }
 
     grow_pipe();
+    // If no thread can be started, the line is written without a time limit.
     if with_timeout(WRITE_TIMEOUT, write_failure_line).is_err() {
         write_failure_line();
     }

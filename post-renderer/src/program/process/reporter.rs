@@ -1,4 +1,4 @@
-//! Reports the outcome in the report file, on standard error, and as alerts.
+//! Reports the outcome in the report file, on this process's standard error, and on Helm's.
 
 use std::{
     env,
@@ -77,7 +77,7 @@ impl Reporter {
     pub(crate) fn succeed(&self, report: &Report) -> String {
         let text = self.format(report);
         self.save(&text);
-        self.alert(&[&report.alerts[..], &report.hints].concat());
+        self.alert(&[&report.warnings[..], &report.hints].concat());
         text
     }
 
@@ -127,6 +127,7 @@ impl Reporter {
         }
     }
 
+    /// Shows the lines where people look. Returns whether they reached Helm's standard error.
     fn alert(&self, lines: &[String]) -> bool {
         !self.quiet && alert::show(self.helm_id, lines)
     }

@@ -38,7 +38,7 @@ const FATAL_SIGNALS: &[c_int] = &[
 #[cfg(not(unix))]
 const FATAL_SIGNALS: &[c_int] = &[];
 
-/// The last signal that arrived.
+/// The number of the last signal that arrived, or 0 if none has.
 #[derive(Debug, Default)]
 pub(crate) struct Signals(Arc<AtomicUsize>);
 

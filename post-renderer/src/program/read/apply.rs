@@ -32,17 +32,19 @@ pub(super) fn known_method(
     let ours = method_of(context.cli.server_side);
     let helms = helm.and_then(|helm| method_of(helm.server_side?));
 
-    let contradiction = |ours, helms| Err(RunError::ServerSideContradiction { ours, helms });
+    let says_server_side = ours == Some(ApplyMode::ServerSide);
+    let contradiction =
+        |helms| Err(RunError::ServerSideContradiction { ours: says_server_side, helms });
     let detected = |method, source: String| Ok(Some(DetectedApply { method, source }));
     match (ours, helms) {
         (Some(ApplyMode::ServerSide), _) if is_helm_3 && helm.is_some() => {
-            contradiction(true, "this is Helm 3, which applies on the client side")
+            contradiction("this is Helm 3, which applies on the client side")
         }
         (Some(ApplyMode::ServerSide), Some(ApplyMode::ClientSide)) => {
-            contradiction(true, "helm's command line says false")
+            contradiction("helm's command line says false")
         }
         (Some(ApplyMode::ClientSide), Some(ApplyMode::ServerSide)) => {
-            contradiction(false, "helm's command line says true")
+            contradiction("helm's command line says true")
         }
         (Some(method), _) => detected(method, "--server-side".to_owned()),
         (None, _) if is_helm_3 => {

@@ -32,7 +32,7 @@ impl Hooks {
         let is_upgrade = if helm.is_some_and(|helm| helm.command == Command::Install) {
             Some(false)
         } else {
-            observed.newest_record().ok().map(|newest| newest.record.status != "uninstalled")
+            observed.newest_record().ok().map(|newest| !newest.record.is_uninstalled())
         };
 
         let mut before_apply = None;

@@ -31,8 +31,10 @@ pub(crate) struct DetectedApply {
 /// Why Helm's records of the release are unknown, as part of a sentence.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum RecordsError {
+    /// No cluster was asked, as with `--live`.
     #[error("--live has no release record")]
     NotRequested,
+    /// The cluster could not be located or reached. This holds the message of that error.
     #[error("{0}")]
     NoCluster(String),
     #[error("the release is unknown")]
@@ -47,6 +49,12 @@ pub(crate) enum RecordsError {
     NoRecord(String),
 }
 
+/// A rendered object, and the live one if it exists.
+pub(crate) struct ObjectPair {
+    pub(crate) rendered: Object,
+    pub(crate) live: Option<FetchedObject>,
+}
+
 /// What a run has read from the cluster or the `--live` file.
 pub(crate) struct Observed {
     /// The namespace for documents that do not set one.
@@ -59,8 +67,8 @@ pub(crate) struct Observed {
     /// Absent if no workload was asked for.
     pub(crate) apply: Option<DetectedApply>,
     pub(crate) workloads: BTreeMap<WorkloadKey, WorkloadRead>,
-    /// With `--fields all`, every rendered object except hooks, paired with its live object.
-    pub(crate) all_objects: Vec<(Object, Option<FetchedObject>)>,
+    /// With `--fields all`, every rendered object except hooks.
+    pub(crate) all_objects: Vec<ObjectPair>,
     /// Helm's records of the release.
     pub(crate) records: Result<Records, RecordsError>,
 }
@@ -85,6 +93,7 @@ impl Observed {
         workload.namespace.as_deref().unwrap_or(&self.namespace)
     }
 
+    /// Returns `None` if the manifest gives the workload no name.
     pub(crate) fn key(&self, workload: &ScannedWorkload) -> Option<WorkloadKey> {
         let name = workload.name.as_deref()?;
         Some(WorkloadKey::new(workload.kind, self.namespace_of(workload), name))
@@ -96,7 +105,7 @@ impl Observed {
 
     /// The workloads that exist.
     pub(crate) fn live_workloads(&self) -> impl Iterator<Item = &LiveWorkload> {
-        self.workloads.values().flatten().flatten()
+        self.workloads.values().filter_map(|read| read.as_ref().ok()?.as_ref())
     }
 
     /// Whether a workload could not be read. The run then fails, so any further request would only
@@ -107,7 +116,7 @@ impl Observed {
 
     /// Whether a live object is about to disappear.
     pub(crate) fn is_any_being_deleted(&self) -> bool {
-        let mut others = self.all_objects.iter().filter_map(|(_, live)| live.as_ref());
+        let mut others = self.all_objects.iter().filter_map(|pair| pair.live.as_ref());
         self.live_workloads().any(|workload| workload.is_being_deleted)
             || others.any(|live| !live.value["metadata"]["deletionTimestamp"].is_null())
     }

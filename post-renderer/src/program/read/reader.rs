@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use super::{Observed, RecordsError, is_always_read};
+use super::{Observed, RecordsError, is_always_read, observed::ObjectPair};
 use crate::{
     cluster::{
         self, Cluster, FetchedObject, LiveWorkload, ObjectRef, Records, SavedObjects, WorkloadKey,
@@ -52,6 +52,8 @@ impl Reader {
         let unknown = wanted.iter().zip(&known).filter(|(_, known)| known.is_none());
         let unknown: Vec<_> = unknown.map(|(wanted, _)| *wanted).collect();
         let mut read = runtime.block_on(cluster.read_objects(&unknown)).into_iter();
+
+        // The new results fill the gaps between the known ones, so the order is that of `wanted`.
         known.into_iter().filter_map(|known| known.or_else(|| read.next())).collect()
     }
 
@@ -85,8 +87,8 @@ impl Reader {
 
 fn already_read(observed: &Observed, wanted: ObjectRef<'_>) -> Option<ObjectRead> {
     let mut all = observed.all_objects.iter();
-    if let Some((_, live)) = all.find(|(object, _)| observed.reference(object) == wanted) {
-        return Some(Ok(live.clone()));
+    if let Some(pair) = all.find(|pair| observed.reference(&pair.rendered) == wanted) {
+        return Some(Ok(pair.live.clone()));
     }
     let kind = WorkloadKind::from_type_meta(wanted.api_version, wanted.kind)?;
     match observed.workloads.get(&WorkloadKey::new(kind, wanted.namespace, wanted.name))? {
@@ -180,7 +182,11 @@ fn read_all(
             why: error.to_string(),
         })?);
     }
-    observed.all_objects = objects.into_iter().zip(live).collect();
+    observed.all_objects = objects
+        .into_iter()
+        .zip(live)
+        .map(|(rendered, live)| ObjectPair { rendered, live })
+        .collect();
     Ok(())
 }
 
@@ -212,8 +218,10 @@ fn observe_cluster(
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(RunError::Runtime)?;
-    // Stop retrying before the timeout, so that the error can quote the server's response.
-    let cluster = Cluster::new(&destination, cli.timeout / 5 * 4)?;
+    // Stop retrying after four fifths of the timeout, so that there is time left for an error that
+    // quotes the server's response.
+    let retry_for = cli.timeout / 5 * 4;
+    let cluster = Cluster::new(&destination, retry_for)?;
 
     let mut observed = Observed {
         namespace: destination.namespace.value,
@@ -283,9 +291,10 @@ fn release_of_objects(observed: &Observed) -> Result<Option<Sourced<String>>, Ru
     let mut names: BTreeSet<&str> =
         observed.live_workloads().filter_map(LiveWorkload::release_name).collect();
     if names.is_empty() {
-        let others = observed.all_objects.iter().filter_map(|(_, live)| live.as_ref());
-        let name = "/metadata/annotations/meta.helm.sh~1release-name";
-        names.extend(others.filter_map(|live| live.value.pointer(name)?.as_str()));
+        let others = observed.all_objects.iter().filter_map(|pair| pair.live.as_ref());
+        names.extend(others.filter_map(|live| {
+            live.value["metadata"]["annotations"]["meta.helm.sh/release-name"].as_str()
+        }));
     }
 
     match Vec::from_iter(names).as_slice() {

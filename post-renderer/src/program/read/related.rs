@@ -17,7 +17,7 @@ use kube::Resource as _;
 use memchr::memmem::{self, Finder};
 use serde_json::Value;
 
-use super::{Connection, Reader, Run, Workload, reader::ObjectRead};
+use super::{Connection, Reader, Run, Workload, observed::ObjectPair, reader::ObjectRead};
 use crate::{
     cluster::{ObjectRef, concurrently},
     program::{cli::Fields, process::error::RunError},
@@ -36,7 +36,7 @@ pub(crate) struct ScaledWorkload<'a> {
 pub(crate) struct SharedObject<'a> {
     pub(crate) object: &'a Object,
     /// The API path for a dry run, if one could find a conflict.
-    pub(crate) path: Option<&'a str>,
+    pub(crate) dry_run_path: Option<&'a str>,
     pub(crate) comparison: Comparison,
     pub(crate) fields: SharedFields,
     /// What that dry run reported, if it was sent and succeeded.
@@ -50,14 +50,25 @@ pub(crate) struct TargetKey {
     pub(crate) name: String,
 }
 
-/// The live autoscalers by their kind and namespace, so that each list is requested only once.
-type AutoscalerLists<'a> = BTreeMap<(&'a str, &'a str), Result<Vec<Value>, FetchError>>;
+/// A rendered Job that is not a hook.
+pub(crate) struct RenderedJob {
+    pub(crate) rendered: Object,
+    pub(crate) live: ObjectRead,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ListKey<'a> {
+    kind: &'a str,
+    namespace: &'a str,
+}
+
+/// The live autoscalers, kept so that each list is requested only once.
+type AutoscalerLists<'a> = BTreeMap<ListKey<'a>, Result<Vec<Value>, FetchError>>;
 
 /// What was read from the cluster besides the workloads and Helm's records.
 #[derive(Default)]
 pub(crate) struct RelatedObjects<'a> {
-    /// The rendered Jobs that are not hooks, each with its live object.
-    pub(crate) jobs: Vec<(Object, ObjectRead)>,
+    pub(crate) jobs: Vec<RenderedJob>,
     pub(crate) scaled: Vec<ScaledWorkload<'a>>,
     pub(crate) shared: Vec<SharedObject<'a>>,
     /// The Releases of the targets whose workload does not exist.
@@ -108,6 +119,7 @@ impl<'a> RelatedObjects<'a> {
             let selector = format!("config.targetName={}", target.name);
             match reader.list(kind, workload.namespace, Some(&selector)) {
                 Ok(listed) => {
+                    // The selector does not apply to the `--live` file.
                     let releases = listed
                         .into_iter()
                         .filter(|release| release["config"]["targetName"] == target.name)
@@ -161,7 +173,8 @@ impl<'a> RelatedObjects<'a> {
         let references: Vec<_> =
             objects.iter().map(|object| run.observed.reference(object)).collect();
         let live = reader.read_objects(run.observed, &references);
-        self.jobs = objects.into_iter().zip(live).collect();
+        let pairs = objects.into_iter().zip(live);
+        self.jobs = pairs.map(|(rendered, live)| RenderedJob { rendered, live }).collect();
     }
 
     fn read_autoscalers(
@@ -195,7 +208,7 @@ impl<'a> RelatedObjects<'a> {
         report: &mut Report,
     ) -> Result<(), RunError> {
         let Run { observed, settings, .. } = run;
-        for (object, live) in &observed.all_objects {
+        for ObjectPair { rendered: object, live } in &observed.all_objects {
             let Some(live) = live else { continue };
             let ObjectRef { kind, name, .. } = observed.reference(object);
             let comparison =
@@ -205,10 +218,10 @@ impl<'a> RelatedObjects<'a> {
                 })?;
             let fields = comparison.find_shared_fields(settings);
             if !fields.is_empty() {
-                let path = if fields.may_conflict() { live.path.as_deref() } else { None };
+                let dry_run_path = if fields.may_conflict() { live.path.as_deref() } else { None };
                 self.shared.push(SharedObject {
                     object,
-                    path,
+                    dry_run_path,
                     comparison,
                     fields,
                     conflicts: None,
@@ -217,10 +230,11 @@ impl<'a> RelatedObjects<'a> {
         }
 
         let Some(Connection { cluster, runtime }) = &reader.connection else { return Ok(()) };
-        let dry_runs = self.shared.iter().map(async |SharedObject { path, comparison, .. }| {
-            let manager = comparison.helm_manager(settings);
-            Some(cluster.dry_run((*path)?, &comparison.body, manager).await)
-        });
+        let dry_runs =
+            self.shared.iter().map(async |SharedObject { dry_run_path, comparison, .. }| {
+                let manager = comparison.helm_manager(settings);
+                Some(cluster.dry_run((*dry_run_path)?, &comparison.body, manager).await)
+            });
         let results = runtime.block_on(concurrently(dry_runs));
         for (result, shared) in results.into_iter().zip(&mut self.shared) {
             let ObjectRef { kind, name, .. } = observed.reference(shared.object);
@@ -284,13 +298,13 @@ fn search_autoscalers<'a>(
     let history = || run.revisions.history.as_ref().ok();
 
     let mut search = Ok(replicas::find_autoscaler(rendered.iter().copied(), kind, name));
-    for resource @ ApiKind { kind: autoscaler_kind, .. } in AUTOSCALERS {
+    for resource in AUTOSCALERS {
         if matches!(search, Ok(Some(_))) {
             break;
         }
 
         let list = lists
-            .entry((autoscaler_kind, namespace))
+            .entry(ListKey { kind: resource.kind, namespace })
             .or_insert_with(|| reader.list(resource, namespace, None));
         let listed = list.as_ref().map_err(FetchError::clone).map(|list| {
             let staying = list.iter().filter(|live| {

@@ -55,7 +55,8 @@ fn may_matter(document: &str) -> bool {
         return true;
     }
 
-    // A CRD can be megabytes long, and mentions all sorts of things.
+    // `TargetRef` matches an autoscaler's `scaleTargetRef` and a ScaledJob's `jobTargetRef`. CRDs
+    // are left out, because one can be megabytes long and mentions all sorts of things.
     let words = ["apps/v1", "batch/v1", "TargetRef", "kind: Rollout"];
     !document.contains("\nkind: CustomResourceDefinition")
         && words.iter().any(|word| document.contains(word))
@@ -114,7 +115,8 @@ impl<'a> Run<'a> {
                 _ => "helm".to_owned(),
             },
             release: observed.release.clone(),
-            release_namespace: helm.map(|_| observed.namespace.clone()),
+            // Without a visible Helm, the namespace may be a mere default of the kubeconfig.
+            release_namespace: if helm.is_some() { Some(observed.namespace.clone()) } else { None },
             accept_repository: cli.accept_repository,
             accept_image: cli.accept_image(),
             has_several_images: images.len() > 1,

@@ -119,7 +119,11 @@ impl<'a> Workload<'a> {
 
     /// The name of its target, if Belay follows it after the upgrade.
     pub(crate) fn target_name(&self) -> Option<String> {
-        self.upcoming_annotation(AnnotationKey::Repo)?;
+        let is_followed = self.upcoming_annotation(AnnotationKey::Repo).is_some();
+        if !is_followed {
+            return None;
+        }
+
         if let Some(given) = self.upcoming_annotation(AnnotationKey::Target) {
             return Some(given.to_owned());
         }
@@ -259,6 +263,7 @@ impl<'a> Workload<'a> {
     }
 
     fn live_state(&self, container: &Container) -> LiveState {
+        // The rule leaves these images to Helm, and never looks at their live state.
         if self.scanned.is_hook || self.context.cli.offline {
             return LiveState::NotFound;
         }
