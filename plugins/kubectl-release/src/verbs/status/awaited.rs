@@ -246,9 +246,12 @@ impl AwaitedVersion {
                 .any(|index| self.matches_index(index))
     }
 
-    /// Whether the awaited text is the start of this digest, with or without `sha256:`.
-    fn matches_index(&self, digest: &String) -> bool {
-        self.matches_digest(Some(digest)) || digest.starts_with(&format!("sha256:{}", self.text))
+    /// Whether the awaited text is the start of this digest, with or without `sha256:`. A short
+    /// tag such as `42` is not, although one digest in 256 starts with those digits.
+    fn matches_index(&self, digest: &str) -> bool {
+        let typed_digits = self.text.strip_prefix("sha256:").unwrap_or(&self.text);
+        typed_digits.len() >= MIN_DIGEST_DIGITS
+            && digest.strip_prefix("sha256:").is_some_and(|digits| digits.starts_with(typed_digits))
     }
 
     /// Whether `tag` is the awaited version, whose Release may know it by another name.
@@ -548,6 +551,18 @@ mod tests {
             "conditions": conditions,
         });
         serde_json::from_value(status).unwrap()
+    }
+
+    #[rstest]
+    #[case::with_algorithm("sha256:42abcde", true)]
+    #[case::without_algorithm("42abcde", true)]
+    #[case::another_digest("42abcdd", false)]
+    #[case::build_number("42", false)]
+    #[case::too_few_digits("sha256:42", false)]
+    fn only_seven_or_more_digits_name_an_index(#[case] text: &str, #[case] expected: bool) {
+        let awaited = AwaitedVersion { text: text.to_owned(), ..AwaitedVersion::default() };
+
+        assert_eq!(awaited.matches_index("sha256:42abcdef0123"), expected);
     }
 
     /// The statuses are ten seconds apart, as the polls are, and only the last may end the wait.
