@@ -99,8 +99,9 @@ async fn resume_target(
         Some(StalledReason::ChangedByPerson) => find_adoption(&target)?,
         _ => None,
     };
-    let is_held = target.annotation(AnnotationKey::Hold).is_some();
-    if !is_held && allow.is_none() && adoption.is_none() {
+    // `resume` removes the annotation even if its value is `false`, which stops no updates.
+    let has_hold_annotation = target.annotation(AnnotationKey::Hold).is_some();
+    if !has_hold_annotation && allow.is_none() && adoption.is_none() {
         return report_unchanged(name, &target, &summary, &args.change, session);
     }
 

@@ -100,12 +100,14 @@ impl PartialName {
 /// Returns the kind of name that follows these positional words, of which the first is the verb.
 fn kind_after_positional(words: &[String]) -> Option<NameKind> {
     let (verb, arguments) = words.split_first()?;
-    match (verb.as_str(), arguments) {
+    // The user may have typed an alias, such as `undo` for `rollback`.
+    let command = Cli::command();
+    match (command.find_subcommand(verb)?.get_name(), arguments) {
         // Each word after `rollback` is a target. For other verbs, only the first word is one.
-        ("rollback" | "undo", _)
+        ("rollback", _)
         | (
-            "status" | "get" | "ls" | "history" | "hist" | "hold" | "resume" | "adopt" | "leave"
-            | "approve" | "reject" | "owners" | "who" | "why" | "doctor",
+            "status" | "history" | "hold" | "resume" | "adopt" | "leave" | "approve" | "reject"
+            | "owners" | "why" | "doctor",
             [],
         ) => Some(NameKind::Target),
         ("hold", [target]) => Some(NameKind::Tag(target.clone())),
@@ -237,6 +239,9 @@ mod tests {
     #[rstest]
     #[case("status", "we", Some((NameKind::Target, "we", "")))]
     #[case("ls", "", Some((NameKind::Target, "", "")))]
+    #[case("undo web", "", Some((NameKind::Target, "", "")))]
+    #[case("suspend", "w", Some((NameKind::Target, "w", "")))]
+    #[case("freeze web", "1", Some((NameKind::Tag("web".to_owned()), "1", "")))]
     #[case("-n shop status", "", Some((NameKind::Target, "", "")))]
     #[case("status web", "", None)]
     #[case("rollback web", "", Some((NameKind::Target, "", "")))]
