@@ -45,6 +45,7 @@ fn edit_other_fields(manifest: &Manifest<'_>) {
 
 /// Edits the images all at once, and then each by itself.
 fn edit_images(manifest: &Manifest<'_>) {
+    // The second image would be a number without quotes, and the third is full of YAML's syntax.
     for image in ["ghcr.io/acme/web:1.4.2", "1.10", "it's \"odd\", {#}: *x"] {
         for action in [Action::Preserve(image), Action::Strip(image)] {
             let edits = image_edits(manifest, action);
@@ -57,9 +58,10 @@ fn edit_images(manifest: &Manifest<'_>) {
 }
 
 fn image_edits(manifest: &Manifest<'_>, action: Action<&str>) -> Vec<Edit> {
-    let edits = manifest.workloads.iter().enumerate().flat_map(|(index, workload)| {
-        (0..workload.containers.len())
-            .map(move |container| Edit::image(manifest, index, container, action))
+    let edits = manifest.workloads.iter().enumerate().flat_map(|(workload_index, workload)| {
+        (0..workload.containers.len()).map(move |container_index| {
+            Edit::image(manifest, workload_index, container_index, action)
+        })
     });
     edits.take(MAX_EDITS).collect()
 }

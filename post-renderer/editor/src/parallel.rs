@@ -14,10 +14,12 @@ pub(crate) fn map_chunks<T: Sync, R: Send, E: Send>(
     items: &[T],
     work: impl Fn(&[T]) -> Result<R, E> + Sync,
 ) -> Result<Vec<R>, E> {
-    // Counting the cores reads cgroup files, which takes about 20 system calls.
-    let threads = match items.len() {
-        ..MIN_PARALLEL_ITEMS => 1,
-        _ => thread::available_parallelism().map_or(1, NonZero::get),
+    // Counting the cores reads cgroup files, which takes about 20 system calls. So they are only
+    // counted if there are enough items.
+    let threads = if items.len() < MIN_PARALLEL_ITEMS {
+        1
+    } else {
+        thread::available_parallelism().map_or(1, NonZero::get)
     };
     if threads < 2 {
         return Ok(vec![work(items)?]);

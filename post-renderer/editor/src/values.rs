@@ -22,6 +22,7 @@ use crate::{
     verify,
 };
 
+/// The indentation of a nested mapping, if the file has none to imitate.
 const DEFAULT_INDENT: usize = 2;
 
 /// Why a value cannot be set. No variant quotes the file, which may hold secrets.
@@ -35,8 +36,8 @@ pub enum SetError {
     Invalid,
 }
 
-/// Returns `file` with the string `value` at `path`, and adds the keys that are missing. `file`
-/// must not start with a byte order mark.
+/// Returns the text of `file` with the string `value` at `path`, and adds the keys that are
+/// missing. `file` must not start with a byte order mark.
 pub fn set(file: &str, path: &FieldPath, value: &str) -> Result<String, SetError> {
     let impossible = |obstacle: Obstacle| SetError::Impossible {
         position: Position::from_offset(file.as_bytes(), obstacle.offset),
@@ -83,11 +84,12 @@ impl ValueEdit<'_> {
             }
             Reached::Mapping(layout) if layout.is_flow => Ok(vec![self.add_in_flow(layout)]),
             Reached::Mapping(layout) => Ok(vec![self.add_in_block(layout)?]),
-            Reached::Value { parent, entry } => self.overwrite(parent, entry),
+            Reached::Value { parent, entry } => self.replace_value(parent, entry),
         }
     }
 
-    fn overwrite(&self, parent: &Layout, entry: &Entry) -> Result<Vec<Replacement>, Obstacle> {
+    /// Edits the entry at which the file's part of the path ends, whose value is no mapping.
+    fn replace_value(&self, parent: &Layout, entry: &Entry) -> Result<Vec<Replacement>, Obstacle> {
         let obstacle = |reason| Err(Obstacle { offset: entry.value.start, reason });
         match entry.form {
             Form::Collection => return obstacle("it holds a list"),
@@ -98,6 +100,7 @@ impl ValueEdit<'_> {
             return overwrite(self.input, parent, entry, self.scalar_in_place_of(entry));
         }
 
+        // The path goes on, so the value must become a mapping. Only null may be replaced by one.
         if entry.text.is_some() {
             return obstacle("there is a single value in place of a mapping");
         }
@@ -139,7 +142,8 @@ impl ValueEdit<'_> {
         };
         let column = text::column(self.input, first.key.start);
 
-        // A line break after a block scalar at the end of the file would change its value.
+        // The new entry goes after the last one. But a line break after a block scalar at the end
+        // of the file would change its value, so the new entry then goes after the one before.
         for entry in layout.entries.iter().rev() {
             let end = text::line_end(self.input, collection_end(self.input, entry));
             if end < self.input.len() || !self.origin.ends_in_block {
@@ -164,22 +168,24 @@ impl ValueEdit<'_> {
         let mut lines = Vec::new();
         for (depth, key) in self.missing.iter().enumerate() {
             let spaces = " ".repeat(column + depth * self.indent());
-            lines.push(format!("{spaces}{}:", self.key(key)));
+            lines.push(format!("{spaces}{}:", self.format_key(key)));
         }
         format!("{} {}", lines.join(line_break), to_yaml(&self.value.into(), Style::Double))
     }
 
     /// The missing keys and the value on one line, such as `image: {tag: "1.2.0"}`.
     fn flow_entry(&self) -> String {
-        let keys: Vec<_> = self.missing.iter().map(|key| self.key(key)).collect();
+        let keys: Vec<_> = self.missing.iter().map(|key| self.format_key(key)).collect();
         let value = to_yaml(&self.value.into(), Style::Double);
-        format!("{}: {value}{}", keys.join(": {"), "}".repeat(keys.len().saturating_sub(1)))
+        let closing_braces = "}".repeat(keys.len().saturating_sub(1));
+        format!("{}: {value}{closing_braces}", keys.join(": {"))
     }
 
-    fn key(&self, key: &str) -> String {
+    fn format_key(&self, key: &str) -> String {
         to_yaml(&key.into(), if self.is_json { Style::Double } else { Style::Plain })
     }
 
+    /// Formats the new value with the quotes of the old one, as far as it then stays a string.
     fn scalar_in_place_of(&self, entry: &Entry) -> String {
         let is_unquoted = entry.form == Form::Plain && entry.text.is_some() && !self.is_json;
         match entry.form {

@@ -49,7 +49,9 @@ struct Inherited<'s> {
 /// Looks up values in the tree of one document.
 pub(crate) struct Extractor<'t, 'a> {
     tree: &'t Tree<'a>,
+    /// The document's index in the manifest.
     document: usize,
+    /// Belay's annotation prefix, without a slash.
     prefix: &'t str,
     /// Remaining node visits. Aliases can make a short document expand enormously, so reading stops
     /// once the work is out of proportion to its size.
@@ -66,7 +68,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
     /// `kind`.
     pub(crate) fn is_workload_so_far(&self) -> Option<bool> {
         let root = self.resolve(self.tree.root?);
-        let kind = self.text(root, "kind").ok()??;
+        let Ok(Some(kind)) = self.text(root, "kind") else { return None };
         let api_version = self.text(root, "apiVersion").ok()?;
 
         // A List may hold workloads among the items that were not parsed.
@@ -80,18 +82,20 @@ impl<'t, 'a> Extractor<'t, 'a> {
     pub(crate) fn workloads(&self) -> Result<Vec<ScannedWorkload>, ParseError> {
         let mut workloads = Vec::new();
         if let Some(root) = self.tree.root {
-            self.collect_workloads(self.resolve(root), None, &mut Vec::new(), &mut workloads)?;
+            let root = self.resolve(root);
+            let mut list_indices = Vec::new();
+            self.collect_workloads(root, None, &mut list_indices, &mut workloads)?;
         }
         Ok(workloads)
     }
 
     /// Adds `object` to `workloads` if it is a workload, and searches its items if it is a List.
-    /// `items` holds the object's index in each enclosing List.
+    /// `list_indices` holds the object's index in each enclosing List.
     fn collect_workloads(
         &self,
         object: ResolvedNode,
         inherited: Option<Inherited<'_>>,
-        items: &mut Vec<usize>,
+        list_indices: &mut Vec<usize>,
         workloads: &mut Vec<ScannedWorkload>,
     ) -> Result<(), ParseError> {
         self.spend(1, object.node)?;
@@ -104,26 +108,26 @@ impl<'t, 'a> Extractor<'t, 'a> {
         };
 
         if let Some(kind) = WorkloadKind::from_type_meta(api_version, kind) {
-            workloads.push(self.workload(object, kind, items)?);
+            workloads.push(self.workload(object, kind, list_indices)?);
             return Ok(());
         }
 
         let Some(item_kind) = kind.strip_suffix("List") else { return Ok(()) };
         let Some(list) = self.lookup(object, "items")? else { return Ok(()) };
-        if items.len() >= MAX_DEPTH {
+        if list_indices.len() >= MAX_DEPTH {
             return Err(self.parse_error(list.node, "Lists are nested too deeply"));
         }
 
         // A `DeploymentList` implies the kind of its items, but a plain `List` does not.
-        let for_items = if item_kind.is_empty() {
+        let inherited_by_items = if item_kind.is_empty() {
             None
         } else {
             Some(Inherited { api_version, kind: item_kind })
         };
         for (index, item) in self.items(list).enumerate() {
-            items.push(index);
-            self.collect_workloads(item, for_items, items, workloads)?;
-            items.pop();
+            list_indices.push(index);
+            self.collect_workloads(item, inherited_by_items, list_indices, workloads)?;
+            list_indices.pop();
         }
         Ok(())
     }
@@ -132,7 +136,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         &self,
         object: ResolvedNode,
         kind: WorkloadKind,
-        items: &[usize],
+        list_indices: &[usize],
     ) -> Result<ScannedWorkload, ParseError> {
         let mut name = None;
         let mut namespace = None;
@@ -156,7 +160,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
             pod_annotations: BTreeMap::new(),
             replicas,
             containers: Vec::new(),
-            list_indices: items.to_vec(),
+            list_indices: list_indices.to_vec(),
         };
         self.read_annotations(object, &mut workload)?;
         workload.pod_annotations = self.pod_annotations(object, kind)?;
@@ -185,12 +189,14 @@ impl<'t, 'a> Extractor<'t, 'a> {
         })
     }
 
+    /// Returns Belay's annotations on the pod template.
     fn pod_annotations(
         &self,
         object: ResolvedNode,
         kind: WorkloadKind,
     ) -> Result<BTreeMap<String, String>, ParseError> {
         let mut prefixed = BTreeMap::new();
+        // The pod template is the parent of the pod spec.
         if let Some((_, template_path)) = kind.pod_spec_path().split_last()
             && let Some(template) = self.lookup_path(object, template_path)?
             && let Some(annotations) = self.lookup_path(template, &["metadata", "annotations"])?
@@ -215,11 +221,11 @@ impl<'t, 'a> Extractor<'t, 'a> {
     }
 
     /// Calls `visit` with the key and value of each annotation. A later call for a key overrides an
-    /// earlier one.
+    /// earlier one. `merge_depth` is the number of merge keys that led to `map`.
     fn visit_annotations(
         &self,
         map: ResolvedNode,
-        depth: usize,
+        merge_depth: usize,
         visit: &mut dyn FnMut(&str, &str),
     ) -> Result<(), ParseError> {
         let NodeKind::Mapping { entries, .. } = &self.tree.nodes[map.node].kind else {
@@ -229,9 +235,9 @@ impl<'t, 'a> Extractor<'t, 'a> {
 
         // Read merge keys first, so that explicit keys override them.
         for &(key, value) in entries {
-            if self.is_merge(key) && depth < MAX_DEPTH {
+            if self.is_merge_key(key) && merge_depth < MAX_DEPTH {
                 for source in self.merged_mappings(value) {
-                    self.visit_annotations(source, depth + 1, visit)?;
+                    self.visit_annotations(source, merge_depth + 1, visit)?;
                 }
             }
         }
@@ -287,16 +293,18 @@ impl<'t, 'a> Extractor<'t, 'a> {
         })
     }
 
-    /// Returns the layout of the field at a path of keys and indices.
+    /// Returns the layout of the field at a path of keys and indices. Returns `None` unless the
+    /// path leads to a mapping and then ends with a key, which the mapping may lack.
     pub(crate) fn find_layout(&self, path: &FieldPath) -> Option<Layout> {
         let (Element::Field(key), parents) = path.elements().split_last()? else {
             return None;
         };
         let mut map = self.resolve(self.tree.root?);
         for element in parents {
-            map = self.step(map, element).ok()??;
+            let Ok(Some(child)) = self.step(map, element) else { return None };
+            map = child;
         }
-        self.layout(map, key).ok()?
+        self.layout(map, key).unwrap_or_default()
     }
 
     /// Follows a path as far as it leads.
@@ -315,6 +323,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Ok(PathEnd { node: current.node, depth })
     }
 
+    /// Returns the child of `current` that one element of a path names.
     fn step(
         &self,
         current: ResolvedNode,
@@ -325,6 +334,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
             Element::Index(index) => {
                 usize::try_from(*index).ok().and_then(|index| self.items(current).nth(index))
             }
+            // Callers name a list's items by index, and not as `managedFields` does.
             Element::Key(_) | Element::Value(_) => None,
         })
     }
@@ -337,7 +347,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
 
         let mut layout = Layout { offset: node.span.start, is_flow: *is_flow, ..Layout::default() };
         for (index, &(key, value)) in entries.iter().enumerate() {
-            if self.is_merge(key) {
+            if self.is_merge_key(key) {
                 for source in self.merged_mappings(value) {
                     if let Some(merged) = self.lookup(source, name)? {
                         let text = text_of(&self.tree.nodes[merged.node]).map(str::to_owned);
@@ -368,6 +378,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Ok(Some(current))
     }
 
+    /// Returns the scalar under a key, or `None` if it is absent, null or a collection.
     fn text(&self, map: ResolvedNode, key: &str) -> Result<Option<&'t str>, ParseError> {
         Ok(self.lookup(map, key)?.and_then(|value| text_of(&self.tree.nodes[value.node])))
     }
@@ -377,12 +388,12 @@ impl<'t, 'a> Extractor<'t, 'a> {
         self.lookup_at_depth(map, name, 0)
     }
 
-    /// `depth` is the number of merge keys that led to `map`.
+    /// `merge_depth` is the number of merge keys that led to `map`.
     fn lookup_at_depth(
         &self,
         map: ResolvedNode,
         name: &str,
-        depth: usize,
+        merge_depth: usize,
     ) -> Result<Option<ResolvedNode>, ParseError> {
         let NodeKind::Mapping { entries, .. } = &self.tree.nodes[map.node].kind else {
             return Ok(None);
@@ -400,14 +411,14 @@ impl<'t, 'a> Extractor<'t, 'a> {
         }
 
         for &(key, value) in entries.iter().rev() {
-            if !self.is_merge(key) {
+            if !self.is_merge_key(key) {
                 continue;
             }
-            if depth >= MAX_DEPTH {
+            if merge_depth >= MAX_DEPTH {
                 return Err(self.parse_error(key, "merge keys are nested too deeply"));
             }
             for source in self.merged_mappings(value) {
-                if let Some(merged) = self.lookup_at_depth(source, name, depth + 1)? {
+                if let Some(merged) = self.lookup_at_depth(source, name, merge_depth + 1)? {
                     let offset = self.tree.nodes[value].span.start;
                     return Ok(Some(ResolvedNode {
                         shared_at: merged.shared_at.or(Some(offset)),
@@ -424,7 +435,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
     }
 
     /// Whether a key is `<<`, either unquoted or with the `!!merge` tag that Helm 4 writes.
-    fn is_merge(&self, key: NodeId) -> bool {
+    fn is_merge_key(&self, key: NodeId) -> bool {
         match &self.tree.nodes[key].kind {
             NodeKind::Scalar { text, style, tag } if text == "<<" => match tag {
                 Some(tag) => {
@@ -465,6 +476,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
                 node: self.tree.anchors.get(&anchor).copied().unwrap_or(node),
                 shared_at: Some(written.span.start),
             },
+            // A node with an anchor is shared as soon as any alias refers to it.
             _ => ResolvedNode {
                 node,
                 shared_at: self.tree.alias_uses.get(&written.anchor).map(|uses| uses.first_offset),

@@ -22,6 +22,7 @@ pub struct Field {
     pub(crate) layout: Layout,
 }
 
+/// Converts the index of a list's item to an element of a path.
 pub(super) fn index_element(index: usize) -> Element {
     Element::Index(index.try_into().unwrap_or(i64::MAX))
 }
@@ -29,11 +30,11 @@ pub(super) fn index_element(index: usize) -> Element {
 impl ScannedWorkload {
     /// Converts a path within the workload to a path from its document's root.
     pub fn in_document(&self, path: &FieldPath) -> FieldPath {
-        let root = self
+        let path_to_workload = self
             .list_indices
             .iter()
             .flat_map(|&index| [Element::field("items"), index_element(index)]);
-        FieldPath::new(root.chain(path.elements().iter().cloned()).collect())
+        FieldPath::new(path_to_workload.chain(path.elements().iter().cloned()).collect())
     }
 
     /// Returns the path of a container's image in the document.
@@ -73,8 +74,8 @@ impl Manifest<'_> {
 
     /// Parses the document again, because the scan keeps only the fields of workloads that it
     /// needs.
-    fn parse_layout(&self, index: usize, path: &FieldPath) -> Result<Layout, Obstacle> {
-        let document = &self.documents[index];
+    fn parse_layout(&self, document_index: usize, path: &FieldPath) -> Result<Layout, Obstacle> {
+        let document = &self.documents[document_index];
         let obstacle = |reason| Obstacle { offset: document.body_start, reason };
         let body = document.body(self.input);
         let text = str::from_utf8(body).map_err(|_| obstacle(NOT_STANDARD))?;
@@ -84,11 +85,11 @@ impl Manifest<'_> {
         if parsed.is_err() || find_unicode_line_break(body).is_some() {
             return Err(obstacle(NOT_STANDARD));
         }
-        if tree.aliased_nodes > MAX_ALIASED_NODES {
+        if tree.aliased_node_count > MAX_ALIASED_NODES {
             return Err(obstacle(TOO_MANY_ALIASES));
         }
 
-        let layout = Extractor::new(&tree, index, &self.prefix).find_layout(path);
+        let layout = Extractor::new(&tree, document_index, &self.prefix).find_layout(path);
         layout.ok_or_else(|| obstacle("it is no entry of a mapping"))
     }
 }

@@ -70,11 +70,14 @@ pub(crate) struct Layout {
     pub(crate) offset: usize,
     /// Whether the mapping is written in braces.
     pub(crate) is_flow: bool,
+    /// All entries of the mapping, in the order in which they are written.
     pub(crate) entries: Vec<Entry>,
     /// The indices of the entries with the field's key, in order. Helm accepts repeated keys, so
     /// there may be several.
     pub(crate) own_entries: Vec<usize>,
+    /// Set if a merge key supplies the field, whether or not the mapping has its own entry too.
     pub(crate) merge: Option<Merge>,
+    /// Set if the field cannot be edited.
     pub(crate) obstacle: Option<Obstacle>,
 }
 
@@ -98,6 +101,7 @@ impl Layout {
     }
 }
 
+/// The ways to write null as a plain scalar.
 const NULLS: [&str; 5] = ["", "~", "null", "Null", "NULL"];
 
 /// Returns the text of a scalar, or `None` for null and for collections.
@@ -117,6 +121,7 @@ pub(crate) fn text_of<'n>(node: &'n Node<'_>) -> Option<&'n str> {
 pub(crate) fn form_of(node: &Node<'_>) -> Form {
     match &node.kind {
         NodeKind::Alias(_) => Form::Alias,
+        // Only the tags `!!str` and `!` say that the scalar is a string.
         NodeKind::Scalar { tag: Some(tag), .. }
             if tag.core_suffix() != Some("str") && tag.original() != "!" =>
         {

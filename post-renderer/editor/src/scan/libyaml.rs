@@ -13,7 +13,9 @@ const MAX_BRACKETS: usize = 2048;
 /// Returns `None` if the document is invalid or too expensive to parse, or if it has a merge key,
 /// which JSON cannot express.
 pub(super) fn to_json(text: &str) -> Option<String> {
-    let has_many_aliases = text.contains('&') && text.matches('*').count() > MAX_ALIASES;
+    // These are estimates, because they also count the characters in strings and comments.
+    let has_anchor = text.contains('&');
+    let has_many_aliases = has_anchor && text.matches('*').count() > MAX_ALIASES;
     if has_many_aliases || text.matches(['[', '{']).count() > MAX_BRACKETS {
         return None;
     }

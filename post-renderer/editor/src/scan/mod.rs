@@ -176,6 +176,7 @@ pub struct Syntax(String);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ScanError {
+    /// Holds the size of the input in bytes.
     #[error("read a manifest of {0} bytes: more than {MAX_INPUT} are refused")]
     TooLarge(usize),
     /// The input is UTF-16, which kubectl accepts but this scanner does not.
@@ -226,11 +227,12 @@ pub fn read<'a>(
             .map(|&index| read_document(input, &documents[index], index, &prefix))
             .collect::<Result<Vec<_>, _>>()
     })?;
-    let workloads = chunks.into_iter().flatten().flatten().collect();
+    let workloads_by_document = chunks.into_iter().flatten();
+    let workloads = workloads_by_document.flatten().collect();
     Ok(Manifest { input, documents, workloads, prefix })
 }
 
-/// Finds the workloads in one document. `index` is only used in errors and
+/// Finds the workloads in one document. `document_index` is only used in errors and in
 /// [`ScannedWorkload::document`].
 ///
 /// Helm accepts more than standard YAML, so this makes up to three attempts: the text as it is, the
@@ -238,12 +240,12 @@ pub fn read<'a>(
 pub(crate) fn read_document(
     input: &[u8],
     document: &Document,
-    index: usize,
+    document_index: usize,
     prefix: &str,
 ) -> Result<Vec<ScannedWorkload>, ScanError> {
     let body = document.body(input);
     let unreadable = |parse_error: ParseError| ScanError::Unreadable {
-        document: index + 1,
+        document: document_index + 1,
         position: Position::from_offset(input, parse_error.offset),
         cause: Syntax(parse_error.reason),
     };
@@ -257,24 +259,31 @@ pub(crate) fn read_document(
         Err(_) => return Ok(Vec::new()),
     };
 
-    let line_break = find_unicode_line_break(body);
-    let first_attempt = match workloads_in(text, document.body_start, index, prefix) {
-        Ok(Some(workloads)) if line_break.is_none() => return Ok(workloads),
+    let unicode_line_break = find_unicode_line_break(body);
+    let first_attempt = match workloads_in(text, document.body_start, document_index, prefix) {
+        Ok(Some(workloads)) if unicode_line_break.is_none() => return Ok(workloads),
         result => result,
     };
 
     let standard = to_standard_yaml(text, Preserve::Spans);
     let second_attempt = match &standard {
+        // The conversion changed nothing, so parsing the text again would give the same result.
         Cow::Borrowed(_) => first_attempt,
-        Cow::Owned(converted) => workloads_in(converted, document.body_start, index, prefix),
+        Cow::Owned(converted) => {
+            workloads_in(converted, document.body_start, document_index, prefix)
+        }
     };
 
     match second_attempt {
         Ok(workloads) => {
             // A Unicode line break can hide a workload from every parser but libyaml and Helm's.
-            if let Some(offset) = line_break
-                && let Some(workloads) =
-                    workloads_by_libyaml(&standard, document.body_start + offset, index, prefix)
+            if let Some(offset) = unicode_line_break
+                && let Some(workloads) = workloads_by_libyaml(
+                    &standard,
+                    document.body_start + offset,
+                    document_index,
+                    prefix,
+                )
             {
                 return Ok(workloads);
             }
@@ -283,8 +292,10 @@ pub(crate) fn read_document(
         // A document that is nested too deeply is not given to libyaml, which is slow on deep
         // nesting.
         Err(parse_error) if parse_error.is_too_deep() => Err(unreadable(parse_error)),
-        Err(parse_error) => workloads_by_libyaml(&standard, parse_error.offset, index, prefix)
-            .ok_or_else(|| unreadable(parse_error)),
+        Err(parse_error) => {
+            workloads_by_libyaml(&standard, parse_error.offset, document_index, prefix)
+                .ok_or_else(|| unreadable(parse_error))
+        }
     }
 }
 
@@ -293,11 +304,11 @@ pub(crate) fn read_document(
 fn workloads_in(
     text: &str,
     base: usize,
-    index: usize,
+    document_index: usize,
     prefix: &str,
 ) -> Result<Option<Vec<ScannedWorkload>>, ParseError> {
     let (tree, result) = tree::build(text, base, tree::Retain::Workloads);
-    let extractor = Extractor::new(&tree, index, prefix);
+    let extractor = Extractor::new(&tree, document_index, prefix);
     if let Err(parse_error) = result {
         let is_workload =
             extractor.is_workload_so_far().unwrap_or_else(|| looks_like_workload(text.as_bytes()));
@@ -312,7 +323,7 @@ fn workloads_in(
         return Err(ParseError { offset: base + offset, reason: reason.to_owned() });
     }
 
-    if tree.aliased_nodes > MAX_ALIASED_NODES {
+    if tree.aliased_node_count > MAX_ALIASED_NODES {
         mark_uneditable(&mut workloads, base, TOO_MANY_ALIASES);
     }
     Ok(Some(workloads))
@@ -323,11 +334,15 @@ fn workloads_in(
 fn workloads_by_libyaml(
     text: &str,
     offset: usize,
-    index: usize,
+    document_index: usize,
     prefix: &str,
 ) -> Option<Vec<ScannedWorkload>> {
+    // The main parser reads the JSON, but would refuse a workload with a Unicode line break.
     let json = libyaml::to_json(text)?.replace(UNICODE_LINE_BREAKS, " ");
-    let mut workloads = workloads_in(&json, 0, index, prefix).ok()??;
+    let Ok(Some(mut workloads)) = workloads_in(&json, 0, document_index, prefix) else {
+        return None;
+    };
+
     mark_uneditable(&mut workloads, offset, NOT_STANDARD);
     Some(workloads)
 }

@@ -17,7 +17,7 @@ pub struct Object {
     pub document: usize,
     /// The content, as Helm will apply it.
     pub value: Value,
-    /// The path to the object through any enclosing Lists.
+    /// The path from the document's root to the object. It is empty unless the object is in a List.
     root: FieldPath,
 }
 
@@ -26,20 +26,21 @@ impl Object {
     /// with indices.
     pub fn in_document(&self, path: &FieldPath) -> FieldPath {
         let mut value = &self.value;
-        let mut in_document = self.root.clone();
+        let mut document_path = self.root.clone();
         for element in path.elements() {
+            // The index is only found if `element` names an item that this list has.
             let index = item_index(value, element);
             value = match (element, index) {
                 (Element::Field(key), _) => &value[&**key],
                 (_, Some(index)) => &value[index],
                 (_, None) => &Value::Null,
             };
-            in_document = in_document.join(match index {
+            document_path = document_path.join(match index {
                 Some(index) => index_element(index),
                 None => element.clone(),
             });
         }
-        in_document
+        document_path
     }
 }
 
@@ -52,25 +53,27 @@ pub struct ParsedObjects {
 }
 
 impl Manifest<'_> {
-    /// Parses the documents whose bytes `wanted` accepts.
-    pub fn parse_objects(&self, wanted: impl Fn(&[u8]) -> bool) -> ParsedObjects {
+    /// Parses the documents whose bytes `is_wanted` accepts.
+    pub fn parse_objects(&self, is_wanted: impl Fn(&[u8]) -> bool) -> ParsedObjects {
         let mut objects = Vec::new();
         let mut unreadable = Vec::new();
         for (index, document) in self.documents.iter().enumerate() {
             let body = document.body(self.input);
-            if !document.has_content || !wanted(body) {
+            if !document.has_content || !is_wanted(body) {
                 continue;
             }
 
             let text = String::from_utf8_lossy(body);
+            // If the main parser rejects the document, libyaml and Helm may still accept it.
             let parsed = file::parse_documents(&text).or_else(|error| {
                 let json = libyaml::to_json(&to_standard_yaml(&text, Preserve::Values));
                 json.and_then(|json| file::parse_documents(&json).ok()).ok_or(error)
             });
             match parsed.map(|values| values.into_iter().next().unwrap_or_default()) {
                 Ok(value) => flatten(index, value, FieldPath::root(), &mut objects),
-                Err(why) => {
-                    unreadable.push(format!("read document {} of the manifest: {why}", index + 1));
+                Err(error) => {
+                    let number = index + 1;
+                    unreadable.push(format!("read document {number} of the manifest: {error}"));
                 }
             }
         }
@@ -80,6 +83,7 @@ impl Manifest<'_> {
 
 /// Adds `value` to `objects` or, if it is a List, each of its items.
 fn flatten(document: usize, mut value: Value, root: FieldPath, objects: &mut Vec<Object>) {
+    // Without a kind, the value is no Kubernetes object.
     if !value["kind"].is_string() {
         return;
     }
@@ -106,8 +110,8 @@ fn flatten(document: usize, mut value: Value, root: FieldPath, objects: &mut Vec
 struct ItemDefaults {
     api_version: Value,
     kind: String,
-    /// The value of the List's hook annotation.
-    hook: Option<Value>,
+    /// The value of the List's hook annotation, such as `pre-upgrade`.
+    hook_phases: Option<Value>,
 }
 
 impl ItemDefaults {
@@ -117,7 +121,7 @@ impl ItemDefaults {
         Some(Self {
             api_version: object["apiVersion"].clone(),
             kind: kind.to_owned(),
-            hook: object["metadata"]["annotations"].get(HOOK_ANNOTATION).cloned(),
+            hook_phases: object["metadata"]["annotations"].get(HOOK_ANNOTATION).cloned(),
         })
     }
 
@@ -128,7 +132,7 @@ impl ItemDefaults {
         }
 
         // Helm reads the hook annotation from the document, so it covers all items.
-        if let Some(phases) = &self.hook
+        if let Some(phases) = &self.hook_phases
             && let Some(Value::Object(metadata)) = item.get_mut("metadata")
         {
             metadata.insert("annotations".to_owned(), json!({ HOOK_ANNOTATION: phases }));

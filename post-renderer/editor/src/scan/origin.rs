@@ -68,6 +68,7 @@ pub(crate) fn find_origin(text: &str, path: &FieldPath) -> Result<Origin, Obstac
         Some(layout) => Reached::Mapping(layout),
         None => value_at(&tree, node),
     };
+    // If the root is only an empty scalar, the document has no content either.
     let is_empty = matches!(&reached, Reached::Value { entry, .. } if entry.form == Form::Empty);
     if node == root && is_empty {
         reached = Reached::Nothing;
@@ -92,6 +93,7 @@ fn layout_of(tree: &Tree<'_>, node: NodeId) -> Option<Layout> {
     })
 }
 
+/// Describes a node that is no mapping, together with the mapping in which it is a value.
 fn value_at(tree: &Tree<'_>, node: NodeId) -> Reached {
     for (id, candidate) in tree.nodes.iter().enumerate() {
         if let NodeKind::Mapping { entries, .. } = &candidate.kind

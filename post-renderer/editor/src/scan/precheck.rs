@@ -35,6 +35,7 @@ impl Precheck {
 /// Whether an escape in a double-quoted scalar could encode a letter or join two lines.
 fn has_escaped_letters(body: &[u8]) -> bool {
     memchr_iter(b'\\', body).any(|offset| {
+        // An escape such as `\x41` gives a character's code, with a fixed number of hex digits.
         let digits = match body.get(offset + 1) {
             Some(b'x') => 2,
             Some(b'u') => 4,
@@ -42,7 +43,9 @@ fn has_escaped_letters(body: &[u8]) -> bool {
             Some(b'\n' | b'\r') => return true,
             _ => return false,
         };
-        body.get(offset + 2..offset + 2 + digits)
+
+        let digits_start = offset + r"\x".len();
+        body.get(digits_start..digits_start + digits)
             .and_then(|hex| std::str::from_utf8(hex).ok())
             .and_then(|hex| u32::from_str_radix(hex, 16).ok())
             .and_then(char::from_u32)
@@ -56,8 +59,8 @@ pub(crate) fn looks_like_workload(body: &[u8]) -> bool {
     let is_flow = body.trim_ascii_start().first() == Some(&b'{');
     Finder::new("kind").find_iter(body).any(|offset| {
         let is_quoted = offset > 0 && matches!(body[offset - 1], b'"' | b'\'');
-        let start = offset - usize::from(is_quoted);
-        let at_line_start = start == 0 || matches!(body[start - 1], b'\n' | b'\r');
+        let key_start = if is_quoted { offset - 1 } else { offset };
+        let at_line_start = key_start == 0 || matches!(body[key_start - 1], b'\n' | b'\r');
         (is_flow || at_line_start) && names_workload_or_list(&body[offset + "kind".len()..])
     })
 }

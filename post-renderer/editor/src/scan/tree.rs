@@ -11,13 +11,16 @@ use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, Span, StructureStyle,
 
 use crate::MAX_NESTING;
 
+/// An index into [`Tree::nodes`].
 pub(crate) type NodeId = usize;
+/// The number that the parser gives to an anchor (`&name`), and to each alias of it (`*name`).
 pub(crate) type AnchorId = usize;
 
 /// The parser numbers anchors from 1, and gives this to a node that has none.
 pub(crate) const NO_ANCHOR: AnchorId = 0;
 
-/// The role of a node in a Kubernetes object.
+/// The role of a node in a Kubernetes object. The roles of collections are named after their place
+/// on the way to a workload's annotations and containers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum NodeRole {
     Object,
@@ -31,16 +34,16 @@ enum NodeRole {
     Containers,
     Container,
     /// A scalar that the scan reads.
-    Value,
+    Scalar,
     /// Anything that the scan does not read.
-    Elsewhere,
+    Unread,
 }
 
 impl NodeRole {
     /// Returns the role of the value under `key` in a mapping that has this role.
     fn child(self, key: &str) -> Self {
         match (self, key) {
-            (Self::Items | Self::Containers | Self::Value | Self::Elsewhere, _) => Self::Elsewhere,
+            (Self::Items | Self::Containers | Self::Scalar | Self::Unread, _) => Self::Unread,
             // A merge key keeps the role, since it adds entries to the same mapping.
             (_, "<<") => self,
             (Self::Object | Self::Template, "metadata") => Self::Metadata,
@@ -51,12 +54,12 @@ impl NodeRole {
             | (Self::Metadata, "name" | "namespace")
             | (Self::Spec, "replicas")
             | (Self::Annotations, _)
-            | (Self::Container, "name" | "image") => Self::Value,
+            | (Self::Container, "name" | "image") => Self::Scalar,
             (Self::Metadata, "annotations") => Self::Annotations,
             (Self::Spec, "template") => Self::Template,
             (Self::Template, "spec") => Self::PodSpec,
             (Self::PodSpec, "containers" | "initContainers") => Self::Containers,
-            _ => Self::Elsewhere,
+            _ => Self::Unread,
         }
     }
 
@@ -65,7 +68,7 @@ impl NodeRole {
         match self {
             Self::Items => Self::Object,
             Self::Containers => Self::Container,
-            Self::Elsewhere | Self::Value => Self::Elsewhere,
+            Self::Unread | Self::Scalar => Self::Unread,
             // Where a mapping belongs, a sequence can be a merge key's value: `<<: [*a, {…}]`.
             role => role,
         }
@@ -80,6 +83,7 @@ pub(crate) enum NodeKind<'a> {
         tag: Option<Cow<'a, Tag>>,
     },
     Mapping {
+        /// The key and the value of each entry, in the order in which they are written.
         entries: Vec<(NodeId, NodeId)>,
         is_flow: bool,
     },
@@ -115,12 +119,13 @@ pub(crate) struct ParseError {
 }
 
 impl ParseError {
+    /// Whether the document exceeds [`MAX_NESTING`], as opposed to having invalid syntax.
     pub(super) fn is_too_deep(&self) -> bool {
-        self.reason == too_deep()
+        self.reason == too_deep_reason()
     }
 }
 
-fn too_deep() -> String {
+fn too_deep_reason() -> String {
     format!("nested deeper than {MAX_NESTING} levels")
 }
 
@@ -128,11 +133,13 @@ fn too_deep() -> String {
 #[derive(Debug, Default)]
 pub(crate) struct Tree<'a> {
     pub(crate) nodes: Vec<Node<'a>>,
+    /// `None` if parsing ended before the first node.
     pub(crate) root: Option<NodeId>,
+    /// The node that each anchor is attached to.
     pub(crate) anchors: HashMap<AnchorId, NodeId>,
     pub(crate) alias_uses: HashMap<AnchorId, AliasUses>,
     /// How many nodes the aliases would expand to.
-    pub(crate) aliased_nodes: usize,
+    pub(crate) aliased_node_count: usize,
 }
 
 /// A mapping or sequence whose end the parser has not reached yet.
@@ -144,8 +151,8 @@ struct OpenCollection {
     keeps_all: bool,
     is_mapping: bool,
     anchor: AnchorId,
-    /// The value of [`Builder::expanded`] when the collection's content began.
-    expanded_before: usize,
+    /// The value of [`Builder::expanded_node_count`] when the collection's content began.
+    expanded_count_at_start: usize,
     pending_key: Option<PendingKey>,
 }
 
@@ -159,6 +166,7 @@ struct PendingKey {
 /// Which nodes a tree keeps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Retain {
+    /// Only the nodes that the scan reads in a workload.
     #[default]
     Workloads,
     Everything,
@@ -173,9 +181,9 @@ struct Builder<'a> {
     /// The offset of the text in the input.
     base: usize,
     /// The number of nodes so far, as if aliases were expanded.
-    expanded: usize,
+    expanded_node_count: usize,
     /// The number of nodes in each anchored collection, as if aliases were expanded.
-    sizes: HashMap<AnchorId, usize>,
+    anchor_sizes: HashMap<AnchorId, usize>,
 }
 
 fn parser(text: &str) -> impl Iterator<Item = Result<(Event<'_>, Span), granit_parser::ScanError>> {
@@ -198,7 +206,7 @@ pub(crate) fn build(text: &str, base: usize, retain: Retain) -> (Tree<'_>, Resul
             Err(error) => Err(ParseError {
                 offset: base + error.marker().byte_offset().unwrap_or(0).min(text.len()),
                 reason: if *error.kind() == ErrorKind::RecursionLimitExceeded {
-                    too_deep()
+                    too_deep_reason()
                 } else {
                     error.info()
                 },
@@ -218,9 +226,9 @@ impl<'a> Builder<'a> {
 
         match event {
             Event::Scalar(text, style, anchor, tag) => {
-                let key = if self.expects_key() { Some(text.clone()) } else { None };
+                let key_text = if self.expects_key() { Some(text.clone()) } else { None };
                 let node = self.store(NodeKind::Scalar { text, style, tag }, span, anchor);
-                self.attach(node, key.as_deref());
+                self.attach(node, key_text.as_deref());
             }
             Event::Alias(anchor) => self.add_alias(anchor, span),
             Event::MappingStart(style, anchor, _) => {
@@ -237,9 +245,10 @@ impl<'a> Builder<'a> {
     }
 
     fn add_alias(&mut self, anchor: AnchorId, span: Range<usize>) {
-        let size = self.sizes.get(&anchor).copied().unwrap_or_default();
-        self.expanded = self.expanded.saturating_add(size);
-        self.tree.aliased_nodes = self.tree.aliased_nodes.saturating_add(size);
+        // An alias counts as all the nodes in the collection that it refers to.
+        let size = self.anchor_sizes.get(&anchor).copied().unwrap_or_default();
+        self.expanded_node_count = self.expanded_node_count.saturating_add(size);
+        self.tree.aliased_node_count = self.tree.aliased_node_count.saturating_add(size);
 
         let uses = self
             .tree
@@ -252,6 +261,7 @@ impl<'a> Builder<'a> {
         self.attach(node, None);
     }
 
+    /// Begins a mapping or a sequence.
     fn open(
         &mut self,
         kind: NodeKind<'a>,
@@ -259,13 +269,13 @@ impl<'a> Builder<'a> {
         anchor: AnchorId,
     ) -> Result<(), ParseError> {
         if self.stack.len() >= MAX_NESTING {
-            return Err(ParseError { offset: span.start, reason: too_deep() });
+            return Err(ParseError { offset: span.start, reason: too_deep_reason() });
         }
 
         let is_mapping = matches!(kind, NodeKind::Mapping { .. });
         let role = self.next_role();
         let keeps_all = self.keeps_all() || anchor != NO_ANCHOR;
-        let is_dropped = matches!(role, NodeRole::Elsewhere | NodeRole::Value) && !keeps_all;
+        let is_dropped = matches!(role, NodeRole::Unread | NodeRole::Scalar) && !keeps_all;
         let node = self.store(if is_dropped { NodeKind::Dropped } else { kind }, span, anchor);
         self.attach(node, None);
 
@@ -275,16 +285,20 @@ impl<'a> Builder<'a> {
             keeps_all,
             is_mapping,
             anchor,
-            expanded_before: self.expanded,
+            expanded_count_at_start: self.expanded_node_count,
             pending_key: None,
         });
         Ok(())
     }
 
+    /// Ends the innermost mapping or sequence.
     fn close(&mut self, end: usize) {
         let Some(collection) = self.stack.pop() else { return };
         if collection.anchor != NO_ANCHOR {
-            self.sizes.insert(collection.anchor, self.expanded - collection.expanded_before);
+            self.anchor_sizes.insert(
+                collection.anchor,
+                self.expanded_node_count - collection.expanded_count_at_start,
+            );
         }
         if let Some(node) = collection.node {
             self.tree.nodes[node].span.end = end;
@@ -299,7 +313,7 @@ impl<'a> Builder<'a> {
         let Some(parent) = self.stack.last() else { return NodeRole::Object };
         match &parent.pending_key {
             Some(key) => key.value_role,
-            None if parent.is_mapping => NodeRole::Elsewhere,
+            None if parent.is_mapping => NodeRole::Unread,
             None => parent.role.item(),
         }
     }
@@ -332,9 +346,9 @@ impl<'a> Builder<'a> {
         span: Range<usize>,
         anchor: AnchorId,
     ) -> Option<NodeId> {
-        self.expanded = self.expanded.saturating_add(1);
+        self.expanded_node_count = self.expanded_node_count.saturating_add(1);
 
-        let is_needed = self.next_role() != NodeRole::Elsewhere
+        let is_needed = self.next_role() != NodeRole::Unread
             || self.keeps_all()
             || anchor != NO_ANCHOR
             || self.parent_needs_next_node();
@@ -369,7 +383,7 @@ impl<'a> Builder<'a> {
 
         // In a mapping, keys and values alternate.
         let Some(pending_key) = parent.pending_key.take() else {
-            let value_role = key_text.map_or(NodeRole::Elsewhere, |key| parent.role.child(key));
+            let value_role = key_text.map_or(NodeRole::Unread, |key| parent.role.child(key));
             parent.pending_key = Some(PendingKey { node, value_role });
             return;
         };

@@ -5,8 +5,10 @@ use crate::{
     split::{Document, split},
 };
 
-/// Inserts each line into the document with that index, below its leading comments. Helm 4 keeps
-/// comments there, and helm-diff still finds Helm's `# Source:` line first.
+/// Adds comments, each given as the index of a document and the text of a line.
+///
+/// A line goes below the document's leading comments. Helm 4 keeps comments there, and helm-diff
+/// still finds Helm's `# Source:` line first.
 pub fn add_comments(input: &[u8], lines: &[(usize, String)]) -> Vec<u8> {
     let documents = split(input);
     let changes = lines
@@ -32,13 +34,16 @@ fn content_start(input: &[u8], document: &Document) -> usize {
     let mut offset = document.body_start;
     loop {
         let end = text::line_end(input, offset);
-        if end >= document.range.end
-            || !matches!(input[offset..end].trim_ascii_start(), [] | [b'#', ..])
-        {
+        let is_last_line = end >= document.range.end;
+        if is_last_line || !is_blank_or_comment(&input[offset..end]) {
             return offset;
         }
         offset = text::after_break(input, end);
     }
+}
+
+fn is_blank_or_comment(line: &[u8]) -> bool {
+    matches!(line.trim_ascii_start(), [] | [b'#', ..])
 }
 
 #[cfg(test)]

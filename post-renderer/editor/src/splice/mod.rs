@@ -46,19 +46,20 @@ pub struct Edit {
 }
 
 impl Edit {
-    /// Builds an image edit. `workload` is an index into [`Manifest::workloads`].
+    /// Builds an edit of a container's image. The indices refer to [`Manifest::workloads`], and to
+    /// the containers of that workload.
     pub fn image(
         manifest: &Manifest<'_>,
-        workload: usize,
-        container: usize,
+        workload_index: usize,
+        container_index: usize,
         action: Action<&str>,
     ) -> Self {
-        let workload = &manifest.workloads[workload];
+        let workload = &manifest.workloads[workload_index];
         let action = match action {
             Action::Preserve(image) => Action::Preserve(image.into()),
             Action::Strip(image) => Action::Strip(image.into()),
         };
-        Self { field: workload.image_field(&workload.containers[container]), action }
+        Self { field: workload.image_field(&workload.containers[container_index]), action }
     }
 
     fn is_strip(&self) -> bool {
@@ -83,6 +84,7 @@ pub enum EditOutcome {
     Unchanged,
 }
 
+/// The manifest after all edits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Spliced<'a> {
     /// Borrowed if nothing changed.
@@ -104,6 +106,7 @@ pub enum SpliceError {
     /// The live image is empty or contains invalid characters.
     #[error("edit {subject}: the live image {image:?} is no image reference")]
     Unwritable { subject: String, image: String },
+    /// Two edits name the same field. Holds its [`Field::subject`].
     #[error("edit {0}: it is named twice")]
     Twice(String),
 }
@@ -134,8 +137,14 @@ impl Replacement {
 /// Editing a value that has an anchor would also change its aliases. So it is only allowed if the
 /// edits replace all of them too.
 struct ReplacedAliases {
-    /// The count for each document and anchor.
-    counts: BTreeMap<(usize, usize), usize>,
+    counts: BTreeMap<AnchorInDocument, usize>,
+}
+
+/// Identifies an anchor in the whole manifest. Each document numbers its anchors anew.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct AnchorInDocument {
+    document: usize,
+    anchor: usize,
 }
 
 impl ReplacedAliases {
@@ -152,7 +161,8 @@ impl ReplacedAliases {
                 let is_replaced = is_removed || (is_last && !edit.already_has_value());
                 let entry = &layout.entries[index];
                 if entry.form == Form::Alias && is_replaced {
-                    *counts.entry((*document, entry.anchor)).or_default() += 1;
+                    let anchor = AnchorInDocument { document: *document, anchor: entry.anchor };
+                    *counts.entry(anchor).or_default() += 1;
                 }
             }
         }
@@ -161,7 +171,8 @@ impl ReplacedAliases {
 
     /// Returns how many aliases still refer to the entry's anchor after the edits.
     fn remaining(&self, document: usize, entry: &Entry) -> usize {
-        let replaced = self.counts.get(&(document, entry.anchor)).copied().unwrap_or_default();
+        let anchor = AnchorInDocument { document, anchor: entry.anchor };
+        let replaced = self.counts.get(&anchor).copied().unwrap_or_default();
         entry.alias_count.saturating_sub(replaced)
     }
 }
@@ -224,6 +235,7 @@ fn refuse_duplicates(edits: &[Edit]) -> Result<(), SpliceError> {
 }
 
 fn refuse_unwritable_image(edit: &Edit) -> Result<(), SpliceError> {
+    // A value that is no string counts as an empty image, which is not writable.
     let image = edit.action.value().as_str().unwrap_or_default();
     if edit.field.is_image && !is_writable(image) {
         let subject = edit.field.subject.clone();
@@ -233,6 +245,7 @@ fn refuse_unwritable_image(edit: &Edit) -> Result<(), SpliceError> {
 }
 
 impl<'a> Splicer<'a> {
+    /// Collects the changes that one edit needs.
     fn add(&mut self, edit: &Edit) -> Result<EditOutcome, Obstacle> {
         let Field { document, path, layout, is_image, .. } = &edit.field;
 
@@ -254,6 +267,7 @@ impl<'a> Splicer<'a> {
             return Err(Obstacle { offset: layout.offset, reason: "it has no key" });
         };
 
+        // If a strip is impossible, the edit falls back to writing the live value.
         let outcome = if edit.is_strip() {
             match self.remove(*document, layout) {
                 Ok(()) => return Ok(EditOutcome::Stripped),
@@ -277,6 +291,7 @@ impl<'a> Splicer<'a> {
         let mut entries = [&removal.entries[..], &layout.own_entries].concat();
         entries.sort_unstable();
 
+        // `strip` removes the layout's own entries, so it gets those of all removed fields at once.
         let combined = Layout { own_entries: entries, ..layout.clone() };
         let changes =
             strip::strip(self.input, &combined, |entry| self.aliases.remaining(document, entry))?;

@@ -10,12 +10,13 @@ use crate::{
     scan::{Entry, Form, Layout, Merge, Obstacle},
     splice::{
         Replacement,
-        scalar::{Style, is_plain, to_yaml},
+        scalar::{Style, needs_no_quotes, to_yaml},
         text,
     },
 };
 
 /// Returns the changes that write `value`, or `None` if the field already has it.
+/// `remaining_aliases` counts the aliases that still refer to an entry's anchor after all edits.
 pub(super) fn preserve(
     input: &[u8],
     layout: &Layout,
@@ -31,8 +32,12 @@ pub(super) fn preserve(
     };
 
     // The right text is not enough if a parser could read it as another type, as with `1.10`.
-    let is_string = matches!(entry.form, Form::SingleQuoted | Form::DoubleQuoted | Form::Block);
-    if entry.text.as_deref().is_some_and(|text| value == text && (is_string || is_plain(text))) {
+    let is_always_string =
+        matches!(entry.form, Form::SingleQuoted | Form::DoubleQuoted | Form::Block);
+    if let Some(text) = entry.text.as_deref()
+        && value == text
+        && (is_always_string || needs_no_quotes(text))
+    {
         return Ok(None);
     }
     check_anchor_is_unused(entry, remaining_aliases)?;
@@ -41,7 +46,7 @@ pub(super) fn preserve(
     let style = match entry.form {
         Form::SingleQuoted => Style::Single,
         Form::DoubleQuoted => Style::Double,
-        // A flow mapping may be JSON.
+        // A flow mapping may be JSON, in which `null` is valid but a string needs double quotes.
         _ if layout.is_flow && is_null => Style::Double,
         _ => Style::Plain,
     };
@@ -71,7 +76,7 @@ pub(crate) fn overwrite(
 ) -> Result<Vec<Replacement>, Obstacle> {
     Ok(match entry.form {
         Form::Block => overwrite_block_scalar(input, entry, value)?,
-        Form::Collection if !is_flow(input, entry) => {
+        Form::Collection if !has_flow_value(input, entry) => {
             let colon = text::colon_after(input, entry.key.end);
             let colon =
                 colon.ok_or(Obstacle { offset: entry.key.start, reason: "it has no colon" })?;
@@ -86,6 +91,7 @@ pub(crate) fn overwrite(
 pub(super) fn block_end(input: &[u8], entry: &Entry) -> Option<usize> {
     let indicator = text::block_indicator(input, entry.key.end)?;
     let length = input.get(entry.value.clone())?.trim_ascii_end().len();
+    // A scalar without text ends with the line of its indicator.
     if length == 0 {
         return Some(text::line_end(input, indicator.end));
     }
@@ -93,7 +99,7 @@ pub(super) fn block_end(input: &[u8], entry: &Entry) -> Option<usize> {
 }
 
 /// Whether the entry's value is written in brackets or braces.
-fn is_flow(input: &[u8], entry: &Entry) -> bool {
+fn has_flow_value(input: &[u8], entry: &Entry) -> bool {
     // If a list's dashes are in the key's column, its span starts at the first item, which may be
     // in flow style.
     let before = &input[text::line_start(input, entry.value.start)..entry.value.start];
@@ -104,7 +110,7 @@ fn is_flow(input: &[u8], entry: &Entry) -> bool {
 /// Returns the end of a mapping or sequence. In block style, that is the last line that is indented
 /// more than the key or has a dash in the key's column.
 pub(crate) fn collection_end(input: &[u8], entry: &Entry) -> usize {
-    if is_flow(input, entry) {
+    if has_flow_value(input, entry) {
         return entry.value.end;
     }
 
@@ -113,12 +119,13 @@ pub(crate) fn collection_end(input: &[u8], entry: &Entry) -> usize {
     let mut start = text::after_break(input, end);
 
     while start < input.len() {
-        let first = text::skip_blanks(input, start);
+        let first_byte = text::skip_blanks(input, start);
         let line_end = text::line_end(input, start);
-        let indent = first - start;
-        match input[first..line_end] {
+        let indent = first_byte - start;
+        match input[first_byte..line_end] {
             [_, ..] if indent > column => end = line_end,
             [b'-'] | [b'-', b' ', ..] if indent == column => end = line_end,
+            // A blank line or a comment only belongs to the collection if more of it follows.
             [] | [b'#', ..] => {}
             _ => break,
         }
@@ -127,6 +134,7 @@ pub(crate) fn collection_end(input: &[u8], entry: &Entry) -> usize {
     end
 }
 
+/// Adds the field as the first entry of its mapping.
 fn add_first_entry(
     input: &[u8],
     layout: &Layout,
@@ -142,17 +150,21 @@ fn add_first_entry(
         return Ok(Replacement::insert(after_brace, format_entry(Style::Double) + comma));
     }
 
-    let first = layout.entries.first().map_or(layout.offset, |first| first.key.start);
-    let start = text::line_start(input, first);
+    let first_key = layout.entries.first().map_or(layout.offset, |entry| entry.key.start);
+    let start = text::line_start(input, first_key);
     // The new entry goes on a line above the first key. If that key shares its line with a dash,
     // the new line would be outside the list item.
-    if input[start..first].contains(&b'-') {
-        return Err(Obstacle { offset: first, reason: "its mapping starts after a dash" });
+    if input[start..first_key].contains(&b'-') {
+        return Err(Obstacle { offset: first_key, reason: "its mapping starts after a dash" });
     }
 
     let indent = text::skip_blanks(input, start) - start;
-    let line =
-        format!("{:indent$}{}{}", "", format_entry(Style::Plain), text::line_break(input, first));
+    let line = format!(
+        "{:indent$}{}{}",
+        "",
+        format_entry(Style::Plain),
+        text::line_break(input, first_key)
+    );
     Ok(Replacement::insert(start, line))
 }
 
@@ -194,7 +206,7 @@ fn override_merged(
     key: &str,
     value: &Value,
 ) -> Result<Option<Vec<Replacement>>, Obstacle> {
-    if merge.text.as_deref().is_some_and(|text| value == text && is_plain(text)) {
+    if merge.text.as_deref().is_some_and(|text| value == text && needs_no_quotes(text)) {
         return Ok(None);
     }
 
@@ -218,6 +230,7 @@ fn override_merged(
     }
 
     let line_end = text::line_end_after_trivia(input, end).ok_or(obstacle)?;
+    // The new key gets the column of the merge key, which may stand after the dash of a list item.
     let prefix = &input[text::line_start(input, entry.key.start)..entry.key.start];
     let indent = prefix.iter().take_while(|byte| matches!(byte, b' ' | b'-')).count();
     let line_break = text::line_break(input, end);

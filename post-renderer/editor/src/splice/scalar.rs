@@ -21,7 +21,7 @@ pub(crate) enum Style {
 /// is written as JSON.
 pub(crate) fn to_yaml(value: &Value, style: Style) -> String {
     match (value.as_str(), style) {
-        (Some(text), Style::Plain) if is_plain(text) => text.to_owned(),
+        (Some(text), Style::Plain) if needs_no_quotes(text) => text.to_owned(),
         (Some(text), Style::Single) if !text.contains(needs_escape) => {
             format!("'{}'", text.replace('\'', "''"))
         }
@@ -44,6 +44,7 @@ fn to_json(value: &Value) -> String {
     json
 }
 
+/// Whether YAML forbids the character unless it is escaped, or may take it for a line break.
 fn needs_escape(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
@@ -55,7 +56,7 @@ const RESERVED_WORDS: [&str; 13] =
 
 /// Whether every YAML parser reads `value` unquoted as the same string, in block and flow style.
 /// Errs on the side of quoting.
-pub(super) fn is_plain(value: &str) -> bool {
+pub(super) fn needs_no_quotes(value: &str) -> bool {
     let is_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/:@".contains(&byte);
     if value.is_empty() || value.ends_with(':') || !value.bytes().all(is_safe) {
         return false;
@@ -65,14 +66,16 @@ pub(super) fn is_plain(value: &str) -> bool {
         b'a'..=b'z' | b'A'..=b'Z' => {
             !RESERVED_WORDS.iter().any(|word| word.eq_ignore_ascii_case(value))
         }
-        // Numbers and timestamps contain only digits, `.:-_`, and these letters (for hex, octal,
-        // binary, exponents, and a timestamp's T and Z).
-        b'0'..=b'9' => value.bytes().any(|byte| {
-            matches!(byte, b'/' | b'@')
-                || byte.is_ascii_alphabetic() && !b"abcdefotxzABCDEFOTXZ".contains(&byte)
-        }),
+        b'0'..=b'9' => value.bytes().any(rules_out_number_and_timestamp),
         _ => false,
     }
+}
+
+/// Numbers and timestamps contain only digits, `.:-_`, and a few letters: those of hex, octal and
+/// binary numbers, of exponents, and a timestamp's T and Z.
+fn rules_out_number_and_timestamp(byte: u8) -> bool {
+    let is_other_letter = byte.is_ascii_alphabetic() && !b"abcdefotxzABCDEFOTXZ".contains(&byte);
+    is_other_letter || matches!(byte, b'/' | b'@')
 }
 
 #[cfg(test)]

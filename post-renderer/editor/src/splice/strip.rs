@@ -42,11 +42,12 @@ fn is_removed(layout: &Layout, index: usize) -> bool {
     layout.own_entries.binary_search(&index).is_ok()
 }
 
-/// Returns the end of an entry's value.
-fn entry_end(input: &[u8], entry: &Entry, is_flow: bool) -> Option<usize> {
+/// Returns the end of an entry's value. `is_in_flow` says whether its mapping is written in braces.
+fn entry_end(input: &[u8], entry: &Entry, is_in_flow: bool) -> Option<usize> {
     match entry.form {
         Form::Block => block_end(input, entry),
-        Form::Collection if !is_flow => Some(collection_end(input, entry)),
+        Form::Collection if !is_in_flow => Some(collection_end(input, entry)),
+        // An entry without a value ends after its colon, or after its key if it has no colon.
         _ if entry.value.is_empty() => {
             let after_colon = text::colon_after(input, entry.key.end).map(|colon| colon + 1);
             Some(after_colon.unwrap_or(entry.key.end).max(entry.value.end))
@@ -86,6 +87,7 @@ fn is_spaces(bytes: &[u8]) -> bool {
 fn strip_from_block(input: &[u8], layout: &Layout) -> Result<Vec<Replacement>, Obstacle> {
     let removes_all = layout.own_entries.len() == layout.entries.len();
     let mut changes = Vec::new();
+    // The indentation and dash of a list item, if a removed entry shares its line with them.
     let mut dash: Option<Range<usize>> = None;
 
     for &index in &layout.own_entries {
@@ -153,6 +155,7 @@ fn strip_from_flow(input: &[u8], layout: &Layout) -> Result<Vec<Replacement>, Ob
         let after = text::skip_trivia(input, end);
         let comma = if input.get(after) == Some(&b',') { Some(after) } else { None };
         let is_last = index + 1 == layout.entries.len();
+        // Either would mean that the entries are not separated as this function assumes.
         if (comma.is_none() && !is_last) || start > entry.key.start {
             return Err(obstacle);
         }
@@ -161,6 +164,7 @@ fn strip_from_flow(input: &[u8], layout: &Layout) -> Result<Vec<Replacement>, Ob
             match (comma, kept_comma) {
                 (Some(comma), _) => changes.push(remove_with_comma(input, start, comma + 1)),
                 (None, Some(kept)) => changes.extend(remove_last(input, kept, start, end)),
+                // This is the last entry, and all others are removed too.
                 (None, None) => changes.push(Replacement::delete(start..end)),
             }
         } else {

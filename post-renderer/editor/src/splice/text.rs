@@ -56,7 +56,7 @@ pub(super) fn skip_blanks(input: &[u8], mut offset: usize) -> usize {
     offset
 }
 
-/// Skips spaces, tabs, line breaks and comments.
+/// Skips the trivia between two tokens, which are spaces, tabs, line breaks and comments.
 pub(super) fn skip_trivia(input: &[u8], mut offset: usize) -> usize {
     loop {
         match input.get(offset) {

@@ -24,10 +24,13 @@ use crate::{
 /// Why the output must not be written. Documents are counted from 1.
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
+    /// A document without an edit has changed, or the result does not belong to these edits.
     #[error("compare the output with the input: bytes differ outside of the edits")]
     OtherBytes,
+    /// A document was lost, emptied or added.
     #[error("count the documents of the output: {output} with content, {input} in the input")]
     Count { input: usize, output: usize },
+    /// The scanner cannot read a document after its edit.
     #[error("read document {document} of the manifest again after its edit")]
     Scan {
         document: usize,
@@ -42,11 +45,28 @@ pub enum VerifyError {
         #[source]
         cause: serde_yaml::Error,
     },
+    /// An edited field does not have the intended value.
     #[error("read {subject} again: it is not what it was meant to be ({reader})")]
-    Value { subject: String, reader: &'static str },
+    Value { subject: String, reader: Reader },
     /// An edited document differs in more than the intended fields.
     #[error("compare document {document} of the manifest: more than the edits differs ({reader})")]
-    ExtraChange { document: usize, reader: &'static str },
+    ExtraChange { document: usize, reader: Reader },
+}
+
+/// Which of the two readers noticed a difference.
+#[derive(Debug, Clone, Copy)]
+pub enum Reader {
+    Scanner,
+    SecondParser,
+}
+
+impl fmt::Display for Reader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Scanner => "scan",
+            Self::SecondParser => "second",
+        })
+    }
 }
 
 /// Whether a document is read before or after its edit.
@@ -96,13 +116,13 @@ pub fn check(
         return if output == manifest.input { Ok(()) } else { Err(VerifyError::OtherBytes) };
     }
 
-    let after = split::split(output);
-    check_documents(manifest, &after, output, &edited)?;
+    let output_documents = split::split(output);
+    check_documents(manifest, &output_documents, output, &edited)?;
 
     let edited: Vec<_> = edited.iter().collect();
     map_chunks(&edited, |chunk| {
         chunk.iter().try_for_each(|&(&index, fields)| {
-            check_edited_document(manifest, index, fields, &after[index], output)
+            check_edited_document(manifest, index, fields, &output_documents[index], output)
         })
     })?;
     Ok(())
@@ -154,17 +174,17 @@ fn expected_by_document<'e>(
 /// Checks that no document was lost, emptied or added, and that only the edited ones differ.
 fn check_documents(
     manifest: &Manifest<'_>,
-    after: &[Document],
+    output_documents: &[Document],
     output: &[u8],
     edited: &BTreeMap<usize, ExpectedValues<'_>>,
 ) -> Result<(), VerifyError> {
     let input_count = split::count(&manifest.documents);
-    let output_count = split::count(after);
-    if input_count != output_count || manifest.documents.len() != after.len() {
+    let output_count = split::count(output_documents);
+    if input_count != output_count || manifest.documents.len() != output_documents.len() {
         return Err(VerifyError::Count { input: input_count, output: output_count });
     }
 
-    for (index, (old, new)) in manifest.documents.iter().zip(after).enumerate() {
+    for (index, (old, new)) in manifest.documents.iter().zip(output_documents).enumerate() {
         let differs = manifest.input[old.range.clone()] != output[new.range.clone()];
         if (differs && !edited.contains_key(&index)) || old.has_content != new.has_content {
             return Err(VerifyError::OtherBytes);
@@ -199,7 +219,8 @@ fn check_workloads(
     fields: &ExpectedValues<'_>,
     rescanned: &[ScannedWorkload],
 ) -> Result<(), VerifyError> {
-    let extra_change = || VerifyError::ExtraChange { document: document + 1, reader: "scan" };
+    let reader = Reader::Scanner;
+    let extra_change = || VerifyError::ExtraChange { document: document + 1, reader };
 
     // Workloads are sorted by document.
     let first = manifest.workloads.partition_point(|workload| workload.document < document);
@@ -226,7 +247,7 @@ fn check_workloads(
             let became_unusable = new.form() == Some(Form::Unusable) && new.form() != old.form();
             if new.image.as_deref() != expected_image || became_unusable {
                 let subject = old_workload.image_field(old).subject;
-                return Err(VerifyError::Value { subject, reader: "scan" });
+                return Err(VerifyError::Value { subject, reader });
             }
         }
     }
@@ -254,7 +275,7 @@ fn check_values(
     after: &[u8],
 ) -> Result<(), VerifyError> {
     let document = index + 1;
-    let reader = "second";
+    let reader = Reader::SecondParser;
     let mut before = parse(before, document, Stage::Before)?;
     let mut after = parse(after, document, Stage::After)?;
 

@@ -19,7 +19,9 @@ pub(super) enum TypedNode {
     /// A hash of the type and value, so that aliases of a long string use no extra memory.
     Scalar(u64),
     Sequence(Vec<Self>),
+    /// The key and the value of each entry, in the order in which they are written.
     Mapping(Vec<(Self, Self)>),
+    /// A node with a YAML tag such as `!custom`.
     Tagged(String, Box<Self>),
 }
 
@@ -36,8 +38,12 @@ impl TypedNode {
     fn first_document(text: &str) -> Result<Self, serde_yaml::Error> {
         match serde_yaml::Deserializer::from_str(text).next() {
             Some(document) => Self::deserialize(document),
-            None => Ok(Self::scalar(())),
+            None => Ok(Self::null()),
         }
+    }
+
+    fn null() -> Self {
+        Self::scalar(())
     }
 
     pub(super) fn scalar<T: Hash>(value: T) -> Self {
@@ -110,11 +116,12 @@ impl<'de> Visitor<'de> for NodeVisitor {
     }
 
     fn visit_f64<E>(self, value: f64) -> Result<TypedNode, E> {
+        // A float cannot be hashed, but its bytes can.
         Ok(TypedNode::scalar(value.to_le_bytes()))
     }
 
     fn visit_unit<E>(self) -> Result<TypedNode, E> {
-        Ok(TypedNode::scalar(()))
+        Ok(TypedNode::null())
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<TypedNode, A::Error> {
