@@ -22,26 +22,26 @@ impl AppliedContainers {
     /// recognized as the field manager that applied the annotation `release_key`.
     pub fn from_ownership(
         kind: WorkloadKind,
-        pod: &[LiveContainer],
+        containers: &[LiveContainer],
         ownership: &Ownership,
         release_key: &str,
     ) -> Self {
-        let release = FieldPath::of_fields(["metadata", "annotations", release_key]);
-        let operator = ownership.entries().find(|entry| {
+        let release_annotation = FieldPath::of_fields(["metadata", "annotations", release_key]);
+        let operator_entry = ownership.entries().find(|entry| {
             entry.operation() == Operation::Apply
                 && !writes_manifests(entry.manager())
-                && entry.has(&release)
+                && entry.has(&release_annotation)
         });
-        let Some(operator) = operator else { return Self::default() };
+        let Some(operator_entry) = operator_entry else { return Self::default() };
 
         let mut applied = Self::default();
-        for LiveContainer { name, .. } in pod {
+        for LiveContainer { name, .. } in containers {
             let image = kind.image_path(name);
             // When a person takes the image, the operator's entry still has the container. That
             // shows that the operator had updated it.
-            if operator.has(&image) {
+            if operator_entry.has(&image) {
                 applied.owned.push(name.clone());
-            } else if operator.has(&kind.container_path(name))
+            } else if operator_entry.has(&kind.container_path(name))
                 && is_owned_by_person(ownership, &image)
             {
                 applied.edited.push(name.clone());

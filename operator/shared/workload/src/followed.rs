@@ -43,8 +43,11 @@ pub enum ContainerError {
 pub struct ContainerChoice<'a> {
     /// The value of the annotation `container`.
     listed: Option<&'a str>,
+    /// The image repository from the annotation `image`, or else from `repo`.
     repository: Option<Repository>,
+    /// The tag in `repo`, if that names a fixed tag.
     fixed_tag: Option<String>,
+    /// The value of the annotation `tag-template`.
     template: Option<TagTemplate>,
 }
 
@@ -79,8 +82,11 @@ impl<'p> ParsedContainer<'p> {
 /// field outweighs all later ones.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Likelihood {
+    /// The image is from the repository that the annotations name.
     has_named_repository: bool,
+    /// The image has the fixed tag or a version as its tag, or it has only a digest.
     has_expected_tag: bool,
+    /// The tag has the form of `tag-template`.
     matches_template: bool,
     is_owned_by_operator: bool,
     is_regular_container: bool,
@@ -140,7 +146,8 @@ impl<'a> ContainerChoice<'a> {
             .filter(|container| followed.contains(container.name()))
             // Among equals this picks the first in the pod. `max_by_key` would pick the last.
             .min_by_key(|container| {
-                // A person's edit says which version is meant to run.
+                // A person's edit says which version is meant to run, so it comes first in the
+                // tuple and outweighs all other signs.
                 let name = container.name();
                 let is_edited = applied.edited.contains(name) && !name.is_init;
                 Reverse((is_edited, self.likelihood(container, applied)))
@@ -160,6 +167,7 @@ impl<'a> ContainerChoice<'a> {
             return followed;
         }
 
+        // Without a list, an init container counts too if the operator has updated it.
         pod.iter()
             .map(|container| &container.name)
             .filter(|name| {
@@ -177,13 +185,13 @@ impl<'a> ContainerChoice<'a> {
         pod: &[LiveContainer],
         followed: &[ContainerName],
     ) -> Vec<ContainerName> {
-        let (followed, others): (Vec<_>, Vec<_>) = ParsedContainer::parse_all(pod)
+        let (followed_containers, others): (Vec<_>, Vec<_>) = ParsedContainer::parse_all(pod)
             .into_iter()
             .partition(|container| followed.contains(container.name()));
 
         others
             .iter()
-            .filter(|container| self.is_left_out(container, &followed))
+            .filter(|container| self.is_left_out(container, &followed_containers))
             .map(|container| container.name().clone())
             .collect()
     }
@@ -247,12 +255,16 @@ impl<'a> ContainerChoice<'a> {
             return regular;
         }
 
-        let mut named: Vec<_> =
+        let mut from_named_repository: Vec<_> =
             containers.iter().filter(|container| self.has_named_repository(container)).collect();
-        if !named.is_empty() {
-            let highest = named.iter().map(|container| self.likelihood(container, applied)).max();
-            named.retain(|container| Some(self.likelihood(container, applied)) == highest);
-            return named;
+        if !from_named_repository.is_empty() {
+            let highest = from_named_repository
+                .iter()
+                .map(|container| self.likelihood(container, applied))
+                .max();
+            from_named_repository
+                .retain(|container| Some(self.likelihood(container, applied)) == highest);
+            return from_named_repository;
         }
 
         // The annotations point to no container, so prefer those that the operator updated before.
@@ -293,7 +305,7 @@ impl<'a> ContainerChoice<'a> {
 
     /// Whether an image has the kind of tag that the source publishes: the fixed tag, or a version.
     fn has_source_tag(&self, image: &ImageRef) -> bool {
-        let tag = image.tag().unwrap_or("latest");
+        let tag = image.pulled_tag();
         match &self.fixed_tag {
             Some(fixed) => tag == fixed,
             None => Version::find(tag).is_some(),

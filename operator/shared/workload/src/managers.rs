@@ -55,6 +55,8 @@ impl DeploymentTools<'_> {
 
 /// Whether a manager writes whole manifests, as opposed to a person who edits one field.
 pub(crate) fn writes_manifests(manager: &str) -> bool {
+    // `kubectl apply` writes as `kubectl` with `--server-side`, and else under the longer name.
+    // Commands that edit one field have names such as `kubectl-set`.
     is_helm(manager)
         || is_gitops(manager)
         || matches!(manager, "kubectl" | "kubectl-client-side-apply")

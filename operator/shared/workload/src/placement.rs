@@ -17,6 +17,7 @@ pub struct SchedulingNode {
     pub platform: Option<(String, String)>,
     name: String,
     labels: BTreeMap<String, String>,
+    /// Only the taints that keep pods away for good.
     taints: Vec<Taint>,
 }
 
@@ -54,7 +55,8 @@ fn keeps_pods_away(taint: &Taint) -> bool {
 pub struct Placement {
     node_name: Option<String>,
     os: Option<String>,
-    selector: BTreeMap<String, String>,
+    node_selector: BTreeMap<String, String>,
+    /// The terms of the required node affinity. A node must match at least one of them.
     affinity: Option<Vec<NodeSelectorTerm>>,
     tolerations: Vec<Toleration>,
 }
@@ -64,7 +66,7 @@ impl TemplatePodSpec {
         Placement {
             node_name: self.node_name.clone(),
             os: self.os.as_ref().map(|os| os.name.clone()),
-            selector: self.node_selector.clone().unwrap_or_default(),
+            node_selector: self.node_selector.clone().unwrap_or_default(),
             affinity: self.required_nodes().map(|required| required.node_selector_terms.clone()),
             tolerations: self.tolerations.clone().unwrap_or_default(),
         }
@@ -88,12 +90,13 @@ impl Placement {
     fn matches_os(&self, node: &SchedulingNode) -> bool {
         match (&self.os, &node.platform) {
             (Some(wanted), Some((os, _architecture))) => wanted == os,
+            // A node whose platform is still unknown might match.
             _ => true,
         }
     }
 
     fn matches_selector(&self, node: &SchedulingNode) -> bool {
-        self.selector.iter().all(|(key, value)| node.labels.get(key) == Some(value))
+        self.node_selector.iter().all(|(key, value)| node.labels.get(key) == Some(value))
     }
 
     fn matches_affinity(&self, node: &SchedulingNode) -> bool {
@@ -148,6 +151,7 @@ fn toleration_matches(toleration: &Toleration, taint: &Taint) -> bool {
     let operator = toleration.operator.as_deref().unwrap_or_default();
     let value = toleration.value.as_deref().unwrap_or_default();
     let taint_value = taint.value.as_deref().unwrap_or_default();
+    // The default operator is `Equal`. An empty key or effect matches every taint.
     let compares_values = matches!(operator, "" | "Equal");
 
     (key.is_empty() || key == taint.key)

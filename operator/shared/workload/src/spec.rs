@@ -97,6 +97,7 @@ impl Spec {
         self.template().metadata.as_ref()?.annotations.as_ref()
     }
 
+    /// The pod template, which a CronJob has inside the template of its Jobs.
     fn template(&self) -> &PodTemplate {
         match &self.job_template {
             Some(job) => &job.spec.template,
@@ -108,15 +109,16 @@ impl Spec {
 impl TemplatePodSpec {
     /// Returns all containers, with the init containers first.
     pub fn containers(&self) -> Vec<LiveContainer> {
-        let init = self.init_containers.iter().flatten().map(|container| (container, true));
-        let regular = self.containers.iter().map(|container| (container, false));
+        let init = self.init_containers.iter().flatten().map(|container| LiveContainer {
+            name: ContainerName { is_init: true, name: container.name.clone() },
+            image: container.image.clone().unwrap_or_default(),
+        });
+        let regular = self.containers.iter().map(|container| LiveContainer {
+            name: ContainerName { is_init: false, name: container.name.clone() },
+            image: container.image.clone().unwrap_or_default(),
+        });
 
-        init.chain(regular)
-            .map(|(container, is_init)| LiveContainer {
-                name: ContainerName { is_init, name: container.name.clone() },
-                image: container.image.clone().unwrap_or_default(),
-            })
-            .collect()
+        init.chain(regular).collect()
     }
 
     /// The nodes that the pod's affinity requires, as opposed to those that it only prefers.

@@ -64,7 +64,8 @@ impl UpgradeMark {
         serde_json::json!(self).to_string()
     }
 
-    /// The time that tells which of two marks of one workload is the later one.
+    /// The time that tells which of two marks of one workload is the later one. A mark of version
+    /// 0.1.1 has no start, so its end stands in for that.
     pub fn time(&self) -> Timestamp {
         match &self.start {
             Some(start) => start.time,

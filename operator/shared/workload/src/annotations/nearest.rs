@@ -41,8 +41,7 @@ fn count_typos(name: &str, known: &str) -> Option<usize> {
 
     let is_short = name.chars().count().min(known.len()) < MIN_LENGTH_FOR_TWO_TYPOS;
     let allowed = if is_short { 1 } else { 2 };
-    let is_other_word = typos >= known.len();
-    if typos <= allowed && !is_other_word { Some(typos) } else { None }
+    if typos <= allowed { Some(typos) } else { None }
 }
 
 /// Removes the differences that do not count as typos: case, `-`, `_` and `.`.

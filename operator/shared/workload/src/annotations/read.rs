@@ -153,7 +153,9 @@ struct AnnotationReader<'a> {
 }
 
 struct ChosenContainers {
+    /// The containers that Belay updates, with the one that gives the running version first.
     followed: Vec<ContainerName>,
+    /// The containers that use the same image repository, but are not updated.
     left_out: Vec<ContainerName>,
 }
 
@@ -204,7 +206,8 @@ impl<'a> AnnotationReader<'a> {
 
         // How the image is checked.
         let mut digest = self.parse_flag(Key::Digest);
-        let image_check = self.parse_image_check(features, digest == Some(true));
+        let wants_digest = digest == Some(true);
+        let image_check = self.parse_image_check(features, wants_digest);
         let needs_digest = fixed_tag.is_some() || (is_registry && min_age.as_secs() > 0);
         if needs_digest && image_check == ImageCheck::Skip {
             let problem = "a fixed tag, and min-age for a registry, need the registry's digests";
@@ -231,10 +234,12 @@ impl<'a> AnnotationReader<'a> {
         let take_over = self.parse(Key::TakeOver, managers::parse_take_over).unwrap_or_default();
         let adopt = self.parse(Key::Adopt, managers::parse_adopt);
 
+        // How a failure is noticed, and what moves together with the workload.
         let fail_fast = self.parse_flag(Key::FailFast).unwrap_or(false);
         let group = self.parse_group(workload);
         let before = self.parse_migration();
 
+        // Only now may the function give up, because all problems have been recorded.
         let containers = containers?;
         Some(TargetSettings {
             repo: repo?,
@@ -250,6 +255,7 @@ impl<'a> AnnotationReader<'a> {
             prereleases,
             min_age,
             digest,
+            // A freeze is an annotation on the namespace, so the engine fills this in later.
             is_frozen: false,
             image_check,
             pause,
@@ -283,6 +289,7 @@ impl<'a> AnnotationReader<'a> {
         self.annotations.iter().map(|(name, _)| *name).filter(|name| !is_known(name))
     }
 
+    /// Records a problem with an annotation.
     fn reject(&mut self, key: AnnotationKey, problem: impl fmt::Display) {
         let problem =
             AnnotationProblem::new(self.prefix.key(key), self.value(key), problem.to_string());
@@ -321,6 +328,7 @@ impl<'a> AnnotationReader<'a> {
         self.parse(key, |text| text.parse().map_err(|_| "expected true or false"))
     }
 
+    /// Parses a duration. If it is absent or invalid, returns the annotation's default.
     fn parse_duration(&mut self, key: AnnotationKey) -> Duration {
         let default = match key.default_value() {
             DefaultValue::Value(text) => text.parse().unwrap_or_default(),
@@ -484,6 +492,8 @@ impl<'a> AnnotationReader<'a> {
     }
 
     fn parse_gates(&mut self, is_fixed_tag: bool) -> GateSettings {
+        // The parsers below record their problems with all the others. Remember where they will
+        // begin, so that they can be split off again.
         let earlier_problem_count = self.problems.len();
 
         let approval = self.parse_choice(AnnotationKey::Approval);
@@ -516,6 +526,7 @@ fn is_known(name: &str) -> bool {
 fn normalize_version(text: String, fixed_tag: Option<&str>) -> String {
     let Some(tag) = fixed_tag else { return text };
 
+    // Users may write the digest alone, or after a tag or an image and `@`.
     let digest = text.rsplit('@').next().unwrap_or_default();
     match VersionId::pinned(tag, digest) {
         Some(version) => version.to_string(),

@@ -12,9 +12,11 @@ use crate::{
     version::{Range, TagPattern, TagTemplate},
 };
 
-/// A target's parsed annotations, with defaults applied.
+/// A target's parsed annotations, with defaults applied. Most fields have the name of their
+/// annotation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TargetSettings {
+    /// Where the versions come from.
     pub repo: Source,
     /// The image repository. If absent, Belay uses the one it last applied, or else the live one.
     pub image: Option<Repository>,
@@ -25,6 +27,7 @@ pub struct TargetSettings {
     pub target: TargetName,
     /// The ScaledObject to pause.
     pub scaled_object: Option<String>,
+    /// Selects the tags that count, and finds the version in them.
     pub tag_pattern: TagPattern,
     /// Whether `tag-pattern` is set, which requires listing releases.
     pub has_tag_pattern: bool,
@@ -32,6 +35,7 @@ pub struct TargetSettings {
     pub tag_template: Option<TagTemplate>,
     /// If absent, Belay follows GitHub's latest release.
     pub range: Option<Range>,
+    /// Whether prereleases within `range` count too.
     pub prereleases: bool,
     /// The minimum time since a release was published, or since Belay first saw an image.
     pub min_age: Duration,
@@ -39,7 +43,7 @@ pub struct TargetSettings {
     /// digest.
     pub digest: Option<bool>,
     pub image_check: ImageCheck,
-    /// `None` if the annotation is not set.
+    /// How the ScaledObject is paused. It is `None` if the annotation is not set.
     pub pause: Option<PauseMode>,
     /// How long a rollout may go without progress.
     pub deadline: Duration,
@@ -70,7 +74,8 @@ pub struct TargetSettings {
 }
 
 impl TargetSettings {
-    /// Whether an update may be stored as a Release long before it starts.
+    /// Whether an update may be stored as a Release long before it starts. That happens while it
+    /// waits for an approval or a window.
     pub fn has_waiting_releases(&self) -> bool {
         self.approval.is_some() || self.window.is_some()
     }

@@ -26,10 +26,12 @@ pub struct InvalidSource(&'static str);
 const SCHEME: &str = "oci://";
 
 impl Source {
+    /// Whether the versions come from a registry, which includes those of a fixed tag.
     pub fn is_registry(&self) -> bool {
         !matches!(self, Self::Github(_))
     }
 
+    /// The image repository, if the versions come from a registry.
     pub fn repository(&self) -> Option<&Repository> {
         match self {
             Self::Registry(repository) | Self::FixedTag(repository, _) => Some(repository),
@@ -61,7 +63,7 @@ impl Source {
         let Some(fixed_tag) = self.fixed_tag() else { return false };
         let Ok(image) = image.parse::<ImageRef>() else { return false };
 
-        image.digest().is_none() && image.tag().unwrap_or("latest") == fixed_tag
+        image.digest().is_none() && image.pulled_tag() == fixed_tag
     }
 
     /// Whether `text`, such as the source of a Release's revision, names this source.

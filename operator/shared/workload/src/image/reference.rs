@@ -30,8 +30,13 @@ impl ImageRef {
         self.tag.as_deref()
     }
 
-    /// Whether the tags name different variants. A tag without a version, such as `main`, could be
-    /// any variant, so it never differs.
+    /// The tag that a node pulls if there is no digest: the written one, or else `latest`.
+    pub(crate) fn pulled_tag(&self) -> &str {
+        self.tag().unwrap_or("latest")
+    }
+
+    /// Whether the tags name different variants, as `1.6.0-alpine` and `1.7.0-slim` do. A tag
+    /// without a version, such as `main`, could be any variant, so it never differs.
     pub fn is_other_variant(&self, other: &Self) -> bool {
         match (self.variant(), other.variant()) {
             (Some(variant), Some(other_variant)) => variant != other_variant,

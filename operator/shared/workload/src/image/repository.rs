@@ -14,11 +14,11 @@ const EXPECTED: &str = "an image repository";
 const MAX_LENGTH: usize = 255;
 const MAX_TAG_LENGTH: usize = 128;
 
-const HUB: &str = "docker.io";
+const DOCKER_HUB: &str = "docker.io";
 /// Other names of Docker Hub.
-const HUB_ALIASES: [&str; 2] = ["index.docker.io", "registry-1.docker.io"];
+const DOCKER_HUB_ALIASES: [&str; 2] = ["index.docker.io", "registry-1.docker.io"];
 /// Docker Hub's namespace for images that have no owner in their name.
-const HUB_LIBRARY: &str = "library/";
+const DOCKER_HUB_LIBRARY: &str = "library/";
 
 /// An image repository: `ghcr.io/acme/web`, `nginx`, `localhost:5000/web`.
 ///
@@ -26,6 +26,7 @@ const HUB_LIBRARY: &str = "library/";
 /// `index.docker.io/library/nginx`.
 #[derive(Debug, Clone)]
 pub struct Repository {
+    /// The text as the user wrote it. The other two fields are normalized.
     spelled: String,
     host: String,
     path: String,
@@ -59,12 +60,12 @@ impl Repository {
             return true;
         }
 
-        let is_docker_hub = self.host == HUB || other.host == HUB;
+        let is_docker_hub = self.host == DOCKER_HUB || other.host == DOCKER_HUB;
         is_docker_hub && self.path_without_library() == other.path_without_library()
     }
 
     fn path_without_library(&self) -> &str {
-        self.path.strip_prefix(HUB_LIBRARY).unwrap_or(&self.path)
+        self.path.strip_prefix(DOCKER_HUB_LIBRARY).unwrap_or(&self.path)
     }
 
     /// Like [`Self::is_mirror_of`], but also accepts a mirror that puts a prefix before the path,
@@ -99,7 +100,7 @@ impl FromStr for Repository {
 
         let (host, path) = match text.split_once('/') {
             Some((first, rest)) if is_host_like(first) => (first, rest),
-            _ => (HUB, text),
+            _ => (DOCKER_HUB, text),
         };
         if !is_host(host) {
             return Err(invalid("its host is not a host name or address with optional port"));
@@ -108,10 +109,11 @@ impl FromStr for Repository {
             return Err(invalid(problem));
         }
 
-        let is_alias = HUB_ALIASES.iter().any(|alias| alias.eq_ignore_ascii_case(host));
-        let host = if is_alias { HUB.to_owned() } else { host.to_ascii_lowercase() };
-        let is_official = host == HUB && !path.contains('/');
-        let path = if is_official { format!("{HUB_LIBRARY}{path}") } else { path.to_owned() };
+        let is_alias = DOCKER_HUB_ALIASES.iter().any(|alias| alias.eq_ignore_ascii_case(host));
+        let host = if is_alias { DOCKER_HUB.to_owned() } else { host.to_ascii_lowercase() };
+        let is_official = host == DOCKER_HUB && !path.contains('/');
+        let path =
+            if is_official { format!("{DOCKER_HUB_LIBRARY}{path}") } else { path.to_owned() };
         Ok(Self { spelled: text.to_owned(), host, path })
     }
 }
@@ -130,7 +132,7 @@ fn find_path_problem(path: &str) -> Option<&'static str> {
 }
 
 /// Docker's rule for whether a name's first component is a host: it has a dot or a port, is
-/// `localhost`, or has upper-case letters, which a path cannot.
+/// `localhost` or an IPv6 address in brackets, or has upper-case letters, which a path cannot.
 fn is_host_like(component: &str) -> bool {
     component == "localhost"
         || component.bytes().any(|byte| matches!(byte, b'.' | b':' | b'[' | b'A'..=b'Z'))

@@ -17,14 +17,19 @@ const MIN_NUMERIC_COMMIT: u64 = 1_000_000;
 
 /// A version as real projects write it, which is often not semver. Digits are compared numerically
 /// wherever they appear. A prerelease sorts below its version, and a build above it.
+///
+/// Versions compare field by field, so the order of the fields matters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version {
     /// The numbers without trailing zeros, so that `1.4` equals `1.4.0`.
     pub(super) numbers: Vec<u64>,
+    /// Whether the suffix is that of a prerelease, a variant or a final version.
     pub(super) stage: Stage,
+    /// The part between the numbers and any `+`, such as `rc.1`.
     pub(super) suffix: Vec<Token>,
     /// The part after `+`.
     pub(super) build: Vec<Token>,
+    /// See [`Self::product`].
     pub(super) product: String,
 }
 
@@ -78,6 +83,7 @@ impl Version {
         let (_, kinds) = self.shape(count);
         let (_, other_kinds) = other.shape(count);
 
+        // The kinds of the build numbers come last, and `take` leaves them out.
         let pairs = kinds.into_iter().zip(other_kinds).take(count);
         pairs.enumerate().any(|(position, (kind, other_kind))| {
             let is_leading = position == 0 && count > 1;
@@ -91,7 +97,8 @@ impl Version {
         suffix::may_count_builds(&self.suffix, &other.suffix)
     }
 
-    /// Whether the first number that differs may be a commit, as in `1.6.8123456`.
+    /// Whether, at the first position where the numbers differ, this version's number may be a
+    /// commit. That is so for `1.6.8123456` and `1.6.4`.
     pub fn differs_by_commit(&self, other: &Self, pattern: &TagPattern) -> bool {
         let mut pairs = self.numbers.iter().zip(&other.numbers);
         let Some((number, _)) = pairs.find(|(left, right)| left != right) else { return false };
@@ -136,7 +143,8 @@ impl Version {
         self.numbers.get(index).copied().unwrap_or_default()
     }
 
-    /// Whether the version is one long number, which could be a commit hash without letters.
+    /// Whether the version is one long number, which could be a commit hash without letters. Unlike
+    /// [`Self::is_only_a_commit`], this also holds for a date such as `20240105`.
     pub fn may_be_commit(&self) -> bool {
         matches!(self.numbers[..], [number] if number >= MIN_NUMERIC_COMMIT)
     }

@@ -11,6 +11,8 @@ const LONG_DIGITS: usize = 7;
 /// All numbers with at most this many digits are counters.
 const COUNTER_DIGITS: usize = 3;
 const MAX_COUNTER: u128 = 999;
+/// A number of this length may be a year, such as `2026`, or a year and a month, such as `2310`.
+const SHORTEST_DATE_DIGITS: usize = 4;
 
 /// The positions of the numbers in `MAJOR.MINOR.PATCH`.
 const MINOR_POSITION: usize = 1;
@@ -18,7 +20,7 @@ const PATCH_POSITION: usize = 2;
 
 /// The values that each pair of digits can have in a date: century, year, month, day and hour.
 const DATE: [RangeInclusive<u8>; 5] = [20..=20, 0..=99, 1..=12, 1..=31, 0..=23];
-/// The same for a date without a century.
+/// The same for a date without a century, which is taken to be between 2015 and 2039.
 const SHORT_DATE: [RangeInclusive<u8>; 4] = [15..=39, 1..=12, 1..=31, 0..=23];
 /// The first two digits of a Unix time between 2001 and 2099, in seconds or milliseconds.
 const UNIX_TIME: [RangeInclusive<u8>; 1] = [10..=40];
@@ -88,9 +90,10 @@ impl NumberKind {
             return true;
         }
 
+        // A year can be the patch number at the latest, and a year with a month the minor number.
         match (self.digits, self.meaning) {
-            (4, Meaning::Date) => position > PATCH_POSITION,
-            (4, Meaning::ShortDate) => position > MINOR_POSITION,
+            (SHORTEST_DATE_DIGITS, Meaning::Date) => position > PATCH_POSITION,
+            (SHORTEST_DATE_DIGITS, Meaning::ShortDate) => position > MINOR_POSITION,
             _ => false,
         }
     }
@@ -113,8 +116,10 @@ impl NumberKind {
     pub fn is_comparable_with(self, other: Self, is_leading: bool) -> bool {
         let are_short = !self.is_long() && !other.is_long();
         if self.is_date() || other.is_date() {
-            // A counter can reach values that look like dates, such as 2026 and 260101.
-            self == other || (self.digits == other.digits && are_short && !is_leading)
+            // A counter can reach values that look like dates, such as 2026 and 260101. That is not
+            // assumed for the first of several numbers, so `9999.1` cannot follow `2026.1`.
+            let may_be_one_counter = self.digits == other.digits && are_short && !is_leading;
+            self == other || may_be_one_counter
         } else {
             are_short || self.digits == other.digits
         }

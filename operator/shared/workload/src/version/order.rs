@@ -16,7 +16,8 @@ pub struct Rank {
     pub version: Option<Version>,
     /// The publication time, if known.
     pub published: Option<Timestamp>,
-    /// Set for a digest of a fixed tag. Such a release is neither above nor below any other.
+    /// The whole [`VersionId`], if it names a digest of a fixed tag. Such a release is neither
+    /// above nor below any other.
     pub digest: Option<String>,
 }
 
@@ -37,7 +38,7 @@ impl Rank {
         VersionId::from(tag).rank(pattern, published)
     }
 
-    /// Returns both versions, if they belong to the same product.
+    /// Returns this release's version and the other's, if they belong to the same product.
     pub fn comparable_versions<'a>(
         &'a self,
         other: &'a Self,
@@ -87,8 +88,8 @@ impl Rank {
 
         let loses_version =
             current.version.is_some() && self.comparable_versions(current).is_none();
-        let loses_order = current.published.is_some() && self.compare(current).is_none();
-        self.is_below(current) || loses_version || loses_order
+        let has_unknown_order = current.published.is_some() && self.compare(current).is_none();
+        self.is_below(current) || loses_version || has_unknown_order
     }
 
     /// A total order for listing candidates, unlike [`Self::compare`]. The best sorts last, and

@@ -80,7 +80,8 @@ impl<'t> TagParts<'t> {
     fn is_runtime_of(&self, next: &Self) -> bool {
         let has_two_numbers = self.numbers.matches('.').count() == 1;
         let next_has_more = next.numbers.matches('.').count() > 1;
-        let next_may_be_date = next.numbers.find('.').is_some_and(|digits| digits >= YEAR_DIGITS);
+        let next_may_be_date =
+            next.numbers.find('.').is_some_and(|first_length| first_length >= YEAR_DIGITS);
         let next_is_adjacent =
             self.suffix.trim_start_matches(['-', '_', 'v']).starts_with(next.numbers);
 
@@ -116,7 +117,7 @@ impl<'t> TagParts<'t> {
         name.is_empty() || name.ends_with(PRODUCT_SEPARATORS)
     }
 
-    /// Whether the version has more than one number.
+    /// Whether the version has more than one number. The numbers of a date are joined by `-`.
     pub fn is_dotted(&self) -> bool {
         self.numbers.contains(['.', '-'])
     }

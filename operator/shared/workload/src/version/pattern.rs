@@ -15,6 +15,7 @@ const EXPECTED: &str = "a tag pattern";
 const VERSION_PLACEHOLDER: &str = "{version}";
 pub(super) const COMMIT_PLACEHOLDER: &str = "{commit}";
 const BUILD_PLACEHOLDER: &str = "{build}";
+/// `{commit}` matches anything from a very short abbreviation to a whole SHA-256 hash.
 const COMMIT_LENGTHS: RangeInclusive<usize> = 6..=64;
 /// [`TagPattern::tags_of`] tries at most this many optional characters one at a time.
 const MAX_TRIED_ALONE: usize = 4;
@@ -44,7 +45,9 @@ enum PatternPiece {
 /// What matching does with an optional character that the tag has.
 #[derive(Clone, Copy)]
 enum Optionals {
+    /// The character is not part of the version, like the `v` of `v1.2.0`.
     Strip,
+    /// The character stays in the version, like the `v` of `vega`.
     KeepInVersion,
 }
 
@@ -217,7 +220,8 @@ impl FromStr for TagPattern {
         if has_adjacent_placeholders(&before, &after) {
             return Err(invalid("two placeholders need a character between them"));
         }
-        if text.strip_suffix(BUILD_PLACEHOLDER).unwrap_or(text).contains(BUILD_PLACEHOLDER) {
+        let before_final_build = text.strip_suffix(BUILD_PLACEHOLDER).unwrap_or(text);
+        if before_final_build.contains(BUILD_PLACEHOLDER) {
             return Err(invalid("{build} can only be at its end"));
         }
 

@@ -84,7 +84,8 @@ impl Placeholder {
         Some(value.replace('+', "_"))
     }
 
-    /// Restores the `+` that this placeholder may have replaced in `text`.
+    /// Restores the `+` that this placeholder may have replaced in `text`. `{dashed}` has written
+    /// it as `-`, and the others as `_`.
     fn restore_plus(self, text: &str) -> String {
         let parts = if self == Self::Dashed { text.rsplit_once('-') } else { text.split_once('_') };
         match parts {
@@ -118,6 +119,7 @@ impl TagTemplate {
                     image_tag.push_str(&placeholder.value(tag, version, commit)?);
                 }
             }
+            // This is already longer than any valid tag, so stop before it grows further.
             if image_tag.len() > MAX_RULE_LENGTH {
                 return None;
             }
