@@ -1,7 +1,10 @@
-//! Commands that several reasons suggest as a next step.
+//! The commands and instructions that several reasons suggest as a next step.
 //!
 //! `{t}` stands for the target, and a word in capitals, such as `TAG`, for another name. A program
 //! that cannot fill in a name does not show that command.
+
+/// Stands for the target's name in a next step.
+pub(crate) const TARGET_PLACEHOLDER: &str = "{t}";
 
 pub(crate) const WHY: &str = "kubectl release why {t}";
 pub(crate) const STATUS: &str = "kubectl release status {t}";

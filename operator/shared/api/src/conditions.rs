@@ -54,6 +54,9 @@ named_values! {
     }
 }
 
+// The following conditions of a Release are constants, because they were added after
+// `ReleaseCondition` was released. A new variant would break programs that match it exhaustively.
+
 /// The Release condition that says whether the last activation's AnalysisRuns were created.
 pub const ANALYSIS_STARTED: &str = "AnalysisStarted";
 /// The Release condition that summarizes those runs. It uses the `Analysis…` reasons of `Healthy`.

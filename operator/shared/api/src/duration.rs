@@ -7,8 +7,18 @@ use std::{
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The letter of each unit and its length in seconds, in the order in which they are written.
-const UNITS: [(char, u64); 3] = [('h', 3600), ('m', 60), ('s', 1)];
+/// A unit of time, such as the `m` in `30m`.
+struct Unit {
+    letter: char,
+    seconds: u64,
+}
+
+/// The units, in the order in which they are written.
+const UNITS: [Unit; 3] = [
+    Unit { letter: 'h', seconds: 3600 },
+    Unit { letter: 'm', seconds: 60 },
+    Unit { letter: 's', seconds: 1 },
+];
 /// The most digits before a unit, as in [`Duration::PATTERN`].
 const MAX_DIGITS: usize = 7;
 
@@ -30,6 +40,8 @@ pub struct InvalidDuration {
 impl Duration {
     /// The pattern for CRDs, with up to seven digits per unit.
     pub(crate) const PATTERN: &str = "^([0-9]{1,7}h)?([0-9]{1,7}m)?([0-9]{1,7}s)?$";
+    /// The length of `0s`. The schema needs it, because the pattern also matches an empty text.
+    const MIN_LENGTH: usize = 2;
     /// The longest text that [`Self::PATTERN`] matches.
     pub(crate) const MAX_LENGTH: usize = 24;
 
@@ -58,11 +70,11 @@ impl fmt::Display for Duration {
 
         let mut text = String::new();
         let mut rest = self.0;
-        for (unit, unit_seconds) in UNITS {
-            let count = rest / unit_seconds;
-            rest %= unit_seconds;
+        for unit in UNITS {
+            let count = rest / unit.seconds;
+            rest %= unit.seconds;
             if count > 0 {
-                write!(text, "{count}{unit}")?;
+                write!(text, "{count}{}", unit.letter)?;
             }
         }
         f.pad(&text)
@@ -83,14 +95,14 @@ impl FromStr for Duration {
 fn parse_seconds(text: &str) -> Option<u64> {
     let mut seconds = 0;
     let mut rest = text;
-    for (unit, unit_seconds) in UNITS {
-        let Some((digits, after_unit)) = rest.split_once(unit) else { continue };
+    for unit in UNITS {
+        let Some((digits, after_unit)) = rest.split_once(unit.letter) else { continue };
         if digits.len() > MAX_DIGITS || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
             return None;
         }
 
         let count: u64 = digits.parse().ok()?;
-        seconds += count * unit_seconds;
+        seconds += count * unit.seconds;
         rest = after_unit;
     }
 
@@ -121,7 +133,7 @@ impl schemars::JsonSchema for Duration {
     fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
         schemars::json_schema!({
             "type": "string",
-            "minLength": 2,
+            "minLength": Self::MIN_LENGTH,
             "maxLength": Self::MAX_LENGTH,
             "pattern": Self::PATTERN,
         })

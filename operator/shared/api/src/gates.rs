@@ -1,4 +1,7 @@
 //! What a target waits for, and how an activation ends.
+//!
+//! The gates themselves have moved to [`crate::target::Gate`]. This module keeps its name, because
+//! other programs import it.
 
 #[expect(deprecated, reason = "earlier versions export these names here")]
 pub use crate::deprecated::{Gate, SelectionNote};

@@ -9,7 +9,8 @@ pub const TARGET_NAME: usize = 245;
 pub const OBJECT_NAME: usize = 253;
 /// An object's UID, which is a UUID.
 pub const UID: usize = 64;
-/// The target name within a Rollback's name. A longer one is truncated.
+/// The target name within a Rollback's name. A longer one is truncated, so that the hashes and the
+/// number after it still fit into 253 characters.
 pub const ROLLBACK_TARGET: usize = 220;
 /// Revisions of one Release.
 pub const REVISIONS: usize = 10;
@@ -47,10 +48,14 @@ pub const REVERTS: usize = 3;
 pub(crate) const LABEL_VALUE: usize = 63;
 /// A single word, such as a kind or the type of a revision.
 pub(crate) const WORD: usize = 63;
-/// A container's name of 63 characters, with `init:` before it.
-pub(crate) const CONTAINER_NAME: usize = 68;
+/// A container's name, with `init:` before it.
+pub(crate) const CONTAINER_NAME: usize = "init:".len() + DNS_LABEL;
 /// `NAMESPACE/NAME`.
-pub(crate) const NAMESPACED_NAME: usize = 317;
+pub(crate) const NAMESPACED_NAME: usize = DNS_LABEL + "/".len() + OBJECT_NAME;
+/// The key of a label or an annotation, which is `DOMAIN/NAME`.
+pub(crate) const METADATA_KEY: usize = OBJECT_NAME + "/".len() + DNS_LABEL;
+/// A DNS-1123 label, such as the name of a container or a namespace.
+const DNS_LABEL: usize = 63;
 /// An image's digest, including its algorithm.
 pub(crate) const DIGEST: usize = 256;
 /// `config.revisions[].metadata.message`.

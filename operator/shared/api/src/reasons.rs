@@ -1,4 +1,9 @@
 //! Condition reasons, with one enum per condition.
+//!
+//! A reason's doc comment is the description that users read. Where it starts with `True`, `False`
+//! or `Unknown`, that is the status which the condition has with this reason. The list after `=>`
+//! holds the next steps that Belay suggests, and `[reserved]` marks a value that the schema allows
+//! but this version never writes.
 
 #[expect(deprecated, reason = "earlier versions export these names here")]
 pub use crate::deprecated::{Note, ProgressingReason, StalledReason};
@@ -365,6 +370,7 @@ named_values! {
     }
 }
 
+// `AutomatedReason` cannot get new variants, because other programs may match it exhaustively.
 named_values! {
     "reason of Automated";
     /// Further reasons of a policy's `Automated` and `RollbackBlocked`.
@@ -413,6 +419,7 @@ named_values! {
     }
 }
 
+// `TargetReadyReason` cannot get new variants, because other programs may match it exhaustively.
 named_values! {
     "reason of Ready";
     /// Further reasons of a ReleaseTarget's `Ready`.

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use crate::{
     annotations::{AnnotationKey, DEFAULT_PREFIX, DefaultValue, Usage},
+    commands::TARGET_PLACEHOLDER,
     conditions::{
         PolicyCondition, PolicyState, ReleaseCondition, ReleaseState, RollbackCondition,
         RollbackState, State, TargetCondition,
@@ -122,7 +123,8 @@ pub fn events_page() -> String {
     page
 }
 
-/// Writes a section with the conditions of a kind, unless this version sets none of them.
+/// Writes a section with the conditions of a kind, unless this version sets none of them. `C` lists
+/// the kind's condition types, and `S` their reasons. `short_name` is what kubectl calls the kind.
 fn write_conditions<C: NamedValue, S: State>(page: &mut String, kind: &str, short_name: &str) {
     let mut section = String::new();
     for condition in C::ALL {
@@ -164,7 +166,7 @@ fn write_row(page: &mut String, value: &str, meaning: &str, next_steps: &[&str])
 
 /// Formats a command as code, and an instruction as text.
 fn format_step(step: &str) -> String {
-    let step = step.replace("{t}", "NAME");
+    let step = step.replace(TARGET_PLACEHOLDER, "NAME");
     if step.starts_with("kubectl ") { format!("`{step}`") } else { step }
 }
 

@@ -79,6 +79,7 @@ pub struct ReleaseFields {
 impl Release {
     /// Returns the target and the revisions.
     pub fn config(&self) -> &ReleaseConfig {
+        // kube keeps the top-level fields in `spec`, although the JSON has no such level.
         &self.spec.config
     }
 }
@@ -97,6 +98,7 @@ impl JsonSchema for Release {
             ],
             required: &["config"],
             rules: &[
+                // The 8 further characters are the `-` and the 7 hex digits.
                 rule(
                     "self.metadata.name.startsWith(self.config.targetName + '-') && \
                      self.metadata.name.size() == self.config.targetName.size() + 8 && \
@@ -371,6 +373,7 @@ pub struct ActivationWorkload {
     pub uid: String,
 }
 
+/// The start of an activation's message if another field manager changed the image.
 const CHANGED_BY: &str = "ChangedBy:";
 
 impl Activation {

@@ -29,7 +29,16 @@ pub(crate) const CONDITION_TYPE: &str = concat!(
 );
 /// The length limit of a condition's type, as in `metav1.Condition`.
 pub(crate) const CONDITION_TYPE_LENGTH: usize = 316;
+/// A condition's reason and its length limit, as in `metav1.Condition`.
 const CONDITION_REASON: &str = "^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$";
+const CONDITION_REASON_LENGTH: usize = 1024;
+
+// These limit the lists and maps below. The API server accepts a CEL rule only if everything that
+// the rule reads has a limit.
+const MAX_CONDITIONS: usize = 32;
+const MAX_ARBITRARY_ENTRIES: usize = 64;
+const MAX_METADATA_ENTRIES: usize = 32;
+const MAX_ANNOTATION_LENGTH: usize = 4096;
 
 /// A CEL rule and its error message.
 pub(crate) fn rule(rule: &str, message: &str) -> Value {
@@ -67,7 +76,7 @@ pub(crate) fn conditions(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",
         "description": "The object's conditions, at most one of each type.",
-        "maxItems": 32,
+        "maxItems": MAX_CONDITIONS,
         "x-kubernetes-list-type": "map",
         "x-kubernetes-list-map-keys": ["type"],
         "items": {
@@ -89,7 +98,7 @@ pub(crate) fn conditions(_: &mut SchemaGenerator) -> Schema {
                     "description": "A CamelCase reason for the status.",
                     "type": "string",
                     "minLength": 1,
-                    "maxLength": 1024,
+                    "maxLength": CONDITION_REASON_LENGTH,
                     "pattern": CONDITION_REASON,
                 },
                 "message": {
@@ -117,7 +126,7 @@ pub(crate) fn conditions(_: &mut SchemaGenerator) -> Schema {
 pub(crate) fn any_map(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
-        "maxProperties": 64,
+        "maxProperties": MAX_ARBITRARY_ENTRIES,
         "x-kubernetes-preserve-unknown-fields": true,
     })
 }
@@ -134,29 +143,35 @@ pub(crate) fn labels(_: &mut SchemaGenerator) -> Schema {
 
 /// Annotations in a template.
 pub(crate) fn annotations(_: &mut SchemaGenerator) -> Schema {
-    metadata_map(&json!({ "type": "string", "maxLength": 4096 }))
+    metadata_map(&json!({ "type": "string", "maxLength": MAX_ANNOTATION_LENGTH }))
 }
 
 /// A map whose keys are valid for labels and annotations, and whose values have the schema `value`.
 fn metadata_map(value: &Value) -> Schema {
+    // A name has at most 63 characters: the first, the last, and 61 between them.
     let name = "[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?";
+    // The backslash is doubled because the pattern stands in a string of CEL.
     let domain = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*";
-    let key = format!("self.all(key, key.size() <= 317 && key.matches('^({domain}/)?{name}$'))");
+    let max_length = limits::METADATA_KEY;
+    let key_rule =
+        format!("self.all(key, key.size() <= {max_length} && key.matches('^({domain}/)?{name}$'))");
 
     json_schema!({
         "type": "object",
-        "maxProperties": 32,
+        "maxProperties": MAX_METADATA_ENTRIES,
         "additionalProperties": value,
-        "x-kubernetes-validations": [rule(&key, "a key must be [DOMAIN/]NAME")],
+        "x-kubernetes-validations": [rule(&key_rule, "a key must be [DOMAIN/]NAME")],
     })
 }
 
 /// The parts of the schema of a whole object.
 pub(crate) struct RootSchema<'a> {
     pub(crate) description: &'a str,
-    /// The top-level fields, other than `metadata`.
+    /// The name and the schema of each top-level field, other than `metadata`.
     pub(crate) properties: Vec<(&'a str, Schema)>,
+    /// The names of the fields that must be present.
     pub(crate) required: &'a [&'a str],
+    /// The CEL rules for the whole object.
     pub(crate) rules: &'a [Value],
 }
 
@@ -222,6 +237,7 @@ fn remove_null(schema: &mut Map<String, Value>) {
         values.retain(|value| !value.is_null());
     }
 
+    // schemars writes an optional struct as `anyOf: [its schema, null]`.
     if let Some(Value::Array(mut options)) = schema.remove("anyOf") {
         options.retain(|option| option != &json!({ "type": "null" }));
         if let [Value::Object(only)] = options.as_slice() {

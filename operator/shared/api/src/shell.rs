@@ -20,7 +20,9 @@ pub fn quote(word: &str) -> Cow<'_, str> {
         return word.into();
     }
 
-    // fish reads a backslash inside single quotes as an escape, so backslashes go outside.
+    // Nothing can be escaped inside single quotes. So the quotes close before an apostrophe, which
+    // gets double quotes, and open again after it. fish reads a backslash inside single quotes as
+    // an escape, so backslashes go outside too.
     let inner = word.replace('\'', r#"'"'"'"#).replace('\\', r"'\\'");
     format!("'{inner}'").into()
 }

@@ -35,6 +35,7 @@ pub fn commit(_: TokenStream) -> TokenStream {
         }
     }
 
+    // This gives a block like `{ const _: &[u8] = include_bytes!("…"); Some("0b3e8d1c55aa") }`.
     format!("{{ {includes} {commit:?} }}").parse().unwrap_or_default()
 }
 

@@ -7,7 +7,10 @@ use kube::{
 };
 use tower::BoxError;
 
-use crate::{ConfigError, Environment, Overrides, error_chain, kubeconfig, nonempty, pod, redact};
+use crate::{
+    ConfigError, Environment, Overrides, error_chain, kubeconfig, nonempty, pod, redact,
+    uri::PLACEHOLDER_PROXY,
+};
 
 /// An API server and the configuration for connecting to it.
 #[derive(Debug, Clone)]
@@ -53,6 +56,7 @@ pub fn resolve(overrides: &Overrides, environment: &Environment) -> Result<Endpo
     overrides.apply_to_cluster(&mut cluster)?;
 
     let pod_namespace = pod::read_namespace(environment);
+    // If neither the flags nor the kubeconfig name a server, only the pod's account is left.
     let is_in_cluster = cluster.server.is_none();
     let mut config = if !is_in_cluster {
         build_config(cluster, user)
@@ -123,6 +127,7 @@ fn find<'k, T: Clone + Default + 'k>(
 }
 
 fn build_config(mut cluster: Cluster, mut user: AuthInfo) -> Result<Config, BoxError> {
+    // A credential plugin may ask to be told which cluster it logs in to.
     if let Some(plugin) = &mut user.exec
         && plugin.provide_cluster_info
     {
@@ -132,7 +137,7 @@ fn build_config(mut cluster: Cluster, mut user: AuthInfo) -> Result<Config, BoxE
     // Without a placeholder, kube would use HTTPS_PROXY regardless of the host and NO_PROXY.
     let has_proxy = cluster.proxy_url.is_some();
     if !has_proxy {
-        cluster.proxy_url = Some("http://unset.invalid".to_owned());
+        cluster.proxy_url = Some(PLACEHOLDER_PROXY.to_owned());
     }
 
     // kube converts only whole kubeconfigs, so this one has just the cluster. All names are empty.

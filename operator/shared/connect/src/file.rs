@@ -14,6 +14,7 @@ use crate::dialect::{self, Preserve};
 
 /// Size limit of a file, in bytes.
 pub const MAX_BYTES: u64 = 64 << 20;
+/// How deeply mappings and sequences may be nested.
 const MAX_DEPTH: usize = 64;
 /// The most nodes that aliases may add to a document.
 const MAX_ALIASED_NODES: usize = 100_000;
@@ -38,6 +39,7 @@ pub enum FileError {
         /// Counted from 1.
         column: u64,
     },
+    /// Holds the document's number, counted from 1.
     #[error("document {0} is not an object")]
     NotAnObject(usize),
     #[error("there is no object in it")]
@@ -133,6 +135,7 @@ pub fn parse_documents(text: &str) -> Result<Vec<Value>, FileError> {
 
     match parse_standard_yaml(text) {
         Ok(values) if !dialect::may_be_misread(text) => Ok(values),
+        // The text is, or may be, written in the dialect that only Go's parser accepts.
         Ok(_) | Err(FileError::Syntax { .. }) => {
             // Concatenated files keep their byte order marks. kubectl accepts that, since it parses
             // each document separately.
@@ -144,7 +147,9 @@ pub fn parse_documents(text: &str) -> Result<Vec<Value>, FileError> {
 }
 
 fn parse_standard_yaml(text: &str) -> Result<Vec<Value>, FileError> {
-    // The file's size already limits everything but depth and alias expansion.
+    // These options follow Go's parser, which lets the last of repeated keys win and reads `0644`
+    // as octal. A snippet in an error would quote the file. The file's size already limits
+    // everything but depth and alias expansion.
     let options = serde_saphyr::options! {
         duplicate_keys: DuplicateKeyPolicy::LastWins,
         non_finite_float_policy: serde_saphyr::options::NonFiniteFloatPolicy::AsString,
@@ -154,6 +159,7 @@ fn parse_standard_yaml(text: &str) -> Result<Vec<Value>, FileError> {
         budget: serde_saphyr::budget! {
             max_depth: MAX_DEPTH,
             max_documents: usize::MAX,
+            // A node takes at most two events of the parser, for its start and its end.
             max_events: text.len() * 2 + MAX_ALIASED_NODES * 2,
             max_nodes: usize::MAX,
             enforce_alias_anchor_ratio: false,

@@ -17,6 +17,10 @@ const MAX_UNPACKED_BYTES: u64 = 64 << 20;
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
+/// The label `status` of the revision that is running, and of one that ran before.
+const DEPLOYED: &str = "deployed";
+const SUPERSEDED: &str = "superseded";
+
 /// The kind of object that stores records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StorageDriver {
@@ -78,11 +82,11 @@ pub fn newest_and_deployed<'l, T>(
 ) -> Vec<T> {
     let mut revisions = sorted_revisions(records);
     let Some(newest) = revisions.pop() else { return Vec::new() };
-    if newest.status == "deployed" {
+    if newest.status == DEPLOYED {
         return vec![newest.record];
     }
 
-    match revisions.into_iter().rfind(|revision| revision.status == "deployed") {
+    match revisions.into_iter().rfind(|revision| revision.status == DEPLOYED) {
         Some(deployed) => vec![newest.record, deployed.record],
         None => vec![newest.record],
     }
@@ -95,7 +99,7 @@ pub fn restored_on_failure<'l, T>(
 ) -> Option<T> {
     sorted_revisions(records)
         .into_iter()
-        .rfind(|revision| matches!(revision.status, "deployed" | "superseded"))
+        .rfind(|revision| matches!(revision.status, DEPLOYED | SUPERSEDED))
         .map(|revision| revision.record)
 }
 
@@ -112,6 +116,7 @@ fn sorted_revisions<'l, T>(
 ) -> Vec<Revision<'l, T>> {
     let mut revisions = Vec::new();
     for (record, labels) in records {
+        // Helm keeps a revision's number in the label `version`.
         let Some(version) = labels.get("version") else { continue };
         let Ok(number) = version.parse() else { continue };
         let status = labels.get("status").map(String::as_str).unwrap_or_default();
@@ -146,6 +151,7 @@ fn unpack(packed: &[u8], limit: u64) -> Result<Vec<u8>, InvalidRecord> {
     let mut reader = GzDecoder::new(packed).take(limit);
     reader.read_to_end(&mut json).map_err(|_| InvalidRecord::BrokenGzip)?;
 
+    // `limit` returns how many more bytes the reader would allow.
     if reader.limit() == 0 { Err(InvalidRecord::TooLarge) } else { Ok(json) }
 }
 

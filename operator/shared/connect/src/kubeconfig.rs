@@ -106,9 +106,11 @@ fn merge(merged: Kubeconfig, path: &Path) -> Result<Kubeconfig, LoadError> {
     merged.merge(next).map_err(|error| LoadError::Merge(Box::new(error)))
 }
 
-/// Drops empty strings, gives each context a cluster name, and resolves paths against the file's
+/// Prepares a kubeconfig for kube. It drops empty strings, which client-go treats as unset, and
+/// gives each context a cluster, which kube requires. It also resolves paths against the file's
 /// folder.
 fn normalize(document: &mut Value, folder: &Path) {
+    // Each list has entries such as `clusters: [{name: prod, cluster: {…}}]`.
     for kind in ["cluster", "user", "context"] {
         let Some(Value::Array(list)) = document.get_mut(format!("{kind}s")) else { continue };
 

@@ -6,7 +6,7 @@
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 
-use crate::uri::default_port;
+use crate::uri::{PLACEHOLDER_PROXY, default_port};
 
 /// Whether a `NO_PROXY` list matches a server by Go's rules, which include `HOST:PORT` and
 /// `*.DOMAIN`.
@@ -15,18 +15,22 @@ pub fn matches_no_proxy(server: &Uri, list: &str) -> bool {
     let host = server.host().unwrap_or_default().to_ascii_lowercase();
     let port = server.port_u16().unwrap_or(default_port(server)).to_string();
 
-    // In Go, a leading dot matches only subdomains, and `*` also matches IP addresses.
+    // In Go, `.example.com` matches only subdomains. hyper would also match `example.com` itself,
+    // so the entry is dropped if the server is that domain.
     let entries: Vec<_> = list
         .split(',')
         .filter_map(|entry| host_of_entry(entry.trim(), &port))
         .filter(|entry| entry.strip_prefix('.') != Some(&host))
         .collect();
+
+    // In Go, `*` also matches IP addresses.
     if entries.contains(&"*") {
         return true;
     }
 
-    // hyper's matcher handles domains and address ranges. The proxy is only a placeholder.
-    let matcher = Matcher::builder().all("http://unset.invalid").no(entries.join(",")).build();
+    // hyper's matcher handles domains and address ranges. The server is on the list if the matcher
+    // does not send it to the proxy.
+    let matcher = Matcher::builder().all(PLACEHOLDER_PROXY).no(entries.join(",")).build();
     format!("https://{host}").parse().is_ok_and(|server| matcher.intercept(&server).is_none())
 }
 

@@ -22,7 +22,7 @@ const SOCKS_PORT: u16 = 1080;
 #[derive(Clone)]
 pub struct Proxy {
     pub(crate) uri: Uri,
-    /// Holds the user and password from the proxy's URL.
+    /// hyper's parsed form of the proxy, which holds the user and password from its URL.
     pub(crate) login: Intercept,
     setting: ProxySetting,
 }
@@ -86,9 +86,10 @@ impl Proxy {
         };
         let Some((name, url)) = first_set(environment, variables) else { return Ok(None) };
 
-        let (_, exceptions) = first_set(environment, ["NO_PROXY", "no_proxy"]).unwrap_or_default();
+        let (_name, no_proxy_list) =
+            first_set(environment, ["NO_PROXY", "no_proxy"]).unwrap_or_default();
         // Go never uses the environment's proxy for loopback hosts.
-        if is_loopback(server) || matches_no_proxy(server, exceptions) {
+        if is_loopback(server) || matches_no_proxy(server, no_proxy_list) {
             return Ok(None);
         }
         Self::parse(url, ProxySetting::Variable(name), server).map(Some)
@@ -157,6 +158,7 @@ impl Proxy {
             });
         }
 
+        // The messages read like `tunnel error: unsuccessful`.
         let (_, cause) = message.rsplit_once(" error: ").unwrap_or(("", &message));
         let reason = if cause == "unsuccessful" {
             "it refused"

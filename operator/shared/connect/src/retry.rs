@@ -20,32 +20,35 @@ const BACKOFF_MILLISECONDS: [u64; 3] = [100, 200, 400];
 /// The retry state of one request.
 #[derive(Debug, Clone)]
 pub(crate) struct Retries {
+    /// No retry starts later than this after the first attempt.
     retry_for: Duration,
+    /// `None` until the request has been sent.
     first_sent: Option<Instant>,
-    count: usize,
+    retry_count: usize,
 }
 
 impl Retries {
     /// Creates a policy that starts no retry later than `retry_for` after the first attempt.
     pub(crate) fn within(retry_for: Duration) -> Self {
-        Self { retry_for, first_sent: None, count: 0 }
+        Self { retry_for, first_sent: None, retry_count: 0 }
     }
 
     /// Returns how long to wait before the next attempt, or `None` to give up.
     fn delay<B>(&self, result: &Result<Response<B>, BoxError>) -> Option<Duration> {
-        let requested = match result {
+        let requested_delay = match result {
             Ok(response) if is_transient(response.status()) => retry_after(response),
+            // This is retried too, but there is no response that could request a delay.
             Err(error) if is_connection_reset(error.as_ref()) => None,
             _ => return None,
         };
 
-        let delay = if let Some(requested) = requested {
-            if self.count >= MAX_REQUESTED_RETRIES {
+        let delay = if let Some(requested_delay) = requested_delay {
+            if self.retry_count >= MAX_REQUESTED_RETRIES {
                 return None;
             }
-            requested
+            requested_delay
         } else {
-            let milliseconds = BACKOFF_MILLISECONDS.get(self.count)?;
+            let milliseconds = BACKOFF_MILLISECONDS.get(self.retry_count)?;
             Duration::from_millis(*milliseconds)
         };
 
@@ -80,14 +83,14 @@ impl<B> Policy<Request<Body>, Response<B>, BoxError> for Retries {
         result: &mut Result<Response<B>, BoxError>,
     ) -> Option<Self::Future> {
         let delay = self.delay(result)?;
-        self.count += 1;
+        self.retry_count += 1;
         Some(tokio::time::sleep(delay))
     }
 
     fn clone_request(&mut self, request: &Request<Body>) -> Option<Request<Body>> {
         // tower calls this on the shared policy for each new request, and then on that request's
         // own copy.
-        if self.count == 0 {
+        if self.retry_count == 0 {
             self.first_sent = Some(Instant::now());
         }
 

@@ -4,6 +4,10 @@ use std::net::IpAddr;
 
 use http::Uri;
 
+/// A proxy for libraries that need one although no request goes through it. The domain `invalid` is
+/// reserved, so this host never exists.
+pub(crate) const PLACEHOLDER_PROXY: &str = "http://unset.invalid";
+
 pub(crate) fn default_port(server: &Uri) -> u16 {
     if server.scheme_str() == Some("http") { 80 } else { 443 }
 }

@@ -36,8 +36,9 @@ impl Ownership {
         live: &Value,
     ) -> Vec<Conflict> {
         let api_version = live.get("apiVersion").and_then(Value::as_str).unwrap_or_default();
+        let main_resource = "";
         let before_first_apply =
-            Identity::new(BEFORE_FIRST_APPLY, Operation::Update, "", api_version);
+            Identity::new(BEFORE_FIRST_APPLY, Operation::Update, main_resource, api_version);
 
         let mut conflicts = Vec::new();
         for field in wanted.iter().filter(|field| would_change(field, live)) {

@@ -23,8 +23,10 @@ impl OwnerRecord {
         }
     }
 
+    /// Takes a second entry of the same identity into account.
     pub(crate) fn merge(&mut self, entry: &DecodedEntry) {
-        // The entry with the later time wins, wherever it stands in the list.
+        // The entry with the later time wins. The API version breaks a tie, so that the result does
+        // not depend on the order of the list.
         if (entry.time, &entry.api_version) > (self.time, &self.api_version) {
             self.time = entry.time;
             self.api_version.clone_from(&entry.api_version);
@@ -36,6 +38,7 @@ impl OwnerRecord {
 #[derive(Clone, Copy)]
 pub struct Entry<'a> {
     ownership: &'a Ownership,
+    /// The index of the owner's record in `ownership`.
     index: usize,
 }
 

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::{
     Element, Entry, ExpectedOwner, FieldPath, Hint, Identity, Note, Operation, Ownership,
     Structure, schema,
-    tree::{NodeId, ROOT},
+    tree::{NodeId, OwnerId, ROOT},
 };
 
 /// The ownership state of a field.
@@ -169,8 +169,8 @@ impl Ownership {
         answer
     }
 
-    /// Returns the index of each owner that has anything to do with the path, in ascending order.
-    fn relations_to(&self, path: &[Element]) -> Vec<(usize, Relation)> {
+    /// Returns each owner that has anything to do with the path, sorted by identity.
+    fn relations_to(&self, path: &[Element]) -> Vec<(OwnerId, Relation)> {
         let mut is_seen = vec![false; self.records.len()];
         let mut unseen_count = self.records.len();
         let mut relations = Vec::new();

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::{
     Answer, Element, FieldPath, Hint, Key, Literal, Ownership, Query, Segment, Structure,
-    path::{child_value, has_key, is_plain, key_of},
+    path::{child_value, has_key, key_of, needs_no_quotes},
     schema::FieldType,
     tree::{NodeId, ROOT},
 };
@@ -19,7 +19,7 @@ use crate::{
 /// The most answers that one query gives.
 pub const MAX_ANSWERS: usize = 5_000;
 
-/// The most parts that an unquoted name with dots may have.
+/// The most parts that an unquoted name with dots may have. Each possible length costs a lookup.
 const MAX_NAME_PARTS: usize = 16;
 
 /// The result of a query, with one answer per matching path.
@@ -96,7 +96,7 @@ impl Ownership {
                 continue;
             };
 
-            let first_new = stack.len();
+            let first_new_cursor = stack.len();
             match segment {
                 Segment::One(Element::Field(name)) => {
                     stack.push(self.descend_field(cursor, name, segments));
@@ -112,12 +112,12 @@ impl Ownership {
             }
 
             // Limit the cursors too, so that they cannot outgrow the answers.
-            if stack.len() - first_new > MAX_ANSWERS {
-                stack.truncate(first_new + MAX_ANSWERS);
+            if stack.len() - first_new_cursor > MAX_ANSWERS {
+                stack.truncate(first_new_cursor + MAX_ANSWERS);
                 truncated = true;
             }
             // Reverse the new cursors, so that they are popped in their original order.
-            stack[first_new..].reverse();
+            stack[first_new_cursor..].reverse();
         }
 
         Lookup { answers, truncated }
@@ -148,12 +148,12 @@ impl Ownership {
         let following = &segments[cursor.next_segment + 1..];
         let mut parts = vec![name];
         parts.extend(following.iter().map_while(|segment| match segment {
-            Segment::One(Element::Field(next)) if is_plain(next) => Some(next.as_ref()),
+            Segment::One(Element::Field(next)) if needs_no_quotes(next) => Some(next.as_ref()),
             _ => None,
         }));
 
         let may_be_dotted_name = match parts.get(1) {
-            Some(next) => is_plain(name) && !self.has_grandchild(&cursor, &element, next),
+            Some(next) => needs_no_quotes(name) && !self.has_grandchild(&cursor, &element, next),
             None => false,
         };
         if !may_be_dotted_name {
@@ -196,7 +196,8 @@ impl Ownership {
         };
 
         let mut keys = if is_complete { BTreeSet::new() } else { self.complete_key(cursor, key) };
-        // A key that matches no item is used as it is, so that every query gets an answer.
+        // A complete key is used as it is. So is a partial one that matches no item, so that every
+        // query gets an answer.
         if keys.is_empty() {
             keys.insert(key.clone());
         }

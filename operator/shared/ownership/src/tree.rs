@@ -8,6 +8,9 @@ use crate::{Element, FieldPath, decode::DecodedEntry};
 /// The index of a node in [`Tree`].
 pub(crate) type NodeId = usize;
 
+/// The index of an owner's record in [`crate::Ownership`].
+pub(crate) type OwnerId = usize;
+
 /// The node of the whole object.
 pub(crate) const ROOT: NodeId = 0;
 
@@ -21,8 +24,7 @@ pub(crate) struct Node {
 /// Says that an owner's entry contains a node.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Mark {
-    /// The index of the owner's record.
-    pub(crate) owner: usize,
+    pub(crate) owner: OwnerId,
     /// Whether the owner owns the node itself, and not only some of its descendants.
     pub(crate) is_member: bool,
 }
@@ -53,7 +55,7 @@ impl Tree {
     }
 
     /// Adds an owner's fields. Owners must be added in ascending order, and may repeat.
-    pub(crate) fn add(&mut self, owner: usize, entry: DecodedEntry) {
+    pub(crate) fn add(&mut self, owner: OwnerId, entry: DecodedEntry) {
         // Nobody owns the whole object, even if an entry has `.` at its root.
         self.add_mark(ROOT, Mark { owner, is_member: false });
 
@@ -79,6 +81,7 @@ impl Tree {
         id
     }
 
+    /// Adds a mark, or merges it into the owner's existing one, which can only be the last.
     fn add_mark(&mut self, id: NodeId, mark: Mark) {
         let marks = &mut self.nodes[id].marks;
         match marks.last_mut() {
@@ -87,14 +90,14 @@ impl Tree {
         }
     }
 
-    pub(crate) fn mark_of(&self, id: NodeId, owner: usize) -> Option<Mark> {
+    pub(crate) fn mark_of(&self, id: NodeId, owner: OwnerId) -> Option<Mark> {
         let marks = &self.nodes[id].marks;
         let index = marks.binary_search_by_key(&owner, |mark| mark.owner).ok()?;
         Some(marks[index])
     }
 
     /// Returns an owner's paths, sorted.
-    pub(crate) fn paths_of(&self, owner: usize) -> Vec<FieldPath> {
+    pub(crate) fn paths_of(&self, owner: OwnerId) -> Vec<FieldPath> {
         let mut paths = Vec::new();
         // For each node that is being visited, the stack has its remaining children and its path.
         let mut stack = vec![(self.nodes[ROOT].children.iter(), FieldPath::root())];
@@ -115,7 +118,7 @@ impl Tree {
     }
 
     /// Counts an owner's paths.
-    pub(crate) fn count_of(&self, owner: usize) -> usize {
+    pub(crate) fn count_of(&self, owner: OwnerId) -> usize {
         (0..self.nodes.len())
             .filter_map(|id| self.mark_of(id, owner))
             .filter(|mark| mark.is_member)

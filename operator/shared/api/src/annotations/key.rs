@@ -1,4 +1,7 @@
 //! The table of annotations.
+//!
+//! Each row has an annotation's name and its usage, which for a workload's annotation includes the
+//! default. A row's doc comment is the text that users read in the reference.
 
 use self::{
     DefaultValue::{Absent, Derived, Required, Value},

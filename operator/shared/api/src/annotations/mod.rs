@@ -67,15 +67,15 @@ impl FromStr for AnnotationPrefix {
     type Err = InvalidPrefix;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let problem = if !is_dns1123_subdomain(text) {
-            "it must be a DNS subdomain such as belay.dev, without a slash"
-        } else if RESERVED_DOMAINS.into_iter().any(|domain| is_in_domain(text, domain)) {
-            "kubernetes.io and k8s.io belong to Kubernetes itself"
-        } else {
-            return Ok(Self(text.to_owned()));
-        };
+        let invalid = |problem| InvalidPrefix { text: limits::excerpt(text), problem };
+        if !is_dns1123_subdomain(text) {
+            return Err(invalid("it must be a DNS subdomain such as belay.dev, without a slash"));
+        }
+        if RESERVED_DOMAINS.into_iter().any(|domain| is_in_domain(text, domain)) {
+            return Err(invalid("kubernetes.io and k8s.io belong to Kubernetes itself"));
+        }
 
-        Err(InvalidPrefix { text: limits::excerpt(text), problem })
+        Ok(Self(text.to_owned()))
     }
 }
 

@@ -1,5 +1,8 @@
 //! The events that the operator records on a workload. Events can be lost, so anything that needs
 //! action also appears in a status.
+//!
+//! Each row of the table has an event's reason and its type. Its doc comment is the text that users
+//! read in the reference.
 
 use self::EventType::{Normal, Warning};
 use crate::values::table;

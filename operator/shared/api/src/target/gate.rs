@@ -1,8 +1,10 @@
 //! The table of gates, which are the checks that a candidate must pass before an update.
 //!
 //! The plugin, the groups, the CRD and the reference all need to know the gates. They read this
-//! table, so a new gate needs only one row here. A row has the step of the update, how much
-//! attention a person should pay, and what the rest of a group does meanwhile.
+//! table, so a new gate needs only one row here. A row has the [`UpdateStep`] at which the gate
+//! stops a candidate, how much [`Attention`] a person should pay, and what the rest of a group does
+//! meanwhile. The list after `=>` holds the next steps that Belay suggests, and the doc comment is
+//! the description that users read.
 
 use self::{
     Attention::{Ignored, Mentioned, Needed, Quiet, Requested, Shown},

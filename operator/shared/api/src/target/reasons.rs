@@ -1,4 +1,9 @@
 //! The reasons of a ReleaseTarget's `Progressing` and `Stalled`, and its notes.
+//!
+//! After its spelling, each reason has the [`UpdateStep`] under which `kubectl release why` shows
+//! it. The list after `=>` holds the next steps that Belay suggests, in which `{t}` stands for the
+//! target. A doc comment is the description that users read, and a leading `True` or `False` is the
+//! status that the condition has with this reason.
 
 use self::UpdateStep::{Apply, Health, Image, Policy, Release, Rollout};
 use crate::{

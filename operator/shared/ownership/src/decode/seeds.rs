@@ -19,7 +19,7 @@ pub(super) fn read_typed(entry: &ManagedFieldsEntry) -> RawEntry {
     let mut fields = FlatTree::default();
     if let Some(fields_v1) = &entry.fields_v1 {
         // This cannot fail: a `Value` is well-formed, and the visitor returns no errors.
-        let _: Result<bool, _> = NodeSeed::root(&mut fields).deserialize(&fields_v1.0);
+        let _: Result<Membership, _> = NodeSeed::root(&mut fields).deserialize(&fields_v1.0);
     }
 
     RawEntry::from_typed(entry, fields)
@@ -162,6 +162,13 @@ impl<'de> Visitor<'de> for TextSeed {
     }
 }
 
+/// Whether an entry owns a node itself, or only has it on the way to some of its descendants.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Membership {
+    Member,
+    NotMember,
+}
+
 /// Reads a node and its descendants. Returns whether the node itself is in the field set.
 struct NodeSeed<'a> {
     tree: &'a mut FlatTree,
@@ -170,14 +177,15 @@ struct NodeSeed<'a> {
 }
 
 impl<'de> DeserializeSeed<'de> for NodeSeed<'_> {
-    type Value = bool;
+    type Value = Membership;
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<bool, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Membership, D::Error> {
         if self.tree.problem.is_none() && self.depth > MAX_DEPTH {
             self.tree.fail(Problem::TooDeep);
         }
         if self.tree.problem.is_some() {
-            return deserializer.deserialize_ignored_any(IgnoredAny).map(|_| false);
+            deserializer.deserialize_ignored_any(IgnoredAny)?;
+            return Ok(Membership::NotMember);
         }
 
         deserializer.deserialize_any(self)
@@ -199,31 +207,31 @@ impl<'a> NodeSeed<'a> {
         self.tree.nodes.push(FlatNode { element, parent: self.parent, is_member: false });
 
         let seed = NodeSeed { tree: &mut *self.tree, parent: Some(index), depth: self.depth + 1 };
-        let is_member = map.next_value_seed(seed)?;
+        let membership = map.next_value_seed(seed)?;
 
         // The node was discarded if a descendant had a problem.
         if let Some(node) = self.tree.nodes.get_mut(index) {
-            node.is_member = is_member;
+            node.is_member = membership == Membership::Member;
         }
         Ok(())
     }
 
-    /// Records that the node is not an object. Returns `false`, because it is not in the field set.
-    fn reject_non_object(self) -> bool {
+    /// Records that the node is not an object. It is then not in the field set.
+    fn reject_non_object(self) -> Membership {
         let what = if self.depth == 0 { "fieldsV1" } else { "a value in fieldsV1" };
         self.tree.fail(Problem::NotAnObject { what });
-        false
+        Membership::NotMember
     }
 }
 
 impl<'de> Visitor<'de> for NodeSeed<'_> {
-    type Value = bool;
+    type Value = Membership;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object of fieldsV1")
     }
 
-    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<bool, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Membership, A::Error> {
         let mut has_dot = false;
         let mut has_children = false;
         while let Some(key) = map.next_key_seed(KeySeed)? {
@@ -247,22 +255,22 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
             map.next_value::<IgnoredAny>()?;
         }
 
-        // The format omits the `.` of a leaf.
-        Ok(has_dot || !has_children)
+        // The key `.` says that the node itself is a member. The format omits it for a leaf.
+        Ok(if has_dot || !has_children { Membership::Member } else { Membership::NotMember })
     }
 
-    fn visit_unit<E>(self) -> Result<bool, E> {
+    fn visit_unit<E>(self) -> Result<Membership, E> {
         // `null` counts as a leaf, like `{}`.
-        Ok(true)
+        Ok(Membership::Member)
     }
 
     visit_booleans_and_numbers!(self => self.reject_non_object());
 
-    fn visit_str<E>(self, _: &str) -> Result<bool, E> {
+    fn visit_str<E>(self, _: &str) -> Result<Membership, E> {
         Ok(self.reject_non_object())
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<bool, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Membership, A::Error> {
         skip_list(list)?;
         Ok(self.reject_non_object())
     }

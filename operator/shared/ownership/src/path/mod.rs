@@ -8,7 +8,7 @@ use std::{fmt, str::FromStr};
 use serde_json::{Map, Value};
 
 pub use self::parse::{MAX_PATH_BYTES, MAX_SEGMENTS, PathError, PathProblem};
-pub(crate) use self::print::is_plain;
+pub(crate) use self::print::needs_no_quotes;
 use crate::{Element, Literal, element::Key, schema};
 
 /// The path of one field.

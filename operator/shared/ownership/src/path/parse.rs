@@ -294,6 +294,7 @@ impl<'a> Parser<'a> {
         }
 
         let mut text = String::new();
+        // Skip the opening quote.
         let mut chars = self.rest().char_indices().skip(1);
         while let Some((index, character)) = chars.next() {
             match character {

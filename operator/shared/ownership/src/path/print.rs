@@ -7,7 +7,7 @@ use crate::{Element, Literal};
 /// Prints an element so that [`super::parse`] reads it back unchanged.
 pub(super) fn write_element(f: &mut impl Write, element: &Element) -> fmt::Result {
     match element {
-        Element::Field(name) if is_plain(name) => write!(f, ".{name}"),
+        Element::Field(name) if needs_no_quotes(name) => write!(f, ".{name}"),
         Element::Field(name) => {
             f.write_char('[')?;
             write_quoted_name(f, name)?;
@@ -19,7 +19,7 @@ pub(super) fn write_element(f: &mut impl Write, element: &Element) -> fmt::Resul
                 if index > 0 {
                     f.write_char(',')?;
                 }
-                if is_plain_key(name) {
+                if key_field_needs_no_quotes(name) {
                     f.write_str(name)?;
                 } else {
                     write_quoted_name(f, name)?;
@@ -40,13 +40,14 @@ pub(super) fn ends_name(character: char) -> bool {
         || character.is_control()
 }
 
-/// Whether a name needs no quotes.
-pub(crate) fn is_plain(name: &str) -> bool {
+/// Whether the parser reads a name back unchanged if it is written without quotes.
+pub(crate) fn needs_no_quotes(name: &str) -> bool {
     !name.is_empty() && name != "*" && !name.chars().any(ends_name)
 }
 
-fn is_plain_key(name: &str) -> bool {
-    is_plain(name) && !name.contains(['=', ',', '?'])
+/// The same for the name before `=` in brackets, where more characters have a meaning.
+fn key_field_needs_no_quotes(name: &str) -> bool {
+    needs_no_quotes(name) && !name.contains(['=', ',', '?'])
 }
 
 fn write_quoted_name(f: &mut impl Write, name: &str) -> fmt::Result {
