@@ -37,13 +37,13 @@ pub(crate) fn source_fact(
                 is_quota_low: last_poll.is_quota_low,
             })
         }
-        Err(unknown) => Err(unknown),
+        Err(failure) => Err(failure),
     };
 
     let answer = match answer {
         Ok(answer) => answer,
-        // Answer as for a private repository that is not allowed. Otherwise a tenant could find out
-        // which private repositories exist.
+        // GitHub does not say whether the repository is missing or private. Answer as for a private
+        // one that is not allowed, because otherwise a tenant could find out which ones exist.
         Err(ReadFailure::Hidden) if !access.may_be_private => SourceAnswer::NotAllowed,
         Err(ReadFailure::Hidden) => SourceAnswer::NotFound,
         Err(ReadFailure::Throttled { until }) => SourceAnswer::Throttled { until: *until },

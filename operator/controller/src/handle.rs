@@ -73,15 +73,15 @@ impl OperatorHandle {
         let mut sample = Sample {
             is_leader: operator.leadership.is_leader(),
             target_count: u64::try_from(operator.stores.workload_count()).unwrap_or(u64::MAX),
-            statuses: operator.stores.all_targets(),
+            release_targets: operator.stores.all_targets(),
             rollbacks: operator.stores.all_rollbacks(),
             forge: ForgeSample::from_poller(&operator.github_poller, now),
             ..Sample::default()
         };
 
         for pause in operator.stores.claims() {
-            let instance = pause.claim.as_ref().map(|claim| &claim.instance);
-            if instance == Some(&operator.settings.instance) {
+            let claimed_by = pause.claim.as_ref().map(|claim| &claim.instance);
+            if claimed_by == Some(&operator.settings.instance) {
                 sample.pauses += 1;
             }
             if pause.expires.is_some_and(|expires| expires <= now) {

@@ -44,7 +44,7 @@ pub(crate) struct ImageChecker {
     pub(crate) config: RegistryConfig,
     /// The limits on what tenants can request.
     pub(crate) allow: AllowRules,
-    /// One lock for each registry, which [`ImageChecker::lock_for`] hands out.
+    /// One lock for each registry, which [`ImageChecker::digest_check_lock`] hands out.
     pub(crate) digest_locks: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
 }
 
@@ -81,6 +81,7 @@ impl PullIdentity {
 /// Logs why a host was refused. The reason is kept out of the status, because it would tell a
 /// tenant about the operator's network.
 pub(crate) fn log_refused_host(host: &str, why: &HostRefusal) {
+    // The message names values of the Helm chart, which is where administrators set this.
     let option = if matches!(why, HostRefusal::Notifications { .. }) {
         "registry.allow"
     } else {
@@ -99,7 +100,7 @@ impl ImageChecker {
     /// Returns the lock that makes digest checks run one at a time, because all of them are due at
     /// once when the operator starts. Each registry has its own lock, so a registry that hangs does
     /// not delay the others.
-    pub(crate) fn lock_for(&self, image: &str) -> Arc<tokio::sync::Mutex<()>> {
+    pub(crate) fn digest_check_lock(&self, image: &str) -> Arc<tokio::sync::Mutex<()>> {
         let registry = Image::parse(image).map(|image| image.registry().to_owned());
         let mut locks = self.digest_locks.lock().unwrap_or_else(PoisonError::into_inner);
         // Drop the locks that no task holds or waits for.
@@ -119,7 +120,8 @@ impl ImageChecker {
         }
     }
 
-    /// Whether the allow-list permits contacting the registry about this image or repository.
+    /// Whether the administrator's rules allow contacting the registry about this image or
+    /// repository.
     pub(crate) fn permits(&self, check: &ImageCheck) -> bool {
         let Ok(image) = Image::parse(&check.image) else { return false };
 
@@ -203,13 +205,13 @@ impl ImageChecker {
         digest: String,
         access: &Access,
     ) -> Result<ImageAnswer, RegistryError> {
-        let with_platforms = self.config.check_platforms && !check.platforms.is_empty();
+        let needs_platforms = self.config.check_platforms && !check.platforms.is_empty();
         let mut content = None;
-        if with_platforms || check.needs_details {
+        if needs_platforms || check.needs_details {
             match self.registry.read_content(image, &digest, access, check.needs_details).await {
                 Ok(read) => content = Some(read),
                 // The date and the labels are optional, so an image passes without them.
-                Err(error) if !with_platforms && error.is_permanent() => {}
+                Err(error) if !needs_platforms && error.is_permanent() => {}
                 Err(error) => return Err(error),
             }
         }
@@ -227,13 +229,18 @@ impl ImageChecker {
             }
         };
 
-        let nodes: Vec<_> =
-            if with_platforms { check.platforms.iter().collect() } else { Vec::new() };
+        // If this list is empty, no platform is checked.
+        let node_platforms: Vec<_> =
+            if needs_platforms { check.platforms.iter().collect() } else { Vec::new() };
+
+        // An image for several platforms is an index, whose members are the single images.
         let mut members = self.registry.read_members(image, &digest, access).await?;
         let is_index = !members.is_empty();
-        members.retain(|member| nodes.is_empty() || nodes.iter().any(|node| runs_on(member, node)));
+        if needs_platforms {
+            members.retain(|member| node_platforms.iter().any(|node| runs_on(member, node)));
+        }
 
-        let present = self.find_present_members(image, &members, &nodes, access).await?;
+        let present = self.find_present_members(image, &members, &node_platforms, access).await?;
         if present.is_empty()
             && let Some(first) = members.first()
         {
@@ -241,12 +248,14 @@ impl ImageChecker {
         }
 
         let missing_platforms = if is_index {
-            unsupported_platforms(&nodes, |node| present.iter().any(|member| runs_on(member, node)))
+            unsupported_platforms(&node_platforms, |node| {
+                present.iter().any(|member| runs_on(member, node))
+            })
         } else if platforms.is_empty() {
             // The image names no platform, so nothing shows that a node cannot run it.
             Vec::new()
         } else {
-            unsupported_platforms(&nodes, |node| {
+            unsupported_platforms(&node_platforms, |node| {
                 platforms.iter().any(|platform| is_platform_of(platform, node))
             })
         };
@@ -257,8 +266,8 @@ impl ImageChecker {
             if !is_index {
                 for_nodes.push(digest.clone());
             }
-            let labels = self.registry.read_details(image, &digest, access).await?;
-            details = Some(ImageDetails { for_nodes, ..labels }.into());
+            let from_registry = self.registry.read_details(image, &digest, access).await?;
+            details = Some(ImageDetails { for_nodes, ..from_registry }.into());
         }
         Ok(ImageAnswer::Present { digest: Some(digest), missing_platforms, built, details })
     }
@@ -270,14 +279,14 @@ impl ImageChecker {
         &self,
         image: &Image,
         members: &'m [IndexMember],
-        nodes: &[&NodePlatform],
+        node_platforms: &[&NodePlatform],
         access: &Access,
     ) -> Result<Vec<&'m IndexMember>, RegistryError> {
         let mut present = Vec::new();
         for member in members {
             if self.registry.has_member(image, member, access).await? {
                 present.push(member);
-                if nodes.is_empty() {
+                if node_platforms.is_empty() {
                     break;
                 }
             }
@@ -288,11 +297,11 @@ impl ImageChecker {
 
 /// Returns the nodes' platforms that an image does not support, as `OS/ARCHITECTURE`.
 fn unsupported_platforms(
-    nodes: &[&NodePlatform],
+    node_platforms: &[&NodePlatform],
     is_supported: impl Fn(&NodePlatform) -> bool,
 ) -> Vec<String> {
-    let unsupported = nodes.iter().filter(|node| !is_supported(node));
-    unsupported.map(|(os, architecture)| format!("{os}/{architecture}")).collect()
+    let unsupported = node_platforms.iter().filter(|node| !is_supported(node));
+    unsupported.map(|node| format!("{}/{}", node.os, node.architecture)).collect()
 }
 
 /// Whether a member of an index can run on a node. A member that names no platform is assumed to
@@ -301,8 +310,8 @@ fn runs_on(member: &IndexMember, node: &NodePlatform) -> bool {
     member.platform.as_ref().is_none_or(|platform| is_platform_of(platform, node))
 }
 
-fn is_platform_of(platform: &Platform, (os, architecture): &NodePlatform) -> bool {
-    platform.os == *os && platform.architecture == *architecture
+fn is_platform_of(platform: &Platform, node: &NodePlatform) -> bool {
+    platform.os == node.os && platform.architecture == node.architecture
 }
 
 /// The label of a result in metrics.

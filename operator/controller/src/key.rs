@@ -13,8 +13,8 @@ pub(crate) enum Key {
     /// A workload whose target name is invalid or belongs to another workload, or whose former
     /// ReleaseTarget must be deleted.
     Workload(WorkloadId),
-    /// A ScaledObject that has a pause claim, when the claim names no target and no workload names
-    /// the ScaledObject.
+    /// A ScaledObject with a pause that no other key would end: the pause names no target, and no
+    /// workload names the ScaledObject.
     ScaledObject(NamespacedName),
 }
 
@@ -44,6 +44,7 @@ impl fmt::Display for Key {
     }
 }
 
+/// A target's namespace and name. The name may differ from that of its workload.
 pub(crate) type TargetId = NamespacedName;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -8,6 +8,7 @@ use std::{
 use socket2::{Domain, Socket, Type};
 use tokio::net::{TcpListener, TcpSocket};
 
+/// How many connections may wait to be accepted.
 const BACKLOG: u32 = 128;
 
 /// Listens on `address`. `[::]` means IPv6 and IPv4, or IPv4 alone on a host without IPv6.
@@ -23,6 +24,8 @@ pub(crate) async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 fn dual_stack() -> io::Result<TcpSocket> {
     let socket = Socket::new(Domain::IPV6, Type::STREAM, None)?;
     socket.set_only_v6(false)?;
+    // As in the standard library, this lets a restarted process use its port at once. On Windows,
+    // the option would instead let it take a port that another process is using.
     socket.set_reuse_address(cfg!(unix))?;
     socket.set_nonblocking(true)?;
     Ok(TcpSocket::from_std_stream(socket.into()))

@@ -7,8 +7,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The pending requests of one kind, and the latest answer to each request.
 pub(crate) struct Lookups<Request, Answer> {
-    pending: Vec<(Request, Ticket)>,
+    pending: Vec<Pending<Request>>,
+    /// A map from request to answer. It is a vector, because it is small and its order matters.
     answers: Vec<(Request, Answer)>,
+}
+
+struct Pending<Request> {
+    request: Request,
+    ticket: Ticket,
 }
 
 /// Identifies one run of a request. Tickets are unique in the process, so a late answer cannot be
@@ -27,23 +33,23 @@ impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
     pub(crate) fn start(&mut self, request: Request) -> Option<Ticket> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
 
-        if self.pending.iter().any(|(pending, _)| *pending == request) {
+        if self.pending.iter().any(|pending| pending.request == request) {
             return None;
         }
 
         let ticket = Ticket(NEXT.fetch_add(1, Ordering::Relaxed));
         // Each of thousands of targets has several lookups, so none keeps spare capacity.
         self.pending.reserve_exact(1);
-        self.pending.push((request, ticket));
+        self.pending.push(Pending { request, ticket });
         Some(ticket)
     }
 
     /// Stores the answer. Returns false if the request was cancelled.
     pub(crate) fn finish(&mut self, ticket: Ticket, answer: Answer) -> bool {
-        let Some(index) = self.pending.iter().position(|(_, pending)| *pending == ticket) else {
+        let Some(index) = self.pending.iter().position(|pending| pending.ticket == ticket) else {
             return false;
         };
-        let (request, _) = self.pending.swap_remove(index);
+        let request = self.pending.swap_remove(index).request;
         self.pending.shrink_to_fit();
 
         self.answers.retain(|(answered, _)| *answered != request);
@@ -53,9 +59,10 @@ impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
     }
 
     pub(crate) fn is_pending(&self, ticket: Ticket) -> bool {
-        self.pending.iter().any(|(_, pending)| *pending == ticket)
+        self.pending.iter().any(|pending| pending.ticket == ticket)
     }
 
+    /// Whether any request is pending.
     pub(crate) fn is_busy(&self) -> bool {
         !self.pending.is_empty()
     }
@@ -84,7 +91,7 @@ impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
 
     /// Cancels all other requests and drops their answers.
     pub(crate) fn cancel_others(&mut self, request: &Request) {
-        self.pending.retain(|(pending, _)| pending == request);
+        self.pending.retain(|pending| pending.request == *request);
         self.answers.retain(|(answered, _)| answered == request);
     }
 

@@ -36,19 +36,21 @@ const MAX_RETRY_DELAY: Duration = Duration::from_mins(5);
 #[derive(Default)]
 pub(crate) struct Memory(Mutex<HashMap<Key, Box<KeyState>>>);
 
+/// What is remembered about one key.
 #[derive(Default)]
 pub(crate) struct KeyState {
     // The next four fields belong to the target, so they are kept when its workload is replaced.
+    /// The lists of Argo Rollouts' analysis templates.
     pub(crate) templates: Lookups<Vec<TemplateQuery>, Result<Templates, TemplatesUnknown>>,
     pub(crate) analysis_error: Option<AnalysisError>,
-    /// The calls of a Rollback's driver, each with its answer and the time of that answer. A call
-    /// has no answer if the operator lost its Lease during it.
+    /// The calls of a Rollback's driver. Each result holds the request, the answer and the time of
+    /// that answer. It is `None` if the operator lost its Lease during the call.
     pub(crate) driver_calls: Lookups<DriverCall, Option<(DriverRequest, DriverAnswer, Timestamp)>>,
     pub(crate) unreported: UnreportedWrites,
 
     /// The workload that the remaining fields are about.
     workload: Option<WorkloadId>,
-    /// What the poller reads for this target.
+    /// What the GitHub poller reads for this target.
     pub(crate) release_query: Option<ReleaseQuery>,
     /// When the target began to wait for the first answer from its source.
     pub(crate) source_pending_since: Option<Instant>,
@@ -58,6 +60,7 @@ pub(crate) struct KeyState {
     pub(crate) digest_checks: Lookups<String, Fact<ImageAnswer>>,
     /// The reads of the workload's ScaledObject, by its name.
     pub(crate) scaler_reads: Lookups<String, ScalerRead>,
+    /// The reads of the CronJob and the Job of a migration.
     pub(crate) migration_reads: Lookups<MigrationQuery, Fact<MigrationObjects>>,
     /// The last write of a migration's Job, if it was refused.
     pub(crate) refused_job: Option<Box<RefusedJob>>,
@@ -75,16 +78,16 @@ pub(crate) struct KeyState {
     pub(crate) refused_pause: Option<PauseRefused>,
     /// The open watch of the pods.
     pub(crate) watched_pods: Option<WatchedPods>,
-    /// Whether an event has said that the pods cannot be watched.
-    pub(crate) is_limitation_recorded: bool,
+    /// Whether an event has said that the pods are polled because they cannot be watched.
+    pub(crate) has_reported_pod_polling: bool,
     /// When the last pause that was proven to work was claimed, so that the metrics count each
     /// pause once.
     pub(crate) counted_pause_since: Option<Timestamp>,
-    /// Whether the last reconcile ran before all Releases were listed, and the API server answered
-    /// its write. The next reconcile then need not list the target's Releases again.
+    /// Whether the target is in the middle of a series of steps that began before all Releases were
+    /// listed. The next reconcile then need not list the target's Releases again.
     pub(crate) continues_warm_up: bool,
-    /// The notices of the last reconcile, so that each is sent once.
-    pub(crate) last_notices: Vec<PlannedEvent>,
+    /// The Kubernetes events of the last reconcile, so that each is sent once.
+    pub(crate) last_events: Vec<PlannedEvent>,
     backoff: Option<Backoff>,
     /// The last status that the API server stored differently from how it was sent. Sending the
     /// same status again would have the same result, so it is skipped.
@@ -207,6 +210,7 @@ impl KeyState {
     /// constraints.
     pub(crate) fn set_workload(&mut self, workload: Option<&Workload>) {
         let id = workload.map(|workload| &workload.id);
+        // Without a workload, the fields that are about one are cleared at every reconcile.
         if id.is_none() || id != self.workload.as_ref() {
             let Self { templates, analysis_error, driver_calls, unreported, release_query, .. } =
                 mem::take(self);
@@ -281,7 +285,9 @@ impl KeyState {
     /// the apply only if it knows of that conflict.
     pub(crate) fn record_accepted_dry_run(&mut self, intent: Intent, now: Timestamp) {
         self.refused_apply.take_if(|refused| {
-            refused.attempt.is_none() && !matches!(refused.cause, RefusalCause::Conflict { .. })
+            // Only the apply of a Rollback has an attempt.
+            let was_update = refused.attempt.is_none();
+            was_update && !matches!(refused.cause, RefusalCause::Conflict { .. })
         });
         self.denied_updates.retain(|denied| denied.release != intent.release);
         self.accepted_dry_run = Some(Arc::new(DryRun { intent, at: now }));
@@ -289,20 +295,21 @@ impl KeyState {
 
     /// Stores a refused write of a pause, and counts how often in a row it was refused.
     pub(crate) fn record_refused_pause(&mut self, new: PauseRefused) {
-        let times = match &self.refused_pause {
+        let earlier_refusals = match &self.refused_pause {
             Some(old) if old.scaled_object == new.scaled_object && old.is_drop == new.is_drop => {
                 old.times
             }
             _ => 0,
         };
-        self.refused_pause = Some(PauseRefused { times: times.saturating_add(1), ..new });
+        self.refused_pause =
+            Some(PauseRefused { times: earlier_refusals.saturating_add(1), ..new });
     }
 
-    /// Remembers the notices of this reconcile, and returns those that the last one did not have.
-    pub(crate) fn replace_notices(&mut self, notices: Vec<PlannedEvent>) -> Vec<PlannedEvent> {
+    /// Remembers the events of this reconcile, and returns those that the last one did not have.
+    pub(crate) fn replace_events(&mut self, events: Vec<PlannedEvent>) -> Vec<PlannedEvent> {
         let new_events =
-            notices.iter().filter(|notice| !self.last_notices.contains(notice)).cloned().collect();
-        self.last_notices = notices;
+            events.iter().filter(|event| !self.last_events.contains(event)).cloned().collect();
+        self.last_events = events;
         new_events
     }
 }

@@ -55,6 +55,7 @@ impl NamespaceSettings {
         }
     }
 
+    /// Whether the last read has failed, other than with 403.
     pub(crate) fn is_unknown(&self) -> bool {
         matches!(self.release_limit, ReleaseLimit::Unknown { .. })
     }
@@ -150,6 +151,7 @@ impl Namespaces {
         let mut requests = interval(REQUEST_INTERVAL);
         for timer in [&mut rounds, &mut requests] {
             timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+            // The first tick comes at once, so skip it.
             timer.tick().await;
         }
 

@@ -38,9 +38,11 @@ pub(crate) struct Operator {
     pub(crate) client: kube::Client,
     pub(crate) clock: ServerClock,
     pub(crate) stores: Arc<Stores>,
+    /// What each key has learned in earlier reconciles.
     pub(crate) memory: Memory,
+    /// Which targets are starting a rollout, and which wait until they may.
     pub(crate) slots: RolloutSlots,
-    /// Whose turn it is to save backups of their status.
+    /// Limits how many targets save backups of their status at a time.
     pub(crate) backup_turns: BackupTurns,
     pub(crate) queue: Queue,
     pub(crate) github_poller: Arc<Poller>,
@@ -49,7 +51,9 @@ pub(crate) struct Operator {
     pub(crate) reader: Reader,
     pub(crate) writer: Writer,
     pub(crate) scaler_reader: ScalerReader,
+    /// The keys of the annotations with which a ScaledObject is paused.
     pub(crate) pause_keys: PauseKeys,
+    /// Sends Kubernetes events.
     pub(crate) events: Events,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) allow: AllowRules,
@@ -66,12 +70,14 @@ pub(crate) struct Operator {
     pub(crate) early_starts: Mutex<HashSet<Key>>,
     /// Limits background lists, since each one takes a connection to the API server.
     pub(crate) list_permits: Semaphore,
-    /// The running lookups. `run` owns them, so they are aborted when it ends or is dropped.
+    /// The tasks that run in the background. `run_as_leader` owns them, so they are aborted when it
+    /// ends or is dropped.
     pub(crate) background: Weak<Mutex<JoinSet<()>>>,
 }
 
 impl Operator {
-    /// Runs `read` in the background, unless `request` is already pending in the chosen `lookups`.
+    /// Runs `read` in the background, unless `request` is already pending. `lookups` selects the
+    /// field of the key's state in which the answer is stored. Its arrival queues the key.
     pub(crate) fn look_up<Request, Answer, Read>(
         self: &Arc<Self>,
         key: &Key,

@@ -45,11 +45,15 @@ pub(crate) enum Priority {
 /// them instead, but it releases keys in no particular order, so busy keys could starve the others.
 #[derive(Default)]
 struct DueKeys {
+    /// The keys in the order in which they run.
     order: BTreeMap<Position, Key>,
+    /// Finds a key's entry in `order`.
     positions: HashMap<Key, Position>,
+    /// How many keys have been added so far.
     arrivals: u64,
 }
 
+/// A key's place among those that are due. The fields are compared in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
     priority: Priority,
@@ -105,6 +109,7 @@ impl Queue {
 #[derive(Default)]
 pub(crate) struct Heartbeat(Mutex<Option<Beat>>);
 
+/// What the work loop was doing when it last reported. An older beat sorts first.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Beat {
     /// When the oldest running reconcile started. If none runs, this is the time of the beat.
@@ -150,6 +155,7 @@ pub(crate) async fn run<F, P>(
     F: Fn(Key) -> P,
     P: Future<Output = ()> + Send + 'static,
 {
+    // kube's scheduler holds each request until it is due, and takes the requests as a stream.
     let requests = stream::unfold(requests, |mut requests| async move {
         requests.recv().await.map(|request| (request, requests))
     });
@@ -157,6 +163,7 @@ pub(crate) async fn run<F, P>(
     let mut stop = std::pin::pin!(stop);
 
     let mut running: JoinSet<Key> = JoinSet::new();
+    // The keys that are being reconciled, and when each reconcile started.
     let mut busy: HashMap<Key, Instant> = HashMap::new();
 
     let mut beats = tokio::time::interval(HEARTBEAT_INTERVAL);

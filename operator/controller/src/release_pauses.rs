@@ -1,4 +1,7 @@
 //! `release-pauses`: removes all of Belay's KEDA pauses, before Belay is uninstalled.
+//!
+//! Belay pauses a ScaledObject during a rollout, and records that in annotations, which the code
+//! calls its *claim*. If the operator were removed at that moment, autoscaling would stay paused.
 
 use std::{collections::BTreeMap, io::Write, time::Duration};
 
@@ -59,7 +62,7 @@ pub(crate) async fn release_pauses(
     loop {
         let round = remove_all_pauses(&scalers, &writer, options, out).await?;
         let is_clear = round.remaining.is_empty() && round.list_error.is_none();
-        if is_clear && round.released == 0 {
+        if is_clear && round.removed_count == 0 {
             return Ok(());
         }
 
@@ -87,11 +90,11 @@ async fn wait_before_retry(delay: Duration) {
 /// The result of one pass over all ScaledObjects.
 #[derive(Debug, Default)]
 struct Round {
-    released: usize,
-    /// The pauses that could not be removed, with the reasons.
-    remaining: BTreeMap<String, String>,
+    removed_count: usize,
+    /// Why each remaining pause could not be removed, by the ScaledObject's `NAMESPACE/NAME`.
+    remaining: BTreeMap<String, RequestError>,
     /// Why the ScaledObjects could not be listed.
-    list_error: Option<String>,
+    list_error: Option<RequestError>,
     /// The end of a delay that the API server asked for.
     throttled_until: Option<Timestamp>,
 }
@@ -116,7 +119,7 @@ async fn remove_all_pauses(
         Ok(pauses) => pauses,
         Err(error) => {
             round.note_throttling(&error);
-            round.list_error = Some(error_chain(&error));
+            round.list_error = Some(error);
             return Ok(round);
         }
     };
@@ -125,13 +128,13 @@ async fn remove_all_pauses(
         let name = format!("{}/{}", pause.namespace, pause.facts.scaled_object);
         match remove_pause(writer, &pause).await {
             Ok(()) => {
-                round.released += 1;
+                round.removed_count += 1;
                 writeln!(out, "{name}: {}", describe_removal(&pause))
                     .context("write the result")?;
             }
             Err(error) => {
                 round.note_throttling(&error);
-                round.remaining.insert(name, error_chain(&error));
+                round.remaining.insert(name, error);
             }
         }
     }
@@ -182,7 +185,8 @@ fn describe_removal(pause: &ClaimedScaledObject) -> String {
 
 /// Builds the error that says what was left when the time ran out.
 fn timeout_error(round: &Round) -> anyhow::Error {
-    if let Some(list_error) = &round.list_error {
+    if let Some(error) = &round.list_error {
+        let list_error = error_chain(error);
         return anyhow::anyhow!(
             "it is not known whether pauses are left, since ScaledObjects could not be listed: \
              {list_error}"
@@ -196,8 +200,11 @@ fn timeout_error(round: &Round) -> anyhow::Error {
         );
     }
 
-    let remaining: Vec<_> =
-        round.remaining.iter().map(|(name, why)| format!("{name} ({why})")).collect();
+    let remaining: Vec<_> = round
+        .remaining
+        .iter()
+        .map(|(name, error)| format!("{name} ({})", error_chain(error)))
+        .collect();
     anyhow::anyhow!(
         "pauses are left on these ScaledObjects: {}; run it again, or remove their annotations \
          autoscaling.keda.sh/paused and autoscaling.keda.sh/paused-scale-in",
@@ -212,9 +219,9 @@ async fn stop_operator(
     name: &str,
     deadline: Instant,
 ) -> Result<()> {
-    let pods = loop {
+    let pod_count = loop {
         match stopper.scale_to_zero(namespace, name).await {
-            Ok(pods) => break pods,
+            Ok(pod_count) => break pod_count,
             Err(error) if Instant::now() + RETRY_DELAY >= deadline => {
                 bail!("stop the operator before its pauses are dropped: {}", error_chain(&error));
             }
@@ -227,12 +234,13 @@ async fn stop_operator(
 
     // With several pods, a standby may take over the Lease just before it stops too. So the Lease
     // must stay free for a while.
-    let grace = if pods > 1 { 2 * belay_adapters::cluster::LEASE_RETRY } else { Duration::ZERO };
+    let grace =
+        if pod_count > 1 { 2 * belay_adapters::cluster::LEASE_RETRY } else { Duration::ZERO };
     let mut last_held = Instant::now();
     let give_up_at = (Instant::now() + STOP_TIMEOUT).min(deadline - RETRY_DELAY);
 
     loop {
-        let state = match stopper.is_lease_held(namespace, name).await {
+        let why_waiting = match stopper.is_lease_held(namespace, name).await {
             Ok(false) if last_held.elapsed() >= grace => return Ok(()),
             Ok(false) => "a standby may still take over".to_owned(),
             Ok(true) => {
@@ -245,7 +253,10 @@ async fn stop_operator(
         if Instant::now() >= give_up_at {
             // A killed operator never releases its Lease. If the operator is in fact still running,
             // the following rounds find any pause that it claims.
-            tracing::warn!(said = state, "the operator has not said that it stopped; going on");
+            tracing::warn!(
+                said = why_waiting,
+                "the operator has not said that it stopped; going on"
+            );
             return Ok(());
         }
         wait_before_retry(STOP_POLL_INTERVAL).await;

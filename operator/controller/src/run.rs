@@ -1,72 +1,23 @@
 //! Runs the operator: it checks the CRDs, takes the Lease, starts the watches and reconciles.
 
-use std::{
-    fmt::Debug,
-    sync::{Arc, Mutex, Weak},
-    time::Duration,
-};
+mod build;
 
-use anyhow::{Context as _, anyhow};
-use belay_adapters::{
-    cluster::{
-        AnalysisRun, Election, Events, Leadership, LeaseObserver, LeaseSettings, PauseKeys, Reader,
-        Role, ScaledObject, ScalerReader, ServerClock, Writer, WriterSettings, check_crds,
-    },
-    forge::{Forge, Poller, PollerSettings},
-    notify::Notifier,
-    registry::Registry,
-};
-use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback, annotations::AnnotationKey};
+use std::{sync::Arc, time::Duration};
+
+use anyhow::anyhow;
+use belay_adapters::cluster::{Election, Leadership, LeaseSettings, Role, check_crds};
+use belay_api::annotations::AnnotationKey;
 use belay_connect::error_chain;
-use belay_engine::{
-    analysis::activation_label, settings::Settings, slim::Node, workload::WorkloadKind,
-};
-use k8s_openapi::api::{
-    apps::v1::{Deployment, StatefulSet},
-    batch::v1::CronJob,
-};
-use kube::Api;
-use tokio::{
-    sync::{Semaphore, mpsc},
-    task::JoinSet,
-};
+use belay_engine::settings::Settings;
+use tokio::{sync::mpsc, task::JoinSet};
 
+pub use self::build::OperatorParts;
+use self::build::build_operator;
 pub use crate::handle::OperatorHandle;
-use crate::{
-    admin::NotReady,
-    config::OperatorOptions,
-    images::ImageChecker,
-    key::{Key, TargetId},
-    memory::Memory,
-    metrics::Metrics,
-    namespaces::Namespaces,
-    operator::Operator,
-    queue,
-    slots::RolloutSlots,
-    stores::{Stores, WatchedRelease, WatchedWorkload},
-    tags::TagPoller,
-    turns::BackupTurns,
-    watch::Watches,
-};
+use crate::{admin::NotReady, key::Key, queue, stores::Stores, watch::Watches};
 
 /// Poll interval while the CRDs do not match this version.
 const SCHEMA_POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// How many lists may run in the background at a time.
-const MAX_LISTS: usize = 8;
-
-/// The operator's clients and configuration.
-pub struct OperatorParts {
-    pub client: kube::Client,
-    /// The API server's time.
-    pub clock: ServerClock,
-    pub forge: Forge,
-    pub poller_settings: PollerSettings,
-    pub registry: Registry,
-    /// The settings that decisions depend on.
-    pub settings: Settings,
-    pub options: OperatorOptions,
-    pub metrics: Arc<Metrics>,
-}
 
 /// Follows all targets until `stop`; then finishes the running reconciles and releases the Lease.
 ///
@@ -124,6 +75,9 @@ async fn wait_for_lost_leadership(leadership: &Leadership, instance: &str) -> an
 
 fn lease_settings(parts: &OperatorParts) -> LeaseSettings {
     let (namespace, name) = parts.settings.instance.split_once('/').unwrap_or_default();
+
+    // `kubectl release` reads these annotations, to learn how often the operator polls and which
+    // version of it runs.
     let interval = belay_api::Duration::from_secs(parts.poller_settings.interval.as_secs().max(1));
     let annotations = [
         (AnnotationKey::PollInterval, interval.to_string()),
@@ -150,7 +104,7 @@ async fn stand_by(leadership: &Leadership, handle: &OperatorHandle) -> Option<Ro
     leadership.wait_for(|role| matches!(role, Role::Leader { .. })).await
 }
 
-/// Does the leader's work until `stop`: it builds the [`Operator`], starts the watches and the
+/// Does the leader's work until `stop`: it builds the operator, starts the watches and the
 /// pollers, and reconciles.
 async fn run_as_leader(
     mut parts: OperatorParts,
@@ -161,17 +115,17 @@ async fn run_as_leader(
     let namespace = parts.options.namespace.take();
     let concurrency = parts.options.concurrency;
     let (queue, requests) = queue::channel();
+    // The operator holds only a weak reference to these tasks, so they end with this function.
     let background = Arc::default();
 
     let (operator, publish_events) =
         build_operator(parts, leadership, queue, Arc::downgrade(&background))?;
-    wake_waiting_targets_after_rollouts(&operator);
     handle.set_operator(Some(operator.clone()));
 
     let mut tasks = JoinSet::new();
     // Nothing is sent on these channels. Each closes when all watches have dropped its sender.
-    let (start_guard, mut started) = mpsc::channel(1);
-    let (ready_guard, mut listed) = mpsc::channel(1);
+    let (start_guard, mut may_start) = mpsc::channel(1);
+    let (ready_guard, mut all_listed) = mpsc::channel(1);
 
     tasks.spawn(requeue_claims_hourly(operator.stores.clone(), operator.queue.clone()));
     let watches = Watches {
@@ -182,14 +136,14 @@ async fn run_as_leader(
         start_guard,
         ready_guard,
     };
-    start_watches(watches, &operator);
+    watches.start_all(&operator);
     let poller = operator.github_poller.clone();
     // The poller needs no signal to stop, because dropping `tasks` aborts it.
     tasks.spawn(async move { poller.run(std::future::pending()).await });
 
     handle.set_not_ready(NotReady::ReadingCluster);
     let ready = async {
-        listed.recv().await;
+        all_listed.recv().await;
         handle.set_ready();
         tracing::info!(targets = operator.stores.workload_count(), "following");
         std::future::pending::<()>().await;
@@ -197,7 +151,7 @@ async fn run_as_leader(
     let reconciles = async {
         tokio::select! {
             () = &mut stop => return,
-            _ = started.recv() => {}
+            _ = may_start.recv() => {}
         }
         let priority = |key: &Key| operator.stores.queue_priority(key);
         let reconcile = |key| operator.clone().reconcile(key);
@@ -217,130 +171,6 @@ async fn run_as_leader(
     }
 }
 
-/// Builds the operator, and the future that sends its Kubernetes events. The caller must poll it.
-fn build_operator(
-    parts: OperatorParts,
-    leadership: Leadership,
-    queue: queue::Queue,
-    background: Weak<Mutex<JoinSet<()>>>,
-) -> anyhow::Result<(Arc<Operator>, impl Future<Output = ()>)> {
-    let OperatorParts {
-        client,
-        clock,
-        forge,
-        poller_settings,
-        registry,
-        settings,
-        options,
-        metrics,
-    } = parts;
-    let client = leadership.fence(client);
-    let stores = build_stores(&settings, &queue);
-
-    let github_poller = Arc::new(build_github_poller(forge, poller_settings, queue.clone()));
-    let writer = Writer::new(client.clone(), clock.clock(), writer_settings(&settings));
-    let image_checker = Arc::new(ImageChecker {
-        client: client.clone(),
-        registry,
-        config: options.registry,
-        digest_locks: Mutex::default(),
-        allow: options.allow.clone(),
-    });
-    let tag_poller = Arc::new(TagPoller::new(
-        image_checker.clone(),
-        clock.clone(),
-        queue.clone(),
-        poller_settings.interval,
-    ));
-
-    let notifier = options.notify.map(|settings| {
-        let metrics = metrics.clone();
-        Notifier::start(&settings, move |webhook, outcome, events| {
-            metrics.record_notifications(webhook, outcome, events);
-        })
-    });
-    let notifier = notifier.transpose().context("set up the client for notifications")?;
-
-    let (events, publish_events) =
-        Events::new(client.clone(), &settings.field_manager, &settings.instance);
-    let namespaces =
-        Namespaces::new(client.clone(), settings.prefix.clone(), stores.clone(), queue.clone());
-
-    let operator = Arc::new(Operator {
-        events,
-        lease_observer: LeaseObserver::new(client.clone())
-            .with_min_duration(options.takeover_delay),
-        leadership,
-        reader: Reader::new(client.clone(), clock.clock()),
-        scaler_reader: ScalerReader::new(
-            client.clone(),
-            clock.clock(),
-            PauseKeys::from_settings(&settings),
-        ),
-        pause_keys: PauseKeys::from_settings(&settings),
-        settings,
-        clock,
-        memory: Memory::default(),
-        slots: RolloutSlots::default(),
-        backup_turns: BackupTurns::default(),
-        github_poller,
-        tag_poller,
-        image_checker,
-        writer,
-        metrics,
-        allow: options.allow,
-        namespaces,
-        analysis: options.analysis,
-        argocd: options.argocd,
-        notifier,
-        list_permits: Semaphore::new(MAX_LISTS),
-        planning_lock: Mutex::default(),
-        early_starts: Mutex::default(),
-        background,
-        queue,
-        stores,
-        client,
-    });
-    Ok((operator, publish_events))
-}
-
-/// Builds a poller that queues each target whose repository has changed.
-fn build_github_poller(forge: Forge, settings: PollerSettings, queue: queue::Queue) -> Poller {
-    Poller::new(forge, settings, move |_, followers| {
-        for target in followers.iter().filter_map(|follower| TargetId::parse(follower)) {
-            queue.enqueue(&Key::Target(target));
-        }
-    })
-}
-
-fn writer_settings(settings: &Settings) -> WriterSettings {
-    WriterSettings {
-        prefix: settings.prefix.clone(),
-        field_manager: settings.field_manager.clone(),
-        pause: PauseKeys::from_settings(settings),
-        ..WriterSettings::default()
-    }
-}
-
-/// Makes the stores queue the targets that wait for others whenever a rollout ends.
-fn wake_waiting_targets_after_rollouts(operator: &Arc<Operator>) {
-    // The operator owns the stores, so a strong reference would keep both alive forever.
-    let weak = Arc::downgrade(operator);
-    let queue = operator.queue.clone();
-    operator.stores.set_wake_waiting(move || {
-        let Some(operator) = weak.upgrade() else { return };
-        for target in operator.slots.targets_to_wake() {
-            queue.enqueue(&Key::Target(target));
-        }
-    });
-}
-
-fn build_stores(settings: &Settings, queue: &queue::Queue) -> Arc<Stores> {
-    let queue = queue.clone();
-    let enqueue = Box::new(move |key: &Key, delay| queue.enqueue_after(key, delay));
-    Arc::new(Stores::new(settings.prefix.clone(), PauseKeys::from_settings(settings), enqueue))
-}
-
 /// Waits until the CRDs in the cluster are at least as new as this operator. Nothing is written
 /// before that.
 async fn wait_for_crds(client: &kube::Client, settings: &Settings, handle: &OperatorHandle) {
@@ -357,39 +187,6 @@ async fn wait_for_crds(client: &kube::Client, settings: &Settings, handle: &Oper
         handle.set_not_ready(NotReady::UnusableCrds { message: why.clone() });
         logged = Some(why);
     }
-}
-
-fn start_watches(mut watches: Watches<'_>, operator: &Operator) {
-    watches.start(watches.api::<AutomatedRollbackPolicy>());
-    watches.start(watches.api::<ScaledObject>());
-    watches.start(watches.api::<WatchedRelease>());
-    watches.start(watches.api::<Rollback>());
-    watches.start(watches.api::<ReleaseTarget>());
-
-    for kind in &operator.settings.kinds {
-        match kind {
-            WorkloadKind::Deployment => watch_workloads::<Deployment>(&mut watches),
-            WorkloadKind::StatefulSet => watch_workloads::<StatefulSet>(&mut watches),
-            WorkloadKind::CronJob => watch_workloads::<CronJob>(&mut watches),
-            // `--kinds` refuses it.
-            WorkloadKind::DaemonSet => {}
-        }
-    }
-
-    if operator.analysis.is_some() {
-        let label = activation_label(&operator.settings.prefix);
-        watches.start_with_selector(watches.api::<AnalysisRun>(), Some(label));
-    }
-    if operator.image_checker.config.check_platforms {
-        watches.start(Api::<Node>::all(watches.client.clone()));
-    }
-}
-
-fn watch_workloads<K>(watches: &mut Watches<'_>)
-where
-    K: k8s_openapi::Resource + Clone + Debug + Send + 'static,
-{
-    watches.start(watches.api::<WatchedWorkload<K>>());
 }
 
 /// Once an hour, queues every key that has a pause claim. The claim of an operator that is gone
@@ -411,11 +208,16 @@ mod tests {
     use tokio::{
         io::{AsyncReadExt as _, AsyncWriteExt as _},
         net::{TcpListener, TcpStream},
+        sync::Semaphore,
         time,
     };
 
     use super::*;
-    use crate::admin::{ConnectionLimits, serve_health};
+    use crate::{
+        admin::{ConnectionLimits, serve_health},
+        key::TargetId,
+        metrics::Metrics,
+    };
 
     /// Runs `work` for six minutes of virtual time, and then asks for `/healthz`.
     async fn health_after(work: impl Future<Output = ()>, handle: &OperatorHandle) -> String {

@@ -29,6 +29,26 @@ struct SlotState {
     waiting_for_success: HashSet<TargetId>,
 }
 
+impl SlotState {
+    /// Adds the target to those that wait for a slot, or removes it. A target that already waits
+    /// keeps its place. Returns whether the target has stopped waiting.
+    fn update_wait_for_slot(&mut self, target: &TargetId, demand: SharedLimitDemand) -> bool {
+        if demand.waits_for_slot {
+            let is_new = self.waiting_for_slot.insert(target.clone());
+            if is_new {
+                self.waiting_order.push_back(target.clone());
+            }
+            return false;
+        }
+
+        let was_waiting = self.waiting_for_slot.remove(target);
+        if was_waiting {
+            self.waiting_order.retain(|other| other != target);
+        }
+        was_waiting
+    }
+}
+
 impl RolloutSlots {
     fn state(&self) -> MutexGuard<'_, SlotState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -54,12 +74,7 @@ impl RolloutSlots {
             state.waiting_for_success.remove(target);
         }
 
-        let stops_waiting = !demand.waits_for_slot && state.waiting_for_slot.remove(target);
-        if stops_waiting {
-            state.waiting_order.retain(|other| other != target);
-        } else if demand.waits_for_slot && state.waiting_for_slot.insert(target.clone()) {
-            state.waiting_order.push_back(target.clone());
-        }
+        let stops_waiting = state.update_wait_for_slot(target, demand);
 
         let frees_slot = held_before && !holds_now;
         if frees_slot || stops_waiting { state.waiting_order.front().cloned() } else { None }

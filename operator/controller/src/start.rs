@@ -1,4 +1,4 @@
-//! Builds the operator from its configuration, and starts it with its HTTP servers.
+//! Creates the operator's clients from its configuration, and starts it with its HTTP servers.
 
 use std::{io::Write, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -124,6 +124,7 @@ fn build_parts(config: Config, metrics: Arc<Metrics>) -> anyhow::Result<Operator
     let client = connect(&clock)?;
     let forge = config.forge.build_client(clock.clock())?;
     let registry = config.options.registry.build_client(clock.clock())?;
+    // This seeds only the jitter of the polls, so it need not be random.
     let seed = u64::from(std::process::id());
 
     Ok(OperatorParts {

@@ -194,7 +194,8 @@ impl TagPoller {
             for request in requests {
                 by_tag.entry(request.query.fixed_tag.clone()).or_default().push(request);
             }
-            // Read the fixed tags first, because listing all tags may take long.
+            // Read the fixed tags first, because listing all tags may take long. The list has the
+            // key `None`, which sorts first, so the order is reversed.
             for (tag, requests) in by_tag.into_iter().rev() {
                 match tag {
                     Some(tag) => {
@@ -249,12 +250,13 @@ impl TagPoller {
             }
         }
 
-        let tried = self.image_checker.registry.list_tags(image, credentials, &filters).await;
-        let shortlists = match value_or_answer(tried) {
+        let result = self.image_checker.registry.list_tags(image, credentials, &filters).await;
+        let shortlists = match value_or_answer(result) {
             Ok(shortlists) => shortlists,
             Err(answer) => return self.answer_all(requests, &answer),
         };
 
+        // The registry client returns one shortlist of tags for each filter, in the same order.
         for request in requests {
             let position = filters.iter().position(|filter| *filter == request.query.filter);
             let shortlist = position.and_then(|position| shortlists.get(position));
@@ -271,8 +273,8 @@ impl TagPoller {
         requests: &[TagRequest],
     ) {
         let image = repository.with_tag(tag);
-        let tried = self.image_checker.registry.poll_digest(&image, credentials).await;
-        let digest = match value_or_answer(tried) {
+        let result = self.image_checker.registry.poll_digest(&image, credentials).await;
+        let digest = match value_or_answer(result) {
             Ok(digest) => digest,
             Err(answer) => return self.answer_all(requests, &answer),
         };
@@ -322,10 +324,10 @@ impl TagPoller {
 /// answer never names a Secret, because the same credential may have another name in another
 /// namespace.
 fn value_or_answer<T>(
-    tried: Result<CredentialResult<T>, OperatorCredentialError>,
+    result: Result<CredentialResult<T>, OperatorCredentialError>,
 ) -> Result<T, PollAnswer> {
     let CredentialResult { outcome, secret_name } =
-        tried.map_err(|error| PollAnswer::Unknown(error.to_string()))?;
+        result.map_err(|error| PollAnswer::Unknown(error.to_string()))?;
     let answer = match outcome {
         Ok(Some(value)) => return Ok(value),
         Ok(None) => SourceAnswer::NotFound,

@@ -1,7 +1,9 @@
 //! Limits how many targets save backups of their status at a time.
 //!
-//! After an upgrade that can be tens of thousands of writes. Without a limit they would fill the
-//! work queue and the API server, and a rollback would have to compete with them.
+//! Restoring a cluster from a backup drops the status of its objects, so Belay copies the status of
+//! each Release and Rollback into an annotation. After an upgrade of Belay that can be tens of
+//! thousands of writes. Without a limit they would fill the work queue and the API server, and a
+//! rollback would have to compete with them.
 
 use std::{
     collections::VecDeque,
@@ -38,6 +40,8 @@ impl BackupTurns {
         let mut waiting = self.waiting();
         let position = waiting.iter().take(MAX_TURNS).position(|other| other == key)?;
         waiting.remove(position);
+
+        // The others have moved up, so the first key that had to wait now has the last turn.
         waiting.get(MAX_TURNS - 1).cloned()
     }
 }

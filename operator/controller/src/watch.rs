@@ -2,9 +2,20 @@
 
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
-use belay_adapters::cluster::watch::{Cache, ObjectNames, Recovery, watch};
+use belay_adapters::cluster::{
+    AnalysisRun, ScaledObject,
+    watch::{Cache, ObjectNames, Recovery, watch},
+};
+use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback};
 use belay_connect::error_chain;
-use k8s_openapi::NamespaceResourceScope;
+use belay_engine::{analysis::activation_label, slim::Node, workload::WorkloadKind};
+use k8s_openapi::{
+    NamespaceResourceScope,
+    api::{
+        apps::v1::{Deployment, StatefulSet},
+        batch::v1::CronJob,
+    },
+};
 use kube::{
     Api,
     runtime::watcher::{self, Error},
@@ -14,7 +25,8 @@ use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::{
     key::NamespacedName,
-    stores::{CachedKind, Stores},
+    operator::Operator,
+    stores::{CachedKind, Stores, WatchedRelease, WatchedWorkload},
 };
 
 /// Retry delay for an optional kind that is missing or forbidden.
@@ -22,6 +34,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(30);
 /// After so many failures the operator starts without the first list of an optional kind.
 const MAX_FAILURES: u32 = 3;
 
+/// What is needed to start the watches.
 pub(crate) struct Watches<'a> {
     pub(crate) client: kube::Client,
     /// The only namespace that is followed, or `None` for all.
@@ -36,8 +49,37 @@ pub(crate) struct Watches<'a> {
 }
 
 impl Watches<'_> {
+    /// Spawns a watch for each kind that the operator needs. This consumes the guards, so that only
+    /// the watches keep their channels open.
+    pub(crate) fn start_all(mut self, operator: &Operator) {
+        self.start(self.api::<AutomatedRollbackPolicy>());
+        self.start(self.api::<ScaledObject>());
+        self.start(self.api::<WatchedRelease>());
+        self.start(self.api::<Rollback>());
+        self.start(self.api::<ReleaseTarget>());
+
+        for kind in &operator.settings.kinds {
+            match kind {
+                WorkloadKind::Deployment => self.start(self.api::<WatchedWorkload<Deployment>>()),
+                WorkloadKind::StatefulSet => self.start(self.api::<WatchedWorkload<StatefulSet>>()),
+                WorkloadKind::CronJob => self.start(self.api::<WatchedWorkload<CronJob>>()),
+                // `--kinds` refuses it.
+                WorkloadKind::DaemonSet => {}
+            }
+        }
+
+        if operator.analysis.is_some() {
+            // Only the AnalysisRuns that Belay has created have this label.
+            let label = activation_label(&operator.settings.prefix);
+            self.start_with_selector(self.api::<AnalysisRun>(), Some(label));
+        }
+        if operator.image_checker.config.check_platforms {
+            self.start(Api::<Node>::all(self.client.clone()));
+        }
+    }
+
     /// Returns the API of a kind in the namespaces that are followed.
-    pub(crate) fn api<K: CachedKind<Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+    fn api<K: CachedKind<Scope = NamespaceResourceScope>>(&self) -> Api<K> {
         match &self.namespace {
             Some(namespace) => Api::namespaced(self.client.clone(), namespace),
             None => Api::all(self.client.clone()),
@@ -45,7 +87,7 @@ impl Watches<'_> {
     }
 
     /// Spawns a watch of all objects of a kind.
-    pub(crate) fn start<K: CachedKind + Clone + DeserializeOwned + Debug + Send + 'static>(
+    fn start<K: CachedKind + Clone + DeserializeOwned + Debug + Send + 'static>(
         &mut self,
         api: Api<K>,
     ) {
@@ -53,9 +95,7 @@ impl Watches<'_> {
     }
 
     /// Spawns a watch of the objects that match a label selector, or of all for `None`.
-    pub(crate) fn start_with_selector<
-        K: CachedKind + Clone + DeserializeOwned + Debug + Send + 'static,
-    >(
+    fn start_with_selector<K: CachedKind + Clone + DeserializeOwned + Debug + Send + 'static>(
         &mut self,
         api: Api<K>,
         label_selector: Option<String>,

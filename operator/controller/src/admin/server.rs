@@ -64,11 +64,12 @@ pub(super) async fn serve<H: Handler>(
     let handler = Arc::new(handler);
     let mut stop = pin!(stop);
     let mut connections = JoinSet::new();
-    let mut open = VecDeque::<AbortHandle>::new();
+    let mut oldest_first = VecDeque::<AbortHandle>::new();
 
     loop {
         let accepted = tokio::select! {
             () = &mut stop => return,
+            // Frees the task of a connection that has ended.
             Some(_) = connections.join_next() => continue,
             accepted = listener.accept() => accepted,
         };
@@ -76,21 +77,23 @@ pub(super) async fn serve<H: Handler>(
             Ok((stream, _)) => stream,
             Err(error) => {
                 tracing::debug!(%error, "accept a connection");
-                if timeout(ACCEPT_RETRY_DELAY, &mut stop).await.is_ok() {
+                // Wait before the next attempt, but do not delay the shutdown.
+                let has_stopped = timeout(ACCEPT_RETRY_DELAY, &mut stop).await.is_ok();
+                if has_stopped {
                     return;
                 }
                 continue;
             }
         };
 
-        open.retain(|connection| !connection.is_finished());
-        while open.len() >= limits.max_connections.max(1) {
-            if let Some(oldest) = open.pop_front() {
+        oldest_first.retain(|connection| !connection.is_finished());
+        while oldest_first.len() >= limits.max_connections.max(1) {
+            if let Some(oldest) = oldest_first.pop_front() {
                 oldest.abort();
             }
         }
         let connection = serve_connection(stream, Arc::clone(&handler), limits);
-        open.push_back(connections.spawn(connection));
+        oldest_first.push_back(connections.spawn(connection));
     }
 }
 

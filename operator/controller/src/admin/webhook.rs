@@ -29,8 +29,9 @@ const REGISTRY_PATH: &str = "/registry/";
 /// What to poll now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Hint {
+    /// The releases of one GitHub repository.
     Github(RepoSlug),
-    /// One image repository, or all.
+    /// The tags of one image repository, or of all for `None`.
     Registry(Option<Repository>),
 }
 
@@ -78,14 +79,14 @@ impl<F: Fn(Hint) + Send + Sync + 'static> Handler for WebhookReceiver<F> {
             _ => return response::not_found(),
         }
 
-        let is_delivery = request.headers().contains_key("x-github-delivery");
+        let claims_to_be_github = request.headers().contains_key("x-github-delivery");
         match self.receive(request).await {
             // The response does not reveal whether the repository is followed.
             Ok(()) => response::text(StatusCode::ACCEPTED, "accepted"),
             Err(Rejection { status, message }) => {
                 // Strangers may use this port, so only a request that claims to be from GitHub is
                 // worth a warning.
-                if is_delivery {
+                if claims_to_be_github {
                     tracing::warn!(why = message, "a webhook delivery was refused");
                 }
                 response::text(status, message)
@@ -182,9 +183,12 @@ fn strip_secret<'p>(path: &'p str, secret: &str) -> Option<&'p str> {
     let (guess, rest) = path.split_at_checked(secret.len())?;
 
     // Compare signatures instead of the texts, so that the time taken does not reveal how much of a
-    // guess is right.
-    let guess = hmac::sign(&hmac_key(guess), REGISTRY_PATH.as_bytes());
-    hmac::verify(&hmac_key(secret), REGISTRY_PATH.as_bytes(), guess.as_ref()).ok()?;
+    // guess is right. The two texts serve as the keys, so it does not matter what is signed.
+    let message = REGISTRY_PATH.as_bytes();
+    let signed_with_guess = hmac::sign(&hmac_key(guess), message);
+    if hmac::verify(&hmac_key(secret), message, signed_with_guess.as_ref()).is_err() {
+        return None;
+    }
 
     if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
 }
@@ -217,6 +221,8 @@ fn parse_image_repository(
 /// would loop forever. A body in an unknown format is treated as a push.
 fn moves_no_tag(body: &[u8]) -> bool {
     let Ok(delivery) = serde_json::from_slice::<RegistryDelivery>(body) else { return false };
+
+    // Harbor has two formats of webhook, which name a pull differently.
     if matches!(delivery.kind.as_deref(), Some("PULL_ARTIFACT" | "harbor.artifact.pulled")) {
         return true;
     }
@@ -251,6 +257,7 @@ struct Artifact {
 
 impl RegistryEvent {
     fn moves_no_tag(&self) -> bool {
+        // An upload without a tag, such as a layer, changes nothing that a poll could see.
         let is_untagged = self.target.digest.is_some() && self.target.tag.is_none();
         self.action == "pull" || is_untagged
     }

@@ -168,6 +168,7 @@ pub(super) fn interval(text: &str) -> Parsed<Duration> {
 /// Normalizes a registry host as image references do: `docker.io` for Docker Hub.
 pub(super) fn normalize_registry_host(text: &str) -> Option<String> {
     let text = text.to_ascii_lowercase();
+    // Let the parser of images normalize the host, by giving it an image with a made-up path.
     let image = Image::parse(&format!("{text}/a/b")).ok()?;
 
     // A name without a dot or a port parses as a path on Docker Hub, not as a host.
@@ -179,11 +180,11 @@ pub(super) fn normalize_registry_host(text: &str) -> Option<String> {
 
 /// Parses `HOST=HOST[/PATH]`.
 pub(super) fn mirror(text: &str) -> Parsed<RegistryMirror> {
-    match split_mirror(text) {
-        Some((registry, mirror)) if registry == mirror => {
+    match parse_mirror(text) {
+        Some(rule) if rule.registry == rule.mirror => {
             Err(InvalidValue::new("a registry cannot be its own mirror"))
         }
-        Some((registry, mirror)) => Ok(RegistryMirror { registry, mirror }),
+        Some(rule) => Ok(rule),
         None => Err(InvalidValue::new(
             "expected HOST[:PORT]=HOST[:PORT][/PATH], the registry as images name it and its \
              mirror",
@@ -191,15 +192,16 @@ pub(super) fn mirror(text: &str) -> Parsed<RegistryMirror> {
     }
 }
 
-/// Returns the registry and its mirror, both with normalized hosts.
-fn split_mirror(text: &str) -> Option<(String, String)> {
+fn parse_mirror(text: &str) -> Option<RegistryMirror> {
     let (registry, mirror) = text.split_once('=')?;
     let (host, path) = mirror.split_at(mirror.find('/').unwrap_or(mirror.len()));
     let mirror = normalize_registry_host(host)? + path;
 
     // The path is valid if an image can be named below it.
-    Image::parse(&format!("{mirror}/a")).ok()?;
-    Some((normalize_registry_host(registry)?, mirror))
+    if Image::parse(&format!("{mirror}/a")).is_err() {
+        return None;
+    }
+    Some(RegistryMirror { registry: normalize_registry_host(registry)?, mirror })
 }
 
 pub(super) fn log_filter(text: &str) -> Parsed<String> {

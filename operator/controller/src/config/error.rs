@@ -16,7 +16,10 @@ pub enum ConfigError {
     ProxyUrl,
 
     #[error("read --proxy-credentials-file: {0}")]
-    ProxyLogin(String),
+    UnreadableProxyLogin(std::io::Error),
+
+    #[error("read --proxy-credentials-file: expected USER:PASSWORD")]
+    MalformedProxyLogin,
 
     #[error(
         "--proxy: only named registries are asked through a proxy; name them with \

@@ -100,9 +100,11 @@ fn check_admin_bind(run: &Run) -> Result<(), ConfigError> {
 fn engine_settings(run: &Run) -> Settings {
     Settings {
         prefix: run.annotation_prefix.clone(),
+        // An installation is known by its Lease, as `NAMESPACE/NAME`.
         instance: format!("{}/{}", run.namespace, run.lease_name),
         field_manager: run.field_manager.clone(),
         migrate_from: run.migrate_from_field_manager.clone(),
+        // No option turns this off. In a cluster without KEDA, the operator finds no ScaledObjects.
         scaled_objects: true,
         pause_marks: run.migrate_pause_mark.clone(),
         timings: timings(run),

@@ -61,13 +61,14 @@ fn parse_option<'s, Value: FromStr<Err: Display>>(
     text: &str,
     subscriptions: &'s mut Subscriptions,
 ) -> Result<(&'s mut Subscription, Value), ConfigError> {
-    let (name, value) = text.split_once('=').unwrap_or_default();
-    let problem = match subscriptions.get_mut(name) {
-        Some(subscription) if !value.is_empty() => match value.parse::<Value>() {
-            Ok(value) => return Ok((subscription, value)),
-            Err(error) => error.to_string(),
-        },
-        _ => "expected NAME=VALUE, where NAME is the last part of a --notify-dir".to_owned(),
-    };
-    Err(ConfigError::Subscription { option, text: text.to_owned(), problem })
+    let invalid = |problem| ConfigError::Subscription { option, text: text.to_owned(), problem };
+
+    if let Some((name, value)) = text.split_once('=')
+        && !value.is_empty()
+        && let Some(subscription) = subscriptions.get_mut(name)
+    {
+        let value = value.parse::<Value>().map_err(|error| invalid(error.to_string()))?;
+        return Ok((subscription, value));
+    }
+    Err(invalid("expected NAME=VALUE, where NAME is the last part of a --notify-dir".to_owned()))
 }

@@ -17,10 +17,7 @@ pub(super) fn build_proxy(run: &Run) -> Result<Option<Proxy>, ConfigError> {
     let Some(file) = &run.proxy_credentials_file else {
         return Ok(Some(Proxy::new(&url, &run.no_proxy, None)));
     };
-    let text = credential_file::read_blocking(file)
-        .map_err(|error| ConfigError::ProxyLogin(error.to_string()))?;
-    let Some(login) = text.split_once(':') else {
-        return Err(ConfigError::ProxyLogin("expected USER:PASSWORD".to_owned()));
-    };
+    let text = credential_file::read_blocking(file).map_err(ConfigError::UnreadableProxyLogin)?;
+    let login = text.split_once(':').ok_or(ConfigError::MalformedProxyLogin)?;
     Ok(Some(Proxy::new(&url, &run.no_proxy, Some(login))))
 }

@@ -96,8 +96,9 @@ fn mirrors_by_registry(run: &Run) -> Result<BTreeMap<String, String>, ConfigErro
     Ok(mirrors)
 }
 
-/// Builds the host policy. A registry that the administrator gives credentials for is trusted, so
-/// it may have a private address, as it does behind a private endpoint.
+/// Decides which hosts the registry client may contact. A registry that the administrator gives
+/// credentials for is trusted, so it may have a private address, as it does behind a private
+/// endpoint.
 fn host_policy(run: &Run) -> Result<HostPolicy, ConfigError> {
     let trusted = run.registry_credentials_for.iter().map(|rule| rule.images.registry.as_str());
     let trusted_hosts = trusted.clone().filter_map(|host| host.parse().ok());
@@ -111,7 +112,8 @@ fn host_policy(run: &Run) -> Result<HostPolicy, ConfigError> {
     // A proxy resolves names itself, so Belay cannot check their addresses. It therefore contacts
     // only the hosts that the options name.
     if run.proxy.is_some() {
-        if registries.is_empty() && hosts == HostPolicy::default() {
+        let names_no_host = registries.is_empty() && hosts == HostPolicy::default();
+        if names_no_host {
             return Err(ConfigError::ProxyWithoutHosts);
         }
         hosts = hosts.closed(registries.clone());
@@ -119,6 +121,6 @@ fn host_policy(run: &Run) -> Result<HostPolicy, ConfigError> {
 
     // A host that is allowed only for notifications must not be contacted for a registry. A
     // tenant's registry could name it as its token server, and read the response.
-    let webhooks = run.notify_dir.iter().map(|folder| folder.join("url"));
-    Ok(hosts.without_webhooks(webhooks.collect(), registries))
+    let url_files = run.notify_dir.iter().map(|folder| folder.join("url"));
+    Ok(hosts.without_webhooks(url_files.collect(), registries))
 }

@@ -3,10 +3,10 @@
 //! It parses the annotations, reads the source and selects a version with the same code as the
 //! operator. It checks no image, and knows of no blocks.
 
+mod fake_workload;
 mod print;
 mod read;
 mod selection;
-mod subject;
 
 use anyhow::{Context as _, Result, bail};
 use belay_adapters::{Clock, forge::PollResult};
@@ -18,12 +18,15 @@ use crate::cli;
 
 /// Reads the repository and runs the selection.
 pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanation> {
-    let settings = subject::settings();
-    let workload = subject::build_workload(arguments, &settings);
+    let settings = fake_workload::settings();
+    let workload = fake_workload::build_workload(arguments, &settings);
     let target_settings = match workload.parse_annotations(&settings) {
         ParsedAnnotations::Followed { settings, .. } => *settings,
         ParsedAnnotations::Problems(problems) => {
-            bail!("read the annotations: {}", subject::describe_problems(&problems, &settings))
+            bail!(
+                "read the annotations: {}",
+                fake_workload::describe_problems(&problems, &settings)
+            )
         }
         ParsedAnnotations::NotFollowed => bail!("read the annotations: the repository is missing"),
     };

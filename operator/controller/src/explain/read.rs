@@ -46,6 +46,7 @@ pub(super) async fn releases(
     let repo = &query.repo;
     // The user reads with their own credential, so no rule on private repositories applies.
     let access = RepoAccess { may_be_private: true, is_anonymous };
+    // Present the result as the poller would. There is no next poll, so its time does not matter.
     let last_poll = LastPoll { next_due: result.started_at, result, is_quota_low: false };
     let fact = source_fact(&last_poll, &query, access);
     let answer = match fact {
@@ -104,14 +105,15 @@ pub(super) async fn tags(
 
     let credentials = WorkloadCredentials { pod: Vec::new(), may_use_operator_credentials: true };
     let (outcome, secret_name) = if let Some(tag) = &fixed_tag {
-        let tried = registry.poll_digest(&image.with_tag(tag), credentials).await;
-        let CredentialResult { outcome, secret_name } = tried?;
+        let result = registry.poll_digest(&image.with_tag(tag), credentials).await;
+        let CredentialResult { outcome, secret_name } = result?;
         let to_versions =
             |digest| Versions::from_fixed_tag(tag, Pin { digest, since: clock.now() });
         (outcome.map(|digest| digest.map(to_versions)), secret_name)
     } else {
-        let tried = registry.list_tags(&image, credentials, &[filter]).await;
-        let CredentialResult { outcome, secret_name } = tried?;
+        let result = registry.list_tags(&image, credentials, &[filter]).await;
+        let CredentialResult { outcome, secret_name } = result?;
+        // There is one list for each filter, and only one filter was given.
         (outcome.map(|lists| lists?.pop()), secret_name)
     };
 

@@ -41,6 +41,7 @@ pub(super) fn select_version(
     let is_registry = matches!(settings.repo, Source::Registry(_));
     if is_registry && running.is_none() && settings.range.is_none() {
         settings.range = "*".parse().ok();
+        // This annotation has no effect without a range, and the added range must not give it one.
         settings.prereleases = false;
     }
 

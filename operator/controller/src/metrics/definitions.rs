@@ -36,6 +36,12 @@ impl Definition {
         let stem = self.name.strip_suffix("_total").or_else(|| self.name.strip_suffix("_info"));
         stem.unwrap_or(self.name)
     }
+
+    /// Returns the help with the full stop that the library adds to each metric in its registry.
+    /// It does not add one to the metrics that are sampled.
+    pub(super) fn help_sentence(&self) -> String {
+        format!("{}.", self.help)
+    }
 }
 
 const fn counter(

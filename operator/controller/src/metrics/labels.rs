@@ -1,4 +1,8 @@
-//! Metric labels. Values are `&'static str`, so that a value built at run time does not compile.
+//! Keeps the number of series bounded.
+//!
+//! A counter keeps a series for every label value that it has ever seen. Values are therefore
+//! `&'static str`, so that one built at run time does not compile. Namespaces are the exception,
+//! and their number is limited.
 
 use std::{
     collections::BTreeSet,

@@ -208,7 +208,7 @@ impl Metrics {
     pub const CONTENT_TYPE: &'static str = prometheus_text::CONTENT_TYPE;
 }
 
-/// Whether KEDA was seen to pause or resume.
+/// Whether KEDA was seen to act after Belay paused or resumed a ScaledObject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PauseProof {
     /// The pause took effect.

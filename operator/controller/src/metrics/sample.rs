@@ -17,7 +17,7 @@ use prometheus_client::{
 
 use super::{
     definitions::{self, Definition},
-    targets::{TargetSeries, last_failures},
+    targets::{TargetLabels, TargetSeries, last_failures},
 };
 
 /// The operator's state at one moment.
@@ -26,11 +26,11 @@ pub struct Sample {
     /// Whether this replica may write.
     pub is_leader: bool,
     pub target_count: u64,
-    pub statuses: Vec<Arc<ReleaseTarget>>,
+    pub release_targets: Vec<Arc<ReleaseTarget>>,
     pub rollbacks: Vec<Arc<Rollback>>,
-    /// Pauses that this operator claims.
+    /// How many ScaledObjects this operator has paused.
     pub pauses: u64,
-    /// Claimed pauses that should have ended by now.
+    /// How many pauses, by any Belay operator, should have ended by now.
     pub pauses_overdue: u64,
     pub forge: ForgeSample,
 }
@@ -65,19 +65,27 @@ pub(super) struct SampleCollector(pub(super) Arc<OnceLock<Sampler>>);
 impl Collector for SampleCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let Some(Sampler(sample)) = self.0.get() else { return Ok(()) };
-        let Sample { is_leader, target_count, statuses, rollbacks, pauses, pauses_overdue, forge } =
-            sample();
+        let Sample {
+            is_leader,
+            target_count,
+            release_targets,
+            rollbacks,
+            pauses,
+            pauses_overdue,
+            forge,
+        } = sample();
 
         let mut series: Vec<_> =
-            statuses.iter().map(Arc::as_ref).filter_map(TargetSeries::from_status).collect();
+            release_targets.iter().map(Arc::as_ref).filter_map(TargetSeries::from_status).collect();
         series.sort_unstable();
         let reverted = series.iter().map(|target| u64::from(target.is_reverted)).sum();
 
         let mut writer = MetricWriter(&mut encoder);
         writer.write_gauge(&definitions::LEADER, is_leader.into())?;
         writer.write_gauge(&definitions::TARGETS, target_count)?;
-        writer
-            .write_family(&definitions::TARGET, series.iter().map(|target| (target.labels(), 1)))?;
+        // The labels carry all the information, so each value is 1.
+        let info = series.iter().map(|target| Series { labels: target.labels(), value: 1 });
+        writer.write_family(&definitions::TARGET, info)?;
         writer.write_stalled(&series)?;
         writer.write_rollback_failures(&rollbacks)?;
         writer.write_gauge(&definitions::REVERTED, reverted)?;
@@ -92,19 +100,25 @@ fn unix_seconds(time: Timestamp) -> u64 {
     u64::try_from(time.as_second()).unwrap_or_default()
 }
 
+/// One series of a gauge with `N` labels.
+struct Series<'l, const N: usize> {
+    labels: [(&'static str, &'l str); N],
+    value: u64,
+}
+
 struct MetricWriter<'e, 'r>(&'e mut DescriptorEncoder<'r>);
 
 impl MetricWriter<'_, '_> {
     fn write_gauge(&mut self, definition: &Definition, value: u64) -> fmt::Result {
         let gauge = ConstGauge::new(value);
-        let help = format!("{}.", definition.help);
+        let help = definition.help_sentence();
         let name = definition.stem();
         gauge.encode(self.0.encode_descriptor(name, &help, None, gauge.metric_type())?)
     }
 
     fn write_counter(&mut self, definition: &Definition, value: u64) -> fmt::Result {
         let counter = ConstCounter::new(value);
-        let help = format!("{}.", definition.help);
+        let help = definition.help_sentence();
         let name = definition.stem();
         counter.encode(self.0.encode_descriptor(name, &help, None, counter.metric_type())?)
     }
@@ -112,12 +126,12 @@ impl MetricWriter<'_, '_> {
     fn write_family<'l, const N: usize>(
         &mut self,
         definition: &Definition,
-        series: impl Iterator<Item = ([(&'static str, &'l str); N], u64)>,
+        series: impl Iterator<Item = Series<'l, N>>,
     ) -> fmt::Result {
-        let help = format!("{}.", definition.help);
+        let help = definition.help_sentence();
         let mut family =
             self.0.encode_descriptor(definition.name, &help, None, MetricType::Gauge)?;
-        for (labels, value) in series {
+        for Series { labels, value } in series {
             ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
         }
         Ok(())
@@ -133,12 +147,14 @@ impl MetricWriter<'_, '_> {
 
         let by_reason = StalledReason::ALL.iter().map(|reason| {
             let matching = counts.iter().filter(|((_, stalled), _)| *stalled == reason.as_str());
-            ([("reason", reason.as_str())], matching.map(|(_, count)| count).sum())
+            let value = matching.map(|(_, count)| count).sum();
+            Series { labels: [("reason", reason.as_str())], value }
         });
         self.write_family(&definitions::STALLED, by_reason)?;
 
-        let by_namespace = counts.iter().map(|(&(namespace, reason), &count)| {
-            ([("namespace", namespace), ("reason", reason)], count)
+        let by_namespace = counts.iter().map(|(&(namespace, reason), &count)| Series {
+            labels: [("namespace", namespace), ("reason", reason)],
+            value: count,
         });
         self.write_family(&definitions::STALLED_BY_NAMESPACE, by_namespace)
     }
@@ -161,10 +177,11 @@ impl MetricWriter<'_, '_> {
     }
 
     fn write_rollback_failures(&mut self, rollbacks: &[Arc<Rollback>]) -> fmt::Result {
-        let series = last_failures(rollbacks).into_iter().map(|((namespace, target), time)| {
+        let series = last_failures(rollbacks).into_iter().map(|(name, time)| {
+            let TargetLabels { namespace, target } = name;
             let labels =
                 [("namespace", namespace), ("workload_namespace", namespace), ("target", target)];
-            (labels, unix_seconds(time))
+            Series { labels, value: unix_seconds(time) }
         });
         self.write_family(&definitions::ROLLBACK_FAILURE, series)
     }

@@ -23,7 +23,9 @@ pub(super) struct TargetSeries<'a> {
     /// The reason of `Stalled`.
     pub(super) stalled: &'a str,
     pub(super) is_reverted: bool,
+    /// The version that waits to be deployed.
     next: &'a str,
+    /// The gate at which `next` waits.
     gate: &'a str,
 }
 
@@ -51,6 +53,7 @@ impl<'a> TargetSeries<'a> {
     pub(super) fn labels(&self) -> [(&'static str, &'a str); 9] {
         [
             ("namespace", self.namespace),
+            // A scrape may overwrite the label `namespace`, so this one repeats it.
             ("workload_namespace", self.namespace),
             ("target", self.target),
             ("version", self.version),
@@ -78,18 +81,27 @@ fn needs_person(candidate: &CandidateStatus) -> bool {
 /// Whether the candidate has passed the gates by which a target's settings select versions, such as
 /// its range.
 fn is_selected(candidate: &CandidateStatus) -> bool {
-    candidate.known_gate().is_none_or(|gate| gate.step() > Some(UpdateStep::Policy))
+    let Some(gate) = candidate.known_gate() else { return true };
+    // The steps are ordered as a version meets them, and `Policy` is the one that selects.
+    gate.step().is_some_and(|step| step > UpdateStep::Policy)
 }
 
-/// When a Rollback last failed, by namespace and target. The time comes from the stored object, so
-/// it stays the same when the operator or Prometheus restarts.
-pub(super) fn last_failures(rollbacks: &[Arc<Rollback>]) -> BTreeMap<(&str, &str), Timestamp> {
+/// The labels that identify a target.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct TargetLabels<'a> {
+    pub(super) namespace: &'a str,
+    pub(super) target: &'a str,
+}
+
+/// Returns when a Rollback of each target last failed. The time comes from the stored object, so it
+/// stays the same when the operator or Prometheus restarts.
+pub(super) fn last_failures(rollbacks: &[Arc<Rollback>]) -> BTreeMap<TargetLabels<'_>, Timestamp> {
     let mut failures = BTreeMap::new();
     for rollback in rollbacks {
         let Some(time) = failure_time(rollback) else { continue };
         let namespace = rollback.metadata.namespace.as_deref().unwrap_or_default();
         let target = rollback.spec.to_release_ref.target.as_str();
-        let last = failures.entry((namespace, target)).or_insert(time);
+        let last = failures.entry(TargetLabels { namespace, target }).or_insert(time);
         *last = time.max(*last);
     }
     failures
@@ -100,7 +112,8 @@ fn failure_time(rollback: &Rollback) -> Option<Timestamp> {
     let result = find(&status.conditions, "Succeeded")?;
     let has_failed = match result.reason.parse().ok()? {
         SucceededReason::DeploymentFailed | SucceededReason::DeadlineExceeded => true,
-        // A person sees the rejection in the terminal.
+        // A person who asks for a Rollback sees its rejection in the terminal. If Belay created it,
+        // nobody does.
         SucceededReason::Rejected => is_system(rollback),
         _ => false,
     };

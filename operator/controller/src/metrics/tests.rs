@@ -84,7 +84,7 @@ fn all_metrics() -> Metrics {
     metrics.set_sampler(|| Sample {
         is_leader: true,
         target_count: 7,
-        statuses: statuses(),
+        release_targets: statuses(),
         rollbacks: vec![
             rollback("system", "Rejected", 3),
             rollback("user", "DeploymentFailed", 2),

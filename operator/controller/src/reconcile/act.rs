@@ -1,23 +1,18 @@
 //! Carries out the step of a plan, and stores what the next reconcile must know about its result.
 //!
-//! A refused write is not simply tried again. The next plan learns why it was refused, so that it
-//! can report the cause or choose another step.
+//! A write that fails is tried again after a delay. If it was refused, `refusal` remembers why, and
+//! the next plan decides what follows.
 
 use std::time::Duration;
 
-use belay_adapters::cluster::{
-    ErrorClass, RequestError, ScaledObject, TemplatesUnknown, WriteResult, WriteScope,
-};
+use belay_adapters::cluster::{ErrorClass, RequestError, WriteResult, WriteScope};
 use belay_api::{
-    AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback,
-    limits::{ITEM_MESSAGE, clip},
-    target::EventReason,
+    AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback, limits::clip, target::EventReason,
 };
 use belay_connect::error_chain;
 use belay_engine::{
-    migration::RefusedJob,
-    observed::{PauseRefused, RefusalCause},
-    plan::{ApplyReason, Intent, PlannedEvent, RecordKind, Step, refuse_saved_status},
+    observed::RefusalCause,
+    plan::{ApplyReason, Intent, PlannedEvent, Step},
     workload::WorkloadObject,
 };
 use tokio::time::Instant;
@@ -25,12 +20,14 @@ use tokio::time::Instant;
 use super::{
     observe::Prefetched,
     outcome::ReconcileOutcome,
+    refusal::refusal_cause,
     steps::{ends_rollback_or_pause, object_name, pause_write, step_name},
 };
 use crate::{key::Key, memory::KeyState, operator::Operator, stores::Snapshot, time::time_between};
 
 /// Retry delay after a conflict, in case no watch event follows.
 const CONFLICT_RETRY_DELAY: Duration = Duration::from_millis(500);
+/// The delay for [`Retry::Fixed`].
 const FIXED_RETRY_DELAY: Duration = Duration::from_secs(15);
 /// How long an update waits if its namespace cannot be read. The namespace may be frozen, so the
 /// update must not start.
@@ -103,7 +100,7 @@ impl Operator {
 
     /// Sends the write of a step, and handles its result.
     async fn write(&self, key: &Key, scope: WriteScope<'_>, step: &Step) -> ReconcileOutcome {
-        let kind = step_name(step);
+        let step_label = step_name(step);
         // The image check does not cover every apply: a Rollback skips it, and anyone may have
         // written the images of a Release. So the registry rules are checked here too.
         if let Step::Apply(intent) = step
@@ -132,7 +129,7 @@ impl Operator {
         };
 
         let result = if matches!(response, WriteResult::Refused(_)) { "refused" } else { "ok" };
-        self.metrics.record_write(kind, result);
+        self.metrics.record_write(step_label, result);
         tracing::info!(object = object_name(step), "carried out");
         self.memory.with(key, KeyState::reset_backoff);
         self.handle_response(key, scope, step, response, old_policy.as_ref())
@@ -153,15 +150,15 @@ impl Operator {
             return Box::pin(self.write(key, scope, &mark_as_refused)).await;
         }
 
-        let kind = step_name(step);
+        let step_label = step_name(step);
         if let Some(cause) = refusal_cause(error)
             && self.remember_refusal(key, scope, step, cause)
         {
-            self.metrics.record_write(kind, error.category());
+            self.metrics.record_write(step_label, error.category());
             tracing::warn!(error = error_chain(error), "write");
             return ReconcileOutcome::Refused;
         }
-        self.retry_write(key, kind, error, retry_policy(scope, step))
+        self.retry_write(key, step_label, error, retry_policy(scope, step))
     }
 
     /// Puts the response to a write into the stores, and queues the key again. After a successful
@@ -198,9 +195,9 @@ impl Operator {
             }
             WriteResult::Annotated(workload) => self.store_workload(key, &workload),
             WriteResult::Paused(object) => {
-                let why = self.why_ineffective(step, &object);
+                let why_ineffective = self.why_ineffective(step, &object);
                 self.stores.put(*object);
-                if let Some(message) = why {
+                if let Some(message) = why_ineffective {
                     let cause = RefusalCause::Denied { message: message.to_owned() };
                     return self.handle_refusal(key, scope, step, cause);
                 }
@@ -211,14 +208,15 @@ impl Operator {
             }
             WriteResult::Deleted if matches!(step, Step::DeletePod { .. }) => {
                 let message = format!("deleted the stuck pod {}", object_name(step));
-                let notice = PlannedEvent::new(EventReason::PodDeleted, message);
-                self.record_events(key, scope.workload, vec![notice]);
+                let event = PlannedEvent::new(EventReason::PodDeleted, message);
+                self.record_events(key, scope.workload, vec![event]);
                 // The pod watch queues the key when it sees the deletion. Reconciling before that
                 // would delete the pod again.
                 self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
                 return ReconcileOutcome::Written;
             }
             WriteResult::Deleted => self.remove_from_stores(key, scope, step),
+            // This is reported as a failure to start the analysis.
             WriteResult::Exists if matches!(step, Step::CreateAnalysisRun(_)) => {
                 let message = format!(
                     "the AnalysisRun {} exists, but the operator's watch does not show it",
@@ -248,9 +246,9 @@ impl Operator {
 
         if let Some(unexpected) = unexpected {
             let message = clip(&unexpected, MAX_OWNERSHIP_MESSAGE);
-            let notice = PlannedEvent::new(EventReason::UnexpectedOwnership, message);
+            let event = PlannedEvent::new(EventReason::UnexpectedOwnership, message);
             tracing::error!(surprise = unexpected, "fields that belay owns");
-            self.record_events(key, scope.workload, vec![notice]);
+            self.record_events(key, scope.workload, vec![event]);
         }
     }
 
@@ -276,30 +274,6 @@ impl Operator {
         ReconcileOutcome::Refused
     }
 
-    /// Called when the API server has rejected a status as invalid. If that status was being
-    /// restored from its backup annotation, returns the step that marks the backup as refused.
-    fn step_after_refused_restore(&self, namespace: &str, step: &Step) -> Option<Step> {
-        let prefix = &self.settings.prefix;
-        match step {
-            Step::ReleaseStatus { name, .. } => {
-                let release = self.stores.release(namespace, name)?;
-                // A backup is restored only into an object that has no status.
-                if release.status.is_some() {
-                    return None;
-                }
-                refuse_saved_status(RecordKind::Release, &release.metadata, prefix)
-            }
-            Step::RollbackStatus { name, .. } => {
-                let rollback = self.stores.rollback(namespace, name)?;
-                if rollback.status.is_some() {
-                    return None;
-                }
-                refuse_saved_status(RecordKind::Rollback, &rollback.metadata, prefix)
-            }
-            _ => None,
-        }
-    }
-
     /// Removes a deleted object from the stores.
     fn remove_from_stores(&self, key: &Key, scope: WriteScope<'_>, step: &Step) {
         let namespace = key.namespace();
@@ -313,92 +287,15 @@ impl Operator {
         }
     }
 
-    /// Detects a write of a pause that had no effect, which would otherwise repeat without end.
-    fn why_ineffective(&self, step: &Step, answer: &ScaledObject) -> Option<&'static str> {
-        let write = pause_write(step)?;
-        if answer.metadata.resource_version.as_ref() == Some(&write.precondition.resource_version) {
-            return Some("the write changed nothing");
-        }
-        if !write.is_drop {
-            return None;
-        }
-
-        let claim = self.pause_keys.claim(&answer.metadata)?;
-        let is_restored = match step {
-            Step::RemovePause { .. } => !claim.marks.is_empty(),
-            // Dropping Belay's own pause leaves an earlier operator's marks, which is expected.
-            _ => claim.mode.is_some() || claim.marks.is_empty(),
-        };
-        if is_restored { Some("somebody restores the removed annotations at once") } else { None }
-    }
-
-    /// Remembers why a step was refused and queues the key, if the next plan depends on the cause.
-    /// Returns whether it does.
-    fn remember_refusal(
-        &self,
-        key: &Key,
-        scope: WriteScope<'_>,
-        step: &Step,
-        cause: RefusalCause,
-    ) -> bool {
-        match (step, cause) {
-            (Step::Apply(intent), cause) => {
-                self.memory
-                    .with(key, |state| state.record_refused_apply(intent, cause, self.clock.now()));
-            }
-            (
-                Step::CreateAnalysisRun(_),
-                RefusalCause::Denied { message } | RefusalCause::Failed { message },
-            ) => {
-                let cause = TemplatesUnknown { message, is_not_installed: false };
-                self.record_analysis_error(key, cause);
-            }
-            (
-                Step::WriteJob(write),
-                RefusalCause::Denied { message } | RefusalCause::Failed { message },
-            ) => {
-                let job = write.job().to_owned();
-                let refused = Box::new(RefusedJob { job, message, at: self.clock.now() });
-                self.memory.with(key, |state| state.refused_job = Some(refused));
-            }
-            (_, cause) => {
-                let Some(write) = pause_write(step) else { return false };
-                // Without a workload there is no plan that could use the cause.
-                if scope.workload.is_none() {
-                    return false;
-                }
-                let refused = PauseRefused {
-                    scaled_object: write.scaled_object.to_owned(),
-                    is_drop: write.is_drop,
-                    // `record_refused_pause` sets the count.
-                    times: 0,
-                    at: self.clock.now(),
-                    cause,
-                };
-                self.memory.with(key, |state| state.record_refused_pause(refused));
-            }
-        }
-
-        self.queue.enqueue(key);
-        true
-    }
-
-    /// Returns a refusal if the administrator's rules do not allow one of the intent's images.
-    pub(super) fn refusal_of_forbidden_image(&self, intent: &Intent) -> Option<RefusalCause> {
-        let image = intent.images.iter().find(|intended| !self.allow.may_run(&intended.image))?;
-        let message = format!("{} is not permitted, or does not exist", image.image);
-        Some(RefusalCause::Denied { message })
-    }
-
     /// Schedules the retry of a failed write by the class of its error.
     pub(super) fn retry_write(
         &self,
         key: &Key,
-        kind: &'static str,
+        step_label: &'static str,
         error: &RequestError,
         retry: Retry,
     ) -> ReconcileOutcome {
-        self.metrics.record_write(kind, error.category());
+        self.metrics.record_write(step_label, error.category());
 
         let wait = match error.class() {
             ErrorClass::Conflict => CONFLICT_RETRY_DELAY,
@@ -422,18 +319,6 @@ impl Operator {
         };
         self.queue.enqueue_after(key, wait);
         ReconcileOutcome::Failed
-    }
-}
-
-/// Returns the refusal that the next plan must know about, or `None` if a plain retry is enough.
-fn refusal_cause(error: &RequestError) -> Option<RefusalCause> {
-    let message = clip(&error_chain(error), ITEM_MESSAGE);
-    match error.class() {
-        ErrorClass::Denied | ErrorClass::Invalid | ErrorClass::Bug => {
-            Some(RefusalCause::Denied { message })
-        }
-        ErrorClass::Transient => Some(RefusalCause::Failed { message }),
-        ErrorClass::Conflict | ErrorClass::Throttled { .. } | ErrorClass::Gone => None,
     }
 }
 

@@ -25,12 +25,12 @@ impl Operator {
         prefetched: &Prefetched,
     ) -> Automation {
         let Some(target) = &snapshot.target else { return Automation::default() };
-        let (policies, runs) = self.stores.policies_and_runs(target);
+        let policies = self.stores.policies_of(target);
 
         let analysis = self.analysis.as_ref().map(|config| {
             let error = self.current_analysis_error(key);
             AnalysisFacts {
-                runs,
+                runs: self.stores.analysis_runs_of(target),
                 instance_id: config.instance_id.clone(),
                 is_not_installed: error.as_ref().is_some_and(|error| error.is_not_installed),
                 unavailable: error.map(|error| (error.message, error.retry_at)),
@@ -62,6 +62,7 @@ impl Operator {
         error.flatten()
     }
 
+    /// Starts to read the objects of a migration in the background.
     pub(super) fn look_up_migration(self: &Arc<Self>, key: &Key, query: &MigrationQuery) {
         self.memory.with(key, |state| state.migration_reads.cancel_others(query));
 
@@ -85,6 +86,7 @@ impl Operator {
         self.look_up(key, |state| &mut state.migration_reads, query.clone(), read);
     }
 
+    /// Starts to list the analysis templates in the background.
     pub(super) fn look_up_templates(self: &Arc<Self>, key: &Key, queries: &[TemplateQuery]) {
         let namespace = key.namespace().to_owned();
         let owned_queries = queries.to_vec();

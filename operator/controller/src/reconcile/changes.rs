@@ -12,7 +12,7 @@ use belay_api::{
     conditions::find,
     gates::Verdict,
     reasons::SucceededReason,
-    target::{Note, ProgressingReason, StalledReason, TargetStatus},
+    target::{StalledReason, TargetStatus},
 };
 use belay_engine::{
     history::{has_ended, last_activation, verdict},
@@ -25,10 +25,8 @@ use super::stalls::stall_events;
 use crate::{
     key::{Key, TargetId},
     memory::UnreportedWrites,
-    metrics::{FinishedRollback, PauseProof},
+    metrics::FinishedRollback,
     operator::Operator,
-    stores::Snapshot,
-    time::time_between,
 };
 
 impl Operator {
@@ -95,14 +93,14 @@ impl Operator {
         let Some(before) = before else { return };
 
         let target = &written.config().target_name;
-        self.notify(key, target, |subject| subject.events_for_release(&before, written));
+        self.notify(key, target, |notified| notified.events_for_release(&before, written));
 
         // A Release that had no status is being restored from a backup, so its verdict is not new.
         if before.status.is_some()
-            && let Some((ordinal, verdict)) = last_verdict(written)
-            && last_verdict(&before) != Some((ordinal, verdict))
+            && let Some(last) = last_verdict(written)
+            && last_verdict(&before) != Some(last)
         {
-            self.metrics.record_verdict(verdict);
+            self.metrics.record_verdict(last.verdict);
         }
     }
 
@@ -115,7 +113,7 @@ impl Operator {
         }
 
         let target = &written.spec.to_release_ref.target;
-        self.notify(key, target, |subject| subject.event_for_rollback(&before, written));
+        self.notify(key, target, |notified| notified.event_for_rollback(&before, written));
         self.count_rollback(key, &before, written);
     }
 
@@ -128,9 +126,9 @@ impl Operator {
         // Do not count a Rollback again when its status is restored from a backup. A restored
         // status has a start time, or an end that is older than the object. A Rollback whose status
         // could not be restored has neither: it ends now, and is counted.
-        let saved = self.settings.prefix.key(AnnotationKey::SavedStatus);
+        let backup_key = self.settings.prefix.key(AnnotationKey::SavedStatus);
         let is_restored = before.status.is_none()
-            && before.annotations().contains_key(&saved)
+            && before.annotations().contains_key(&backup_key)
             && (status.start_time.is_some() || duration.is_none());
         if is_restored {
             return;
@@ -147,31 +145,6 @@ impl Operator {
         });
     }
 
-    /// Counts a KEDA pause as proven if it was in effect when an image was applied. Each pause is
-    /// counted once.
-    pub(super) fn count_proven_pause(
-        &self,
-        key: &Key,
-        snapshot: &Snapshot,
-        notices: &[PlannedEvent],
-    ) {
-        let mut claims = snapshot.claims.iter().filter_map(|facts| facts.claim.as_ref());
-        let Some(own_claim) = claims.find(|claim| claim.instance == self.settings.instance) else {
-            return;
-        };
-
-        let since = own_claim.since;
-        let is_new =
-            self.memory.with(key, |state| state.counted_pause_since.replace(since) != Some(since));
-        let was_paused =
-            notices.iter().all(|notice| notice.reason != Note::RolledUnpaused.as_str());
-        if is_new && was_paused {
-            self.metrics.record_pause_proof(PauseProof::Proven);
-            let duration = time_between(since, self.clock.now());
-            self.metrics.record_pause_proof_duration(duration);
-        }
-    }
-
     /// Returns the policy whose status the step is about to write. It is read before the write,
     /// because afterwards the watch may already have replaced it in the store.
     pub(super) fn policy_before_write(
@@ -180,7 +153,7 @@ impl Operator {
         step: &Step,
     ) -> Option<AutomatedRollbackPolicy> {
         let Step::PolicyStatus { name, .. } = step else { return None };
-        let (policies, _) = self.stores.policies_and_runs(key.target()?);
+        let policies = self.stores.policies_of(key.target()?);
         policies.into_iter().find(|policy| policy.metadata.name.as_ref() == Some(name))
     }
 
@@ -190,8 +163,8 @@ impl Operator {
         before: &AutomatedRollbackPolicy,
         after: &AutomatedRollbackPolicy,
     ) {
-        self.notify(key, &after.spec.target_name, |subject| {
-            subject.event_for_policy(before, after)
+        self.notify(key, &after.spec.target_name, |notified| {
+            notified.event_for_policy(before, after)
         });
     }
 
@@ -206,7 +179,7 @@ impl Operator {
         messages: &StatusMessages,
     ) -> Vec<PlannedEvent> {
         self.count_pause_outcome(old, new);
-        self.notify(key, target, |subject| subject.events_for_target(old, new, messages));
+        self.notify(key, target, |notified| notified.events_for_target(old, new, messages));
 
         let events = stall_events(old, new);
         if events.iter().any(|event| event.reason == StalledReason::TugOfWar.as_str()) {
@@ -235,7 +208,7 @@ impl Operator {
         let rollbacks = self.stores.rollbacks_of(&id);
         let rollbacks: Vec<_> = rollbacks.iter().map(Arc::as_ref).collect();
 
-        let subject = NotifiedTarget {
+        let notified = NotifiedTarget {
             namespace,
             target,
             workload: workload.map(|workload| &workload.facts),
@@ -247,42 +220,24 @@ impl Operator {
             github: notifier.github(),
             now: self.clock.now(),
         };
-        for event in find_events(&subject) {
+        for event in find_events(&notified) {
             notifier.send(&event);
-        }
-    }
-
-    /// Counts the outcome of a KEDA pause when the reason of the condition `Progressing` shows it.
-    fn count_pause_outcome(&self, old: Option<&TargetStatus>, new: &TargetStatus) {
-        match (old.and_then(progressing_reason), progressing_reason(new)) {
-            // This pause was counted when the reason first appeared.
-            (Some(ProgressingReason::CouldNotFreeze), _) => {}
-            (_, Some(ProgressingReason::CouldNotFreeze)) => {
-                self.metrics.record_pause_proof(PauseProof::Unproven);
-            }
-            (Some(ProgressingReason::Resuming), Some(ProgressingReason::Baking)) => {
-                self.metrics.record_pause_proof(PauseProof::Resumed);
-            }
-            _ => {}
-        }
-    }
-
-    /// Counts the pauses and resumes that the new events report as unproven.
-    pub(super) fn count_unproven_pauses(&self, new_events: &[PlannedEvent]) {
-        for notice in new_events {
-            if notice.reason == Note::RolledUnpaused.as_str() {
-                self.metrics.record_pause_proof(PauseProof::Unproven);
-            } else if notice.reason == Note::ResumeUnproven.as_str() {
-                self.metrics.record_pause_proof(PauseProof::ResumeUnproven);
-            }
         }
     }
 }
 
-/// The ordinal and the verdict of the Release's last activation, once it has a verdict.
-fn last_verdict(release: &Release) -> Option<(i64, Verdict)> {
+/// The verdict on one of a Release's activations. A Release that runs again may get the same
+/// verdict, so the activation's ordinal is needed to see that it is a new one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct ActivationVerdict {
+    ordinal: i64,
+    verdict: Verdict,
+}
+
+/// Returns the verdict on the Release's last activation, once it has one.
+fn last_verdict(release: &Release) -> Option<ActivationVerdict> {
     let last = last_activation(release)?;
-    Some((last.ordinal, verdict(last)?))
+    Some(ActivationVerdict { ordinal: last.ordinal, verdict: verdict(last)? })
 }
 
 /// Returns the time from a Rollback's creation to its end. Returns `None` if it ended before the
@@ -291,8 +246,4 @@ fn time_taken(rollback: &Rollback) -> Option<Duration> {
     let created = rollback.metadata.creation_timestamp.as_ref()?.0;
     let ended = rollback.status.as_ref()?.completion_time.as_ref()?.0;
     Duration::try_from(ended.duration_since(created)).ok()
-}
-
-fn progressing_reason(status: &TargetStatus) -> Option<ProgressingReason> {
-    find(&status.conditions, "Progressing")?.reason.parse().ok()
 }

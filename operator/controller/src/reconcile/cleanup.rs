@@ -23,6 +23,7 @@ use crate::{
 
 /// Retry delay after a failed read, or while the stores lag behind the API server.
 const RETRY_DELAY: Duration = Duration::from_secs(15);
+/// The page size of the list that confirms that a key has no workload.
 const PAGE_SIZE: u32 = 100;
 
 impl Operator {
@@ -33,6 +34,8 @@ impl Operator {
         snapshot: &Snapshot,
         prefetched: &Prefetched,
     ) -> Option<Step> {
+        // This is set only if a former ReleaseTarget names a workload that still exists. The
+        // stores may lag, so leave alone the ReleaseTarget that the workload has now.
         if let Some(live) = &prefetched.live_workload {
             let current = if live.is_followed { live.target.as_ref() } else { None };
             let current = current.map(TargetName::as_str);
@@ -60,6 +63,8 @@ impl Operator {
             .find_map(|claim| end_unfollowed_claim(claim, &self.settings, self.clock.now()))
     }
 
+    /// Asks the engine what to do with a ReleaseTarget that its workload has left. It is usually
+    /// deleted, unless the workload has lost its annotations by accident.
     fn unfollow_step(&self, release_target: &ReleaseTarget, live: &Workload) -> Option<Step> {
         let name = release_target.metadata.name.as_deref()?;
         let releases = self.stores.releases_of(&live.id.sibling(name));
@@ -82,8 +87,11 @@ impl Operator {
     /// gone, in which case the garbage collector deletes the ReleaseTarget.
     pub(super) async fn read_workload(&self, id: &WorkloadId) -> Option<Workload> {
         // The operator has no permission for other kinds.
-        let kind = *self.settings.kinds.get(&id.kind)?;
-        match self.reader.read_workload(kind, &id.namespace, &id.name).await {
+        if !self.settings.kinds.contains(&id.kind) {
+            return None;
+        }
+
+        match self.reader.read_workload(id.kind, &id.namespace, &id.name).await {
             Ok(None) => None,
             Ok(Some(object)) => {
                 let workload = Workload::from_object(&object, &self.settings.prefix);
@@ -97,7 +105,8 @@ impl Operator {
         }
     }
 
-    /// Asks the API server whether the key really has no workload, because the stores may lag.
+    /// Asks the API server whether the key really has no workload, because the stores may lag. If
+    /// it has one, or the read fails, returns the outcome with which the reconcile must end.
     pub(super) async fn confirm_no_workload(&self, key: &Key) -> Result<(), ReconcileOutcome> {
         let outcome = match self.has_workload(key).await {
             Ok(false) => return Ok(()),

@@ -12,9 +12,11 @@ mod cleanup;
 mod dry_run;
 pub(crate) mod observe;
 mod outcome;
+mod pause_metrics;
 mod pipeline;
 mod planning;
 mod refresh;
+mod refusal;
 mod report;
 mod scaler;
 mod schedule;
@@ -42,14 +44,16 @@ impl Operator {
         }
 
         let started = Instant::now();
+        // Until the first list of all Releases has ended, only targets that are urgent or have an
+        // update are reconciled. The module `warmup` explains how.
         let is_warming_up = self.stores.requeue_when_listed(&key);
         if is_warming_up && !self.warm_up(&key).await {
             return;
         }
 
         let outcome = self.run_stages(&key, is_warming_up).instrument(span::open(&key)).await;
-        if is_warming_up && matches!(outcome, ReconcileOutcome::Written | ReconcileOutcome::Refused)
-        {
+        let was_answered = matches!(outcome, ReconcileOutcome::Written | ReconcileOutcome::Refused);
+        if is_warming_up && was_answered {
             self.memory.if_present(&key, |state| state.continues_warm_up = true);
         }
 
@@ -90,6 +94,7 @@ impl Operator {
 
         // Nothing else was written, so there is room for a step that is not urgent.
         match idle_step {
+            // The key is queued again when its turn comes.
             Some(Step::SaveStatus { .. }) if !self.backup_turns.request_turn(key) => {
                 ReconcileOutcome::Nothing
             }

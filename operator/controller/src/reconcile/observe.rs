@@ -5,6 +5,7 @@ use std::mem::take;
 use belay_adapters::cluster::PodWatch;
 use belay_api::{AnnotationPrefix, ReleaseTarget, TargetName, annotations::AnnotationKey};
 use belay_engine::{
+    Timestamp,
     analysis::Templates,
     observed::{
         Fact, Limitations, Neighbours, Observed, PipelineFacts, Registries, SourceAnswer,
@@ -22,11 +23,13 @@ use crate::{
 
 /// The input of a plan.
 pub(crate) enum Observation {
+    /// A target whose workload Belay updates.
     Workload {
         observed: Box<Observed>,
         /// Whether the source has not given its first answer yet.
         is_source_pending: bool,
     },
+    /// A target that has no workload, because a pipeline deploys it.
     Pipeline(TargetName, Box<PipelineFacts>),
     /// There is nothing to plan, though there may be something to clean up.
     Nothing,
@@ -43,6 +46,15 @@ pub(crate) struct Prefetched {
     pub(super) templates: Option<Templates>,
 }
 
+/// What a poller has for one target.
+struct SourceFacts {
+    /// The answer, or `None` until the first one has arrived.
+    answer: Option<Fact<SourceAnswer>>,
+    /// When the source last gave a complete list.
+    read_at: Option<Timestamp>,
+}
+
+/// Converts a ReleaseTarget into the form that the engine reads.
 pub(super) fn target_record(target: &ReleaseTarget, prefix: &AnnotationPrefix) -> TargetRecord {
     let key = prefix.key(AnnotationKey::Sightings);
     let sightings =
@@ -69,19 +81,25 @@ impl Operator {
 
         // A pipeline's target with only one Release does not need the namespace's release limit,
         // because that Release is never deleted.
-        let has_releases =
+        let has_several_releases =
             snapshot.target.as_ref().is_some_and(|id| self.stores.release_count(id) > 1);
         match self.namespaces.cached(key.namespace()) {
             Some(cached) => prefetched.namespace = cached,
-            None if !is_warming_up && (has_releases || snapshot.workload.is_some()) => {
+            None if !is_warming_up && (has_several_releases || snapshot.workload.is_some()) => {
                 prefetched.namespace = self.namespaces.read(key.namespace()).await;
             }
+            // During the warm-up the limit is replaced below, and `act` checks for a freeze before
+            // each update anyway.
             None => {}
         }
         if is_warming_up {
-            prefetched.namespace.release_limit = warmup::release_limit();
+            // No Release may be deleted yet, because the list that is still running could put it
+            // back into the store.
+            prefetched.namespace.release_limit = warmup::limit_that_keeps_all_releases();
         }
 
+        // If the status was written by another installation of Belay, the plan must know whether
+        // that one still runs.
         let instance = snapshot.stored_status().and_then(|status| status.instance.as_ref());
         if snapshot.workload.is_some()
             && let Some(other) = instance
@@ -102,14 +120,15 @@ impl Operator {
         prefetched: &Prefetched,
         request: &SourceRequest,
     ) -> Observation {
-        if let Some(workload) = &snapshot.workload.clone() {
+        if let Some(workload) = snapshot.workload.clone() {
             let neighbours = self.observe_neighbours(snapshot, prefetched);
-            let source = self.source_answer(request);
-            let is_source_pending = source.is_none();
-            let observed = Observed {
-                source_read: self.source_read_at(request),
-                ..self.observe_workload(key, snapshot, workload, prefetched, neighbours, source)
+            let source = SourceFacts {
+                answer: self.source_answer(request),
+                read_at: self.source_read_at(request),
             };
+            let is_source_pending = source.answer.is_none();
+            let observed =
+                self.observe_workload(key, snapshot, &workload, prefetched, neighbours, source);
             return Observation::Workload { observed: Box::new(observed), is_source_pending };
         }
 
@@ -132,10 +151,10 @@ impl Operator {
         workload: &Workload,
         prefetched: &Prefetched,
         neighbours: Neighbours,
-        source: Option<Fact<SourceAnswer>>,
+        source: SourceFacts,
     ) -> Observed {
         let now = self.clock.now();
-        let source = source.unwrap_or_else(|| Fact::Unknown {
+        let source_answer = source.answer.unwrap_or_else(|| Fact::Unknown {
             reason: "the repository has not answered yet".to_owned(),
             read: now,
         });
@@ -155,8 +174,8 @@ impl Operator {
                 target: Fact::known(target, now),
                 releases: Fact::known(releases, now),
                 rollbacks: Fact::known(rollbacks, now),
-                source,
-                source_read: None,
+                source: source_answer,
+                source_read: source.read_at,
                 images: state.image_checks.answers().iter().cloned().collect(),
                 heads: state.digest_checks.answers().iter().cloned().collect(),
                 pods: match watch {
@@ -214,9 +233,9 @@ impl Operator {
         }
 
         let statuses = snapshot.releases.iter().filter_map(|release| release.status.as_ref());
-        let images = statuses.flat_map(|status| &status.images).map(|image| &image.asked);
+        let applied_images = statuses.flat_map(|status| &status.images).map(|image| &image.asked);
         let mut refused: Vec<String> =
-            images.filter(|image| !self.allow.may_run(image)).cloned().collect();
+            applied_images.filter(|image| !self.allow.may_run(image)).cloned().collect();
         refused.sort();
         refused.dedup();
         Registries::Listed { refused }

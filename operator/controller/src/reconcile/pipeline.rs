@@ -1,4 +1,7 @@
 //! The facts and the driver calls of a target that a pipeline deploys.
+//!
+//! Belay cannot apply an image to such a target. To roll it back, it calls a *driver*, which asks
+//! GitHub or Argo CD to deploy an earlier Release.
 
 use std::sync::Arc;
 
@@ -62,7 +65,7 @@ impl Operator {
 
         let call = if request.is_probe() { DriverCall::Probe } else { DriverCall::Deploy };
         let namespace = key.namespace().to_owned();
-        let read = move |operator: Arc<Self>, _| async move {
+        let send = move |operator: Arc<Self>, _| async move {
             let may_deploy = |repo: &str| {
                 let allowed = operator.allow.deployable_repos(&namespace, [repo].into_iter());
                 allowed.is_some_and(|repos| !repos.is_empty())
@@ -82,6 +85,6 @@ impl Operator {
             };
             Some((request, answer, operator.clock.now()))
         };
-        self.look_up(key, |state| &mut state.driver_calls, call, read);
+        self.look_up(key, |state| &mut state.driver_calls, call, send);
     }
 }

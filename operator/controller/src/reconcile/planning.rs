@@ -16,8 +16,9 @@ use super::{
 };
 use crate::{key::Key, operator::Operator, stores::Snapshot};
 
-/// How many workloads may be adopted at a time. Each needs a pod watch, which takes two connections
-/// and about 110 KiB.
+/// How many workloads may be adopted at a time. To adopt a workload is to judge its pods before
+/// Belay has ever updated it. Each needs a pod watch, which takes two connections and about
+/// 110 KiB. The others try again after `ADOPTION_RETRY_DELAY`.
 const MAX_ADOPTIONS: usize = 400;
 /// How many unhealthy workloads may have a pod watch after their verdict. The limit keeps an outage
 /// of the whole cluster from exhausting the operator's memory or stopping adoptions. The others try
@@ -40,6 +41,7 @@ impl Operator {
         key: &Key,
         prefetched: &Prefetched,
     ) -> Result<Planned, ReconcileOutcome> {
+        // Plan one target at a time, so that two never take the same rollout slot.
         let _planning = self.planning_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let mut snapshot = self.stores.snapshot(key);
         self.stores.wake_peers_if_changed(&snapshot, &self.settings);

@@ -32,6 +32,7 @@ use crate::{
     time::time_between,
 };
 
+/// The delay after the facts could not be read again.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// What is read again before a step, besides the pods that the plan has seen.
@@ -94,6 +95,20 @@ fn release_in<'s>(snapshot: &'s Snapshot, name: &str) -> Option<&'s Arc<Release>
     snapshot.releases.iter().find(|release| history::name(release) == name)
 }
 
+/// Whether the plan saw the same facts that the API server has now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Freshness {
+    Current,
+    Stale,
+}
+
+impl Freshness {
+    /// Combines the results of two reads. The plan is stale if either of them is.
+    fn and(self, other: Self) -> Self {
+        if self == Self::Stale { self } else { other }
+    }
+}
+
 /// Why the facts behind a step could not be confirmed.
 #[derive(Debug, thiserror::Error)]
 enum RefreshError {
@@ -118,8 +133,8 @@ impl Operator {
 
         // The future is boxed, so that the many reconciles without such a step stay small.
         let refreshed = Box::pin(self.refresh(key, snapshot, observed, &reads)).await;
-        let was_stale = refreshed.map_err(|error| self.postpone(key, &error))?;
-        if !was_stale {
+        let freshness = refreshed.map_err(|error| self.postpone(key, &error))?;
+        if freshness == Freshness::Current {
             return Ok(first);
         }
 
@@ -133,6 +148,7 @@ impl Operator {
         Ok(second)
     }
 
+    /// Ends a reconcile whose facts could not be confirmed, and queues the key for another attempt.
     fn postpone(&self, key: &Key, error: &RefreshError) -> ReconcileOutcome {
         tracing::warn!(error = error_chain(error), "confirm the next step; it is tried again");
 
@@ -146,27 +162,27 @@ impl Operator {
         ReconcileOutcome::Failed
     }
 
-    /// Reads the facts into the caches. Returns whether the plan saw other facts.
+    /// Reads the facts again, and puts them into the caches.
     async fn refresh(
         &self,
         key: &Key,
         snapshot: &Snapshot,
         observed: &Observed,
         reads: &RequiredReads<'_>,
-    ) -> Result<bool, RefreshError> {
-        let Some(workload) = &snapshot.workload else { return Ok(false) };
+    ) -> Result<Freshness, RefreshError> {
+        let Some(workload) = &snapshot.workload else { return Ok(Freshness::Current) };
 
-        let mut was_stale = self.refresh_pods(key, workload, observed).await?;
+        let mut freshness = self.refresh_pods(key, workload, observed).await?;
         if reads.includes_workload {
-            was_stale |= self.refresh_workload(key, workload).await?;
+            freshness = freshness.and(self.refresh_workload(key, workload).await?);
         }
         if let Some(release) = reads.release.and_then(|name| release_in(snapshot, name)) {
-            was_stale |= self.refresh_release(key.namespace(), release).await?;
+            freshness = freshness.and(self.refresh_release(key.namespace(), release).await?);
         }
         if reads.includes_rollbacks {
-            was_stale |= self.refresh_rollbacks(snapshot).await?;
+            freshness = freshness.and(self.refresh_rollbacks(snapshot).await?);
         }
-        Ok(was_stale)
+        Ok(freshness)
     }
 
     async fn refresh_pods(
@@ -174,8 +190,11 @@ impl Operator {
         key: &Key,
         workload: &Workload,
         observed: &Observed,
-    ) -> Result<bool, RequestError> {
-        let Some(cached) = observed.pods.value() else { return Ok(false) };
+    ) -> Result<Freshness, RequestError> {
+        // A plan that has seen no pods does not rest on them.
+        let Some(cached) = observed.pods.value() else { return Ok(Freshness::Current) };
+
+        // The request is awaited outside of the closure, which holds the memory's lock.
         let refresh = self.memory.with(key, |state| {
             let pods = state.watched_pods.as_ref()?;
             Some(pods.watch.refresh(&self.reader, &pods.selector))
@@ -187,16 +206,21 @@ impl Operator {
         let live = self.memory.with(key, |state| {
             state.watched_pods.as_ref().map(|pods| pods.watch.facts(&workload.facts))
         });
-        Ok(live.is_none_or(|live| live.value() != Some(cached)))
+        let is_unchanged = live.is_some_and(|live| live.value() == Some(cached));
+        Ok(if is_unchanged { Freshness::Current } else { Freshness::Stale })
     }
 
-    async fn refresh_workload(&self, key: &Key, cached: &Workload) -> Result<bool, RefreshError> {
+    async fn refresh_workload(
+        &self,
+        key: &Key,
+        cached: &Workload,
+    ) -> Result<Freshness, RefreshError> {
         let id = &cached.id;
         let live = self.reader.read_workload(id.kind, &id.namespace, &id.name).await?;
         let live = live.ok_or_else(|| RefreshError::Gone(id.clone()))?;
 
         if live.metadata.resource_version.as_ref() == Some(&cached.facts.resource_version) {
-            return Ok(false);
+            return Ok(Freshness::Current);
         }
 
         // The watch may have reported a deletion in the meantime.
@@ -204,19 +228,19 @@ impl Operator {
         if stored.is_some_and(|stored| stored.facts.uid == cached.facts.uid) {
             self.stores.put_workload_object(&live);
         }
-        Ok(true)
+        Ok(Freshness::Stale)
     }
 
     async fn refresh_release(
         &self,
         namespace: &str,
         cached: &Release,
-    ) -> Result<bool, RequestError> {
+    ) -> Result<Freshness, RequestError> {
         let name = history::name(cached);
         let live = self.reader.read_release(namespace, name).await?;
         let version = &cached.metadata.resource_version;
         if live.as_ref().is_some_and(|live| live.metadata.resource_version == *version) {
-            return Ok(false);
+            return Ok(Freshness::Current);
         }
 
         // The watch may have reported a deletion, or a new Release of this name, in the meantime.
@@ -227,29 +251,33 @@ impl Operator {
                 None => self.stores.remove::<Release>(namespace, name),
             }
         }
-        Ok(true)
+        Ok(Freshness::Stale)
     }
 
-    async fn refresh_rollbacks(&self, snapshot: &Snapshot) -> Result<bool, RequestError> {
-        let Some(target) = &snapshot.target else { return Ok(false) };
+    async fn refresh_rollbacks(&self, snapshot: &Snapshot) -> Result<Freshness, RequestError> {
+        let Some(target) = &snapshot.target else { return Ok(Freshness::Current) };
         let live = self.reader.list_rollbacks(&target.namespace, &target.name).await?;
 
-        let mut was_stale = false;
+        let mut freshness = Freshness::Current;
+
+        // Remove the Rollbacks that are gone.
         for cached in &snapshot.rollbacks {
             if live.iter().all(|rollback| rollback.metadata.name != cached.metadata.name) {
                 let name = cached.metadata.name.as_deref().unwrap_or_default();
                 self.stores.remove::<Rollback>(&target.namespace, name);
-                was_stale = true;
+                freshness = Freshness::Stale;
             }
         }
+
+        // Store those that are new or have changed.
         for rollback in live {
             let version = &rollback.metadata.resource_version;
             if snapshot.rollbacks.iter().all(|cached| cached.metadata.resource_version != *version)
             {
                 self.stores.put(rollback);
-                was_stale = true;
+                freshness = Freshness::Stale;
             }
         }
-        Ok(was_stale)
+        Ok(freshness)
     }
 }

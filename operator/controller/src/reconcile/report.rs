@@ -21,6 +21,7 @@ use super::{
     observe::Observation,
     outcome::ReconcileOutcome,
     stalls::stall_events,
+    steps::TARGET_WRITE,
 };
 use crate::{key::Key, operator::Operator, stores::Snapshot};
 
@@ -46,7 +47,7 @@ impl Operator {
         }
 
         let scope = write_scope(key, snapshot);
-        self.record_limitation(key, scope.workload);
+        self.report_pod_polling(key, scope.workload);
         let release_target = snapshot.release_target.as_deref();
         let stored = snapshot.stored_status();
         let may_delay_status = self.may_delay_status(key, observation);
@@ -109,19 +110,19 @@ impl Operator {
     }
 
     /// Reports once that the pods are polled because they cannot be watched.
-    fn record_limitation(&self, key: &Key, workload: Option<&WorkloadFacts>) {
+    fn report_pod_polling(&self, key: &Key, workload: Option<&WorkloadFacts>) {
         let limitation = self.memory.with(key, |state| {
             let limitation = state.watched_pods.as_ref()?.watch.limitation()?;
-            if state.is_limitation_recorded {
+            if state.has_reported_pod_polling {
                 return None;
             }
-            state.is_limitation_recorded = true;
+            state.has_reported_pod_polling = true;
             Some(limitation)
         });
 
         if let (Some(message), Some(workload)) = (limitation, workload) {
-            let notice = PlannedEvent::new(EventReason::PodsNotWatched, message);
-            self.events.queue(workload_reference(key.namespace(), workload), vec![notice]);
+            let event = PlannedEvent::new(EventReason::PodsNotWatched, message);
+            self.events.queue(workload_reference(key.namespace(), workload), vec![event]);
         }
     }
 
@@ -132,18 +133,20 @@ impl Operator {
         scope: WriteScope<'_>,
         release_target: Option<&ReleaseTarget>,
         status: &TargetStatus,
-        mut notices: Vec<PlannedEvent>,
+        mut events: Vec<PlannedEvent>,
         messages: &StatusMessages,
     ) -> ReconcileOutcome {
         let old = release_target.and_then(|release_target| release_target.status.as_ref());
         let owner = old.and_then(|old| old.workload.as_ref());
         let workload_uid = scope.workload.map(|workload| &workload.uid);
+        // A workload that was deleted and created again must become the ReleaseTarget's owner. The
+        // write does that, so it is needed even if the status is the same.
         let has_other_owner = owner.is_some_and(|owner| Some(&owner.uid) != workload_uid);
 
         if old == Some(status) && !has_other_owner {
             self.memory.with(key, |state| {
                 state.reset_backoff();
-                state.last_notices = notices;
+                state.last_events = events;
             });
             return ReconcileOutcome::Nothing;
         }
@@ -161,21 +164,21 @@ impl Operator {
 
         match self.writer.write_target(scope, release_target, status).await {
             Ok(written) => {
-                self.metrics.record_write("target", "ok");
-                let differs = written.status.as_ref() != Some(status);
+                self.metrics.record_write(TARGET_WRITE, "ok");
+                let was_altered = written.status.as_ref() != Some(status);
                 self.memory.with(key, |state| {
                     state.reset_backoff();
                     state.altered_status =
-                        if differs { Some(Box::new(status.clone())) } else { None };
+                        if was_altered { Some(Box::new(status.clone())) } else { None };
                 });
 
                 self.stores.put(*written);
                 let stalls = self.report_target_write(key, scope.target, old, status, messages);
-                notices.extend(stalls);
-                self.record_events(key, scope.workload, notices);
+                events.extend(stalls);
+                self.record_events(key, scope.workload, events);
                 ReconcileOutcome::Reported
             }
-            Err(error) => self.retry_write(key, "target", &error, Retry::Backoff),
+            Err(error) => self.retry_write(key, TARGET_WRITE, &error, Retry::Backoff),
         }
     }
 
@@ -184,9 +187,9 @@ impl Operator {
         &self,
         key: &Key,
         workload: Option<&WorkloadFacts>,
-        notices: Vec<PlannedEvent>,
+        events: Vec<PlannedEvent>,
     ) {
-        let new_events = self.memory.with(key, |state| state.replace_notices(notices));
+        let new_events = self.memory.with(key, |state| state.replace_events(events));
         self.count_unproven_pauses(&new_events);
         log_events(&new_events);
 
@@ -195,9 +198,9 @@ impl Operator {
     }
 }
 
-fn log_events(notices: &[PlannedEvent]) {
-    for notice in notices {
-        tracing::info!(reason = notice.reason, note = notice.message, "event");
+fn log_events(events: &[PlannedEvent]) {
+    for event in events {
+        tracing::info!(reason = event.reason, note = event.message, "event");
     }
 }
 

@@ -135,6 +135,7 @@ impl Operator {
         });
     }
 
+    /// Starts to check an image in the background, including its platforms.
     fn look_up_image(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
         let Some(mut check) = build_image_check(snapshot, image) else { return };
         check.platforms = self.stores.platforms(&check.workload.placement);
@@ -151,12 +152,14 @@ impl Operator {
         self.look_up(key, |state| &mut state.image_checks, image.to_owned(), read);
     }
 
+    /// Starts to read only an image's digest in the background. That is never urgent, so each
+    /// registry gets one such request at a time.
     fn look_up_digest(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
         let Some(check) = build_image_check(snapshot, image) else { return };
         self.memory.with(key, |state| self.drop_old_answers(&mut state.digest_checks, image));
 
         let read = move |operator: Arc<Self>, _| async move {
-            let _turn = operator.image_checker.lock_for(&check.image).lock_owned().await;
+            let _turn = operator.image_checker.digest_check_lock(&check.image).lock_owned().await;
             // The future is boxed, so that the many tasks that wait for their turn stay small.
             let answer = Box::pin(operator.image_checker.check(&check, &operator.clock)).await;
             operator.metrics.record_image_check(images::metric_label(&answer));
@@ -165,6 +168,8 @@ impl Operator {
         self.look_up(key, |state| &mut state.digest_checks, image.to_owned(), read);
     }
 
+    /// Drops the answers that are older than `IMAGE_ANSWER_TTL`. The one for the image `renewed`
+    /// stays, because a new answer is about to replace it.
     fn drop_old_answers(&self, lookups: &mut Lookups<String, Fact<ImageAnswer>>, renewed: &str) {
         let now = self.clock.now();
         lookups.retain_answers(|image, answer| {

@@ -31,17 +31,18 @@ pub(crate) enum SourceRequest {
 }
 
 impl Operator {
+    /// Works out what the target's annotations and Releases need from its source.
     pub(crate) fn source_request(&self, key: &Key, snapshot: &Snapshot) -> SourceRequest {
         let Some(workload) = &snapshot.workload else { return SourceRequest::None };
 
         let releases = snapshot.releases.iter().map(|release| &**release);
-        let latest = |repo: &_| self.github_poller.last_poll(repo)?.result.latest_version();
+        let latest_version = |repo: &_| self.github_poller.last_poll(repo)?.result.latest_version();
 
         match SourceQuery::for_workload(
             &workload.facts,
             releases,
             &self.settings,
-            latest,
+            latest_version,
             self.clock.now(),
         ) {
             None => SourceRequest::None,
@@ -81,8 +82,10 @@ impl Operator {
         query: &ReleaseQuery,
         last_poll: &LastPoll,
     ) -> RepoAccess {
-        let present = last_poll.result.identity.iter().map(|identity| &*identity.full_name);
-        let mut names = present.chain([query.repo.as_str()]);
+        // The present name is known only if the last poll has read the repository.
+        let identity = last_poll.result.identity.as_ref().ok();
+        let present_name = identity.map(|identity| &*identity.full_name);
+        let mut names = present_name.into_iter().chain([query.repo.as_str()]);
 
         // The rules limit only private repositories, so ask about a private one.
         let is_private = true;
@@ -148,6 +151,7 @@ fn rewritten_images(snapshot: &Snapshot, workload: &Workload) -> Vec<String> {
 
     let mut applied = Vec::new();
     for image in statuses.flat_map(|status| &status.images) {
+        // `asked` is the image that Belay applied, and `stored` is what the webhook made of it.
         if let Some(stored) = &image.stored
             && containers.iter().any(|container| container.live.image == *stored)
         {

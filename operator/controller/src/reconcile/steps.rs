@@ -2,6 +2,9 @@
 
 use belay_engine::plan::{PauseIntent, Precondition, Step};
 
+/// The label in metrics of a write to a ReleaseTarget.
+pub(super) const TARGET_WRITE: &str = "target";
+
 /// Whether a step ends a Rollback or a pause, which would be wrong if the target had a workload
 /// after all.
 pub(super) fn ends_rollback_or_pause(step: &Step) -> bool {
@@ -55,7 +58,8 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::DeleteRelease { .. } => "delete-release",
         Step::DeleteRollback { .. } => "delete-rollback",
         Step::DeletePod { .. } => "delete-pod",
-        Step::RecordSightings { .. } => "target",
+        // This step writes an annotation of the ReleaseTarget.
+        Step::RecordSightings { .. } => TARGET_WRITE,
         Step::DeleteTarget { .. } => "delete-target",
     }
 }

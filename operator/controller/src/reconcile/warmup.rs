@@ -25,7 +25,9 @@ use crate::{
     stores::WatchedRelease,
 };
 
+/// The timeout for listing the Releases of one target.
 const LIST_TIMEOUT: Duration = Duration::from_secs(20);
+/// The delay after that list has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Why the Releases of a target could not be listed. The message includes the cause.
@@ -73,13 +75,13 @@ impl Operator {
     /// Whether the target has an update and may start it before all Releases are listed. Only as
     /// many targets as may roll out at once do so, because more would only slow the list down.
     fn try_early_start(self: &Arc<Self>, key: &Key) -> bool {
-        let mut early = self.early_starts.lock().unwrap_or_else(PoisonError::into_inner);
-        let has_room = u32::try_from(early.len())
+        let mut early_starts = self.early_starts.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_room = u32::try_from(early_starts.len())
             .is_ok_and(|count| count < self.settings.max_concurrent_rollouts);
-        if has_room && !early.contains(key) && self.has_update(key) {
-            early.insert(key.clone());
+        if has_room && !early_starts.contains(key) && self.has_update(key) {
+            early_starts.insert(key.clone());
         }
-        early.contains(key)
+        early_starts.contains(key)
     }
 
     /// Whether the source probably has an update for the target. This also starts polling the
@@ -118,8 +120,7 @@ impl Operator {
     }
 }
 
-/// A limit that keeps every Release. If one were deleted now, the list that is still running could
-/// put it back into the store.
-pub(super) fn release_limit() -> ReleaseLimit {
+/// Returns a release limit under which the plan deletes nothing, because the limit is unknown.
+pub(super) fn limit_that_keeps_all_releases() -> ReleaseLimit {
     ReleaseLimit::Unknown { reason: "the Releases are still being listed".to_owned() }
 }

@@ -1,5 +1,9 @@
 //! Pause claims, and when each ScaledObject last changed in a way that affects a rollout.
 //!
+//! When Belay pauses a ScaledObject, it adds annotations that say which target has paused it and
+//! until when. These are the *claim*. It lets the operator end a pause even after a crash, or after
+//! the workload is gone.
+//!
 //! For a ScaledObject without a claim, only its version and a fingerprint are kept.
 
 use std::{
@@ -12,7 +16,7 @@ use belay_adapters::cluster::{PauseKeys, ScaledObject};
 use belay_engine::observed::ClaimFacts;
 use tokio::time::Instant;
 
-use super::{multimap::MultiMap, version::replaces};
+use super::{CachedKind, Stores, multimap::MultiMap, version::replaces};
 use crate::key::{NamespacedName, TargetId};
 
 /// Who must renew or end a claim.
@@ -60,8 +64,8 @@ impl Claims {
         let metadata = &object.metadata;
         let before = self.objects.get(&id);
         let is_same_object = before.is_some_and(|before| before.uid == metadata.uid);
-        let known = before.and_then(|before| before.version.as_deref());
-        if is_same_object && !replaces(known, metadata.resource_version.as_deref()) {
+        let known_version = before.and_then(|before| before.version.as_deref());
+        if is_same_object && !replaces(known_version, metadata.resource_version.as_deref()) {
             return ClaimChange::default();
         }
 
@@ -113,7 +117,7 @@ impl Claims {
 
     /// The claim on a ScaledObject, if it names no target.
     pub(super) fn without_target(&self, id: &NamespacedName) -> Option<&Arc<ClaimFacts>> {
-        self.by_object.get(id).filter(|claim| claim.claim.is_none())
+        self.by_object.get(id).filter(|facts| facts.claim.is_none())
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = (ClaimOwner, &Arc<ClaimFacts>)> {
@@ -130,8 +134,9 @@ impl Claims {
     }
 }
 
-fn owner(id: &NamespacedName, claim: &ClaimFacts) -> ClaimOwner {
-    match &claim.claim {
+fn owner(id: &NamespacedName, facts: &ClaimFacts) -> ClaimOwner {
+    // This is `None` if the annotation that names the target is missing or invalid.
+    match &facts.claim {
         Some(claim) => ClaimOwner::Target(id.sibling(&claim.target)),
         None => ClaimOwner::ScaledObject(id.clone()),
     }
@@ -151,4 +156,29 @@ fn fingerprint(object: &ScaledObject, keys: &PauseKeys) -> u64 {
         }
     }
     hasher.finish()
+}
+
+impl CachedKind for ScaledObject {
+    const EFFECT_IF_MISSING: Option<&str> = Some("nothing is paused or resumed");
+
+    fn put(self, stores: &Stores) {
+        let id = NamespacedName::from_metadata(&self.metadata);
+        let mut contents = stores.contents();
+        let change = contents.claims.put(id.clone(), &self, &stores.pause_keys);
+        let keys = contents.keys_of_scaled_object(&id, &change);
+        drop(contents);
+        stores.enqueue_all(&keys);
+    }
+
+    fn remove(stores: &Stores, id: &NamespacedName) {
+        let mut contents = stores.contents();
+        let change = contents.claims.remove(id);
+        let keys = contents.keys_of_scaled_object(id, &change);
+        drop(contents);
+        stores.enqueue_all(&keys);
+    }
+
+    fn names(stores: &Stores) -> Vec<NamespacedName> {
+        stores.contents().claims.names()
+    }
 }

@@ -11,8 +11,9 @@ use belay_engine::{
 use super::{Contents, Snapshot, Stores, workloads::Workload};
 use crate::key::{NamespacedName, TargetId, WorkloadId};
 
-/// How many members stay in the cache. The limit is low because each holds unpacked Releases, and
-/// only groups that are updating are read often.
+/// How many members stay in the cache: two groups of the largest size that is read. The limit is
+/// low because each member holds unpacked Releases, and only groups that are updating are read
+/// often.
 const CACHED_MEMBERS: usize = 2 * (Group::MAX_MEMBERS + 1);
 /// After a change, the other members are queued with this delay times their number. In a large
 /// group, one reconcile then handles many changes.
@@ -23,6 +24,7 @@ const WORDING_DELAY_PER_MEMBER: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 pub(super) struct Groups {
+    /// The summary of each member, which the other members of its group read.
     members: HashMap<WorkloadId, Arc<Peer>>,
     by_name: HashMap<NamespacedName, Arc<Group>>,
     /// The targets of each group's members.
@@ -73,7 +75,8 @@ impl Contents {
             return Peer::new(workload.facts.clone(), None, Vec::new(), std::iter::empty());
         };
 
-        let status = self.targets.get(target).and_then(|stored| stored.status.clone());
+        let status = self.release_targets.get(target).and_then(|stored| stored.status.clone());
+        // Other members also read the Release that should be running on this target.
         let wanted = status.as_ref().and_then(|status| status.wanted.as_ref());
         let wanted_release = wanted.and_then(|wanted| wanted.release.as_deref());
         let releases = self.releases.for_peers(target, wanted_release);
@@ -134,7 +137,10 @@ impl Stores {
         let Some(id) = workload.group_id() else { return };
 
         let current = snapshot.group.fingerprint(settings);
-        let before = self.contents().groups.fingerprints.insert(id, current).unwrap_or(current);
+        let before = self.contents().groups.fingerprints.insert(id, current);
+        // There is none after a member has joined or left, which has queued all members already.
+        let Some(before) = before else { return };
+
         if before.facts != current.facts {
             self.queue_peers(workload, DELAY_PER_MEMBER);
         } else if before.wording != current.wording {

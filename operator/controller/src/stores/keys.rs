@@ -41,7 +41,7 @@ impl Contents {
         keys.insert(Key::Target(target.clone()));
 
         // The ReleaseTarget may still name a workload that has left it.
-        if let Some(release_target) = self.targets.get(target)
+        if let Some(release_target) = self.release_targets.get(target)
             && let Some(named) = release_target.workload()
             && self.workloads.with_target(target).all(|id| *id != named)
         {
@@ -54,7 +54,8 @@ impl Contents {
     pub(super) fn put_workload(&mut self, id: &WorkloadId, new: Option<Workload>) -> BTreeSet<Key> {
         let old = self.workloads.get(id).cloned();
         let mut keys = old.as_ref().map(|old| self.related_keys(old)).unwrap_or_default();
-        if !self.workloads.put(id, new) {
+        let has_changed = self.workloads.put(id, new);
+        if !has_changed {
             return BTreeSet::new();
         }
 
@@ -90,7 +91,7 @@ impl Contents {
         let mut keys = target.map(|target| self.keys_of_target(&target)).unwrap_or_default();
         keys.insert(self.key_of(&workload.id));
 
-        for release_target in self.targets.of_workload(&workload.id) {
+        for release_target in self.release_targets.of_workload(&workload.id) {
             keys.extend(self.keys_of_target(&workload.id.sibling(release_target.target())));
         }
 

@@ -7,6 +7,7 @@ mod claims;
 mod groups;
 mod keys;
 mod multimap;
+mod nodes;
 mod packed;
 mod priority;
 mod records;
@@ -24,13 +25,12 @@ use std::{
     time::Duration,
 };
 
-use belay_adapters::cluster::{PauseKeys, ScaledObject};
+use belay_adapters::cluster::PauseKeys;
 use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
 use belay_engine::{
     analysis::AnalysisRunFacts,
     observed::ClaimFacts,
-    placement::{Placement, SchedulingNode},
-    slim::Node,
+    placement::SchedulingNode,
     workload::{WorkloadKind, WorkloadObject},
 };
 use tokio::time::Instant;
@@ -41,8 +41,8 @@ use self::{
     workloads::Workloads,
 };
 pub(crate) use self::{
-    snapshot::Snapshot, watched_release::WatchedRelease, watched_workload::WatchedWorkload,
-    workloads::Workload,
+    nodes::NodePlatform, snapshot::Snapshot, watched_release::WatchedRelease,
+    watched_workload::WatchedWorkload, workloads::Workload,
 };
 use crate::{
     key::{Key, NamespacedName, TargetId, WorkloadId},
@@ -52,12 +52,10 @@ use crate::{
 /// Queues a key that a change affects, after a delay.
 pub(crate) type EnqueueFn = Box<dyn Fn(&Key, Duration) + Send + Sync>;
 
-/// The operating system and the architecture of a node.
-pub(crate) type NodePlatform = (String, String);
-
 /// A kind that is watched, and how its events reach the stores.
 pub(crate) trait CachedKind: kube::Resource<DynamicType = ()> + Sized {
-    /// For an optional kind, this says in the log what happens if it cannot be listed.
+    /// For a kind that the operator can run without, this says in the log what happens if it cannot
+    /// be listed. It is `None` for a kind that the operator must wait for.
     const EFFECT_IF_MISSING: Option<&str> = None;
     /// The page size of a list. It is small, because each page is held in memory as a whole,
     /// although the stores keep little of it.
@@ -92,9 +90,9 @@ struct Contents {
     workloads: Workloads,
     releases: releases::Releases,
     rollbacks: Records<Rollback>,
-    targets: Records<ReleaseTarget>,
+    release_targets: Records<ReleaseTarget>,
     policies: Records<AutomatedRollbackPolicy>,
-    runs: runs::Runs,
+    analysis_runs: runs::Runs,
     nodes: BTreeMap<String, SchedulingNode>,
     claims: Claims,
     groups: groups::Groups,
@@ -157,7 +155,8 @@ impl Stores {
         let keys = self.contents().put_workload(id, workload);
         self.enqueue_all(&keys);
 
-        // A rollout ends with its workload, which frees its slot.
+        // A rollout ends with its workload, which frees its slot. If no key is affected, the
+        // workload was not in the store.
         if is_removed && !keys.is_empty() {
             self.wake_waiting();
         }
@@ -171,6 +170,7 @@ impl Stores {
         true
     }
 
+    /// Whether the first list of Releases is still running.
     fn is_listing(&self) -> bool {
         self.waiting_for_releases.lock().unwrap_or_else(PoisonError::into_inner).is_some()
     }
@@ -195,6 +195,7 @@ impl Stores {
         self.contents().keys_where(|workload| *workload.id.namespace == *namespace)
     }
 
+    /// How urgent the key's reconcile is.
     pub(crate) fn priority(&self, key: &Key) -> Priority {
         match key.target() {
             Some(id) => self.contents().priority(id, &self.prefix),
@@ -202,7 +203,8 @@ impl Stores {
         }
     }
 
-    /// The key's priority in the work queue.
+    /// The key's priority in the work queue. Besides its urgency, this considers whether the
+    /// reconcile is cheaper now than later.
     pub(crate) fn queue_priority(&self, key: &Key) -> Priority {
         let is_unpacked = key.target().is_some_and(|id| self.contents().releases.is_unpacked(id));
         match self.priority(key) {
@@ -252,15 +254,12 @@ impl Stores {
         self.contents().workloads.owner(target).cloned()
     }
 
-    /// The policies and AnalysisRuns of a target.
-    pub(crate) fn policies_and_runs(
-        &self,
-        target: &TargetId,
-    ) -> (Vec<AutomatedRollbackPolicy>, Vec<AnalysisRunFacts>) {
-        let contents = self.contents();
-        let policies =
-            contents.policies.of_target(target).map(|policy| (**policy).clone()).collect();
-        (policies, contents.runs.of_target(target))
+    pub(crate) fn policies_of(&self, target: &TargetId) -> Vec<AutomatedRollbackPolicy> {
+        self.contents().policies.of_target(target).map(|policy| (**policy).clone()).collect()
+    }
+
+    pub(crate) fn analysis_runs_of(&self, target: &TargetId) -> Vec<AnalysisRunFacts> {
+        self.contents().analysis_runs.of_target(target)
     }
 
     /// When a ScaledObject last changed in a way that affects a rollout. Earlier reads are stale.
@@ -268,6 +267,7 @@ impl Stores {
         self.contents().claims.changed_at(id)
     }
 
+    /// The claims on all paused ScaledObjects, including those of other operators.
     pub(crate) fn claims(&self) -> Vec<Arc<ClaimFacts>> {
         self.contents().claims.all().map(|(_, claim)| claim.clone()).collect()
     }
@@ -301,21 +301,11 @@ impl Stores {
     }
 
     pub(crate) fn all_targets(&self) -> Vec<Arc<ReleaseTarget>> {
-        self.contents().targets.all().cloned().collect()
+        self.contents().release_targets.all().cloned().collect()
     }
 
     pub(crate) fn all_rollbacks(&self) -> Vec<Arc<Rollback>> {
         self.contents().rollbacks.all().cloned().collect()
-    }
-
-    /// The platforms of the nodes that pods can run on.
-    pub(crate) fn platforms(&self, placement: &Placement) -> BTreeSet<NodePlatform> {
-        self.contents()
-            .nodes
-            .values()
-            .filter(|node| placement.allows(node))
-            .filter_map(|node| node.platform.clone())
-            .collect()
     }
 }
 
@@ -348,47 +338,8 @@ macro_rules! impl_cached_kind {
 }
 
 impl_cached_kind!(Rollback, rollbacks);
-impl_cached_kind!(ReleaseTarget, targets);
+impl_cached_kind!(ReleaseTarget, release_targets);
 impl_cached_kind!(AutomatedRollbackPolicy, policies, "no policy acts");
-
-impl CachedKind for ScaledObject {
-    const EFFECT_IF_MISSING: Option<&str> = Some("nothing is paused or resumed");
-
-    fn put(self, stores: &Stores) {
-        let id = NamespacedName::from_metadata(&self.metadata);
-        let mut contents = stores.contents();
-        let change = contents.claims.put(id.clone(), &self, &stores.pause_keys);
-        let keys = contents.keys_of_scaled_object(&id, &change);
-        drop(contents);
-        stores.enqueue_all(&keys);
-    }
-
-    fn remove(stores: &Stores, id: &NamespacedName) {
-        let mut contents = stores.contents();
-        let change = contents.claims.remove(id);
-        let keys = contents.keys_of_scaled_object(id, &change);
-        drop(contents);
-        stores.enqueue_all(&keys);
-    }
-
-    fn names(stores: &Stores) -> Vec<NamespacedName> {
-        stores.contents().claims.names()
-    }
-}
-
-impl CachedKind for Node {
-    fn put(self, stores: &Stores) {
-        stores.contents().nodes.insert(self.metadata.name.clone().unwrap_or_default(), self.into());
-    }
-
-    fn remove(stores: &Stores, id: &NamespacedName) {
-        stores.contents().nodes.remove(&*id.name);
-    }
-
-    fn names(stores: &Stores) -> Vec<NamespacedName> {
-        stores.contents().nodes.keys().map(|name| NamespacedName::new("", name)).collect()
-    }
-}
 
 #[cfg(test)]
 mod pause_tests;

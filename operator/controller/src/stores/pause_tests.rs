@@ -1,5 +1,6 @@
 //! Tests of the stored ScaledObjects, and of the keys that a change queues.
 
+use belay_adapters::cluster::ScaledObject;
 use rstest::rstest;
 use serde_json::{Value, json};
 

@@ -26,7 +26,7 @@ impl Contents {
     /// Whether a target is rolling out, has failed, or lacks available pods.
     fn is_unsettled(&self, target: &TargetId, prefix: &AnnotationPrefix) -> bool {
         let Some(workload) = self.workloads.owner(target) else { return false };
-        let Some(release_target) = self.targets.get(target) else { return false };
+        let Some(release_target) = self.release_targets.get(target) else { return false };
         let Some(status) = &release_target.status else { return false };
 
         let is_progressing = find(&status.conditions, "Progressing")

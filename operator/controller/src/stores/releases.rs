@@ -34,23 +34,46 @@ struct UnpackedTarget {
     by_name: BTreeMap<Arc<str>, Arc<Release>>,
 }
 
-/// For each tag, the name of each Release that has tried it, and how that went.
-type Trials = BTreeMap<String, Vec<(Arc<str>, Trial)>>;
+/// For each tag, how it went in each Release that has run it.
+type Trials = BTreeMap<String, Vec<ReleaseTrial>>;
+
+/// Whether a version failed or was healthy in one Release.
+struct ReleaseTrial {
+    release_name: Arc<str>,
+    trial: Trial,
+}
 
 /// For each tag, the names of the Releases that were rolled back.
 type RolledBack = BTreeMap<String, BTreeSet<Arc<str>>>;
 
-/// A namespace, and a repository that its targets follow.
-type RepositoryKey = (Arc<str>, Source);
+/// A repository within one namespace. Targets learn from each other only if they share both.
+#[derive(PartialEq, Eq, Hash)]
+struct RepositoryKey {
+    namespace: Arc<str>,
+    repo: Source,
+}
+
+impl RepositoryKey {
+    fn new(target: &TargetId, repo: Source) -> Self {
+        Self { namespace: target.namespace.clone(), repo }
+    }
+}
+
+/// A Release whose rollout is under way.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RollingRelease {
+    target: TargetId,
+    name: Arc<str>,
+}
 
 #[derive(Default)]
 pub(super) struct Releases {
+    /// Each target's Releases, by name.
     by_target: HashMap<TargetId, BTreeMap<Arc<str>, Packed>>,
     packer: Packer,
     /// The targets whose Releases are unpacked, most recently used first.
     recent: RefCell<VecDeque<UnpackedTarget>>,
-    /// The target and the name of each Release that is rolling out.
-    rolling: BTreeSet<(TargetId, Arc<str>)>,
+    rolling: BTreeSet<RollingRelease>,
     trials: HashMap<RepositoryKey, Trials>,
     rolled_back: HashMap<RepositoryKey, RolledBack>,
     /// The names of the Releases that other members of a group read.
@@ -109,7 +132,7 @@ impl Releases {
 
     /// The targets whose rollouts are under way.
     pub(super) fn rolling(&self) -> impl Iterator<Item = &TargetId> {
-        self.rolling.iter().map(|(id, _)| id)
+        self.rolling.iter().map(|release| &release.target)
     }
 
     /// The Releases of a target that the other members of its group read, and the `wanted` one.
@@ -130,7 +153,7 @@ impl Releases {
         repo: &Source,
         is_relevant: impl Fn(&TargetId) -> bool,
     ) -> BTreeMap<String, String> {
-        let tags = self.rolled_back.get(&(target.namespace.clone(), repo.clone()));
+        let tags = self.rolled_back.get(&RepositoryKey::new(target, repo.clone()));
         let mut by_tag = BTreeMap::new();
         for (tag, names) in tags.into_iter().flatten() {
             let mut targets = names.iter().map(|name| target.sibling(target_of(name)));
@@ -143,17 +166,19 @@ impl Releases {
 
     /// The tags of a repository that fail on targets of the namespace outside of `group`.
     pub(super) fn failed_elsewhere(&self, group: &[TargetId], repo: &Source) -> Vec<String> {
+        // All members of a group are in the same namespace, so any of them gives the key.
         let Some(target) = group.first() else { return Vec::new() };
-        let tags = self.trials.get(&(target.namespace.clone(), repo.clone()));
+        let tags = self.trials.get(&RepositoryKey::new(target, repo.clone()));
 
         let mut failed = Vec::new();
         for (tag, trials) in tags.into_iter().flatten() {
             // Failures are sorted first, so a tag without any costs one comparison.
-            if !matches!(trials.first(), Some((_, Trial::Failed(_)))) {
+            if !matches!(trials.first(), Some(ReleaseTrial { trial: Trial::Failed(_), .. })) {
                 continue;
             }
-            let elsewhere = trials.iter().filter(|(release, _)| !belongs_to_any(release, group));
-            if still_fails(elsewhere.map(|(_, trial)| *trial)) {
+            let elsewhere =
+                trials.iter().filter(|entry| !belongs_to_any(&entry.release_name, group));
+            if still_fails(elsewhere.map(|entry| entry.trial)) {
                 failed.push(tag.clone());
             }
         }
@@ -171,24 +196,24 @@ impl Releases {
             unpacked.by_name.insert(name.clone(), release.clone());
         }
         if is_rolling(release) {
-            self.rolling.insert((id.clone(), name.clone()));
+            self.rolling.insert(RollingRelease { target: id.clone(), name: name.clone() });
         }
         if Peer::is_release_needed(release, prefix) {
             self.for_peers.insert(id.clone(), name.clone());
         }
 
         if let Some((repo, tag)) = rolled_back_version(release, prefix) {
-            let tags = self.rolled_back.entry((id.namespace.clone(), repo)).or_default();
+            let tags = self.rolled_back.entry(RepositoryKey::new(id, repo)).or_default();
             tags.entry(tag.to_owned()).or_default().insert(name.clone());
         }
 
         if let Some((repo, tag, trial)) = Trial::from_release(release, prefix) {
-            let tags = self.trials.entry((id.namespace.clone(), repo)).or_default();
+            let tags = self.trials.entry(RepositoryKey::new(id, repo)).or_default();
             let trials = tags.entry(tag.to_owned()).or_insert_with(|| Vec::with_capacity(1));
             // Failures go first, because `failed_elsewhere` looks at the first entry to skip a tag
             // that has none.
             let index = if matches!(trial, Trial::Failed(_)) { 0 } else { trials.len() };
-            trials.insert(index, (name.clone(), trial));
+            trials.insert(index, ReleaseTrial { release_name: name.clone(), trial });
         }
 
         self.by_target.entry(id.clone()).or_default().insert(name, self.packer.pack(release));
@@ -205,14 +230,14 @@ impl Releases {
         if let Some(unpacked) = self.unpacked(id) {
             unpacked.by_name.remove(name);
         }
-        self.rolling.remove(&(id.clone(), name.into()));
+        self.rolling.remove(&RollingRelease { target: id.clone(), name: name.into() });
         self.for_peers.remove(id, &name.into());
 
         if let Some((repo, tag)) = rolled_back_version(release, prefix) {
-            self.remove_rolled_back(&(id.namespace.clone(), repo), tag, name);
+            self.remove_rolled_back(&RepositoryKey::new(id, repo), tag, name);
         }
         if let Some((repo, tag, _)) = Trial::from_release(release, prefix) {
-            self.remove_trial(&(id.namespace.clone(), repo), tag, name);
+            self.remove_trial(&RepositoryKey::new(id, repo), tag, name);
         }
     }
 
@@ -230,7 +255,7 @@ impl Releases {
     fn remove_trial(&mut self, key: &RepositoryKey, tag: &str, release_name: &str) {
         let Some(tags) = self.trials.get_mut(key) else { return };
         let Some(trials) = tags.get_mut(tag) else { return };
-        trials.retain(|(name, _)| **name != *release_name);
+        trials.retain(|entry| *entry.release_name != *release_name);
 
         tags.retain(|_, trials| !trials.is_empty());
         if tags.is_empty() {
@@ -258,7 +283,7 @@ impl Contents {
         // The note names only one target, so further rollbacks from the same tag need not queue
         // anyone. Otherwise a release that fails everywhere would queue every target for each
         // failure.
-        let tags = self.releases.rolled_back.get(&(target.namespace.clone(), repo.clone()));
+        let tags = self.releases.rolled_back.get(&RepositoryKey::new(target, repo.clone()));
         let rollbacks = tags.and_then(|tags| tags.get(tag)).map_or(0, BTreeSet::len);
         if rollbacks > 1 {
             return BTreeSet::new();

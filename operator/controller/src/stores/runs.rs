@@ -44,16 +44,17 @@ impl CachedKind for AnalysisRun {
         let resource_version = self.metadata.resource_version.clone();
 
         let mut contents = stores.contents();
-        if let Some(known) = contents.runs.known.get(&id)
+        if let Some(known) = contents.analysis_runs.known.get(&id)
             && !replaces(known.resource_version.as_deref(), resource_version.as_deref())
         {
             return;
         }
 
         let target = id.sibling(target);
-        contents.runs.remove(&id);
-        contents.runs.known.insert(id, KnownRun { target: target.clone(), resource_version });
-        let runs = contents.runs.by_target.entry(target.clone()).or_default();
+        contents.analysis_runs.remove(&id);
+        let known = KnownRun { target: target.clone(), resource_version };
+        contents.analysis_runs.known.insert(id, known);
+        let runs = contents.analysis_runs.by_target.entry(target.clone()).or_default();
         runs.insert(runs.partition_point(|other| other.name < run.name), run);
         drop(contents);
 
@@ -61,11 +62,11 @@ impl CachedKind for AnalysisRun {
     }
 
     fn remove(stores: &Stores, id: &NamespacedName) {
-        let target = stores.contents().runs.remove(id);
+        let target = stores.contents().analysis_runs.remove(id);
         stores.on_target_change(target);
     }
 
     fn names(stores: &Stores) -> Vec<NamespacedName> {
-        stores.contents().runs.known.keys().cloned().collect()
+        stores.contents().analysis_runs.known.keys().cloned().collect()
     }
 }

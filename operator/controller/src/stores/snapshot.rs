@@ -96,7 +96,8 @@ impl Contents {
         }
 
         if let Some(name) = &snapshot.release_target_name {
-            snapshot.release_target = self.targets.get(&NamespacedName::new(key.namespace(), name));
+            snapshot.release_target =
+                self.release_targets.get(&NamespacedName::new(key.namespace(), name));
         }
         snapshot
     }
@@ -176,7 +177,7 @@ impl Contents {
 
         for other in self.workloads.all().filter(|other| other.id != workload.id) {
             let Some(id) = other.target_id() else { continue };
-            let release_target = self.targets.get(&id);
+            let release_target = self.release_targets.get(&id);
             let shares_repository =
                 other.id.namespace == workload.id.namespace && other.repo == workload.repo;
             let Some(status) = release_target.as_ref().and_then(|stored| stored.status.as_ref())
@@ -190,6 +191,7 @@ impl Contents {
 
             let is_busy = self.priority(&id, prefix) != Priority::Routine;
             if shares_repository {
+                // `from` is the highest tag that a block covers.
                 let blocked = status.blocked.iter().map(|block| block.from.clone());
                 snapshot.failed_elsewhere.extend(blocked);
                 if is_busy {
@@ -223,7 +225,7 @@ impl Contents {
         let current = self.workloads.get(id).and_then(|workload| self.release_target_id(workload));
 
         let mut former = Vec::new();
-        for release_target in self.targets.of_workload(id) {
+        for release_target in self.release_targets.of_workload(id) {
             // An operator with another prefix follows other annotations, and keeps its own
             // ReleaseTargets.
             let status = release_target.status.as_ref();

@@ -33,6 +33,7 @@ impl Hints {
 
         match self.last_poll {
             Some(last) if now < last + MIN_GAP => {
+                // The first poll that finds nothing new does not lengthen the gap yet.
                 let doublings = self.fruitless_polls.saturating_sub(1).min(MAX_DOUBLINGS);
                 self.due = Some(last + MIN_GAP * (1 << doublings));
             }

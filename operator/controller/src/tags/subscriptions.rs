@@ -54,6 +54,7 @@ struct Subscription {
     last_read: Option<Timestamp>,
     /// The number of consecutive polls that failed.
     failures: u32,
+    /// How many regular polls leave this request out before it is tried again.
     polls_to_skip: u32,
 }
 
@@ -184,6 +185,7 @@ impl Subscriptions {
             Some(SourceAnswer::Found { .. } | SourceAnswer::Throttled { .. })
         );
         if is_failure {
+            // No poll is skipped after the first failure, one after the second, and so on.
             subscription.polls_to_skip = subscription.failures.min(MAX_SKIPPED_POLLS);
             subscription.failures = subscription.failures.saturating_add(1);
         } else {

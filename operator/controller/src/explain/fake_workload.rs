@@ -15,6 +15,8 @@ use crate::cli;
 
 /// The image repository if none is given. It is never contacted.
 const PLACEHOLDER_IMAGE: &str = "registry.invalid/explained";
+/// The name of the container if none is given.
+const PLACEHOLDER_CONTAINER: &str = "app";
 
 /// Returns settings that allow every annotation.
 pub(super) fn settings() -> Settings {
@@ -33,7 +35,8 @@ pub(super) fn build_workload(arguments: &cli::Explain, settings: &Settings) -> W
         None => image.to_owned(),
     };
 
-    let names = arguments.annotations.get(AnnotationKey::Container).unwrap_or("app");
+    let names =
+        arguments.annotations.get(AnnotationKey::Container).unwrap_or(PLACEHOLDER_CONTAINER);
     let pod = pod_spec(names, &image);
 
     let metadata = ObjectMeta {
@@ -43,8 +46,8 @@ pub(super) fn build_workload(arguments: &cli::Explain, settings: &Settings) -> W
     };
     let data = json!({ "spec": { "template": { "spec": pod } } });
     let deployment = WorkloadObject::from_parts(WorkloadKind::Deployment, metadata, &data);
-    let release = prefix.key(AnnotationKey::Release);
-    WorkloadFacts::from_object(&deployment, &release)
+    let release_key = prefix.key(AnnotationKey::Release);
+    WorkloadFacts::from_object(&deployment, &release_key)
 }
 
 /// Builds a pod with every container that the annotation `container` names, such as
@@ -66,8 +69,8 @@ pub(super) fn describe_problems(problems: &[AnnotationProblem], settings: &Setti
     let mut messages = Vec::new();
     for problem in problems {
         let name = settings.prefix.strip(&problem.key).unwrap_or(&problem.key);
-        messages
-            .push(AnnotationProblem { key: format!("--{name}"), ..problem.clone() }.to_string());
+        let as_option = AnnotationProblem { key: format!("--{name}"), ..problem.clone() };
+        messages.push(as_option.to_string());
     }
     messages.join("; ")
 }
