@@ -39,6 +39,8 @@ enum Matching {
 }
 
 impl<'a> Target<'a> {
+    /// The Release that the pod template runs. Several Releases may have the same images, so this
+    /// prefers the one that the annotation names, then one whose run is open, and then the newest.
     pub(super) fn find_active(&self) -> Option<&'a Release> {
         // While Belay owns the images, its annotation counts even if admission has rewritten them.
         if let Some(annotated) = self.annotated_release()
@@ -128,6 +130,7 @@ impl<'a> Target<'a> {
     pub(crate) fn is_of_this_workload(&self, activation: &Activation) -> bool {
         match &activation.workload {
             Some(workload) => workload.uid == self.workload.uid,
+            // A run that a pipeline began does not name its workload.
             None => activation.start_time.0 >= self.workload.created,
         }
     }
@@ -150,8 +153,8 @@ impl<'a> Target<'a> {
     /// Orders Releases by their last run, oldest first. Times are whole seconds, so the version and
     /// then the name break ties.
     pub(crate) fn by_age(&self, left: &Release, right: &Release) -> Ordering {
-        last_period(left)
-            .cmp(&last_period(right))
+        LastRun::from_release(left)
+            .cmp(&LastRun::from_release(right))
             .then_with(|| self.rank(left).total_cmp(&self.rank(right)))
             .then_with(|| name(left).cmp(name(right)))
     }
@@ -159,18 +162,19 @@ impl<'a> Target<'a> {
     /// Until when a restore from backup may create more Releases. A workload counts as restored if
     /// it already had Belay's `release` annotation when it was created.
     pub(crate) fn restore_ends(&self) -> Option<Timestamp> {
-        self.release_annotation()?;
-
         let created = self.workload.created;
         let end = time::plus(created, RESTORE_WINDOW);
-        if self.now >= end {
+        if self.now >= end || self.release_annotation().is_none() {
             return None;
         }
 
         let mut owners = self.workload.annotation_owners.iter();
-        let was_applied_here =
+        let was_annotated_since_creation =
             owners.any(|owner| self.is_belay(owner) && owner.time >= Some(created));
-        if was_applied_here || self.has_lost_own_annotation() { None } else { Some(end) }
+        if was_annotated_since_creation || self.has_lost_own_annotation() {
+            return None;
+        }
+        Some(end)
     }
 
     /// Whether Belay wrote the `release` annotation on this workload, but no longer owns it.
@@ -198,11 +202,20 @@ fn last_end(release: &Release) -> Option<Timestamp> {
     end_time(last_activation(release)?)
 }
 
-/// The start and end of a Release's last run, for sorting. A run that has not ended sorts last. A
-/// Release that has never run sorts by its creation.
-fn last_period(release: &Release) -> (Option<Timestamp>, Option<Timestamp>) {
-    match last_activation(release) {
-        Some(run) => (Some(run.start_time.0), Some(end_time(run).unwrap_or(Timestamp::MAX))),
-        None => (created(&release.metadata), None),
+/// The times of a Release's last run, which sort by the start and then by the end.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct LastRun {
+    start: Option<Timestamp>,
+    end: Option<Timestamp>,
+}
+
+impl LastRun {
+    /// A run that has not ended gets the latest possible end. A Release that has never run sorts by
+    /// its creation.
+    fn from_release(release: &Release) -> Self {
+        let Some(run) = last_activation(release) else {
+            return Self { start: created(&release.metadata), end: None };
+        };
+        Self { start: Some(run.start_time.0), end: Some(end_time(run).unwrap_or(Timestamp::MAX)) }
     }
 }

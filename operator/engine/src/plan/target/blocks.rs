@@ -29,6 +29,8 @@ impl<'a> Target<'a> {
         self.blocks.iter().map(|(release, block)| (*release, block))
     }
 
+    /// The block that is stored on this Release, even if it has expired. A block on another Release
+    /// may refuse this one too, which [`Self::is_blocked`] considers.
     pub(crate) fn block(&self, release: &Release) -> Option<&Block> {
         self.blocks().find(|(carrier, _)| is_same(carrier, release)).map(|(_, block)| block)
     }
@@ -43,6 +45,7 @@ impl<'a> Target<'a> {
         block.is_in_effect_at(self.now) && block.covers(tag, rank, &self.config.tag_pattern)
     }
 
+    /// Whether any of the target's blocks is in force and refuses this Release.
     pub(crate) fn is_blocked(&self, release: &Release) -> bool {
         self.blocks().any(|(_, block)| self.blocks_release(block, release))
     }
@@ -55,9 +58,9 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// Whether a block exists only because the present run of the active Release has failed. That
-    /// run may have been judged again since, under a later ordinal.
+    /// Whether a block exists only because the present run of the active Release has failed.
     fn is_from_present_run(&self, release: &Release, block: &Block) -> bool {
+        // A block with `to` comes from a rollback or a migration, and not from the run alone.
         if !self.history.is_active(release)
             || block.to.is_some()
             || block.ordinal == MIGRATION_ORDINAL
@@ -65,10 +68,12 @@ impl<'a> Target<'a> {
             return false;
         }
 
-        let Some(replaced) = self.last_active().and_then(last_activation) else { return true };
+        // A run that has recovered is judged again under a later ordinal. So every activation since
+        // the previous Release's counts as part of the present run.
+        let Some(previous) = self.last_active().and_then(last_activation) else { return true };
         activations(release)
             .iter()
-            .any(|run| run.ordinal == block.ordinal && run.start_time >= replaced.start_time)
+            .any(|run| run.ordinal == block.ordinal && run.start_time >= previous.start_time)
     }
 
     /// Whether a person has rejected a version, on any member of the group.
@@ -83,20 +88,22 @@ impl<'a> Target<'a> {
             .flat_map(|release| Rejected::all_from_release(release, &self.settings.prefix))
     }
 
-    /// Whether any member of the group has blocked a Release's version. A failure on another member
-    /// says nothing about the versions that the member never ran.
+    /// Whether any member of the group has blocked a Release's version.
     pub(crate) fn is_blocked_in_group(&self, release: &Release) -> bool {
         self.is_blocked(release) || self.peers.iter().any(|peer| self.is_blocked_by(peer, release))
     }
 
+    /// Whether another member has blocked a Release's version. A failure on that member says
+    /// nothing about the versions that it never ran. So the block of a failure refuses its whole
+    /// range only if the member's rollback went further back than to its previous version.
     fn is_blocked_by(&self, peer: &Member<'_>, release: &Release) -> bool {
         peer.blocks.iter().any(|(blocked, block)| {
-            let has_failed = matches!(
+            let is_from_failure = matches!(
                 block.reason,
                 BlockedReason::RolloutFailed | BlockedReason::BlockedTemporarily
             );
-            let has_range = !has_failed || peer.has_skipped(blocked, block);
-            block.from.tag == tag(release) || (has_range && self.blocks_release(block, release))
+            let refuses_range = !is_from_failure || peer.has_skipped(blocked, block);
+            block.from.tag == tag(release) || (refuses_range && self.blocks_release(block, release))
         })
     }
 
@@ -111,12 +118,12 @@ impl<'a> Target<'a> {
         self.covers(block, tag(release), &rank) && !is_hotfix
     }
 
-    /// One end of a blocked range.
+    /// A version with its publication time, as a block stores each end of its range.
     pub(crate) fn range_end(&self, tag: &str) -> Mark {
         Mark { tag: tag.into(), published: self.published(tag) }
     }
 
-    /// The value of `allow`, until the activation that it permits has begun.
+    /// The value of the annotation `allow`, until the run that it permits has begun.
     pub(crate) fn unused_allow(&self) -> Option<&str> {
         let allow = self.config.allow.as_deref()?;
         let mut uses = self.blocks().filter_map(|(_, block)| block.allowed.as_ref());
@@ -125,8 +132,9 @@ impl<'a> Target<'a> {
         let Some(release) = self.releases().find(|release| self.has_tag(release, allow)) else {
             return Some(allow);
         };
+
         // `allow` is marked as used before the update is applied. It stays valid until the run has
-        // begun, so that a failed apply does not use it up.
+        // begun, so that a failed apply does not use it up. A failed migration does use it up.
         let has_begun = used.ordinal == MIGRATION_ORDINAL
             || activations(release).iter().any(|run| run.ordinal >= used.ordinal);
         if has_begun { None } else { Some(allow) }
@@ -142,26 +150,31 @@ impl<'a> Target<'a> {
         Evidence::from_release(release, self.config.fail_fast)
     }
 
-    /// When a release that is not to blame gets another try, after it has failed `count` times.
+    /// When a release that is not to blame gets another try, after this number of `failures`.
     ///
     /// Returns `None` if a person must decide, because each try takes the workload down. Even then,
     /// a release that the cluster kept from starting gets a second try.
-    pub(crate) fn next_try(&self, release: &Release, count: i32) -> Option<Timestamp> {
-        if self.workload.rollout.rolls_with_downtime() && (count > 1 || excuse(release).is_some()) {
+    pub(crate) fn next_try(&self, release: &Release, failures: i32) -> Option<Timestamp> {
+        // A release that was kept from starting has no `excuse`, because its pods were not
+        // compared.
+        let gets_second_try = failures <= 1 && excuse(release).is_none();
+        if self.workload.rollout.rolls_with_downtime() && !gets_second_try {
             return None;
         }
 
-        let doublings = u32::try_from(count.saturating_sub(1)).unwrap_or_default();
+        let doublings = u32::try_from(failures.saturating_sub(1)).unwrap_or_default();
         let first_wait = time::signed(self.settings.timings.temporary_block);
         let wait = first_wait.saturating_mul(2_i32.saturating_pow(doublings));
         Some(time::plus(self.now, wait.min(LONGEST_WAIT)))
     }
 
-    /// Why the next try of an excused version must wait. While the running version fails too,
-    /// whatever explained the earlier failure may still be there.
+    /// Why the next try of a version must wait, if it was not to blame for its failure. While the
+    /// running version fails too, whatever caused that failure may still be there.
     pub(crate) fn retry_obstacle(&self, version: &str) -> Option<String> {
-        let release = self.release_of(version)?;
-        excuse(release)?;
+        let is_excused = self.release_of(version).and_then(excuse).is_some();
+        if !is_excused {
+            return None;
+        }
         let active = self.active?;
 
         let is_failing = has_failed(active)
@@ -171,7 +184,8 @@ impl<'a> Target<'a> {
         is_failing.then(|| format!("it gets another try once {} is healthy", tag(active)))
     }
 
-    /// Blocks a Release whose activation `ordinal` failed, unless that is done or it is proven.
+    /// Blocks a Release whose activation `ordinal` has failed. Returns `None` if that block exists
+    /// already, or if an earlier run has proven that the Release works.
     pub(crate) fn block_failure(&self, release: &Release, ordinal: i64) -> Option<Step> {
         let reason = match self.evidence(release) {
             Evidence::Proven | Evidence::Unjudged => return None,
@@ -182,7 +196,8 @@ impl<'a> Target<'a> {
         if self.block_of_run(release, ordinal).is_some() {
             return None;
         }
-        Some(self.write_new_block(release, ordinal, None, reason))
+        let rolled_back_to = None;
+        Some(self.write_new_block(release, ordinal, rolled_back_to, reason))
     }
 
     /// Blocks a Release and every version between it and the tag `to`, unless that is done.
@@ -247,11 +262,14 @@ impl<'a> Target<'a> {
     ) -> Step {
         let old = self.block(from);
         let block_of_same_run = self.block_of_run(from, ordinal);
+
+        // Each run counts once, even if its block is written again.
         let mut count = old.map_or(0, |old| old.count);
         if block_of_same_run.is_none() {
             count = count.saturating_add(1);
         }
 
+        // Writing the same block again does not extend the wait.
         let until = if reason != BlockedReason::BlockedTemporarily {
             None
         } else if let Some(old) = block_of_same_run
@@ -261,6 +279,7 @@ impl<'a> Target<'a> {
         } else {
             self.next_try(from, count)
         };
+
         let last_patch = match (to, self.versions()) {
             (Some(to), Some(versions)) => {
                 Block::find_last_patch(to, versions, &self.config.tag_pattern)
@@ -268,7 +287,8 @@ impl<'a> Target<'a> {
             _ => None,
         };
 
-        // If `allow` only bypassed the breaker, no block has recorded its use yet.
+        // Mark `allow` as used. If it only let the update past the breaker, which stops updates
+        // after repeated Rollbacks, no earlier block has recorded that.
         let allow = self.config.allow.as_deref().filter(|allow| self.has_tag(from, allow));
         let used = allow.map(|allow| Allowed { value: allow.to_owned(), ordinal });
         let block = Block {

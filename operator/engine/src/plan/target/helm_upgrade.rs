@@ -106,6 +106,8 @@ impl<'a> Target<'a> {
     /// although nobody asked for it. `replaced` is the Release that ran before that image.
     pub(crate) fn kept_by_upgrade(&self, replaced: &'a Release) -> Option<&'a Release> {
         let mark = self.upgrade_mark()?;
+
+        // Only the post-renderer of version 0.1.1 writes no `start`.
         let Some(start) = &mark.start else { return self.kept_by_old_mark(mark, replaced) };
 
         // If the post-renderer could not read Helm's revisions, any image that is not newer may be
@@ -116,10 +118,13 @@ impl<'a> Target<'a> {
         if !self.images_by_helm().any(|owned| is_unasked(owned.image)) {
             return None;
         }
+
+        // This is the usual case: `replaced` ran when the upgrade began.
         if has_image(replaced, |image| mark.keeps(image)) {
             return Some(replaced);
         }
 
+        // The mark says nothing about any other Release that began before the upgrade.
         let run = last_activation(replaced)?;
         if run.start_time.0 < start.time {
             return None;
@@ -133,7 +138,8 @@ impl<'a> Target<'a> {
             return self.ran_before_upgrade(mark, start.time);
         }
 
-        // An update has landed since the upgrade began.
+        // An update has landed since the upgrade began. It stays if Helm has replaced it while the
+        // upgrade could still be running. After that, a person has gone back on purpose.
         self.has_written_during(mark, is_unasked).then_some(replaced)
     }
 
@@ -160,6 +166,7 @@ impl<'a> Target<'a> {
             return Some(replaced);
         }
 
+        // The upgrade itself brought `replaced`, so undoing it leaves the Release before that.
         let earlier = self.lineage().into_iter().rfind(|release| !is_same(release, replaced));
         Some(earlier.unwrap_or(replaced))
     }
@@ -179,9 +186,15 @@ impl<'a> Target<'a> {
 
         let mark = self.upgrade_mark()?;
         let replaced = self.last_active();
+
+        // An acceptance counts only once, so it does not cover a second write of the same image
+        // over a later version.
         let is_repeated = self.has_accepted_run_ended(mark)
             && replaced.is_some_and(|replaced| !has_image(replaced, |image| mark.keeps(image)));
-        if is_repeated || !self.has_written_during(mark, |image| mark.accepts(image)) {
+        let is_accepted =
+            !is_repeated && self.has_written_during(mark, |image| mark.accepts(image));
+        if !is_accepted {
+            // The image is still wanted if it is the one that undoing the upgrade should leave.
             let kept = self.kept_by_upgrade(replaced?)?;
             return self.history.is_active(kept).then_some(Began::Undone);
         }

@@ -1,7 +1,7 @@
 //! Works out which image each followed container runs, and which one it gets next.
 //!
-//! Containers of the same repository and variant always get the same image, so the first of them,
-//! their *leader*, stands for all. An image is *live* as the pod template has it, and *asked* as
+//! Containers of the same repository and variant (such as `-alpine`) always get the same image, so
+//! the first of them stands for all. An image is *live* as the pod template has it, and *asked* as
 //! Belay wrote it. The two differ if admission has rewritten it, for example to a mirror.
 
 use std::str::FromStr;
@@ -13,6 +13,7 @@ use crate::{
     annotations::ContainerName,
     history::{images, last_activation, name, tag},
     image::{ImageRef, Repository},
+    observed::FieldOwner,
     plan::{IntendedImage, findings::Stall},
 };
 
@@ -74,12 +75,15 @@ impl<'a> Target<'a> {
         image.map_or(self.live_image_of(container), |image| &image.asked)
     }
 
-    /// The first followed container with the same repository and variant. Both get the same image.
+    /// The first followed container with the same repository and variant, which may be `container`
+    /// itself. Both get the same image.
     pub(crate) fn leader<'s>(&'s self, container: &'s ContainerName) -> &'s ContainerName {
         // The usual case needs no parsing.
         if self.config.containers.first() == Some(container) {
             return container;
         }
+
+        // An image that cannot be parsed has no repository to tell it from the first container's.
         let Some(repository) = self.live_repository(container) else {
             return self.config.containers.first().unwrap_or(container);
         };
@@ -122,6 +126,8 @@ impl<'a> Target<'a> {
             self.is_of_repository(container, &image.asked)
                 && (has_one_image || !self.is_other_variant(container, &image.asked))
         });
+        // If all containers get the same image, the Release's first image is the one for this
+        // container, even if it comes from another repository.
         if has_one_image { alike.or(recorded.first()) } else { alike }
     }
 
@@ -159,6 +165,7 @@ impl<'a> Target<'a> {
         self.config.left_out.iter().filter(|container| self.joins(container)).collect()
     }
 
+    /// Whether a container that Belay does not follow runs an earlier Release of a followed image.
     fn joins(&self, container: &ContainerName) -> bool {
         let Ok(live) = self.live_image_of(container).parse::<ImageRef>() else { return false };
         let runs_earlier_release = self
@@ -168,12 +175,14 @@ impl<'a> Target<'a> {
             .filter_map(|earlier| earlier.asked.parse::<ImageRef>().ok())
             .any(|earlier| earlier.tag() == live.tag());
 
-        // An image that a person has set stays.
+        let shares_followed_image = || self.leader(container) != container;
+        // An image that a person has set by hand stays.
+        let may_replace = |owner: &FieldOwner| {
+            self.is_belay(owner) || self.is_tool(owner) || owner.is_kubectl_apply()
+        };
         runs_earlier_release
-            && self.leader(container) != container
-            && self.owners(container).iter().all(|owner| {
-                self.is_belay(owner) || self.is_tool(owner) || owner.is_kubectl_apply()
-            })
+            && shares_followed_image()
+            && self.owners(container).iter().all(may_replace)
     }
 
     /// The images that deploy a Release.
@@ -203,8 +212,8 @@ impl<'a> Target<'a> {
             .collect()
     }
 
-    /// The images of a new release, one for each [leader](Self::leader). `image_tag` is that of the
-    /// first container.
+    /// The images of the new version `tag`. Containers that get the same image are listed once,
+    /// under the first of them. `image_tag` is the new image tag of the first followed container.
     pub(crate) fn next_images(
         &self,
         tag: &str,
@@ -225,11 +234,14 @@ impl<'a> Target<'a> {
             })?;
             let running = self.asked_image_of(container).parse::<ImageRef>().ok();
             let running_tag = running.as_ref().and_then(ImageRef::tag);
-            let image = if self.config.repo.fixed_tag().is_some() || running_tag == first_tag {
+            let gets_first_containers_tag =
+                self.config.repo.fixed_tag().is_some() || running_tag == first_tag;
+            let image = if gets_first_containers_tag {
                 repository.with_tag(image_tag)
             } else {
-                // With `tag-template` or a registry's tags, every container would get the same
-                // variant. Refuse a tag that would change this container's variant.
+                // The new tag gets the form of this container's own. With `tag-template` or a
+                // registry's tags, every container gets the same form, so refuse a tag that would
+                // change this container's variant.
                 self.image_tag_like(running_tag, tag)
                     .map(|own_tag| repository.with_tag(&own_tag))
                     .filter(|image| !self.is_other_variant(container, image))
@@ -316,11 +328,9 @@ impl<'a> Target<'a> {
         let Ok(image) = image.parse::<ImageRef>() else { return false };
         let host = image.repository().host();
 
+        let containers = &self.config.containers;
         let applied = self.active.filter(|active| self.has_applied(active));
-        self.config
-            .containers
-            .iter()
-            .any(|container| is_on_host(self.live_image_of(container), host))
+        containers.iter().any(|container| is_on_host(self.live_image_of(container), host))
             || self.config.image.as_ref().is_some_and(|image| image.host() == host)
             || applied.into_iter().flat_map(images).any(|image| is_on_host(&image.asked, host))
     }

@@ -21,9 +21,18 @@ struct ReleaseRun<'a> {
 }
 
 impl ReleaseRun<'_> {
-    /// The start and end, for sorting. A run that has not ended sorts last.
-    fn period(&self) -> (Timestamp, Timestamp) {
-        (self.activation.start_time.0, end_time(self.activation).unwrap_or(Timestamp::MAX))
+    fn start(&self) -> Timestamp {
+        self.activation.start_time.0
+    }
+
+    /// The end, for sorting. A run that has not ended sorts last.
+    fn end(&self) -> Timestamp {
+        end_time(self.activation).unwrap_or(Timestamp::MAX)
+    }
+
+    /// Whether this is the first time that its Release has run.
+    fn is_first(&self) -> bool {
+        self.activation.ordinal == 1
     }
 }
 
@@ -32,7 +41,7 @@ impl<'a> Target<'a> {
     pub(crate) fn lineage(&self) -> Vec<&'a Release> {
         let mut lineage: Vec<&Release> = Vec::new();
         let mut last_run = None;
-        // The Release that the last run added, if another tool began that run.
+        // The last Release of the lineage, if another tool has added it and no other has run since.
         let mut added_by_other: Option<&Release> = None;
 
         for run in self.runs_in_order() {
@@ -40,9 +49,10 @@ impl<'a> Target<'a> {
             let previous = last_run.replace(run);
             let began = self.history.began(release, activation);
 
-            // If a repair or a restore replaces such a Release, it has run by accident.
-            let replaces_it = added_by_other.take_if(|added| !is_same(added, release)).is_some();
-            if replaces_it
+            // If a repair or a restore replaces such a Release, it has run by accident, and is
+            // taken out again.
+            let replaced_addition = added_by_other.take_if(|added| !is_same(added, release));
+            if replaced_addition.is_some()
                 && matches!(began, Began::Repair | Began::Restore)
                 && previous.is_some_and(|previous| !self.was_ended_by_other(previous, run))
             {
@@ -50,6 +60,7 @@ impl<'a> Target<'a> {
             }
 
             let is_rollback = previous.is_some_and(|previous| self.is_rollback(previous, run));
+            // Each arm makes room for `release`, which is appended below.
             match lineage.iter().position(|earlier| is_same(earlier, release)) {
                 // An update to a version that has run before moves it to the end of the lineage.
                 Some(index) if began == Began::Update => {
@@ -64,8 +75,9 @@ impl<'a> Target<'a> {
                 // Helm reverted the image, or Belay repaired it afterwards. Neither changes the
                 // lineage.
                 Some(_) => continue,
-                // A member has followed its group back to a version that it never ran itself.
-                None if is_rollback && activation.ordinal == 1 => {
+                // A member has followed its group back to a version that it never ran itself, so
+                // only the lower versions stay.
+                None if is_rollback && run.is_first() => {
                     lineage.retain(|earlier| self.rank(earlier).is_below(&self.rank(release)));
                 }
                 None if !is_rollback && !self.history.is_applied(release, activation) => {
@@ -78,7 +90,8 @@ impl<'a> Target<'a> {
         lineage
     }
 
-    /// All runs, oldest first. Those of a bare tag are left out, because it identifies no version.
+    /// All runs, oldest first. Those of a fixed tag without a digest are left out, because such an
+    /// image identifies no version.
     fn runs_in_order(&self) -> Vec<ReleaseRun<'a>> {
         let mut runs = Vec::new();
         for release in self.releases().filter(|release| !self.has_bare_tag(release)) {
@@ -88,8 +101,9 @@ impl<'a> Target<'a> {
         }
 
         runs.sort_by(|left, right| {
-            left.period()
-                .cmp(&right.period())
+            left.start()
+                .cmp(&right.start())
+                .then_with(|| left.end().cmp(&right.end()))
                 .then_with(|| self.by_age(left.release, right.release))
         });
         runs
@@ -118,6 +132,8 @@ impl<'a> Target<'a> {
             return false;
         }
 
+        // Apart from the applies above, Belay changes the image only for a Rollback. If somebody
+        // else has changed it, the block shows whether Belay took that for a rollback.
         if !is_same(previous.release, run.release)
             && (!self.was_ended_by_other(previous, run) || self.was_blocked_after(previous, run))
         {
@@ -137,13 +153,14 @@ impl<'a> Target<'a> {
     fn was_blocked_after(&self, previous: ReleaseRun<'_>, next: ReleaseRun<'_>) -> bool {
         let Some(block) = self.block(previous.release) else { return false };
         if block.ordinal == previous.activation.ordinal {
+            // Only a block that says where the target went comes from a rollback.
             return block.to.is_some();
         }
 
         // A later block of the same Release replaces the earlier one, which then shows only in the
         // count. A failure that a new version has followed is counted too, but was no rollback.
         let has_only_failed =
-            verdict(previous.activation) == Some(Verdict::Failed) && next.activation.ordinal == 1;
+            verdict(previous.activation) == Some(Verdict::Failed) && next.is_first();
         block.ordinal > previous.activation.ordinal && block.count > 1 && !has_only_failed
     }
 }

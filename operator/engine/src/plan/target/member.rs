@@ -28,18 +28,21 @@ pub(crate) struct Member<'a> {
     pub(crate) active: Option<&'a Release>,
     /// The version of its live image, if it has no active Release.
     pub(crate) unrecorded_version: Option<String>,
-    /// The blocks in force. One that `allow` has since overridden on the active Release is left
-    /// out.
+    /// The blocks in force, each with the Release that carries it. One that `allow` has since
+    /// overridden on the active Release is left out.
     pub(crate) blocks: Vec<(&'a Release, &'a Block)>,
+    /// Its objects, as the operator has read them.
     pub(crate) peer: &'a Peer,
+    /// What has been worked out from those objects, once for the whole group.
     pub(crate) summary: &'a MemberSummary,
+    /// The conditions of its ReleaseTarget.
     pub(crate) conditions: StoredConditions<'a>,
 }
 
 impl<'a> Member<'a> {
-    pub(crate) fn new(target: &Target<'a>, peer: &'a Peer) -> Self {
-        let summary = peer.summary(target.settings);
-        let config = summary.config.as_deref();
+    pub(crate) fn new(target: &Target<'a>, observed: &'a Peer) -> Self {
+        let summary = observed.summary(target.settings);
+        let settings = summary.config.as_deref();
         let active = summary.active.as_deref();
 
         let mut blocks = Vec::new();
@@ -52,9 +55,9 @@ impl<'a> Member<'a> {
         }
 
         let unrecorded_version = if active.is_none()
-            && let Some(config) = config
-            && let Some(container) = config.containers.first()
-            && let Some(live) = peer.workload.image(container)
+            && let Some(settings) = settings
+            && let Some(container) = settings.containers.first()
+            && let Some(live) = observed.workload.image(container)
         {
             Some(target.version_of_image(live).tag)
         } else {
@@ -63,29 +66,30 @@ impl<'a> Member<'a> {
 
         Self {
             name: &summary.name,
-            config,
+            config: settings,
             active,
             unrecorded_version,
             blocks,
-            peer,
+            peer: observed,
             summary,
-            conditions: StoredConditions::new(peer.status.as_ref()),
+            conditions: StoredConditions::new(observed.status.as_ref()),
         }
     }
 
     pub(crate) fn follows(&self, repo: &Source) -> bool {
-        self.config.is_some_and(|config| config.repo == *repo)
+        self.config.is_some_and(|settings| settings.repo == *repo)
     }
 
-    /// Its active Release, or the last one if its workload has the bare tag now.
+    /// Its active Release. If its workload now names the fixed tag without a digest, this is the
+    /// Release that ran last.
     pub(crate) fn active_or_replaced(&self) -> Option<&'a Release> {
         if self.active.is_some() {
             return self.active;
         }
 
-        let config = self.config?;
-        let live = self.peer.workload.image(config.containers.first()?)?;
-        if !config.repo.is_unpinned(live) {
+        let settings = self.config?;
+        let live = self.peer.workload.image(settings.containers.first()?)?;
+        if !settings.repo.is_unpinned(live) {
             return None;
         }
 
@@ -116,6 +120,7 @@ impl<'a> Member<'a> {
         self.active.is_some() || workloads.any(|workload| workload.uid == self.peer.workload.uid)
     }
 
+    /// Its Releases that have a record of a migration, each with that record.
     pub(crate) fn migrations(
         &self,
     ) -> impl Iterator<Item = (&'a Release, &'a MigrationRecord)> + use<'a> {
@@ -145,9 +150,9 @@ impl<'a> Member<'a> {
     /// for example because that image is gone.
     pub(crate) fn has_skipped(&self, left: &Release, block: &Block) -> bool {
         let Some(to) = &block.to else { return false };
-        let Some(config) = self.config else { return false };
+        let Some(settings) = self.config else { return false };
         let Some(previous) = previous_release(left) else { return false };
-        block.ordinal != MIGRATION_ORDINAL && to.tag.release_name(&config.target) != previous
+        block.ordinal != MIGRATION_ORDINAL && to.tag.release_name(&settings.target) != previous
     }
 
     /// Whether it runs `version`, or is going back to it.
@@ -191,7 +196,7 @@ impl<'a> Member<'a> {
         is_current.then_some(dry_run)
     }
 
-    /// Whether its `allow` lets it try `tag` once more.
+    /// Whether it has blocked `tag`, but its annotation `allow` lets it try that version once more.
     pub(crate) fn allows(&self, tag: &str) -> bool {
         self.blocks.iter().any(|(_, block)| block.from.tag == tag && self.overrides(block, tag))
     }
@@ -205,9 +210,9 @@ impl<'a> Member<'a> {
         self.peer.rollback.as_ref().is_some_and(|rollback| !has_ended(rollback))
     }
 
-    /// Whether its `allow` lets it try `tag` in spite of this block.
+    /// Whether its annotation `allow` lets it try `tag` in spite of this block.
     pub(crate) fn overrides(&self, block: &Block, tag: &str) -> bool {
-        let Some(allow) = self.config.and_then(|config| config.allow.as_deref()) else {
+        let Some(allow) = self.config.and_then(|settings| settings.allow.as_deref()) else {
             return false;
         };
 
@@ -217,6 +222,7 @@ impl<'a> Member<'a> {
                 .allowed
                 .as_ref()
                 .is_some_and(|used| used.value == allow && used.ordinal <= block.ordinal);
+        // `allow` may name the version by its image tag, which the member's status shows.
         let names_image_tag = self.wants(tag)
             && self.wanted().and_then(|wanted| wanted.tag.as_deref()) == Some(allow);
         (allow == tag || names_image_tag) && !is_used

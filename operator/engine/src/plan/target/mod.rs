@@ -1,4 +1,7 @@
 //! The immutable view of a followed workload that every stage reads.
+//!
+//! Many rules ask the same questions, such as which Release runs or whether a version is blocked.
+//! They all ask the [`Target`], so that they cannot get different answers.
 
 mod active;
 mod blocks;
@@ -48,11 +51,11 @@ const ROLLBACK_BAKE: Duration = Duration::from_secs(15);
 /// questions that the stages ask about it.
 pub(super) struct Target<'a> {
     pub(super) observed: &'a Observed,
-    /// The operator's configuration.
+    /// The operator's configuration, which is the same for all targets.
     pub(super) settings: &'a Settings,
     pub(super) now: Timestamp,
     pub(super) workload: &'a WorkloadFacts,
-    /// The workload's annotations.
+    /// What the workload's annotations ask for.
     pub(super) config: Box<TargetSettings>,
     /// Annotations under Belay's prefix that Belay does not know.
     pub(super) unknown_annotations: Vec<String>,
@@ -60,6 +63,7 @@ pub(super) struct Target<'a> {
     pub(super) stored_status: Option<&'a TargetStatus>,
     /// The conditions of that status.
     pub(super) stored_conditions: StoredConditions<'a>,
+    /// What the plan needs to know about the namespace and the other targets.
     pub(super) neighbours: &'a Neighbours,
     /// The target's Releases, sorted by name, and its Rollbacks.
     pub(super) history: History<'a>,
@@ -69,9 +73,12 @@ pub(super) struct Target<'a> {
     pub(super) group: &'a GroupView,
     /// The other members of its group.
     pub(super) peers: Vec<Member<'a>>,
-    /// Set if the fixed tag names another index of a Release's image.
+    /// Set if the fixed tag points to a rebuild of a Release's image. It is worked out from the
+    /// rest of the `Target`, so [`Self::new`] leaves it empty and `plan` fills it in.
     pub(super) rebuild: Option<&'a Rebuild>,
+    /// The copy from which Belay puts the settings back after `kubectl rollout undo`.
     pub(super) saved_settings: SavedSettings<'a>,
+    /// What the post-renderer has recorded about the last Helm upgrade.
     marks: UpgradeMarks<'a>,
     /// Every block, with the Release that carries it.
     blocks: Vec<(&'a Release, Block)>,
@@ -93,14 +100,14 @@ pub enum NoTarget<'a> {
 impl<'a> Target<'a> {
     pub(super) fn new(
         observed: &'a Observed,
-        settings: &'a Settings,
+        operator: &'a Settings,
         now: Timestamp,
     ) -> Result<Self, NoTarget<'a>> {
         let workload = observed.workload.get().map_err(NoTarget::Unknown)?;
         let workload = workload.as_ref().ok_or(NoTarget::Unknown("the workload is gone"))?;
         let release_target = observed.target.get().map_err(NoTarget::Unknown)?;
 
-        let (mut config, unknown_annotations) = match workload.parse_annotations(settings) {
+        let (mut settings, unknown_annotations) = match workload.parse_annotations(operator) {
             ParsedAnnotations::Followed { settings, unknown } => (settings, unknown),
             ParsedAnnotations::NotFollowed => return Err(NoTarget::NotFollowed),
             ParsedAnnotations::Problems(problems) => {
@@ -110,44 +117,46 @@ impl<'a> Target<'a> {
         };
 
         let observed_releases = observed.releases.get().map_err(NoTarget::Unknown)?;
-        let releases = releases_of(&config.target, observed_releases);
+        let releases = releases_of(&settings.target, observed_releases);
         let observed_rollbacks = observed.rollbacks.get().map_err(NoTarget::Unknown)?;
         let rollbacks = observed_rollbacks
             .iter()
-            .filter(|rollback| rollback.spec.to_release_ref.target == config.target.as_str())
+            .filter(|rollback| rollback.spec.to_release_ref.target == settings.target.as_str())
             .collect();
+
         let neighbours = observed.neighbours.get().map_err(NoTarget::Unknown)?;
-        config.is_frozen = neighbours.is_frozen;
+        // A freeze is set on the namespace, so the workload's annotations do not show it.
+        settings.is_frozen = neighbours.is_frozen;
 
         let stored_status = release_target.as_ref().map(|release_target| &release_target.status);
         let blocks = releases
             .iter()
-            .filter_map(|release| Some((*release, Block::from_release(release, &settings.prefix)?)))
+            .filter_map(|release| Some((*release, Block::from_release(release, &operator.prefix)?)))
             .collect();
-        let marks = UpgradeMarks::parse(workload, &releases, &settings.prefix);
-        let saved_settings = SavedSettings::new(workload, releases.clone(), settings, now);
+        let marks = UpgradeMarks::parse(workload, &releases, &operator.prefix);
+        let saved_settings = SavedSettings::new(workload, releases.clone(), operator, now);
         let history = History::new(
             &observed.namespace,
-            config.target.clone(),
+            settings.target.clone(),
             releases,
             rollbacks,
-            settings,
+            operator,
             now,
         );
 
         let mut target = Self {
             observed,
-            settings,
+            settings: operator,
             now,
             workload,
-            config,
+            config: settings,
             unknown_annotations,
             stored_status,
             stored_conditions: StoredConditions::new(stored_status),
             neighbours,
             history,
             active: None,
-            group: neighbours.group.view(settings),
+            group: neighbours.group.view(operator),
             peers: Vec::new(),
             rebuild: None,
             saved_settings,
@@ -234,7 +243,8 @@ impl<'a> Target<'a> {
         format!("kubectl release {verb} {} -n {}", self.config.target, self.observed.namespace)
     }
 
-    /// The last refusal of an update to this Release, or of a Rollback's attempt.
+    /// The API server's last refusal to apply this Release. `attempt` is the number of a Rollback's
+    /// attempt, or `None` for any other apply.
     pub(super) fn refused_apply(
         &self,
         release: &str,
@@ -247,7 +257,8 @@ impl<'a> Target<'a> {
     /// The stall to show while Belay retries the update to this Release. It ignores the workload's
     /// generation, or else the stall would seem to end whenever an autoscaler changes the replicas.
     pub(super) fn refusal_stall(&self, release: &str) -> Option<(Stall, Message)> {
-        match &self.refused_apply(release, None)?.cause {
+        let rollback_attempt = None;
+        match &self.refused_apply(release, rollback_attempt)?.cause {
             RefusalCause::Denied { message } => {
                 Some((Stall::ApplyRefused, denial::describe(message, &self.settings.instance)))
             }
@@ -262,7 +273,8 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// The workload as kubectl's arguments.
+    /// The arguments that select the workload in a kubectl command, such as
+    /// `-n shop deployment/web`.
     pub(super) fn kubectl_args(&self) -> String {
         let WorkloadFacts { kind, name, .. } = self.workload;
         format!("-n {} {}/{name}", self.observed.namespace, kind.to_lowercase())
@@ -276,7 +288,8 @@ impl<'a> Target<'a> {
         self.observed.pods.value().map(Vec::as_slice)
     }
 
-    /// The pods, or none if they are unknown. Unlike [`Self::pods`], they may be outdated.
+    /// The pods, or an empty list if they are unknown. Unlike [`Self::pods`], this does not wait
+    /// until the workload's controller has seen the current template.
     pub(super) fn known_pods(&self) -> &'a [PodFacts] {
         match self.observed.pods.value() {
             Some(pods) => pods,
@@ -318,6 +331,8 @@ impl<'a> Target<'a> {
         };
 
         RolloutLimits {
+            // The bake waits for KEDA only when `record` judges the active Release, which sets
+            // this.
             awaits_resume: false,
             resume_timeout,
             applied,

@@ -19,6 +19,7 @@ impl<'a> Target<'a> {
         self.workload.container(container).map(|state| state.owners.as_slice()).unwrap_or_default()
     }
 
+    /// Whether an entry of `managedFields` comes from a server-side apply by this operator.
     pub(crate) fn is_belay(&self, owner: &FieldOwner) -> bool {
         owner.manager == self.settings.field_manager && owner.applies
     }
@@ -91,20 +92,24 @@ impl<'a> Target<'a> {
             return Vec::new();
         }
 
-        // Managers that share the adopted image would cause the same conflict, so they are adopted
-        // too, unless they also own another image.
-        let (adopted, others): (Vec<_>, Vec<_>) = self
+        // Managers that share the adopted image, or that own the `release` annotation, would cause
+        // a conflict in the same apply. So they are adopted too, unless they own another image.
+        let (with_adopted_image, with_other_image): (Vec<_>, Vec<_>) = self
             .config
             .containers
             .iter()
             .partition(|container| self.live_image_of(container) == value);
-        let owners_of_others = others.iter().flat_map(|container| self.owners(container));
-        adopted
+        let owns_other_image = |candidate: &str| {
+            let mut owners = with_other_image.iter().flat_map(|container| self.owners(container));
+            owners.any(|owner| owner.manager == candidate)
+        };
+
+        with_adopted_image
             .iter()
             .flat_map(|container| self.owners(container))
             .chain(&self.workload.annotation_owners)
             .map(|owner| owner.manager.as_str())
-            .filter(|sharer| !owners_of_others.clone().any(|owner| owner.manager == *sharer))
+            .filter(|co_owner| !owns_other_image(co_owner))
             .chain([manager.as_str()])
             .collect()
     }
@@ -128,6 +133,7 @@ impl<'a> Target<'a> {
         else {
             return false;
         };
+
         let mut owned = containers
             .iter()
             .filter(|container| {

@@ -1,8 +1,9 @@
 //! Chooses the digest to write for a Release whose image has been rebuilt.
 //!
-//! A rebuild gives the same manifests a new index, and the registry may then delete the old one.
-//! The Release keeps its original digest as its identity, but the workload needs one that can be
-//! pulled. `source::rebuild` recognises rebuilds.
+//! The digest of an image is usually that of an OCI index, which lists a manifest for each
+//! platform. A rebuild gives the same manifests a new index, and the registry may then delete the
+//! old one. The Release keeps its original digest as its identity, but the workload needs one that
+//! can be pulled. `source::rebuild` recognises rebuilds.
 
 use belay_api::{Release, release::ContainerImage};
 
@@ -13,11 +14,12 @@ use crate::{
     selection::Versions,
 };
 
-/// The fixed tag names another index of a Release's image.
+/// The fixed tag points to a new index that has the same manifests as a Release's image.
 pub(crate) struct Rebuild {
-    /// The tag's digest.
+    /// The digest of the new index.
     pub(crate) index: String,
-    /// What the plan sees in place of the source's answer.
+    /// The source's answer with that Release's version in place of the new digest, so that the plan
+    /// does not take the rebuild for an update.
     pub(crate) versions: Versions,
 }
 
@@ -84,7 +86,7 @@ impl Target<'_> {
         })
     }
 
-    /// The missing platforms that a new Release of a version records.
+    /// The nodes' platforms that a version's image lacks, if the registry has said that it exists.
     pub(crate) fn missing_platforms(&self, version: &str) -> Option<Vec<String>> {
         self.answers_about(version).find_map(|answer| match answer {
             ImageAnswer::Present { missing_platforms, .. } => Some(missing_platforms.clone()),
@@ -92,7 +94,8 @@ impl Target<'_> {
         })
     }
 
-    /// The manifests that a new Release of a version records.
+    /// The digests of the manifests in a version's index, or none if they are unknown. A new
+    /// Release stores them, so that Belay recognises its rebuilds.
     pub(crate) fn manifests(&self, version: &str) -> Vec<String> {
         let mut details = self.answers_about(version).find_map(ImageAnswer::details);
         if details.is_none()

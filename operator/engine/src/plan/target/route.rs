@@ -13,7 +13,8 @@ use crate::{
 };
 
 impl<'a> Target<'a> {
-    /// The Release that a Rollback from `from` goes to.
+    /// The Release that a Rollback from `from` goes to. `named` is the name of the Release that the
+    /// Rollback asks for, if it asks for one.
     pub(crate) fn resolve_destination(
         &self,
         from: &'a Release,
@@ -48,8 +49,8 @@ impl<'a> Target<'a> {
         let from = self.active_or_last()?;
         let command = self.plugin_command("rollback");
         let Some(to) = to else {
-            self.first_destination(from)?;
-            return Some(command);
+            let has_destination = self.first_destination(from).is_some();
+            return has_destination.then_some(command);
         };
 
         let destination = self.releases().find(|release| {
@@ -59,13 +60,14 @@ impl<'a> Target<'a> {
 
         // The suggested command has no `--force`, so it must be accepted without it.
         let force = false;
-        self.resolve_destination(from, Some(name(destination)), force).ok()?;
-        Some(format!("{command} --to {}", quote(to)))
+        let is_accepted = self.resolve_destination(from, Some(name(destination)), force).is_ok();
+        is_accepted.then(|| format!("{command} --to {}", quote(to)))
     }
 
     /// The Releases that a Rollback may go to without force, in the order in which it tries them.
     pub(crate) fn destinations(&self, from: &'a Release) -> Vec<&'a Release> {
         let mut lineage = self.lineage();
+        // A block refuses a range of versions, but digests have no order and so no range.
         if version(from).is_digest() {
             self.drop_skipped_digests(&mut lineage);
         }

@@ -38,6 +38,7 @@ impl<'a> Target<'a> {
         self.versions()?.pinned()
     }
 
+    /// GitHub's numeric ID of the source repository, which tells it from a later one of that name.
     pub(crate) fn repository_id(&self) -> Option<i64> {
         match self.observed.source.value()? {
             SourceAnswer::Found { repository_id, .. } => *repository_id,
@@ -45,6 +46,7 @@ impl<'a> Target<'a> {
         }
     }
 
+    /// The version with this tag, if the source lists it.
     pub(crate) fn version(&self, tag: &str) -> Option<&'a ListedVersion> {
         self.versions()?.get(tag)
     }
@@ -53,6 +55,7 @@ impl<'a> Target<'a> {
         self.version(tag)?.published
     }
 
+    /// What the Release's version is compared by: its number, its publication time or its digest.
     pub(crate) fn rank(&self, release: &Release) -> Rank {
         self.rank_of_tag(tag(release))
     }
@@ -87,6 +90,7 @@ impl<'a> Target<'a> {
         RunningVersion::identify(running, self.versions().unwrap_or(&no_versions), &self.config)
     }
 
+    /// How an image tag is derived from a release tag, such as `1.2.0-alpine` from `v1.2.0`.
     pub(crate) fn tag_form(&self) -> TagForm {
         let image = self.asked_image();
         self.version_of(self.running_image(image.as_ref())).form
@@ -101,8 +105,9 @@ impl<'a> Target<'a> {
         form.image_tag(tag, commit, &self.config.tag_pattern)
     }
 
-    /// The image tag of a release, in the form of `running`. `None` unless `running` is a version
-    /// of this target, which keeps a sidecar from getting the application's version.
+    /// The image tag of a release, in the same form as the image tag `running`. Returns `None`
+    /// unless `running` is a version of this target, which keeps a sidecar from getting the
+    /// application's version.
     pub(super) fn image_tag_like(
         &self,
         running: Option<&str>,
@@ -139,7 +144,7 @@ impl<'a> Target<'a> {
         RankedTag { tag, rank: version.rank }
     }
 
-    /// Whether a followed container names the fixed tag without a digest.
+    /// Whether a followed container has the bare tag, which is the fixed tag without a digest.
     pub(crate) fn is_unpinned(&self) -> bool {
         self.config
             .containers
@@ -147,7 +152,7 @@ impl<'a> Target<'a> {
             .any(|container| self.config.repo.is_unpinned(self.live_image_of(container)))
     }
 
-    /// Whether `hold` names a tag that does not run.
+    /// Whether the annotation `hold` names a tag that does not run.
     pub(crate) fn is_held_elsewhere(&self) -> bool {
         let Some(Hold::Tag(held)) = &self.config.hold else { return false };
         let image = self.live_image().parse::<ImageRef>().ok();
