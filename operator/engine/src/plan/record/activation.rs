@@ -65,6 +65,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
             .or_else(|| update_release(ended, |status| end_run(target, ended, status, findings)));
     }
 
+    // The active Release's run is either open already, or begins now.
     let active = target.active?;
     if open_activation(active).is_some() {
         return update_release(active, |status| store_images(target, status));
@@ -93,7 +94,8 @@ fn store_cause(release: &Release, ordinal: i64, cause: &Cause) -> Option<Step> {
     Some(annotate_release(release, AnnotationKey::RunCauses, causes_annotation(&stored_causes)))
 }
 
-/// Stores who ends the open run. A run without a stored cause keeps that in its message alone.
+/// Adds the field manager that ends the open run to the run's cause. If the run has no stored
+/// cause, as when an earlier version of Belay began it, only its message names that manager.
 fn store_end(target: &Target<'_>, release: &Release) -> Option<Step> {
     let run = open_activation(release)?;
     let stored = causes_by_ordinal(release).remove(&run.ordinal)?;
@@ -106,6 +108,7 @@ fn new_owner<'a>(target: &Target<'a>, run: &Activation) -> Option<&'a str> {
     (target.is_of_this_workload(run) && !target.owns_images()).then(|| target.owner_name())
 }
 
+/// Ends the last run in a Release's status, and gives it a verdict if it has none.
 fn end_run(
     target: &Target<'_>,
     release: &Release,
@@ -117,7 +120,7 @@ fn end_run(
         .history
         .pending_rollbacks()
         .any(|rollback| from_release_name(rollback) == Some(name(release)));
-    let (active, ready, verdict) = if is_rolled_back {
+    let (active_reason, ready_reason, verdict) = if is_rolled_back {
         (ActiveReason::RolledBack, ReleaseReadyReason::RolledBack, Verdict::RolledBack)
     } else if target.active.is_some() {
         (ActiveReason::Superseded, ReleaseReadyReason::Superseded, Verdict::Superseded)
@@ -127,9 +130,11 @@ fn end_run(
 
     // End this activation at the time of Belay's apply, where the next one begins. Pods created
     // since then count towards the next Release's verdict.
-    let applied =
-        target.active.and(target.applied_at()).filter(|applied| *applied >= last.start_time.0);
-    last.end_time = Some(Time(applied.unwrap_or(target.now).max(last.start_time.0)));
+    let next_applied = if target.active.is_some() { target.applied_at() } else { None };
+    let started = last.start_time.0;
+    let ended = next_applied.filter(|applied| *applied >= started).unwrap_or(target.now);
+    last.end_time = Some(Time(ended.max(started)));
+
     if !target.is_of_this_workload(last) {
         last.message = Some("the workload was recreated".to_owned());
     } else if let Some(owner) = new_owner(target, last) {
@@ -140,21 +145,24 @@ fn end_run(
 
     let was_judged = last.verdict.is_some();
     last.verdict.get_or_insert(verdict.into());
+    // `second_look` still needs the progress of a failed run.
     if !has_failed(release) {
         status.progress = None;
     }
-    put_condition(&mut status.conditions, ReleaseState::from(active), False, "", target.now);
+    let state = ReleaseState::from(active_reason);
+    put_condition(&mut status.conditions, state, False, "", target.now);
     if !was_judged {
         let health = ReleaseHealth {
             healthy: Unknown,
             healthy_reason: HealthyReason::Superseded,
-            ready_reason: ready,
+            ready_reason,
             message: "",
         };
         put_health(status, &health, target.now);
     }
 }
 
+/// Adds a run to a Release's status, and resets its conditions to those of a new rollout.
 fn begin_run(
     target: &Target<'_>,
     release: &Release,
@@ -167,6 +175,7 @@ fn begin_run(
         target.releases().filter_map(|release| end_time(last_activation(release)?)).max();
     // An apply that changed nothing leaves an older time in `managedFields`.
     let start = target.applied_at().filter(|applied| Some(*applied) >= last_end).unwrap_or(now);
+
     let workload = Some(ActivationWorkload { uid: target.workload.uid.clone() });
     let previous = target.last_active().map(|previous| target.history.reference(previous));
     status.signature.get_or_insert_with(|| release.config().signature().as_str().to_owned());
@@ -200,6 +209,7 @@ impl Start {
     }
 }
 
+/// Works out why the active Release, which has no open run yet, has become active.
 fn explain_start(target: &Target<'_>, release: &Release) -> Start {
     // A failed rollout that has recovered is activated again only to get a new verdict, so it keeps
     // its cause. It loses the group, or the other members would take it for a new update.
@@ -210,6 +220,7 @@ fn explain_start(target: &Target<'_>, release: &Release) -> Start {
         return Start::new(target.history.began(release, last), reason, initiator);
     }
 
+    // Somebody else has written the image.
     if !target.has_applied(release) {
         let is_first = target.releases().all(|other| activations(other).is_empty());
         let reason = if is_first { ActiveReason::Baseline } else { ActiveReason::WrittenByOther };
@@ -232,6 +243,7 @@ fn explain_start(target: &Target<'_>, release: &Release) -> Start {
         return Start::new(Began::Rollback, ActiveReason::Applied, principal);
     }
 
+    // Belay has stored a reason on the Release before the apply, unless that was an update.
     match announced_reason(release) {
         Some(reason @ ActiveReason::Baseline) => Start::new(Began::FirstPin, reason, FIRST_PIN),
         Some(reason @ ActiveReason::Restored) => Start::new(Began::Restore, reason, RESTORE),
@@ -292,8 +304,11 @@ pub(crate) fn push_activation(
 
     status.progress = None;
     let of_last_run = [ANALYSIS_STARTED, ANALYSIS_PASSED, AT_FAULT];
-    status.conditions.retain(|condition| !of_last_run.contains(&&*condition.type_));
-    if status.previous_release.is_none() && ordinal == 1 {
+    status.conditions.retain(|condition| !of_last_run.contains(&condition.type_.as_str()));
+
+    // `previousRelease` names the Release that this one replaced when it first ran.
+    let is_first_run = ordinal == 1;
+    if status.previous_release.is_none() && is_first_run {
         status.previous_release = previous
             .map(|release_ref| PreviousRelease { release_ref, transition_time: Time(start) });
     }

@@ -4,7 +4,12 @@
 //! Belay does not roll back when availability is lost, because the cause may be an outage. A policy
 //! can.
 
-use belay_api::{Release, conditions::ConditionStatus, reasons::AvailableReason, target::Note};
+use belay_api::{
+    Release,
+    conditions::ConditionStatus::{self, False, True},
+    reasons::AvailableReason,
+    target::Note,
+};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
@@ -28,11 +33,21 @@ const BACK_AFTER: SignedDuration = SignedDuration::from_secs(10);
 
 const UNAVAILABLE: &str = "too few pods have been available for over a minute";
 
+/// A pod of the active Release keeps crashing.
 struct CrashLoop {
     message: String,
     since: Timestamp,
-    /// Whether too few other pods are left. `None` while the pods are unknown.
-    is_outage: Option<bool>,
+    impact: Impact,
+}
+
+/// What a crash loop means for the workload as a whole.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Impact {
+    /// Too few other pods are left.
+    Outage,
+    EnoughPodsLeft,
+    /// Belay cannot see the pods at present.
+    Unknown,
 }
 
 /// Returns how the pods are doing, and the update of the Release's `Available`.
@@ -59,22 +74,22 @@ pub(super) fn record(
         health_before_loss(target, active, crash_loop.as_ref(), findings)
     };
 
-    let change = match &pod_health {
+    let step = match &pod_health {
         // While another tool rolls out its own change, a policy must not blame the image.
         PodHealth::Failing(message) if !was_lost && !facts.is_unfinished() => {
-            Some((AvailableReason::MinimumReplicasUnavailable, message.as_str()))
+            update_release(active, |status| {
+                let reason = AvailableReason::MinimumReplicasUnavailable;
+                put_condition(&mut status.conditions, reason, False, message, target.now);
+            })
         }
-        PodHealth::Serving if was_lost => Some((AvailableReason::MinimumReplicasAvailable, "")),
+        PodHealth::Serving if was_lost => update_release(active, |status| {
+            let reason = AvailableReason::MinimumReplicasAvailable;
+            put_condition(&mut status.conditions, reason, True, "", target.now);
+        }),
         _ => None,
     };
-    let step = change.and_then(|(reason, message)| {
-        update_release(active, |status| {
-            // Either change reverses the stored status.
-            let is_available = ConditionStatus::from(was_lost);
-            put_condition(&mut status.conditions, reason, is_available, message, target.now);
-        })
-    });
 
+    // The later stages hear of any crash loop, even of one that leaves the Release available.
     match crash_loop {
         Some(crash_loop) => (PodHealth::Failing(crash_loop.message), step),
         None => (pod_health, step),
@@ -98,10 +113,14 @@ fn find_crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<Crash
         let crash_loops = health::find_crash_loops(pods, min_uptime, target.now);
         findings.wake_if_set(crash_loops.wake);
 
-        let is_outage = Some(crash_loops.pods.len() > spare_pods(target));
-        CrashLoop { message: crash_loops.pods.into_iter().min()?, since, is_outage }
+        let is_outage = crash_loops.pods.len() > spare_pods(target);
+        let impact = if is_outage { Impact::Outage } else { Impact::EnoughPodsLeft };
+        // Describe the pod that sorts first, so that the message does not depend on the list's
+        // order.
+        let message = crash_loops.pods.into_iter().min()?;
+        CrashLoop { message, since, impact }
     } else {
-        CrashLoop { message: noted?.message.to_owned(), since, is_outage: None }
+        CrashLoop { message: noted?.message.to_owned(), since, impact: Impact::Unknown }
     };
 
     findings.note(Note::CrashLoop, &crash_loop.message);
@@ -122,13 +141,13 @@ fn health_before_loss(
     crash_loop: Option<&CrashLoop>,
     findings: &mut Findings,
 ) -> PodHealth {
-    if let Some(CrashLoop { message, since, is_outage: Some(true) }) = crash_loop
+    if let Some(CrashLoop { message, since, impact: Impact::Outage }) = crash_loop
         && findings.is_due_or_wake(time::plus(*since, LOST_AFTER), target.now)
     {
         return PodHealth::Failing(message.clone());
     }
 
-    let Some(unavailable_since) = availability_since(target, ConditionStatus::False) else {
+    let Some(unavailable_since) = availability_since(target, False) else {
         return PodHealth::Serving;
     };
     // Time before the end of the bake does not count, because the verdict has covered it.
@@ -161,8 +180,8 @@ fn health_after_loss(
 ) -> PodHealth {
     // A pod in a crash loop may be Ready between two crashes, so the workload's availability counts
     // only if enough other pods are known to be left.
-    if crash_loop.is_none_or(|crash_loop| crash_loop.is_outage == Some(false))
-        && let Some(back) = availability_since(target, ConditionStatus::True)
+    if crash_loop.is_none_or(|crash_loop| crash_loop.impact == Impact::EnoughPodsLeft)
+        && let Some(back) = availability_since(target, True)
         && findings.is_due_or_wake(time::plus(back, BACK_AFTER), target.now)
     {
         return PodHealth::Serving;

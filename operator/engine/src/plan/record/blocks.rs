@@ -33,18 +33,20 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
     })
 }
 
-/// Completes a block that was written during an outage, and ends one whose Release has recovered.
+/// Brings a block up to date. This forgets an outdated `allow`, completes a block that was written
+/// during an outage of the source, and ends one whose Release has recovered.
 fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step> {
     // Once `allow` has another value, the used one may be given again.
-    if block.allowed.as_ref().is_some_and(|used| target.config.allow.as_ref() != Some(&used.value))
+    if let Some(used) = &block.allowed
+        && target.config.allow.as_ref() != Some(&used.value)
     {
         return Some(write_block(release, &Block { allowed: None, ..block.clone() }));
     }
 
     // A block written during a GitHub outage lacks publication times. Without them it would cover
     // every later release whose tag is not a version number.
-    let complete = |mark: &Mark| {
-        if mark.published.is_some() { mark.clone() } else { target.range_end(&mark.tag) }
+    let complete = |end: &Mark| {
+        if end.published.is_some() { end.clone() } else { target.range_end(&end.tag) }
     };
     let mut new =
         Block { from: complete(&block.from), to: block.to.as_ref().map(complete), ..block.clone() };
@@ -58,18 +60,17 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
         && open_activation(release).is_some_and(|open| open.ordinal > block.ordinal);
     // The block of a version that has become healthy ends, unless a rollback has given it a range
     // of versions: those in between must stay blocked. Digests have no such range.
-    if has_recovered
-        && (block.to.is_none()
-            || block.ordinal == MIGRATION_ORDINAL
-            || version(release).is_digest())
-        && block.is_in_effect_at(target.now)
-    {
-        new.until = Some(target.now);
+    if has_recovered && block.is_in_effect_at(target.now) {
+        let is_from_rollback = block.to.is_some() && block.ordinal != MIGRATION_ORDINAL;
+        let has_range = is_from_rollback && !version(release).is_digest();
+        if !has_range {
+            new.until = Some(target.now);
+        }
     }
     (new != *block).then(|| write_block(release, &new))
 }
 
-/// Copies the annotation into the condition `Blocked`.
+/// Shows a block in its Release's condition `Blocked`. The block itself is in an annotation.
 fn copy_into_condition(
     target: &Target<'_>,
     release: &Release,

@@ -5,7 +5,7 @@
 //! version's pods under the same conditions.
 //!
 //! During the rollout, the old pods are the comparison. If they are gone, fail too or have other
-//! settings, `second_look` asks the rollback's pods.
+//! settings, `second_look` completes it with the pods of the rollback.
 
 use belay_api::{
     Release,
@@ -47,6 +47,7 @@ pub(super) fn compare(
     state: &RolloutState,
     findings: &mut Findings,
 ) -> Option<Comparison> {
+    // A crash loop is compared before the verdict, while the old pods still serve.
     let failure = match state {
         RolloutState::Failed(failure) => Some(failure),
         RolloutState::Rolling { .. } if crashes_beside_old_pods(target, run, findings) => None,
@@ -89,6 +90,8 @@ fn crashes_beside_old_pods(
     if run.limits.is_rollback || run.limits.fail_fast {
         return false;
     }
+
+    // While the pods are unknown, the stored note stays as it is.
     let reported = target.stored_conditions.note(Note::CrashLoop);
     let Some(observed) = target.pods() else {
         if let Some(note) = reported {
@@ -113,9 +116,12 @@ fn crashes_beside_old_pods(
 fn earlier_proof(target: &Target<'_>, run: &JudgedRun<'_>) -> Option<Comparison> {
     let stored = Comparison::from_release(run.release, &target.settings.prefix)?;
     let still_holds = if stored.ordinal == run.activation.ordinal {
+        // It is from this run, and holds unless the rollout has succeeded after all. If the old
+        // pods served but there is no finding, `second_look` completes it after the rollback.
         let awaits_rollback = stored.finding.is_none() && stored.previous.serves();
         (stored.did_worse() || awaits_rollback) && run.progress.succeeded_time.is_none()
     } else {
+        // It is from an earlier run, and holds if that run failed and none has been healthy since.
         let runs = activations(run.release).iter().filter(|run| run.ordinal >= stored.ordinal);
         let verdicts: Vec<_> = runs.filter_map(verdict).collect();
         stored.did_worse()
@@ -131,28 +137,31 @@ fn compare_pods(
     run: &JudgedRun<'_>,
     failure: Option<&RolloutFailure>,
 ) -> Comparison {
-    let observed = target.known_pods();
+    let all_pods = target.known_pods();
     let started = run.limits.applied;
+    // Once the rollout has succeeded, only later restarts count against its pods.
     let served = run.progress.succeeded_time.as_ref().map_or(started, |time| time.0);
 
     // Pods that flap are often all Ready at the moment of the verdict.
     let flaps = failure.is_some_and(|failure| failure.reason == HealthyReason::BakeUnstable);
-    let release = PodSample::from_pods(pods::new_pods(observed), |pod| {
-        let is_back_lately = |changed| target.now < time::after(changed, run.limits.bake);
-        pod.is_failing(served) || (flaps && pod.ready_changed.is_some_and(is_back_lately))
+    let release = PodSample::from_pods(pods::new_pods(all_pods), |pod| {
+        let is_recent = |changed| target.now < time::after(changed, run.limits.bake);
+        pod.is_failing(served) || (flaps && pod.ready_changed.is_some_and(is_recent))
     });
     let previous =
-        PodSample::from_pods(pods::old_pods(observed, started), |pod| pod.is_failing(started));
+        PodSample::from_pods(pods::old_pods(all_pods, started), |pod| pod.is_failing(started));
 
     let is_followed =
         |name: &String| run.limits.followed.iter().any(|followed| followed.to_string() == *name);
-    let finding = if !release.containers.is_empty() && !release.containers.iter().any(is_followed) {
+    let only_others_failed =
+        !release.containers.is_empty() && !release.containers.iter().any(is_followed);
+    let finding = if only_others_failed {
         Some(AtFaultReason::OtherContainerFailed)
     } else if release.is_small_minority(target.workload.rollout.max_unavailable) {
         Some(AtFaultReason::FewPodsFailed)
-    } else if pods::earlier_template_serves(observed) {
+    } else if pods::earlier_template_serves(all_pods) {
         Some(AtFaultReason::TemplateChanged)
-    } else if previous.serves() && pods::old_pods(observed, started).all(|pod| pod.is_previous) {
+    } else if previous.serves() && pods::old_pods(all_pods, started).all(|pod| pod.is_previous) {
         Some(AtFaultReason::DidWorse)
     } else {
         // The old pods are gone, fail too or may have other settings, so `second_look` decides.
@@ -162,7 +171,8 @@ fn compare_pods(
     Comparison { ordinal, release, previous, finding, ..Comparison::default() }
 }
 
-/// Copies the finding into the condition `AtFault`, where `Evidence` and users read it.
+/// Copies the finding into the condition `AtFault`, where `Evidence` and users read it. Without a
+/// finding, it removes the condition. The message calls the previous version `previous_tag`.
 pub(super) fn copy_finding(
     comparison: Option<&Comparison>,
     previous_tag: &str,
@@ -173,6 +183,7 @@ pub(super) fn copy_finding(
         status.conditions.retain(|condition| condition.type_ != AT_FAULT);
         return;
     };
+
     let message = match finding {
         AtFaultReason::DidWorse => "its pods did worse than the previous version's".to_owned(),
         AtFaultReason::PreviousFailedToo if previous.failed == 0 => {
@@ -186,6 +197,7 @@ pub(super) fn copy_finding(
         AtFaultReason::OtherContainerFailed => {
             format!("only another image's container failed: {release}")
         }
+        // The only finding that is left is `TemplateChanged`.
         _ => "only the pods of a later change to the pod template failed".to_owned(),
     };
     let at_fault = ConditionStatus::from(*finding == AtFaultReason::DidWorse);

@@ -11,11 +11,12 @@ use crate::{
     plan::{findings::Findings, source::registry, target::Target},
 };
 
+/// Adds the note `TagMoved` if somebody has pushed another image to the healthy Release's tag.
 pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
     let Some(interval) = target.settings.timings.image_recheck_interval else { return };
     let healthy = target.active.filter(|active| is_healthy(active));
     let Some(image) = healthy.and_then(|active| images(active).first()) else { return };
-    let Some(before) = &image.digest else { return };
+    let Some(original) = &image.digest else { return };
     // An image with a digest stays the same wherever its tag points.
     if target.config.image_check != ImageCheck::Required || image.asked.contains('@') {
         return;
@@ -23,8 +24,10 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
 
     let answer = registry::look_up_digest(target, &image.asked, Some(interval), findings);
     let message = match answer.and_then(Fact::value) {
-        Some(ImageAnswer::Present { digest: Some(now), .. }) => (now != before)
-            .then(|| format!("{} pointed to {before} and now points to {now}", image.asked)),
+        Some(ImageAnswer::Present { digest: Some(current), .. }) if current == original => None,
+        Some(ImageAnswer::Present { digest: Some(current), .. }) => {
+            Some(format!("{} pointed to {original} and now points to {current}", image.asked))
+        }
         // While the registry does not answer, the stored note about this image stays.
         _ => stored_note(target).map(str::to_owned),
     };

@@ -35,6 +35,8 @@ use crate::{
 /// Pods that recover together report it up to one default probe period apart.
 const PROBE_PERIOD: SignedDuration = SignedDuration::from_secs(10);
 
+/// Returns the next write that completes the comparison, if an automatic Rollback has brought the
+/// active Release back.
 pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let previous = target.active?;
     let rollback = target.history.rollback_to(previous).filter(|rollback| is_system(rollback))?;
@@ -50,12 +52,16 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
         if excuse(release).is_some() || target.evidence(release) == Evidence::Excused {
             return None;
         }
-        // A policy, an analysis or an earlier version of Belay left it without counting its pods.
+        // The run has no comparison, because a policy, an analysis or an earlier version of Belay
+        // has caused the Rollback. The release is blamed already, so only an excuse is worth
+        // storing.
         let uncounted = Comparison { ordinal: run.ordinal, ..Comparison::default() };
         let new = look.update(&uncounted, findings).filter(|new| !new.did_worse())?;
         return Some(comparison::write(release, &new));
     };
 
+    // The condition and the block first catch up with the stored comparison, before it changes
+    // again.
     update_release(release, |status| {
         comparison::copy_finding(Some(&stored), tag(previous), status, target.now);
     })
@@ -87,22 +93,27 @@ struct SecondLook<'l> {
     target: &'l Target<'l>,
     /// The Release that failed.
     release: &'l Release,
+    /// The Release that the Rollback went to, which is the active one.
     previous: &'l Release,
     /// When the failed run began.
     started: Timestamp,
+    /// When the failed run ended.
     rolled_back: Timestamp,
 }
 
 impl SecondLook<'_> {
-    /// The comparison, if there is something new to store.
+    /// Revises the stored comparison by the pods as they are now. Returns `None` if there is
+    /// nothing new to store.
     fn update(&self, stored: &Comparison, findings: &mut Findings) -> Option<Comparison> {
         if stored.is_final() {
             return None;
         }
         let target = self.target;
-        let observed = target.pods().unwrap_or_default();
-        let at_present =
-            PodSample::from_pods(pods::new_pods(observed), |pod| pod.is_failing(self.rolled_back));
+
+        // Since the Rollback, the "new" pods are those of the previous version.
+        let all_pods = target.pods().unwrap_or_default();
+        let previous_now =
+            PodSample::from_pods(pods::new_pods(all_pods), |pod| pod.is_failing(self.rolled_back));
 
         if let Some(healthy) = healthy_since(self.previous)
             && findings.is_due_or_wake(time::after(healthy, target.config.bake), target.now)
@@ -111,7 +122,7 @@ impl SecondLook<'_> {
             return Some(if stored.provisional && stored.release_gone.is_none() {
                 conclude(stored, AtFaultReason::PreviousFailedToo, stored.previous.clone())
             } else {
-                conclude(stored, AtFaultReason::DidWorse, at_present)
+                conclude(stored, AtFaultReason::DidWorse, previous_now)
             });
         }
 
@@ -121,19 +132,19 @@ impl SecondLook<'_> {
         if target.observed.limitations.pods_pending {
             return None;
         }
-        self.compare_before_bake_ends(stored, observed, at_present, findings)
+        self.compare_before_bake_ends(stored, all_pods, previous_now, findings)
     }
 
     /// What the pods show before the previous version has served for a bake's time.
     fn compare_before_bake_ends(
         &self,
         stored: &Comparison,
-        observed: &[PodFacts],
-        at_present: PodSample,
+        all_pods: &[PodFacts],
+        previous_now: PodSample,
         findings: &mut Findings,
     ) -> Option<Comparison> {
         // If the rollback keeps pods from before the release, only the image had changed.
-        let keeps_old_pods = pods::new_pods(observed).any(|pod| pod.created < self.started);
+        let keeps_old_pods = pods::new_pods(all_pods).any(|pod| pod.created < self.started);
         let is_undecided = stored.finding.is_none();
         if is_undecided && keeps_old_pods && stored.previous.serves() {
             return Some(conclude(stored, AtFaultReason::DidWorse, stored.previous.clone()));
@@ -141,45 +152,47 @@ impl SecondLook<'_> {
 
         // The release's pods may have made the old ones fail, for example by overloading a
         // database. So the old ones get time to recover once they are alone.
-        let are_alone = keeps_old_pods && self.pods_of_release(observed).next().is_none();
-        let unready = PodSample::from_pods(pods::new_pods(observed), |pod| !pod.ready);
+        let are_alone = keeps_old_pods && self.pods_of_release(all_pods).next().is_none();
+        let unready = PodSample::from_pods(pods::new_pods(all_pods), |pod| !pod.ready);
         if are_alone && stored.release_gone.is_none() && unready.is_as_bad_as(&stored.release) {
             return Some(Comparison { release_gone: Some(self.target.now), ..stored.clone() });
         }
 
-        let lasting = PodSample::from_pods(pods::new_pods(observed), |pod| {
+        let lasting_failures = PodSample::from_pods(pods::new_pods(all_pods), |pod| {
             self.keeps_failing(pod, stored, findings)
         });
-        let new = if lasting.is_as_bad_as(&stored.release) {
+        let new = if lasting_failures.is_as_bad_as(&stored.release) {
             let provisional = keeps_old_pods && !are_alone;
             Comparison {
                 provisional,
-                ..conclude(stored, AtFaultReason::PreviousFailedToo, lasting)
+                ..conclude(stored, AtFaultReason::PreviousFailedToo, lasting_failures)
             }
-        } else if is_undecided && self.has_previous_failed(&at_present, stored) {
+        } else if is_undecided && self.has_previous_failed(&previous_now, stored) {
             let provisional = keeps_old_pods;
             Comparison {
                 provisional,
-                ..conclude(stored, AtFaultReason::PreviousFailedToo, at_present)
+                ..conclude(stored, AtFaultReason::PreviousFailedToo, previous_now)
             }
-        } else if is_undecided && self.has_release_recovered(observed, &stored.release) {
-            conclude(stored, AtFaultReason::PodsRecovered, at_present)
+        } else if is_undecided && self.has_release_recovered(all_pods, &stored.release) {
+            conclude(stored, AtFaultReason::PodsRecovered, previous_now)
         } else {
             return None;
         };
+
+        // A provisional finding is replaced only by a final one.
         (is_undecided || new.is_final()).then_some(new)
     }
 
     /// The pods that the failed run created, and that still exist.
-    fn pods_of_release<'p>(&self, observed: &'p [PodFacts]) -> impl Iterator<Item = &'p PodFacts> {
+    fn pods_of_release<'p>(&self, all_pods: &'p [PodFacts]) -> impl Iterator<Item = &'p PodFacts> {
         let run = self.started..=self.rolled_back;
-        observed
+        all_pods
             .iter()
             .filter(move |pod| !pod.is_new && !pod.disrupted && run.contains(&pod.created))
     }
 
     /// Whether the previous version's rollout has failed, although its pods could start.
-    fn has_previous_failed(&self, at_present: &PodSample, stored: &Comparison) -> bool {
+    fn has_previous_failed(&self, previous_now: &PodSample, stored: &Comparison) -> bool {
         let not_started = reason(self.previous, CONTAINERS_STARTED);
         // A missing image or Secret of the previous version says nothing about the release, so it
         // counts as a failure to start even with `fail-fast`.
@@ -188,23 +201,24 @@ impl SecondLook<'_> {
             .is_some_and(|cause| !is_environmental(cause, not_started, fail_fast));
         has_failed(self.previous)
             && has_started
-            && (at_present.pods == 0 || at_present.is_as_bad_as(&stored.release))
+            && (previous_now.pods == 0 || previous_now.is_as_bad_as(&stored.release))
     }
 
     /// Whether a pod of the previous version fails for longer than a missed probe or a normal
     /// start. This does not wait for its verdict, because an outage may end before that.
     fn keeps_failing(&self, pod: &PodFacts, stored: &Comparison, findings: &mut Findings) -> bool {
         let now = self.target.now;
-        let settle = None;
-        let crash_loops = health::find_crash_loops(slice::from_ref(pod), settle, now);
+        // This looks for a new crash loop. A minimum uptime only prolongs one that is known.
+        let min_uptime = None;
+        let crash_loops = health::find_crash_loops(slice::from_ref(pod), min_uptime, now);
         findings.wake_if_set(crash_loops.wake);
         if !crash_loops.pods.is_empty() {
             // A container may still wait out the back-off of a crash that the release caused.
-            let last_runs = pod.containers.iter().filter_map(|container| container.exit.as_ref());
-            let last_run = last_runs.filter_map(|exit| exit.started).max();
-            return match (stored.release_gone, last_run) {
+            let exits = pod.containers.iter().filter_map(|container| container.exit.as_ref());
+            let last_crashed_start = exits.filter_map(|exit| exit.started).max();
+            return match (stored.release_gone, last_crashed_start) {
                 (None, _) => true,
-                (Some(gone), Some(last_run)) => last_run > gone,
+                (Some(gone), Some(started)) => started > gone,
                 (Some(gone), None) => {
                     findings.is_due_or_wake(time::plus(gone, self.unready_tolerance()), now)
                 }
@@ -225,23 +239,28 @@ impl SecondLook<'_> {
     /// When a pod that runs without being Ready counts as failed.
     fn overdue_at(&self, pod: &PodFacts, stored: &Comparison) -> Option<Timestamp> {
         let unready = pod.containers.iter().filter(|container| !container.ready);
-        let running = unready.filter_map(|container| container.started).min()?;
-        let changed = pod.ready_changed.unwrap_or(self.rolled_back);
-        let since = running.max(changed).max(stored.release_gone.unwrap_or(Timestamp::MIN));
-        if pod.created < self.rolled_back || (changed > running && self.has_rolled_out()) {
+        let running_since = unready.filter_map(|container| container.started).min()?;
+        let unready_since = pod.ready_changed.unwrap_or(self.rolled_back);
+        let alone_since = stored.release_gone.unwrap_or(Timestamp::MIN);
+        let since = running_since.max(unready_since).max(alone_since);
+
+        // A pod that is not starting for the first time gets as long as a pod gets during a bake.
+        let is_old = pod.created < self.rolled_back;
+        let has_lost_readiness = unready_since > running_since && self.has_rolled_out();
+        if is_old || has_lost_readiness {
             return Some(time::plus(since, self.unready_tolerance()));
         }
 
         // A new pod is more than slow if it takes longer than the release's whole rollout did. If
         // the release's pods crashed, the pod gets more time. If they were only unready too, a
         // small margin is enough.
-        let usual = match succeeded_time(self.release) {
+        let rollout_duration = match succeeded_time(self.release) {
             Some(succeeded) => time::between(self.started, succeeded),
             None => time::signed(self.target.config.deadline),
         };
         let margin =
             if stored.release.crashed { self.unready_tolerance() } else { PROBE_PERIOD / 2 };
-        Some(time::plus(time::plus(since, usual), margin))
+        Some(time::plus(time::plus(since, rollout_duration), margin))
     }
 
     /// How long a pod of the release may be unready during its bake.
@@ -249,25 +268,28 @@ impl SecondLook<'_> {
         time::signed(self.target.settings.timings.early_failure_after)
     }
 
+    /// Whether the Rollback's rollout has completed, although its bake may not have.
     fn has_rolled_out(&self) -> bool {
         is_healthy(self.previous) || succeeded_time(self.previous).is_some()
     }
 
     /// Whether pods that became unready during the bake are Ready again, and no later than those of
-    /// the previous version.
-    fn has_release_recovered(&self, observed: &[PodFacts], at_verdict: &PodSample) -> bool {
+    /// the previous version. `at_verdict` describes the release's pods when it failed.
+    fn has_release_recovered(&self, all_pods: &[PodFacts], at_verdict: &PodSample) -> bool {
         let was_only_unready = !at_verdict.crashed
             && reason(self.release, "Healthy") == Some(HealthyReason::BakeFailed);
-        let has_served_alone = pods::new_pods(observed).any(|pod| {
+        let previous_recovered_first = pods::new_pods(all_pods).any(|pod| {
             let is_long_ago = |changed| time::plus(changed, PROBE_PERIOD) < self.target.now;
             pod.ready && pod.ready_changed.is_some_and(is_long_ago)
         });
-        let ready = self.pods_of_release(observed).filter(|pod| pod.ready).count();
+        let ready_now = self.pods_of_release(all_pods).filter(|pod| pod.ready).count();
+        let ready_at_verdict = at_verdict.pods.saturating_sub(at_verdict.failed);
+
         was_only_unready
-            && !has_served_alone
+            && !previous_recovered_first
             && at_verdict.failed > 0
-            && ready > at_verdict.pods.saturating_sub(at_verdict.failed)
-            && self.pods_of_release(observed).all(|pod| pod.ready || pod.deleting)
+            && ready_now > ready_at_verdict
+            && self.pods_of_release(all_pods).all(|pod| pod.ready || pod.deleting)
     }
 }
 

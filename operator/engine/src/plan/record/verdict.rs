@@ -33,17 +33,26 @@ use crate::{
     stored::WORKLOAD_PAUSED,
 };
 
+/// Why a rollout is not complete yet, as the condition `Progressing` shows it.
+struct RollingStatus {
+    reason: ProgressingReason,
+    message: String,
+}
+
+/// Returns the state of the active Release, and the write that stores it if it has changed.
 pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Option<Step>) {
     let Some(active) = target.active else { return (Rollout::default(), None) };
     let Some(open) = open_activation(active) else { return (Rollout::default(), None) };
 
-    // A verdict is written once. The later stages read only the message of a stored failure.
+    // A verdict is written once, so a run that has one is not judged again.
     if open.verdict.is_some() {
         let state = if is_healthy(active) {
             RolloutState::Healthy
         } else {
             let message = open.message.clone().unwrap_or_default();
-            RolloutState::Failed(RolloutFailure::new(HealthyReason::DeadlineExceeded, message))
+            // The later stages read only the message, so any reason will do.
+            let any_reason = HealthyReason::DeadlineExceeded;
+            RolloutState::Failed(RolloutFailure::new(any_reason, message))
         };
         return (Rollout { state: Some(state), ..Rollout::default() }, None);
     }
@@ -72,9 +81,10 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     }
 
     let step = update_release(active, |status| {
-        status.progress =
-            Some(judgement.progress).filter(|progress| *progress != release::Progress::default());
+        let has_progress = judgement.progress != release::Progress::default();
+        status.progress = has_progress.then_some(judgement.progress);
         put_state(&state, &message, status, target.now);
+
         let has_failed = matches!(state, RolloutState::Failed(_));
         let at_verdict = if has_failed { comparison.as_ref() } else { None };
         comparison::copy_finding(at_verdict, "the previous version", status, target.now);
@@ -91,10 +101,15 @@ fn report_state(
 ) -> String {
     match state {
         RolloutState::Rolling { trouble, deadline } => {
-            let (reason, message) = match trouble {
-                Some(trouble) => (trouble.kind.progressing_reason(), trouble.message.clone()),
-                None => stored_trouble(target, active)
-                    .unwrap_or((ProgressingReason::Rolling, String::new())),
+            let RollingStatus { reason, message } = match trouble {
+                Some(trouble) => RollingStatus {
+                    reason: trouble.kind.progressing_reason(),
+                    message: trouble.message.clone(),
+                },
+                None => stored_trouble(target, active).unwrap_or(RollingStatus {
+                    reason: ProgressingReason::Rolling,
+                    message: String::new(),
+                }),
             };
             findings.show_progress(Progress::Rollout(reason), &message);
             if deadline.is_some() {
@@ -136,7 +151,7 @@ fn report_state(
 
 /// The pod problem that an earlier reconcile stored. It is kept while the pods are unknown, as they
 /// are after the operator restarts.
-fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<(ProgressingReason, String)> {
+fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<RollingStatus> {
     let message = &condition(active, "Healthy")?.message;
     if target.observed.pods.value().is_some()
         || reason(active, "Healthy") != Some(HealthyReason::Rolling)
@@ -149,7 +164,8 @@ fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<(ProgressingR
     let stored = target.stored_conditions.progress_reason().filter(|reason| {
         matches!(reason, ProgressingReason::ImagePullFailed | ProgressingReason::Unschedulable)
     });
-    Some((stored.unwrap_or(ProgressingReason::Rolling), message.clone()))
+    let reason = stored.unwrap_or(ProgressingReason::Rolling);
+    Some(RollingStatus { reason, message: message.clone() })
 }
 
 /// Stores a rollout's state in the Release's conditions, and its verdict once it has one.
@@ -170,7 +186,8 @@ fn put_state(state: &RolloutState, message: &str, status: &mut ReleaseStatus, no
     let conditions = &mut status.conditions;
     // These two conditions are set only with or after a verdict, so any that exist now are left
     // over from an earlier activation.
-    conditions.retain(|condition| ![AVAILABLE, CONTAINERS_STARTED].contains(&&*condition.type_));
+    let left_over = [AVAILABLE, CONTAINERS_STARTED];
+    conditions.retain(|condition| !left_over.contains(&condition.type_.as_str()));
 
     let not_required = ReleaseState::from(RollbackRequiredReason::RolloutHealthy);
     let verdict = match state {
@@ -194,8 +211,8 @@ fn put_state(state: &RolloutState, message: &str, status: &mut ReleaseStatus, no
         }
     };
 
-    // `second_look` compares the rollback's pods with how long the failed ones took to become
-    // ready.
+    // A verdict clears the progress. Only the time at which a failed run's pods became ready stays,
+    // because `second_look` compares the rollback's pods with it.
     let succeeded_time = status.progress.take().and_then(|progress| progress.succeeded_time);
     if verdict == Verdict::Failed && succeeded_time.is_some() {
         status.progress = Some(release::Progress { succeeded_time, ..Default::default() });
