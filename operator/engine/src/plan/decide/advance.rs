@@ -46,9 +46,16 @@ impl Cleared {
 pub(crate) struct Updates {
     /// The candidate that may start now.
     pub(crate) cleared: Option<Box<Cleared>>,
-    /// The candidates that wait for an approval or a window. They are stored as Releases while they
-    /// wait.
+    /// The candidates that a person can approve, because they wait for an approval, a window or the
+    /// end of a hold. They are stored as Releases while they wait.
     pub(crate) waiting: Vec<Candidate>,
+}
+
+/// The best GitHub release has no image with the suffix of the running one, such as `-alpine`.
+struct MissingVariant {
+    /// What the user can do about it.
+    message: Message,
+    since: Timestamp,
 }
 
 /// Selects the best candidate and checks this module's gates for it.
@@ -65,6 +72,7 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
     let own_rollout = why_in_flight(target, rollout);
     let waiting =
         if own_rollout.is_none() { selection.offers().cloned().collect() } else { Vec::new() };
+
     // Whoever approves a version must know if it has failed on another target, and only the
     // operator sees those.
     for candidate in selection.waiting() {
@@ -76,6 +84,7 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
     let Some(selected) = selection.selected() else { return Updates { cleared: None, waiting } };
     let selected = denied::pass_over(target, &selection, selected, findings);
     let candidate = selected.candidate();
+    // `prepare` will not try the candidate now, so it cannot report an earlier refusal either.
     if foreign_rollout.is_some() {
         denied::keep_refusal(target, candidate, findings);
     }
@@ -93,6 +102,7 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
 
 /// Stalls the target if no update will come until a person changes a setting.
 fn report_obstacle(target: &Target<'_>, selection: &Selection, findings: &mut Findings) {
+    // `since` is set for an obstacle that may only be a push that is still going on.
     let (message, since) = match &selection.obstacle {
         Some(Obstacle::Order(candidate)) => (how_to_order(target, candidate), None),
         Some(Obstacle::Form(message)) => (message.into(), None),
@@ -100,25 +110,23 @@ fn report_obstacle(target: &Target<'_>, selection: &Selection, findings: &mut Fi
             (message.into(), Some(target.noted_since(Note::NextReleaseUnclear)))
         }
         None => {
-            let Some((message, since)) = missing_variant(target, selection) else { return };
-            (message, Some(since))
+            let Some(missing) = missing_variant(target, selection) else { return };
+            (missing.message, Some(missing.since))
         }
     };
 
-    // An obstacle with a start time may be a push that is still going on.
-    if since
-        .is_none_or(|since| findings.is_due_or_wake(time::plus(since, LONGEST_PUSH), target.now))
-    {
+    let may_still_be_pushing = since
+        .is_some_and(|since| !findings.is_due_or_wake(time::plus(since, LONGEST_PUSH), target.now));
+    if !may_still_be_pushing {
         findings.stall(Stall::CannotCompare, message);
     }
 }
 
-/// If the best GitHub release has no image with the running suffix, returns the advice for the user
-/// and the time since which the image is missing.
-fn missing_variant(target: &Target<'_>, selection: &Selection) -> Option<(Message, Timestamp)> {
+fn missing_variant(target: &Target<'_>, selection: &Selection) -> Option<MissingVariant> {
     if target.config.repo.is_registry() {
         return None;
     }
+
     let best = selection.updates.first()?;
     let since = select::missing_images(target).get(best)?.since;
     let form = target.tag_form();
@@ -133,7 +141,7 @@ fn missing_variant(target: &Target<'_>, selection: &Selection) -> Option<(Messag
         "the registry has no image of {best} in the form {template}; if the publisher has retired \
          that form, set {key} to its successor"
     );
-    Some((message.into(), since))
+    Some(MissingVariant { message: message.into(), since })
 }
 
 /// The gate at which a version would wait if selection chose it now.
@@ -228,10 +236,8 @@ pub(super) fn check_gates(
     if target.config.group.is_some() {
         // For a member of a group, `prepare` checks the concurrency limit instead. The image check
         // must come first, because it tells the other members that this one is ready.
-        return Some(ClosedGate::new(
-            Gate::WaitingForGroup,
-            group::why_cannot_take(target, candidate)?,
-        ));
+        let obstacle = group::why_cannot_take(target, candidate);
+        return obstacle.map(|message| ClosedGate::new(Gate::WaitingForGroup, message));
     }
     check_concurrency(target, findings)
 }
@@ -276,6 +282,7 @@ fn how_to_order(target: &Target<'_>, candidate: &Candidate) -> Message {
     let workload = target.kubectl_args();
     let cause = format!("{} cannot be compared with {live}", candidate.tag);
 
+    // A range is suggested only for a plain version number, and not for one such as `cli-v3.0.0`.
     let version = candidate.rank.version.as_ref().filter(|version| version.product().is_empty());
     let advice = if let Some(version) = version {
         let key = target.settings.prefix.key(AnnotationKey::Range);

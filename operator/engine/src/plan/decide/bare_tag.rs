@@ -65,6 +65,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         let own = copy.store(target, findings).map_break(Decision::Write)?;
         findings.want_release(own);
         findings.show_progress(Progress::Restoring, format!("to {}", tag(own)));
+        // It is a repair if this workload has just lost that very Release.
         let was_replaced = target.has_run_here(own) && target.is_last_active(own);
         let reason = if was_replaced { Reapply::Repair } else { Reapply::Restore };
         return Break(Decision::Apply(reason, own));
@@ -74,7 +75,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
 
 /// The Releases that the workload should run, best first. Some may be another member's.
 fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
-    let own = target
+    let last_own = target
         .releases()
         .filter(|release| last_activation(release).is_some() && !target.has_bare_tag(release))
         .max_by(|left, right| target.by_age(left, right));
@@ -84,13 +85,14 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
         .filter(|peer| peer.follows(&target.config.repo))
         .filter_map(Member::active_or_replaced)
         .filter(|release| may_follow(target, release));
-    let running: Vec<_> = own.into_iter().chain(of_peers).collect();
+    let running: Vec<_> = last_own.into_iter().chain(of_peers).collect();
 
     // The Release that this workload has just lost comes first, then the group's latest update, and
     // then the version that most members run.
     let mut best = running.clone();
     best.sort_by_key(|release| {
-        let was_replaced = own.is_some_and(|own| is_same(own, release) && target.has_run_here(own));
+        let was_replaced = last_own
+            .is_some_and(|last_own| is_same(last_own, release) && target.has_run_here(last_own));
         let members = running.iter().filter(|other| tag(other) == tag(release)).count();
         Reverse((was_replaced, target.group.update_starts.get(tag(release)), members))
     });
@@ -98,9 +100,9 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
     // Fall back to the previous Release only with `on-failure: rollback`. A user who chose `stop`
     // may know that the previous version can no longer run.
     if target.config.on_failure == OnFailure::Rollback
-        && let Some(own) = own
+        && let Some(last_own) = last_own
     {
-        best.extend(target.first_destination(own));
+        best.extend(target.first_destination(last_own));
     }
 
     // The last check is for another member's Release, whose version may have failed on this target.
@@ -122,15 +124,16 @@ fn counts_as_failed(target: &Target<'_>, release: &Release) -> bool {
 /// Whether this workload may take another member's Release. That matters only for a first pin:
 /// members that Belay discovers at the same time each pin the digest that their own pods run, and
 /// only a workload that arrives later takes another member's pin.
-fn may_follow(target: &Target<'_>, theirs: &Release) -> bool {
-    if !is_first_pin(theirs) {
+fn may_follow(target: &Target<'_>, peer_release: &Release) -> bool {
+    if !is_first_pin(peer_release) {
         return true;
     }
-    let Some(pin) = activations(theirs).first() else { return true };
+    let Some(pin) = activations(peer_release).first() else { return true };
 
+    // The note `NotPinned` dates from when Belay first saw the bare tag on this workload.
     let first_seen = target.noted_since(Note::NotPinned);
     target.workload.created > pin.start_time.0
-        || healthy_since(theirs).is_some_and(|healthy| healthy < first_seen)
+        || healthy_since(peer_release).is_some_and(|healthy| healthy < first_seen)
 }
 
 /// Whether a new workload's pods already run the digest that the tag points to, and no gate holds

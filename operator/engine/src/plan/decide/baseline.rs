@@ -12,7 +12,11 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-use super::{Rule, pin, write};
+use super::{
+    Rule,
+    pin::{self, NoPin},
+    write,
+};
 use crate::{
     annotations::ContainerName,
     history::{images, last_activation, tag},
@@ -32,17 +36,25 @@ use crate::{
 /// container's version already has a Release that ran, which then remains a way back.
 const MIXED_SUFFIX: &str = "+mixed";
 
-/// Waits for the workload's own rollout, then records what runs as the first Release. Returns
-/// whether the workload may move.
+/// Whether the later rules may change the workload's image.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ImageChanges {
+    MayStart,
+    /// Belay still has to record what the workload runs.
+    MustWait,
+}
+
+/// Waits for the workload's own rollout, then records what runs as the first Release.
 ///
-/// Belay does not wait for an outdated version, which may never start on a migrated database.
+/// `is_outdated` says that `restore` will replace the workload's version. Belay does not wait for
+/// the rollout of such a version, which may never start on a migrated database.
 pub(super) fn record<'a>(
     target: &Target<'a>,
     is_outdated: bool,
     findings: &mut Findings,
-) -> Rule<'a, bool> {
+) -> Rule<'a, ImageChanges> {
     if target.active.is_some() || target.has_history() {
-        return Continue(true);
+        return Continue(ImageChanges::MayStart);
     }
 
     // If Belay created the Release now, the restore from backup would find the name taken and skip
@@ -53,7 +65,7 @@ pub(super) fn record<'a>(
         let message = format!("it comes from a backup; Belay waits for its Releases until {until}");
         findings.show_progress(Progress::FirstSight, message);
         findings.wake(until);
-        return Continue(false);
+        return Continue(ImageChanges::MustWait);
     }
 
     let limits = target.rollout_limits(target.workload.created);
@@ -69,11 +81,10 @@ pub(super) fn record<'a>(
 
     let mut remark = None;
     if target.is_unpinned() && !is_outdated && target.versions().is_some() {
-        // This goes on to record the bare tag only if the digest that the pods run cannot be known.
-        // The remark then says why.
-        remark = pin::pin_running_digest(target, findings)?;
-        if remark.is_none() {
-            return Continue(false);
+        match pin::pin_running_digest(target, findings)? {
+            NoPin::NotYet => return Continue(ImageChanges::MustWait),
+            // Record the tag without a digest instead, and say why.
+            NoPin::DigestUnknowable(why) => remark = Some(why),
         }
     }
 
@@ -84,16 +95,16 @@ pub(super) fn record<'a>(
     if target.versions().is_some() {
         write(store_live_release(target, &target.live_version().tag, remark, findings))?;
     }
-    Continue(true)
+    Continue(ImageChanges::MayStart)
 }
 
 /// Reports the wait for the workload's own rollout, and returns whether an update may start all the
 /// same.
-fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
+fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> ImageChanges {
     if target.workload.rollout.paused {
         let message = "its own rollout is paused (spec.paused)";
         findings.show_progress(Progress::FirstRolloutPaused, message);
-        return false;
+        return ImageChanges::MustWait;
     }
 
     let deadline = time::after(first_seen(target), target.config.deadline);
@@ -103,7 +114,7 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
         // The condition stays, because the deadline counts from its transition time.
         findings.show_progress(Progress::FirstSight, message);
         findings.stall(Stall::FirstRolloutStuck, message);
-        return true;
+        return ImageChanges::MayStart;
     }
 
     if target.workload.rollout.wanted != 0 {
@@ -113,9 +124,10 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
     findings.show_progress(Progress::FirstSight, message);
     findings.wake(deadline);
     // A newer version may be the fix for pods that crash or cannot pull, so it need not wait.
-    target.failing_pod().is_some()
+    if target.failing_pod().is_some() { ImageChanges::MayStart } else { ImageChanges::MustWait }
 }
 
+/// When Belay began to wait for the workload's own rollout.
 fn first_seen(target: &Target<'_>) -> Timestamp {
     let stored_workload = target.stored_status.and_then(|stored| stored.workload.as_ref());
     let is_this_workload = stored_workload.is_some_and(|stored| stored.uid == target.workload.uid);
@@ -128,7 +140,8 @@ fn first_seen(target: &Target<'_>) -> Timestamp {
 }
 
 /// Creates the Release of what runs, and on a later call stores the live images in its status. The
-/// next reconcile recognises it as the active Release by those images.
+/// next reconcile recognises it as the active Release by those images. `remark` is a sentence for
+/// people, which a new Release stores.
 fn store_live_release(
     target: &Target<'_>,
     tag: &str,
@@ -206,25 +219,33 @@ pub(super) fn record_foreign(
         let before = target.image_in(replaced, container);
         before.is_none_or(|before| target.is_of_repository(container, &before.asked))
     });
+    let has_wanted_repositories = || has_same_repositories || target.acceptance().is_some();
+
+    // A Release of another target may have taken the name.
     let name = target.release_name(&version);
     let is_name_available = target.history.release(&name).is_some() || !target.is_name_taken(&name);
-    if !is_name_available || !(has_same_repositories || target.acceptance().is_some()) {
+    if !is_name_available || !has_wanted_repositories() {
         return None;
     }
+
     let remark = None;
     store_live_release(target, &version, remark, findings)
 }
 
-/// The version under which the live images are recorded. It is that of the first container.
+/// The version under which the live images are recorded, which is that of the first container.
+/// Returns `None` if they are not to be recorded, for example because an image has no version.
 fn foreign_version(target: &Target<'_>, replaced: &Release) -> Option<String> {
     let version = target.live_version().tag;
     let mut is_mixed = false;
     for container in &target.config.containers {
-        let RankedTag { tag: own, rank } = target.version_of_image(target.live_image_of(container));
-        if rank.version.is_none() && rank.digest.is_none() && rank.published.is_none() {
+        let RankedTag { tag: container_version, rank } =
+            target.version_of_image(target.live_image_of(container));
+        let has_version =
+            rank.version.is_some() || rank.digest.is_some() || rank.published.is_some();
+        if !has_version {
             return None;
         }
-        is_mixed |= own != version;
+        is_mixed |= container_version != version;
     }
 
     if !is_mixed {

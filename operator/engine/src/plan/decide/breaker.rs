@@ -1,4 +1,5 @@
-//! Stops updates after repeated automatic Rollbacks.
+//! Stops updates after repeated automatic Rollbacks, like a circuit breaker: while it is *open*, no
+//! update starts.
 //!
 //! If one release after another fails, the next one probably fails too, and each try disturbs the
 //! workload. A person should look first.
@@ -23,6 +24,7 @@ pub(super) fn open_until(target: &Target<'_>) -> Option<Timestamp> {
         .filter_map(|rollback| counts_towards_breaker_until(rollback, target.now))
         .collect();
     expiries.sort_unstable();
+    // The breaker closes when so many have expired that fewer than `ROLLBACKS_TO_OPEN` are left.
     expiries.into_iter().nth_back(ROLLBACKS_TO_OPEN - 1)
 }
 
@@ -37,11 +39,15 @@ fn counts_towards_breaker(target: &Target<'_>, rollback: &Rollback) -> bool {
     if excuse(from).is_some() {
         return false;
     }
+
+    // Belay has rolled back the Release's last run. If the cluster kept the release from starting,
+    // only that Rollback counts.
     if let Some(last) = target.history.system_rollback(from) {
         return rollback_name(last) == rollback_name(rollback)
             || target.evidence(from) != Evidence::Excused;
     }
 
+    // The last run was not rolled back, so it may be a later try that has cleared the Release.
     let was_tried_again =
         last_activation(from).map(|run| run.start_time.0) > created(&rollback.metadata);
     let was_excused =

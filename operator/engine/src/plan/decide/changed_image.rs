@@ -93,7 +93,8 @@ fn repair<'a>(
     let ForeignChange { replaced, manager, .. } = change;
     let release = replaced.release;
     if target.is_unpinned() {
-        // `bare_tag` chooses the digest.
+        // The tool has written the fixed tag without a digest. Accepting that lets the rule in
+        // `bare_tag` run, which chooses the digest to write.
         let is_due = is_certain
             || record_revert(target, replaced, manager, BARE_TAG_PERIOD, findings).is_some();
         return Continue(if is_due { ChangeOutcome::Accepted } else { ChangeOutcome::Contested });
@@ -125,6 +126,8 @@ fn repair<'a>(
     if !is_due || target.workload.rollout.paused {
         return Continue(ChangeOutcome::Contested);
     }
+
+    // After an undone upgrade or a second accident, `release` is not the one that ran last.
     let reason = if target.is_last_active(release) { Reapply::Repair } else { Reapply::Restore };
     Break(Decision::Apply(reason, release))
 }
@@ -138,7 +141,7 @@ fn block<'a>(
     let Replaced { release, activation, ended } = change.replaced;
     let to = target.live_version().tag;
 
-    // A mark may still arrive, and show that this was an accident.
+    // The post-renderer's mark may still arrive, and show that this was an accident.
     let mark_due = time::plus(ended, MARK_DELAY);
     if is_helm(change.manager) && target.acceptance().is_none() && target.now < mark_due {
         findings
@@ -235,9 +238,10 @@ fn accept<'a>(
         return Continue(ChangeOutcome::Accepted);
     }
 
+    // Name the image that the person has changed, which need not be the first container's.
     let mut containers = target.config.containers.iter();
-    let changed =
-        containers.find(|name| target.owners(name).iter().any(|owner| owner.manager == manager));
+    let changed = containers
+        .find(|container| target.owners(container).iter().any(|owner| owner.manager == manager));
     let image = match changed {
         Some(container) => target.live_image_of(container),
         None => target.live_image(),

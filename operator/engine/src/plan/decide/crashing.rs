@@ -16,13 +16,15 @@ use crate::{
 };
 
 /// Moves the Releases that were crashing when they were replaced behind the others. It stops at the
-/// first Release with a migration, because earlier ones never ran on its schema.
+/// first Release with a migration, because earlier ones never ran on its schema. While the
+/// annotation `before` is set, every Release counts as having one.
 pub(super) fn put_crashing_last(target: &Target<'_>, destinations: &mut [&Release]) {
-    let barrier = destinations
+    let first_migrated = destinations
         .iter()
         .position(|release| group::migrates(target) || target.migration_record(release).is_some());
-    let reachable = barrier.map_or(destinations.len(), |barrier| barrier + 1);
+    let reachable = first_migrated.map_or(destinations.len(), |position| position + 1);
     if let Some(reachable) = destinations.get_mut(..reachable) {
+        // The sort is stable, so within each of the two kinds the nearest Release stays first.
         reachable.sort_by_key(|release| was_crashing(release));
     }
 }
@@ -38,6 +40,7 @@ pub(super) fn skipped_in_outage<'a>(
         return None;
     }
 
+    // Find the Release that the failed one replaced.
     let replaced_at = last_activation(from)?.start_time.0;
     let predecessor = target.releases().find(|release| {
         last_activation(release)

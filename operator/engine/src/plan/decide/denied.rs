@@ -55,7 +55,9 @@ fn first_to_try(
 
     for (position, version) in versions.iter().enumerate() {
         match retry_time(target, version.candidate()) {
+            // Admission has denied it, and its retry is not due yet.
             Some(retry) if target.now < retry => findings.wake(retry),
+            // Another member has passed over it.
             None if position < furthest_of_peers => {}
             Some(_) | None => return Some(position),
         }

@@ -11,8 +11,9 @@ use belay_api::{
     conditions::find,
     reasons::{HealthyReason, SucceededReason},
     release::Progress,
-    rollback::Driver,
+    rollback::{Driver, RollbackStatus},
 };
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Rule, write};
@@ -36,6 +37,23 @@ use crate::{
     time,
 };
 
+/// A Rollback that has tried to write the image, and has ended since.
+struct EndedRollback<'a> {
+    rollback: &'a Rollback,
+    status: &'a RollbackStatus,
+    ended: Timestamp,
+}
+
+impl<'a> EndedRollback<'a> {
+    fn from_rollback(rollback: &'a Rollback) -> Option<Self> {
+        let status = rollback.status.as_ref()?;
+        if !status.is_terminal() || status.attempt_count.is_none() {
+            return None;
+        }
+        Some(Self { rollback, status, ended: status.completion_time.as_ref()?.0 })
+    }
+}
+
 /// Rolls a failed update back once, or leaves it in place and stalls.
 pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'a> {
     let Some(active) = target.active else { return Continue(()) };
@@ -54,6 +72,9 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         findings.stall(Stall::RollbackFailed, format!("the Rollback to {tag} failed: {cause}"));
         return Continue(());
     }
+
+    // A run gets only one automatic Rollback. If that has ended although the run goes on, the
+    // Rollback has failed.
     if let Some(rollback) = target.history.system_rollback(active) {
         if has_ended(rollback) {
             write(recover(target, active, findings))?;
@@ -96,14 +117,17 @@ fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Op
         return None;
     }
 
-    let settle = Some(target.settings.timings.early_failure_after);
-    let crash_loops = health::find_crash_loops(target.pods().unwrap_or_default(), settle, now);
+    // A pod without a readiness probe is Ready between its crashes, so it must have run for a
+    // while.
+    let min_uptime = Some(target.settings.timings.early_failure_after);
+    let crash_loops = health::find_crash_loops(target.pods().unwrap_or_default(), min_uptime, now);
     if !crash_loops.pods.is_empty() {
         findings.wake_if_set(crash_loops.wake);
         return None;
     }
 
-    // Flapping pods are often all ready at the moment of the verdict.
+    // Flapping pods are often all ready at the moment of the verdict, so that shows no recovery
+    // until a whole deadline has passed.
     let retry = time::after(failed.last_transition_time.0, target.config.deadline);
     if failed.reason.parse().ok() == Some(HealthyReason::BakeUnstable) && now < retry {
         findings.wake(retry);
@@ -117,6 +141,7 @@ fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Op
     })
 }
 
+/// The writes that the target's AutomatedRollbackPolicies ask for.
 pub(crate) fn policy_steps(target: &Target<'_>) -> PolicySteps {
     target.history.policy_steps(
         &target.observed.automation,
@@ -134,6 +159,7 @@ fn policy_obstacle<'a>(target: &Target<'a>, active: &'a Release) -> Option<&'sta
     target.destinations(active).is_empty().then_some(NO_DESTINATION)
 }
 
+/// Whether Belay can carry out the Rollback that a policy would create.
 fn policy_readiness(rollback: &Rollback) -> Readiness {
     match rollback.spec.driver {
         Driver::Native | Driver::Noop => Readiness::Ready,
@@ -157,13 +183,9 @@ pub(super) fn report_failed_rollback(
 
 /// The last attempted Rollback, if it failed and the target has not moved since.
 pub(super) fn failed_rollback<'a>(target: &Target<'a>, rollout: &Rollout) -> Option<&'a Rollback> {
-    let attempted = target.history.rollbacks.iter().filter_map(|rollback| {
-        let status = rollback.status.as_ref().filter(|status| status.is_terminal())?;
-        // A Rollback without an attempt has never written the image.
-        status.attempt_count?;
-        Some((*rollback, status, status.completion_time.as_ref()?.0))
-    });
-    let (last, status, ended) = attempted.max_by_key(|(.., ended)| *ended)?;
+    let rollbacks = target.history.rollbacks.iter().copied();
+    let EndedRollback { rollback: last, status, ended } =
+        rollbacks.filter_map(EndedRollback::from_rollback).max_by_key(|rollback| rollback.ended)?;
     let has_failed = matches!(
         find(&status.conditions, "Succeeded")?.reason.parse(),
         Ok(SucceededReason::DeploymentFailed | SucceededReason::DeadlineExceeded)

@@ -68,6 +68,9 @@ pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     let is_tool = |owner: &FieldOwner| {
         target.is_tool(owner) || (target.is_unpinned() && owner.is_kubectl_apply())
     };
+
+    // If a person and a tool both own an image, the person's write counts. An image without an
+    // owner counts as a person's too.
     Some(if let Some(person) = owners.iter().copied().find(|owner| !is_tool(owner)) {
         interpret_person(target, replaced, &person.manager)
     } else if let Some(tool) = owners.first() {
@@ -89,13 +92,15 @@ fn came_with_workload(target: &Target<'_>) -> bool {
         && target.releases().all(|other| is_same(other, active) || !target.has_run_here(other))
 }
 
+/// What a deployment tool such as Helm meant. Only a guess is left if neither an earlier write by a
+/// person nor the post-renderer's mark explains the image.
 fn interpret_tool<'a>(
     target: &Target<'a>,
     replaced: Replaced<'a>,
     manager: &'a str,
 ) -> Meaning<'a> {
     let replaced = unrepaired_release(target, &replaced).unwrap_or(replaced);
-    let from = target.rank(replaced.release);
+    let replaced_rank = target.rank(replaced.release);
     let change = ForeignChange { replaced, manager, method: Method::Tool };
     if repeats_a_persons_choice(target, &change.replaced) {
         return Meaning::Choice(change);
@@ -104,7 +109,8 @@ fn interpret_tool<'a>(
     if let Some(acceptance) = target.acceptance() {
         // A chart that moves to another repository brings its old tag along unasked, so a lower
         // version there is no rollback.
-        let is_lower = acceptance == Began::Accepted && target.live_version().rank.is_below(&from);
+        let is_lower =
+            acceptance == Began::Accepted && target.live_version().rank.is_below(&replaced_rank);
         return if is_lower { Meaning::Rollback(change) } else { Meaning::Choice(change) };
     }
     if let Some(release) = target.kept_by_upgrade(change.replaced.release)
@@ -117,21 +123,21 @@ fn interpret_tool<'a>(
         };
     }
 
-    guess(target, change, &from)
+    guess(target, change, &replaced_rank)
 }
 
-/// Guesses a tool's intent from the versions alone, because no mark explains its write. `from` is
-/// the rank of the replaced Release.
-fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, from: &Rank) -> Meaning<'a> {
-    // The post-renderer copies the settings to the workload, and a Helm rollback would have brought
-    // those copies back. So without them, this was an upgrade that forgot it.
+/// Guesses a tool's intent from the versions alone, because no mark explains its write.
+fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, replaced_rank: &Rank) -> Meaning<'a> {
+    // The post-renderer copies Belay's settings from the pod template to the workload's
+    // annotations, and a Helm rollback would have brought those copies back. So if they are
+    // missing, this was an upgrade without the post-renderer.
     let is_certain = target.workload.lacks_copies;
     if target.is_unpinned() {
         return Meaning::Accident { change, is_certain };
     }
 
     let live = target.live_version();
-    let is_back = ran_before(target) && live.rank.is_downgrade_from(from);
+    let is_back = ran_before(target) && live.rank.is_downgrade_from(replaced_rank);
     if is_back && takes_back_its_choice(target, change.replaced.release) {
         return Meaning::Choice(change);
     }
@@ -141,7 +147,8 @@ fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, from: &Rank) -> Mea
 
     // Digests have no order, so the one that the fixed tag points to counts as the highest.
     let may_be_current = target.versions().is_none_or(|versions| versions.get(&live.tag).is_some());
-    let is_higher = live.rank.is_above(from) || (live.rank.digest.is_some() && may_be_current);
+    let is_higher =
+        live.rank.is_above(replaced_rank) || (live.rank.digest.is_some() && may_be_current);
     // A higher version stays, unless it is blocked. Only `--accept-image` overrides a block.
     if is_higher && !target.was_blocked_at_start() {
         return Meaning::Choice(change);
@@ -168,9 +175,12 @@ fn repeats_a_persons_choice(target: &Target<'_>, replaced: &Replaced<'_>) -> boo
     let Some(manager) = target.history.changed_by(replaced.release, replaced.activation) else {
         return false;
     };
-    let writer = FieldOwner { manager: manager.clone(), applies: false, time: None };
+    // Belay has stored only the manager's name, and not how it wrote.
+    let uses_server_side_apply = false;
+    let is_tool = target.deployment_tools().contains(&manager, uses_server_side_apply);
+
     let mut runs = target.active.into_iter().flat_map(activations);
-    !target.is_tool(&writer)
+    !is_tool
         && !target.is_unpinned()
         && runs.any(|run| {
             run.start_time.0 >= replaced.ended && run.initiator.as_ref() == Some(&manager)
@@ -229,26 +239,31 @@ fn first_healthy(target: &Target<'_>, release: &Release) -> Option<Timestamp> {
     }
 }
 
+/// What a person meant by writing the image: a rollback if it is a step back, and otherwise a
+/// choice.
 fn interpret_person<'a>(
     target: &Target<'a>,
     replaced: Replaced<'a>,
     manager: &'a str,
 ) -> Meaning<'a> {
-    let from = target.rank(replaced.release);
-    let rank = target.live_version().rank;
+    let replaced_rank = target.rank(replaced.release);
+    let live_rank = target.live_version().rank;
     // An image without a version counts as a step back only if it ran before.
-    let is_back = rank.is_below(&from)
-        || (ran_before(target) && !target.is_unpinned() && rank.is_downgrade_from(&from));
+    let is_back = live_rank.is_below(&replaced_rank)
+        || (ran_before(target)
+            && !target.is_unpinned()
+            && live_rank.is_downgrade_from(&replaced_rank));
 
     // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. A ReplicaSet from
     // before Belay's first update has no `release` annotation, so such an undo removes it. That
     // proves an undo only if Belay wrote the replaced image, because only then was there one.
-    let lost_annotation =
+    let may_have_lost_annotation =
         is_back && target.history.is_applied(replaced.release, replaced.activation);
     let is_undo = target.active.is_some_and(|active| {
-        let before = activations(active).iter().nth_back(1);
-        let ran_before_belay = lost_annotation
-            && before.is_some_and(|before| !target.history.is_applied(active, before));
+        // The last run is the one that this write has begun.
+        let earlier_run = activations(active).iter().nth_back(1);
+        let ran_before_belay = may_have_lost_annotation
+            && earlier_run.is_some_and(|run| !target.history.is_applied(active, run));
         match target.release_annotation() {
             Some(annotated) => annotated == name(active),
             None => ran_before_belay,

@@ -1,4 +1,8 @@
 //! Chooses where the target goes next.
+//!
+//! Several rules may apply at once, as when a rollout has failed and a newer version is published.
+//! So the rules run in order of urgency, and the first one that makes a [`Decision`] ends the
+//! stage.
 
 mod advance;
 mod bare_tag;
@@ -25,7 +29,7 @@ pub(super) use self::{
     failure::policy_steps,
     select::preview,
 };
-use self::{changed_image::ChangeOutcome, meaning::Meaning};
+use self::{baseline::ImageChanges, changed_image::ChangeOutcome, meaning::Meaning};
 use super::{
     Step,
     findings::{Findings, Stall, gitops_message},
@@ -41,7 +45,7 @@ pub(super) enum Decision<'a> {
     Stay,
     /// One of Belay's own objects must change first.
     Write(Step),
-    /// A lookup must answer first.
+    /// A read in the background, such as one of the registry, must answer first.
     Undecided,
     RollBack {
         rollback: &'a Rollback,
@@ -61,12 +65,16 @@ pub(super) enum Decision<'a> {
 /// Why Belay writes a version that has run already. No gate applies to such a write.
 #[derive(Clone, Copy)]
 pub(super) enum Reapply {
+    /// The target goes to a version that it or its group ran earlier.
     Restore,
+    /// The Release that ran last lost its image, and gets it back.
     Repair,
+    /// The fixed tag gets the digest that the pods already run.
     FirstPin,
 }
 
-/// A rule either ends the stage with a decision, or passes a value on to the later rules.
+/// A rule either ends the stage with a decision, or passes a value on to the later rules. So a `?`
+/// after a rule returns its decision, if it has made one.
 type Rule<'a, T = ()> = ControlFlow<Decision<'a>, T>;
 
 pub(super) fn decide<'a>(
@@ -79,6 +87,7 @@ pub(super) fn decide<'a>(
 
 /// Applies the rules until one of them decides. The most urgent rule comes first.
 fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) -> Rule<'a> {
+    // First come the changes that others have made or asked for.
     write(upgrade_mark::follow(target, findings))?;
     let meaning = meaning::interpret(target);
     let change = changed_image::respond(target, meaning.as_ref(), findings)?;
@@ -88,17 +97,20 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
         bare_tag::respond(target, findings)?;
     }
 
+    // Then come failures, of this target or of another member of its group.
     failure::respond(target, findings)?;
     write(policy_steps(target).rollback)?;
     failure::report_failed_rollback(target, rollout, findings);
     write(group::follow_rollback(target, findings))?;
     write(group::take_over_block(target))?;
 
+    // A new workload gets a Release for its own version, and then the version that it should run.
     let to_restore = match meaning {
         Some(Meaning::NewWorkload) => restore::version_to_restore(target),
         _ => None,
     };
-    let has_settled = baseline::record(target, to_restore.is_some(), findings)?;
+    let is_outdated = to_restore.is_some();
+    let image_changes = baseline::record(target, is_outdated, findings)?;
     if let Some(release) = to_restore {
         restore::respond(target, release, findings)?;
     }
@@ -108,6 +120,7 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
         return Break(Decision::Apply(Reapply::Restore, active));
     }
 
+    // A new digest of the fixed tag may only be a rebuild of a known image, and so no update.
     if rebuild::awaits_manifests(target, findings) {
         return Break(Decision::Undecided);
     }
@@ -117,7 +130,9 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     if let Some(manager) = gitops {
         findings.stall(Stall::GitOpsOwnsImage, gitops_message(manager));
     }
-    let may_move = has_settled && change != ChangeOutcome::Contested && gitops.is_none();
+    let may_move = image_changes == ImageChanges::MayStart
+        && change != ChangeOutcome::Contested
+        && gitops.is_none();
     if may_move && let Some(active) = rebuild::release_to_repair(target) {
         return Break(Decision::Apply(Reapply::Repair, active));
     }

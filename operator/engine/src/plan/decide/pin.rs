@@ -5,7 +5,7 @@
 
 use std::{
     collections::BTreeSet,
-    ops::ControlFlow::{self, Break, Continue},
+    ops::ControlFlow::{Break, Continue},
 };
 
 use belay_api::Release;
@@ -43,36 +43,42 @@ enum PinObstacle {
     Unknowable(String),
 }
 
-/// Breaks with the next step towards the pin. Otherwise continues with the reason why the running
-/// digest cannot be known, or with `None` if the target must wait.
+/// Why the later rules go on without a pin.
+pub(super) enum NoPin {
+    /// The pin has to wait, and so does every other change of the image.
+    NotYet,
+    /// The digest that the pods run cannot be known. The text says why.
+    DigestUnknowable(String),
+}
+
+/// The Release that an earlier reconcile created from the pods' digest.
+struct StoredBaseline<'a> {
+    release: &'a Release,
+    trusted_until: Timestamp,
+}
+
+/// Decides on the next step towards the pin, if there is one.
 pub(super) fn pin_running_digest<'a>(
     target: &Target<'a>,
     findings: &mut Findings,
-) -> Rule<'a, Option<String>> {
+) -> Rule<'a, NoPin> {
     // Other rules report each of these cases.
     if target.gitops_owner().is_some()
         || target.workload.rollout.paused
         || !target.config.gate_problems.is_empty()
         || fixed_tag::describe_unrelated_images(target).is_some()
     {
-        return Continue(None);
+        return Continue(NoPin::NotYet);
     }
 
-    let pinned = match stored_baseline(target) {
-        Some((release, until)) if !is_lost(target, release, findings)? => {
-            findings.wake(until);
-            Ok(Continue(release))
-        }
-        _ => store_running_digest(target, findings),
-    };
-    let release = match pinned {
+    let release = match release_to_pin(target, findings) {
         Ok(rule) => rule?,
         Err(PinObstacle::Pending) => return Break(Decision::Undecided),
-        Err(PinObstacle::Unknowable(why)) => return Continue(Some(why)),
+        Err(PinObstacle::Unknowable(why)) => return Continue(NoPin::DigestUnknowable(why)),
         Err(PinObstacle::NotYetKnown(why)) => {
             let message = format!("the digest that runs is not known yet: {why}");
             findings.show_progress(Progress::FirstSight, message);
-            return Continue(None);
+            return Continue(NoPin::NotYet);
         }
     };
 
@@ -80,40 +86,58 @@ pub(super) fn pin_running_digest<'a>(
     if let Some(ClosedGate { gate, message }) = check_concurrency(target, findings) {
         findings.show_progress(Progress::FirstSight, format!("the pin waits: {message}"));
         findings.stop_at_gate(tag(release), gate, message);
-        return Continue(None);
+        return Continue(NoPin::NotYet);
     }
     Break(Decision::Apply(Reapply::FirstPin, release))
 }
 
-/// The Release that an earlier reconcile created from the pods' digest, and until when it is
-/// trusted. It differs from the Release of a candidate in that it does not name the target's
-/// source.
-fn stored_baseline<'a>(target: &Target<'a>) -> Option<(&'a Release, Timestamp)> {
+/// The Release of the digest that the pods run, or the write that must store it first.
+fn release_to_pin<'a>(
+    target: &Target<'a>,
+    findings: &mut Findings,
+) -> Result<Rule<'a, &'a Release>, PinObstacle> {
+    if let Some(baseline) = stored_baseline(target)
+        && !is_deleted(target, baseline.release, findings)?
+    {
+        findings.wake(baseline.trusted_until);
+        return Ok(Continue(baseline.release));
+    }
+    store_running_digest(target, findings)
+}
+
+/// Finds a baseline that is still trusted. It differs from the Release of a candidate in that it
+/// does not name the target's source.
+fn stored_baseline<'a>(target: &Target<'a>) -> Option<StoredBaseline<'a>> {
     target.releases().find_map(|release| {
         // A Release that is older than the workload says nothing about this workload's pods.
         let created_at = created(&release.metadata)
             .filter(|created_at| *created_at >= target.workload.created)?;
-        let until = time::plus(created_at, BASELINE_LIFETIME);
+        let trusted_until = time::plus(created_at, BASELINE_LIFETIME);
         let is_baseline = version(release).is_digest()
             && !target.is_from_source(release)
             && activations(release).is_empty()
             && !images(release).is_empty();
-        (is_baseline && target.now < until).then_some((release, until))
+        (is_baseline && target.now < trusted_until)
+            .then_some(StoredBaseline { release, trusted_until })
     })
 }
 
 /// Whether the registry has deleted the digest while its pin was waiting.
-fn is_lost<'a>(target: &Target<'a>, release: &Release, findings: &mut Findings) -> Rule<'a, bool> {
+fn is_deleted(
+    target: &Target<'_>,
+    release: &Release,
+    findings: &mut Findings,
+) -> Result<bool, PinObstacle> {
     // The registry is asked only when the pin is about to be applied.
     let unreported = &mut Findings::default();
     if check_concurrency(target, unreported).is_some() {
-        return Continue(false);
+        return Ok(false);
     }
-    let Some(first) = target.images_of(release).into_iter().next() else { return Continue(false) };
+    let Some(first) = target.images_of(release).into_iter().next() else { return Ok(false) };
 
     match registry::look_up(target, &first.image, findings) {
-        Some(_) => Continue(target.is_gone(&first.image)),
-        None => Break(Decision::Undecided),
+        Some(_) => Ok(target.is_gone(&first.image)),
+        None => Err(PinObstacle::Pending),
     }
 }
 
@@ -121,14 +145,14 @@ fn is_lost<'a>(target: &Target<'a>, release: &Release, findings: &mut Findings) 
 fn store_running_digest<'a>(
     target: &Target<'a>,
     findings: &mut Findings,
-) -> Result<ControlFlow<Decision<'a>, &'a Release>, PinObstacle> {
+) -> Result<Rule<'a, &'a Release>, PinObstacle> {
     let repository =
         target.repository().map_err(|error| PinObstacle::NotYetKnown(error.to_string()))?;
-    let fixed = target.config.repo.fixed_tag().unwrap_or_default();
-    let image_of = |digest: &str| repository.with_tag(&format!("{fixed}@{digest}"));
+    let fixed_tag = target.config.repo.fixed_tag().unwrap_or_default();
+    let image_of = |digest: &str| repository.with_tag(&format!("{fixed_tag}@{digest}"));
 
     let digest = common_digest(target, image_of, findings)?;
-    let Some(version) = VersionId::pinned(fixed, digest) else {
+    let Some(version) = VersionId::pinned(fixed_tag, digest) else {
         return Err(PinObstacle::Unknowable(NO_DIGEST_MESSAGE.to_owned()));
     };
     let version = version.to_string();
@@ -158,6 +182,7 @@ fn store_running_digest<'a>(
     if target.is_blocked(release) {
         return Err(unusable("is blocked"));
     }
+
     let step =
         update_release(release, |status| status.images = target.pinned_images(&image, digest));
     Ok(write(step).map_continue(|()| release))
@@ -176,6 +201,7 @@ fn common_digest<'a>(
 ) -> Result<&'a str, PinObstacle> {
     let mut digests = pod_digests(target, findings)?;
     if let Some(current) = fixed_tag_digest(target) {
+        // The index of a rebuild counts as the digest that it has replaced.
         if let Some(rebuild) = target.rebuild
             && digests.remove(rebuild.index.as_str())
         {
@@ -188,10 +214,11 @@ fn common_digest<'a>(
             && let ImageAnswer::Present { details: Some(details), .. } =
                 ask_registry(target, &image_of(current), findings)?
         {
-            let is_member = |digest| details.members.iter().any(|member| member == digest);
+            let is_platform_manifest =
+                |digest| details.members.iter().any(|member| member == digest);
             digests = digests
                 .into_iter()
-                .map(|digest| if is_member(digest) { current } else { digest })
+                .map(|digest| if is_platform_manifest(digest) { current } else { digest })
                 .collect();
         }
     }
@@ -241,9 +268,9 @@ pub(super) fn digests_in<'p>(
 /// update to match them.
 fn group_digests<'a>(target: &Target<'a>) -> Result<BTreeSet<&'a str>, PinObstacle> {
     // A stalled member may never get a baseline, and its next update would in turn wait for this
-    // target.
-    let mut moving = target.peers.iter().filter(|peer| peer.conditions.stall.is_none());
-    if let Some(peer) = moving.find(|peer| peer.has_pods() && !peer.has_history()) {
+    // target. So only the others are waited for.
+    let mut not_stalled = target.peers.iter().filter(|peer| peer.conditions.stall.is_none());
+    if let Some(peer) = not_stalled.find(|peer| peer.has_pods() && !peer.has_history()) {
         return Err(PinObstacle::NotYetKnown(format!(
             "{} of its group has no baseline",
             peer.name

@@ -27,7 +27,7 @@ use crate::{
 /// The Release that a new workload should run in place of its own image. It may be another
 /// member's.
 pub(super) fn version_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release> {
-    let own = release_of_predecessor(target);
+    let own = release_of_deleted_workload(target);
     // Another member's version counts only if it is higher than the one that this workload would
     // run without the group.
     let floor = match own {
@@ -39,23 +39,25 @@ pub(super) fn version_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release>
         .peers
         .iter()
         .filter_map(|peer| release_of_member(target, peer))
-        .filter(|theirs| floor.is_below(&target.rank(theirs)))
+        .filter(|peer_release| floor.is_below(&target.rank(peer_release)))
         .max_by(|left, right| target.rank(left).total_cmp(&target.rank(right)))
         .or(own)
 }
 
 /// The last good version of the deleted workload, if the new one has an outdated image.
-fn release_of_predecessor<'a>(target: &Target<'a>) -> Option<&'a Release> {
+fn release_of_deleted_workload<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let lineage = target.lineage();
-    let newest =
-        lineage.iter().copied().rfind(|release| predecessors_run(target, release).is_some())?;
+    let newest = lineage
+        .iter()
+        .copied()
+        .rfind(|release| run_on_deleted_workload(target, release).is_some())?;
     let release = lineage.into_iter().rfind(|release| {
         was_good(target, release, is_same(release, newest)) && is_wanted(target, release)
     })?;
 
     // If the new image is blocked but ran until the workload was deleted, somebody had allowed it,
     // or it was left in place.
-    let last_start = |release| Some(predecessors_run(target, release)?.start_time.0);
+    let last_start = |release| Some(run_on_deleted_workload(target, release)?.start_time.0);
     let ran_until_deletion = target.release_annotation().is_some()
         || target.active.and_then(last_start) >= last_start(release);
     let is_outdated = target.live_version().rank.is_below(&target.rank(release))
@@ -63,15 +65,18 @@ fn release_of_predecessor<'a>(target: &Target<'a>) -> Option<&'a Release> {
     (is_outdated && !target.history.is_active(release)).then_some(release)
 }
 
-/// A Release's last run on an earlier workload of this target.
-fn predecessors_run<'r>(target: &Target<'_>, release: &'r Release) -> Option<&'r Activation> {
+/// A Release's last run on a workload that this target had earlier, and that has been deleted.
+fn run_on_deleted_workload<'r>(
+    target: &Target<'_>,
+    release: &'r Release,
+) -> Option<&'r Activation> {
     activations(release).iter().rfind(|run| !target.is_of_this_workload(run))
 }
 
 /// Whether a Release ran well on an earlier workload. `is_newest` says that it was the last to run
 /// there.
 fn was_good(target: &Target<'_>, release: &Release, is_newest: bool) -> bool {
-    let Some(last) = predecessors_run(target, release) else { return false };
+    let Some(last) = run_on_deleted_workload(target, release) else { return false };
     let was_healthy = activations(release).iter().any(|run| verdict(run) == Some(Verdict::Healthy));
     // `fail_fast` only chooses between `Excused` and `Faulty`, which are treated alike here.
     let fail_fast = false;
@@ -90,13 +95,13 @@ fn release_of_member<'a>(target: &Target<'a>, peer: &Member<'a>) -> Option<&'a R
     let release = peer.active?;
     let version = tag(release);
     // A workload that was there before the member's update must pass the gates like any other.
-    let came_first = activations(release).iter().any(|run| {
+    let was_updated_before_creation = activations(release).iter().any(|run| {
         target.history.is_applied(release, run) && run.start_time.0 < target.workload.created
     });
 
     // A restore passes no gate, so the other member must have finished its update to the version,
     // and it must have failed on neither of the two. A first pin is no update, and does not count.
-    let is_good = came_first
+    let is_good = was_updated_before_creation
         && !is_first_pin(release)
         && target.group.mismatch.is_none()
         && peer.follows(&target.config.repo)
@@ -139,10 +144,11 @@ pub(super) fn respond<'a>(
     let Some(copy) = group::ReleaseCopy::from_peer_release(target, to_restore) else {
         return Continue(());
     };
-    let own = target.release_of(tag(to_restore));
-    // A member may have images of its own. If one is missing, the gates of an update say so.
-    if own.and_then(last_activation).is_none() && target.config.image_check == ImageCheck::Required
-    {
+
+    // A member may have images of its own, which Belay has not checked if the version never ran
+    // here. If one is missing, Belay restores nothing, and the gates of an update say why.
+    let has_run_on_target = target.release_of(tag(to_restore)).and_then(last_activation).is_some();
+    if !has_run_on_target && target.config.image_check == ImageCheck::Required {
         for image in copy.images() {
             let Some(answer) = registry::look_up(target, image, findings) else {
                 return Break(Decision::Undecided);

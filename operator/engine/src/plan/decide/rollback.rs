@@ -1,4 +1,8 @@
 //! Starts, follows and ends the Rollbacks of a followed workload.
+//!
+//! A Rollback takes several reconciles, and each stores its step first. Belay chooses the
+//! destination, blocks the versions that the target leaves, applies the image, and ends the
+//! Rollback when the destination has a verdict or the time is up.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -47,9 +51,9 @@ pub(super) fn carry_out<'a>(
         return write(history.end_rollback(system, &end, findings));
     }
 
-    // `false` sorts first, so a Rollback that has started is finished before another begins.
-    let Some(rollback) = history.pending_rollbacks().min_by_key(|rollback| !has_started(rollback))
-    else {
+    // A Rollback that has started is finished before another begins.
+    let started = history.pending_rollbacks().find(|rollback| has_started(rollback));
+    let Some(rollback) = started.or_else(|| history.pending_rollbacks().next()) else {
         return Continue(());
     };
     if target.workload.rollout.wanted != 0 {
@@ -69,6 +73,7 @@ fn start<'a>(
     rollback: &Rollback,
     findings: &mut Findings,
 ) -> Result<Rule<'a>, RollbackEnd> {
+    // The drivers of pipelines do not apply to a workload that Belay updates itself.
     match rollback.spec.driver {
         Driver::Native => {}
         Driver::Noop => return Err(RollbackEnd::recorded()),
@@ -144,11 +149,11 @@ fn follow<'a>(
     let history = &target.history;
     let to = to_release_name(rollback).and_then(|name| history.release(name));
     let to = to.ok_or_else(|| RollbackEnd::failed("the Release to go to is gone"))?;
-    let is_applied = history.is_active(to);
-    if is_applied && let Some(decision) = return_to_skipped(target, rollback, findings) {
+    let is_at_destination = history.is_active(to);
+    if is_at_destination && let Some(decision) = return_to_skipped(target, rollback, findings) {
         return Ok(Break(decision));
     }
-    if is_applied && let Some(end) = end_by_verdict(rollout, to) {
+    if is_at_destination && let Some(end) = end_by_verdict(rollout, to) {
         return Err(end);
     }
 
@@ -158,7 +163,9 @@ fn follow<'a>(
     if rollback.spec.timeout == DEFAULT_TIMEOUT {
         timeout = time::plus(timeout, target.workload.rollout.planned_waits());
     }
-    if is_applied && let Some(end) = end_before_verdict(target, rollout, to, timeout, findings) {
+    if is_at_destination
+        && let Some(end) = end_before_verdict(target, rollout, to, timeout, findings)
+    {
         return Err(end);
     }
     if target.now >= timeout {
@@ -167,7 +174,7 @@ fn follow<'a>(
 
     let in_progress = |reason| Ok(write(history.report_progress(rollback, reason)));
     findings.want_release(to);
-    if is_applied && rollout.awaits_resume {
+    if is_at_destination && rollout.awaits_resume {
         // `Progressing` must stay `Resuming`: it tells the next reconcile that KEDA was paused.
         findings.wake(timeout);
         return in_progress(InProgressReason::DeploymentTriggered);
@@ -180,7 +187,7 @@ fn follow<'a>(
         return in_progress(InProgressReason::TargetPaused);
     }
     findings.show_progress(Progress::RollingBack, message);
-    if is_applied {
+    if is_at_destination {
         return in_progress(InProgressReason::DeploymentTriggered);
     }
 
@@ -234,8 +241,10 @@ fn end_before_verdict(
 
     let Some(RolloutState::Baking { until }) = rollout.state else { return None };
     let served = succeeded_time(to)?;
+    // The bake gets an end only once the pods serve. While it waits for KEDA, it has none.
     let is_serving =
         until.is_some() || (rollout.awaits_resume && target.workload.rollout.is_settled());
+
     // A version that is known to work need not wait long for KEDA. Otherwise, pods that serve at
     // the timeout count as a success, although their bake is not over.
     let waits_for_keda = target.requested_pause().is_some() && is_proven(to);

@@ -132,6 +132,7 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
     finish_begun_update(target, &context, &selection).unwrap_or(selection)
 }
 
+/// Selects a version, if possible one that the whole group can take.
 fn choose(target: &Target<'_>, context: &SelectionContext<'_>) -> Selection {
     select_for_group(target, context).unwrap_or_else(|| select(&target.config, context))
 }
@@ -160,17 +161,17 @@ fn finish_begun_update(
 }
 
 /// Chooses among the versions that no member has blocked, so that all members choose the same one.
-fn select_for_group(target: &Target<'_>, own: &SelectionContext<'_>) -> Option<Selection> {
+fn select_for_group(target: &Target<'_>, context: &SelectionContext<'_>) -> Option<Selection> {
     if target.peers.is_empty() {
         return None;
     }
 
-    let blocks: Vec<_> = group::blocks(target).chain(own.blocks).cloned().collect();
+    let blocks: Vec<_> = group::blocks(target).chain(context.blocks).cloned().collect();
     // If nothing can be chosen, return `None`. The caller then selects without the other members'
     // blocks, which gives a better message: which member refuses the version, and why.
     let choose_among = |releases: &Versions| {
         let selection =
-            select(&target.config, &SelectionContext { releases, blocks: &blocks, ..*own });
+            select(&target.config, &SelectionContext { releases, blocks: &blocks, ..*context });
         selection.chosen().is_some().then_some(selection)
     };
 
@@ -185,16 +186,16 @@ fn select_for_group(target: &Target<'_>, own: &SelectionContext<'_>) -> Option<S
         let ahead = group::running_versions(target)
             .find(|tag| target.rank_of_tag(tag).is_above(&running))?;
         let latest = Some(ahead.to_owned());
-        choose_among(&Versions { latest, ..own.releases.clone() })
+        choose_among(&Versions { latest, ..context.releases.clone() })
     };
-    choose_among(own.releases).or_else(catch_up)
+    choose_among(context.releases).or_else(catch_up)
 }
 
 /// The message of a stall if GitHub's numeric ID shows that another repository has taken the name.
 fn describe_replaced_repository(target: &Target<'_>) -> Option<String> {
     let current_id = target.repository_id()?;
 
-    // The Release that ran last has the ID that counts.
+    // The Release that ran last has the ID that counts, so each ID is paired with its run's start.
     let ids =
         target.releases().filter(|release| target.is_from_source(release)).filter_map(|release| {
             let started = last_activation(release).map(|last| last.start_time.0);
@@ -262,6 +263,7 @@ pub(super) fn poll_overdue_images(
     selection: &Selection,
     findings: &mut Findings,
 ) {
+    // These tags held no image when Belay last asked. They matter while they are a version's tag.
     for (image, answer) in &target.observed.images {
         if !matches!(answer.value(), Some(ImageAnswer::NoImage { .. })) {
             continue;
@@ -274,6 +276,7 @@ pub(super) fn poll_overdue_images(
         }
     }
 
+    // These images are so late that selection has moved on to a lower version.
     for image_tag in &selection.overdue_image_tags {
         let candidate =
             selection.candidates.iter().find(|candidate| candidate.image_tag == *image_tag);

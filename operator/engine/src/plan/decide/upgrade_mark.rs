@@ -21,10 +21,11 @@ use crate::{
     time,
 };
 
-/// `belay` writes no mark of this size, and a Release might have no room for a larger one.
-const MAX_SAVED_BYTES: usize = 32 << 10;
+/// A Release might have no room for a larger mark. `belay` never writes one that large.
+const MAX_SAVED_BYTES: usize = 32 * 1024;
 
-/// Returns a write that the later rules rely on.
+/// Keeps the mark up to date. Returns a write that must be made before the later rules run, because
+/// they rely on it.
 pub(super) fn follow(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let mark = target.upgrade_mark()?;
     close_guard(target, mark, findings);
@@ -43,7 +44,8 @@ fn save(target: &Target<'_>, last: &UpgradeMark) -> Option<Step> {
         && !start.atomic
     {
         let run = target.active.and_then(open_activation);
-        if run.is_some_and(|run| run.start_time.0 < written) || runs_accepted(target, &mark) {
+        let ran_before_write = run.is_some_and(|run| run.start_time.0 < written);
+        if ran_before_write || runs_accepted(target, &mark) {
             mark.until = mark.until.min(written);
         }
     }
@@ -69,6 +71,7 @@ fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings)
             return;
         }
         if target.now <= last.until {
+            // The upgrade may still run at `until` itself, so it is over one second later.
             findings.wake(time::plus(last.until, SignedDuration::from_secs(1)));
             return;
         }
@@ -79,6 +82,7 @@ fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings)
     findings.write_when_idle(Step::annotate(target.workload, target.settings, &change));
 }
 
+/// Whether a followed container runs an image that a person has accepted for this upgrade.
 fn runs_accepted(target: &Target<'_>, mark: &UpgradeMark) -> bool {
     target.config.containers.iter().any(|container| mark.accepts(target.live_image_of(container)))
 }
@@ -102,8 +106,10 @@ fn end_block_of_undone_upgrade(target: &Target<'_>) -> Option<Step> {
 pub(super) fn release_to_claim<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let active = target.active?;
     let mark = target.mark_on_workload()?;
+
+    let mut containers = target.config.containers.iter();
     let came_with_workload = mark.time() <= target.workload.created
-        && target.config.containers.iter().any(|name| mark.keeps(target.live_image_of(name)))
+        && containers.any(|container| mark.keeps(target.live_image_of(container)))
         && activations(active).iter().any(|run| !target.is_of_this_workload(run));
     let is_unclaimed = target.release_annotation().is_none() && !target.owns_images();
     (came_with_workload && is_unclaimed && !target.workload.rollout.paused).then_some(active)
