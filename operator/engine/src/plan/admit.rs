@@ -1,7 +1,7 @@
 //! Checks that this operator may act on the workload at all.
 //!
-//! It may not if a fact is unknown, if the annotations are invalid or were replaced by accident, or
-//! if another operator or workload has the same target.
+//! It may not if a fact is unknown, if the annotations are invalid or were replaced by accident, as
+//! by `kubectl rollout undo`, or if another operator or workload has the same target.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -34,6 +34,7 @@ pub(super) fn admit<'a>(
     settings: &'a Settings,
     now: Timestamp,
 ) -> ControlFlow<Plan, Target<'a>> {
+    // There is nothing to plan if the workload is gone, or if it or its ReleaseTarget is unknown.
     let Some(Some(workload)) = observed.workload.value() else { return Break(Plan::default()) };
     let Some(record) = observed.target.value() else { return Break(Plan::default()) };
 
@@ -74,13 +75,14 @@ pub(super) fn admit<'a>(
 struct Admission<'a> {
     observed: &'a Observed,
     workload: &'a WorkloadFacts,
+    /// The stored ReleaseTarget, if there is one.
     record: Option<&'a TargetRecord>,
     settings: &'a Settings,
     now: Timestamp,
 }
 
 impl Admission<'_> {
-    fn stored(&self) -> Option<&TargetStatus> {
+    fn stored_status(&self) -> Option<&TargetStatus> {
         self.record.map(|record| &record.status)
     }
 
@@ -110,13 +112,15 @@ impl Admission<'_> {
         };
 
         // The status comes first, so that it shows why nothing moves if the write is refused.
-        if let Some(stored) = self.stored()
+        if let Some(stored) = self.stored_status()
             && correction.message.is_some()
         {
             let why = "the workload's annotations were replaced; Belay puts its settings back";
             let plan =
                 report::failed_read(why, self.workload, self.settings, Some(stored), self.now);
             if plan.status.as_deref() != Some(stored) {
+                // The next reconcile makes the correction. The watch event for the status usually
+                // starts it sooner than this.
                 let wake = time::plus(self.now, SignedDuration::from_secs(1));
                 return Some(Plan { wake: Some(wake), ..plan });
             }
@@ -131,10 +135,12 @@ impl Admission<'_> {
         })
     }
 
+    /// A workload without a ReleaseTarget is not followed yet, so other rules apply to it.
     fn correction(&self, saved: &SavedSettings<'_>) -> Option<Correction> {
         if self.record.is_some() { saved.restore() } else { saved.before_following() }
     }
 
+    /// The saved settings of a workload for which no [`Target`] could be built.
     fn saved_settings(&self) -> Option<SavedSettings<'_>> {
         let WorkloadFacts { kind, name, annotations, .. } = self.workload;
         let target = target_name(&self.settings.prefix, kind, name, annotations)?;
@@ -149,7 +155,8 @@ impl Admission<'_> {
     }
 
     fn report_unknown(&self, why: &str) -> Plan {
-        let plan = report::failed_read(why, self.workload, self.settings, self.stored(), self.now);
+        let stored = self.stored_status();
+        let plan = report::failed_read(why, self.workload, self.settings, stored, self.now);
         // Writing the status would put this operator and this workload into it, and so take the
         // ReleaseTarget from its owner.
         if self.is_our_record() { plan } else { Plan { status: None, ..plan } }
@@ -157,9 +164,9 @@ impl Admission<'_> {
 
     fn report_invalid(&self, problems: String) -> Plan {
         let Self { observed, workload, settings, now, .. } = *self;
-        let stored = self.stored();
+        let stored = self.stored_status();
 
-        let is_foreign = match observed.neighbours.value() {
+        let has_other_owner = match observed.neighbours.value() {
             Some(neighbours) => {
                 let instance = stored.and_then(|stored| stored.instance.as_deref());
                 neighbours.duplicate_of.is_some()
@@ -167,7 +174,7 @@ impl Admission<'_> {
             }
             None => !self.is_our_record(),
         };
-        if is_foreign {
+        if has_other_owner {
             return report_as_event(StalledReason::InvalidConfig, problems);
         }
 
@@ -270,8 +277,9 @@ pub(super) fn describe_shared_scaled_object(target: &Target<'_>) -> Option<Strin
 /// workload.
 ///
 /// Two kinds of workload keep their ReleaseTarget. One that has lost its settings by an undo gets
-/// them back. One that still has them in its pod template gets the annotation `copies`, which makes
-/// Belay read them from there.
+/// them back. And a Helm upgrade without the post-renderer removes the settings that were copied
+/// from the pod template. Such a workload gets the annotation `copies: lost`, which makes Belay
+/// read them from the template.
 ///
 /// `releases` are those of the ReleaseTarget.
 pub fn unfollow(
@@ -297,7 +305,8 @@ pub fn unfollow(
     Some(Step::DeleteTarget { uid: record.uid.clone() })
 }
 
-/// Removes the annotation `copies` once the workload has settings of its own again.
+/// Removes the annotation `copies` that [`unfollow`] has set, once the workload has settings of its
+/// own again.
 pub(super) fn forget_lost_copies(target: &Target<'_>) -> Option<Step> {
     let key = AnnotationKey::Copies;
     let is_stale = target.config.mode == Mode::Apply

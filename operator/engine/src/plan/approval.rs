@@ -24,6 +24,7 @@ use crate::{
 /// What is known about each version's approval, keyed by release tag.
 pub(super) fn states(target: &Target<'_>) -> BTreeMap<String, ApprovalState> {
     let mut by_version = BTreeMap::<String, ApprovalState>::new();
+    // Only the gates for an approval, a window and a freeze read these states.
     if target.config.has_waiting_releases() || target.config.is_frozen {
         let approved_in_group = target.group.approvals.keys().map(String::as_str);
         let pinned = target.pinned_version().map(|(version, _)| version.tag.as_str());
@@ -74,7 +75,7 @@ fn group_approval(
     approvals.iter().find(|approved| approved.covers(member, release, prefix)).cloned()
 }
 
-/// Why an approval that somebody has given does not count for a version.
+/// Why an approval that somebody has given does not count for a version. `None` if there was none.
 fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Option<String> {
     let prefix = &target.settings.prefix;
     if target.version(version).is_some()
@@ -89,8 +90,8 @@ fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Op
     let release = release?;
     let Some(approved) = Approved::from_release(release, prefix) else {
         let key = AnnotationKey::Approved;
-        annotation(&release.metadata, prefix, key)?;
-        return Some(format!("its Release's {} cannot be read", prefix.key(key)));
+        let is_damaged = annotation(&release.metadata, prefix, key).is_some();
+        return is_damaged.then(|| format!("its Release's {} cannot be read", prefix.key(key)));
     };
 
     let subject =
@@ -99,7 +100,7 @@ fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Op
 }
 
 /// The newest approved Release of a fixed tag that never started, because a later push moved the
-/// tag to another digest first.
+/// tag to another digest first. Returns that Release and its approval.
 fn overtaken_approval<'a>(target: &Target<'a>) -> Option<(&'a Release, Approved)> {
     let (current, _) = target.pinned_version()?;
     let active_since = open_activation(target.active?)?.start_time.0;
@@ -118,6 +119,7 @@ fn overtaken_approval<'a>(target: &Target<'a>) -> Option<(&'a Release, Approved)
         .max_by_key(|(release, _)| created(&release.metadata))
 }
 
+/// Whether the Release asks for an approval.
 pub(super) fn is_requested(release: &Release) -> bool {
     condition(release, APPROVAL_REQUESTED).is_some()
 }

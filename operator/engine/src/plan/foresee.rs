@@ -92,7 +92,7 @@ pub fn foresee_update(
         message: String::new(),
     };
 
-    let unreported = &mut Findings::default();
-    let (rollout, _) = record::record(&target, unreported);
+    // Only the state of the rollout is needed. What the stage would write or report is dropped.
+    let (rollout, _) = record::record(&target, &mut Findings::default());
     decide::gate_after_selection(&target, &rollout, &candidate)
 }

@@ -22,20 +22,21 @@ pub(super) fn next_write(target: &Target<'_>) -> Option<Step> {
         return None;
     }
 
+    // The loop removes the holds that have an open entry, and ends the entries that have no hold.
     let mut unlogged = holds_in_force(target);
 
     for release in target.releases() {
         let mut entries = LoggedHold::all_from_release(release, &target.settings.prefix);
-        let mut has_ended = false;
+        let mut has_changed = false;
         for entry in entries.iter_mut().filter(|entry| entry.end.is_none()) {
             if let Some(position) = unlogged.iter().position(|hold| is_same(hold, entry)) {
                 unlogged.remove(position);
             } else {
                 entry.end = Some(target.now);
-                has_ended = true;
+                has_changed = true;
             }
         }
-        if has_ended {
+        if has_changed {
             return Some(write_log(release, &entries));
         }
     }
@@ -45,6 +46,7 @@ pub(super) fn next_write(target: &Target<'_>) -> Option<Step> {
     let mut entries = LoggedHold::all_from_release(release, &target.settings.prefix);
     entries.push(hold);
     while entries.len() > MAX_LOGGED_HOLDS {
+        // Drop the oldest entry that has ended, or the oldest of all if none has.
         let oldest = entries.iter().position(|entry| entry.end.is_some()).unwrap_or(0);
         entries.remove(oldest);
     }
@@ -78,7 +80,9 @@ fn open_entry(record: Option<HoldRecord>, now: Timestamp) -> LoggedHold {
 /// Whether a log entry is about this hold. Without the annotation `held-by`, a hold's start is
 /// unknown and cannot be compared.
 fn is_same(hold: &LoggedHold, entry: &LoggedHold) -> bool {
-    (hold.is_freeze, &hold.by, &hold.reason) == (entry.is_freeze, &entry.by, &entry.reason)
+    hold.is_freeze == entry.is_freeze
+        && hold.by == entry.by
+        && hold.reason == entry.reason
         && (hold.by.is_none() || hold.start == entry.start)
 }
 

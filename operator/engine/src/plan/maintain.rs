@@ -7,12 +7,12 @@ use super::{
 };
 use crate::judge::RolloutState;
 
-/// Returns the most urgent write. `wanted` names the Releases that the target is waiting to
-/// move to, or offers.
+/// Returns the most urgent write. `upcoming_releases` names the Releases that the target is about
+/// to move to, or that wait for an approval or a window. They must not be deleted.
 pub(super) fn maintain(
     target: &Target<'_>,
     rollout: &Rollout,
-    wanted: &[String],
+    upcoming_releases: &[String],
     findings: &mut Findings,
 ) -> StageOutcome {
     if let Some(step) = policy_steps(target).status {
@@ -25,8 +25,8 @@ pub(super) fn maintain(
     }
 
     start_analysis(target, rollout, findings)
-        .or_else(|| moved::adopt_copies(target, findings))
-        .or_else(|| retention::delete_next(target, wanted, findings))
+        .or_else(|| moved::switch_to_copies(target, findings))
+        .or_else(|| retention::delete_next(target, upcoming_releases, findings))
         .map_or(StageOutcome::Idle, StageOutcome::Write)
 }
 

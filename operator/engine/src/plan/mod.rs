@@ -1,7 +1,7 @@
 //! Plans one reconcile of a target: at most one step, the status, and when to reconcile again.
 //!
-//! [`plan`] is pure and total. A step carries the uid and resourceVersion that it was decided from,
-//! so the API server rejects a stale one.
+//! [`plan`] does no I/O and cannot fail. A step carries the uid and resourceVersion that it was
+//! decided from, so the API server rejects a stale one.
 //!
 //! Belay stores every intent before it acts. It creates a Release before it applies the image,
 //! counts an attempt before it makes it, and records that a tool reverted the image before it
@@ -71,6 +71,8 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
         Continue(target) => target,
         Break(plan) => return plan,
     };
+
+    // If the fixed tag points to a rebuild of a known image, all stages treat it as that image.
     let rebuild = rebuild::find(&target);
     target.rebuild = rebuild.as_ref();
 
@@ -78,7 +80,7 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
     let (rollout, outcome) = run_stages(&target, &mut findings);
     let outcome = match outcome {
         StageOutcome::Idle => pause::drop_unused(&target, &rollout, &mut findings),
-        busy => busy,
+        outcome => outcome,
     };
     let delete_pod = stateful_set::check(&target, &rollout, &mut findings);
 
@@ -99,7 +101,8 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
 
 /// The next write that brings Belay's copies of the workload's settings up to date.
 fn update_annotations(target: &Target<'_>, plan: &Plan) -> Option<Step> {
-    // Sightings come first, or else a refused annotation would stop the clocks of `min-age`.
+    // The times at which tags were first seen are stored first. Otherwise, while the API server
+    // refuses to annotate the workload, no new tag would start to age towards `min-age`.
     if matches!(plan.idle_step, Some(Step::RecordSightings { .. })) {
         return None;
     }
@@ -108,7 +111,8 @@ fn update_annotations(target: &Target<'_>, plan: &Plan) -> Option<Step> {
     save.or_else(|| admit::forget_lost_copies(target))
 }
 
-/// Runs `record`, `decide`, `prepare` and `maintain`, until one of them asks for a write.
+/// Runs `record`, `decide`, `prepare` and `maintain`, until one of them asks for a write. Returns
+/// the state of the active Release as `record` has found it, and how the last stage ended.
 fn run_stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, StageOutcome) {
     if let Some(message) = admit::describe_shared_scaled_object(target) {
         findings.stall(Stall::ScaledObjectShared, message);
@@ -119,7 +123,7 @@ fn run_stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, StageOu
         return (Rollout::default(), StageOutcome::Idle);
     }
 
-    // This comes before the verdict, which ends the watch of the pods.
+    // This reads the pods, so it comes before `record`, whose verdict ends the watch of the pods.
     if let Some(step) = way_back::record(target, findings) {
         return (Rollout::default(), StageOutcome::Write(step));
     }
@@ -129,10 +133,10 @@ fn run_stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, StageOu
     }
 
     let decision = decide::decide(target, &rollout, findings);
-    let wanted = decision.release_names(target);
+    let upcoming_releases = decision.release_names(target);
     let outcome = match prepare::prepare(target, decision, findings) {
-        StageOutcome::Idle => maintain::maintain(target, &rollout, &wanted, findings),
-        busy => busy,
+        StageOutcome::Idle => maintain::maintain(target, &rollout, &upcoming_releases, findings),
+        outcome => outcome,
     };
     (rollout, outcome)
 }

@@ -99,17 +99,19 @@ fn initial_annotations(target: &Target<'_>, tag: &str) -> BTreeMap<String, Strin
     if digests != Digests::default() {
         annotations.insert(prefix.key(AnnotationKey::Digests), digests.to_annotation());
     }
+    // The annotation `held` holds the copy of the workload's settings.
     if let Some(copy) = target.saved_settings.first_copy() {
         annotations.insert(prefix.key(AnnotationKey::Held), copy);
     }
 
-    // Guess the cause of the first run. The guess is right for an update and for a baseline.
+    // Guess why the first activation will begin. The guess is right for an update and a baseline.
     let cause = if target.has_history() {
         Cause::update(target.config.group.as_deref())
     } else {
         Cause::new(Began::Other)
     };
-    let causes = BTreeMap::from([(1, cause)]);
+    let first_ordinal = 1;
+    let causes = BTreeMap::from([(first_ordinal, cause)]);
     annotations.insert(prefix.key(AnnotationKey::RunCauses), causes_annotation(&causes));
     annotations
 }

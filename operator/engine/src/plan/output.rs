@@ -18,7 +18,7 @@ pub(super) enum StageOutcome {
     Write(Step),
     /// A lookup must answer first. The stored status stays as it is until then.
     Undecided,
-    /// An apply waits for its KEDA pause, or for its retry.
+    /// An apply waits for its KEDA pause, or for its retry. There is nothing to write until then.
     Preparing,
     /// There is nothing to write, and no apply is being prepared.
     Idle,
@@ -87,14 +87,16 @@ pub struct SharedLimitDemand {
 }
 
 /// The target's place among the limited number of concurrent rollouts. An image change holds a
-/// slot from its first step. Once its Release says that it is rolling, the Release counts instead.
+/// slot from its first step. Once its Release says that it is rolling, the controller counts that
+/// Release instead.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Slot {
+    /// The target needs no slot, and gives up one that it holds.
     #[default]
     Free,
     /// An image change is starting.
     Take,
-    /// No change since the last plan.
+    /// The target holds a slot if it held one after the last plan.
     Keep,
 }
 
@@ -104,7 +106,8 @@ pub enum Slot {
 pub enum Lookup {
     /// Ask the registry for this image.
     Image(String),
-    /// Ask the registry only for this image's digest. Such lookups take turns, as none is urgent.
+    /// Ask the registry only for this image's digest, with a `HEAD` request. Such lookups take
+    /// turns, as none is urgent.
     #[serde(alias = "runningTag")]
     Head(String),
     /// Read the target's ScaledObject and then its HPA, and poll both for a while until they

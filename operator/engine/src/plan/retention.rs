@@ -10,7 +10,7 @@ use belay_api::{Release, limits::clip, target::Note};
 
 use super::{
     Step, approval,
-    common::cull::{DEFAULT_RELEASES, parse_limit, releases_to_keep},
+    common::cleanup::{DEFAULT_RELEASES, parse_limit, releases_to_keep},
     findings::Findings,
     target::Target,
 };
@@ -23,10 +23,10 @@ use crate::{
 /// How much of an invalid limit a message quotes.
 const MAX_QUOTED: usize = 100;
 
-/// Deletes one Release or Rollback that is over its limit. The Releases that `wanted` names stay.
+/// Deletes one Release or Rollback that is over its limit. The `upcoming_releases` stay.
 pub(super) fn delete_next(
     target: &Target<'_>,
-    wanted: &[String],
+    upcoming_releases: &[String],
     findings: &mut Findings,
 ) -> Option<Step> {
     let limit = &target.neighbours.release_limit;
@@ -42,7 +42,7 @@ pub(super) fn delete_next(
         // Releases that were never tried, such as requests for approval, must not push one that was
         // tried over the limit.
         (was_tried(target, release) && *tried_count <= releases_to_keep(limit))
-            || wanted.iter().any(|wanted| wanted == name(release))
+            || upcoming_releases.iter().any(|upcoming| upcoming == name(release))
             || destinations.iter().flatten().any(|destination| is_same(destination, release))
             || is_in_use(target, release)
     };
@@ -63,12 +63,13 @@ fn report_invalid_limit(limit: &ReleaseLimit, findings: &mut Findings) {
     }
 }
 
-/// How much a Release is worth keeping. Those with the lowest value are deleted first.
+/// How much a Release is worth keeping. The fields are compared in this order, and the Releases
+/// with the lowest value are deleted first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Importance {
     was_tried: bool,
-    /// Releases that a rollback has skipped go before its destination, because only the destination
-    /// shows that they were skipped.
+    /// Whether it led to the running Release. One that a rollback has skipped did not. It is
+    /// deleted before that rollback's destination, because only the destination shows the skip.
     is_in_lineage: bool,
 }
 
@@ -92,8 +93,8 @@ fn rollback_destinations<'a>(
     let destination = target.active_or_last().and_then(|from| target.first_destination(from));
     let last_proven = lineage.iter().copied().rfind(|release| is_proven(release));
 
-    // Another member's rollback may rule this Release out, but only until its block ends or that
-    // member leaves the group.
+    // Where a rollback would go if there were no group. Another member's rollback may rule this
+    // Release out, but only until its block ends or that member leaves the group.
     let earlier = lineage.iter().copied().take_while(|release| !target.history.is_active(release));
     let without_group =
         earlier.filter(|release| is_proven(release) && !target.is_blocked(release)).last();
@@ -104,12 +105,14 @@ fn rollback_destinations<'a>(
 /// Whether a rule other than a rollback still reads this Release.
 fn is_in_use(target: &Target<'_>, release: &Release) -> bool {
     guards_its_version(target, release)
+        // The fixed tag points to its digest.
         || target.version(tag(release)).is_some_and(|version| version.pin.is_some())
         || target.peers.iter().any(|peer| peer.may_be_followed_to(tag(release)))
         || approval::is_needed(target, release)
         || target
             .migration_record(release)
             .is_some_and(|record| record.outcome == MigrationOutcome::Running)
+        // Another field manager has replaced its image, and Belay may put it back.
         || target.replaced().is_some_and(|replaced| is_same(replaced.release, release))
 }
 

@@ -33,6 +33,7 @@ use crate::{
 /// No valid setting is longer, and a copy of a longer one might not fit on a Release.
 const MAX_VALUE_LENGTH: usize = 4_096;
 
+// The names of three annotations, without the prefix.
 const HOLD: &str = "hold";
 const HELD_BY: &str = "held-by";
 const REPO: &str = "repo";
@@ -42,7 +43,8 @@ type SettingValues = BTreeMap<String, String>;
 /// New values for some annotations, by their names without the prefix. `None` removes one.
 type SettingChanges = BTreeMap<String, Option<String>>;
 
-/// The annotation `held`, which is a stored format.
+/// A copy of the settings, as it is stored in the annotation `held`. The annotation has that name
+/// because earlier versions of Belay saved only a hold.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct SettingsCopy {
@@ -102,6 +104,11 @@ fn is_saved(name: &str) -> bool {
     }
 }
 
+/// Whether Belay starts to follow a workload that gets the annotation of this name.
+fn starts_following(name: &str) -> bool {
+    name == REPO || name == AnnotationKey::Copies.as_str()
+}
+
 fn is_held(settings: &SettingValues) -> bool {
     settings.get(HOLD).is_some_and(|hold| hold != "false")
 }
@@ -111,6 +118,7 @@ fn is_in_observe_mode(settings: &SettingValues) -> bool {
     mode.is_some_and(|mode| mode == Mode::Observe.as_str())
 }
 
+/// The text of the copy that a Release carries, if it carries one.
 fn copy_on<'r>(release: &'r Release, prefix: &AnnotationPrefix) -> Option<&'r str> {
     annotation(&release.metadata, prefix, AnnotationKey::Held).filter(|text| !text.is_empty())
 }
@@ -204,10 +212,7 @@ impl<'a> SavedSettings<'a> {
     pub(super) fn before_following(&self) -> Option<Correction> {
         if let Some(undo) = self.new_undo()
             && self.was_followed()
-            && undo
-                .written
-                .iter()
-                .any(|name| name == REPO || name == AnnotationKey::Copies.as_str())
+            && undo.written.iter().any(|name| starts_following(name))
         {
             let changes = undo.written.iter().map(|name| (name.clone(), None)).collect();
             let message = "the workload had left Belay; removed the annotations that `rollout \
@@ -223,6 +228,7 @@ impl<'a> SavedSettings<'a> {
             return self.restore();
         }
 
+        // A person has brought the workload back, so its earlier settings are forgotten.
         let holder =
             self.releases.iter().find(|release| copy_on(release, self.prefix).is_some())?;
         Some(Correction { step: remove_copy_from(holder), message: None })
@@ -297,6 +303,7 @@ impl<'a> SavedSettings<'a> {
         let mut changes = SettingChanges::new();
         let is_same_workload = saved.uid == self.workload.uid;
 
+        // First, the settings that an undo has added or changed.
         if is_same_workload && let Some(undo) = &self.workload.undo {
             for name in &undo.written {
                 // A copy from an earlier version of Belay has only the hold, so a setting that it
@@ -309,6 +316,8 @@ impl<'a> SavedSettings<'a> {
             }
         }
 
+        // Then the settings that were removed, if all annotations were replaced. Without a copy on
+        // the workload, only a new uid or an undo shows that.
         let was_replaced = if saved.only_on_release {
             !is_same_workload || self.new_undo().is_some()
         } else {
@@ -320,9 +329,9 @@ impl<'a> SavedSettings<'a> {
 
         // An undo that only removes fields leaves no entry in `managedFields`. It can still be told
         // from a new manifest, because it brings Belay's own annotations back from the ReplicaSet.
-        let own_keys = [AnnotationKey::Held, AnnotationKey::Release];
-        let has_own_keys = own_keys.into_iter().any(|key| self.annotation(key).is_some());
-        let was_undone = is_same_workload && (self.new_undo().is_some() || has_own_keys);
+        let belay_keys = [AnnotationKey::Held, AnnotationKey::Release];
+        let has_belay_keys = belay_keys.into_iter().any(|key| self.annotation(key).is_some());
+        let was_undone = is_same_workload && (self.new_undo().is_some() || has_belay_keys);
         for (name, value) in &saved.settings {
             // A recreation or a forced upgrade brings its own settings, so only a hold is put back.
             let is_wanted = was_undone || (name == HOLD && is_held(&saved.settings));
@@ -385,15 +394,18 @@ impl<'a> SavedSettings<'a> {
     pub(super) fn save(&self, release: Option<&Release>) -> Option<Step> {
         let is_held = is_held(&self.live);
         let may_annotate = !is_in_observe_mode(&self.live);
-        // A record that stayed would name the wrong person for the next hold.
+        // If `held-by` outlived its hold, it would name the wrong person for the next one.
         if may_annotate && !is_held && self.live.contains_key(HELD_BY) {
             return Some(self.annotate([(HELD_BY.to_owned(), None)].into()));
         }
 
+        // The workload gets a copy once it is held or a setting has changed, and then keeps one.
         let saved = self.own_copy();
-        let has_changed =
+        let has_ever_changed =
             saved.is_some_and(|saved| !saved.only_on_release || saved.settings != self.live);
-        let only_on_release = !(may_annotate && (is_held || has_changed));
+        let needs_copy_on_workload = may_annotate && (is_held || has_ever_changed);
+        let only_on_release = !needs_copy_on_workload;
+
         if let Some(saved) = saved
             && saved.settings == self.live
             && saved.only_on_release == only_on_release

@@ -139,6 +139,7 @@ pub enum Step {
 }
 
 impl Step {
+    /// Sets some of Belay's annotations on a workload. A value of `None` removes the annotation.
     pub(super) fn annotate(
         workload: &WorkloadFacts,
         settings: &Settings,
@@ -148,6 +149,7 @@ impl Step {
         Self::annotate_keys(workload, changes.collect())
     }
 
+    /// Like [`Step::annotate`], for keys that have their prefix already.
     pub(super) fn annotate_keys(
         workload: &WorkloadFacts,
         annotations: BTreeMap<String, Option<String>>,

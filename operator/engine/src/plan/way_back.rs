@@ -9,9 +9,8 @@ use belay_api::{
 
 use super::{
     Step,
-    common::objects::{put_condition, update_release},
+    common::objects::{put_condition, update_release, write_digests},
     findings::Findings,
-    source::rebuild,
     target::Target,
 };
 use crate::{
@@ -26,18 +25,25 @@ use crate::{
 pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let active = target.active?;
     let run = open_activation(active).filter(|run| target.is_of_this_workload(run))?;
-    // Another tool may have brought the tag back after it had moved.
-    let may_be_new = run.verdict.is_none() && is_written_by_other(active);
+    // Another tool may have brought the tag back after it had moved, so the pods may run another
+    // digest than the recorded one.
+    let may_run_other_digest = run.verdict.is_none() && is_written_by_other(active);
 
-    let step =
-        record_digests(target, active, may_be_new).or_else(|| record_crashes(target, active))?;
+    let step = record_digests(target, active, may_run_other_digest)
+        .or_else(|| record_crashes(target, active))?;
+
+    // The plan ends with this write before it has judged the pods, so their watch must go on.
     findings.watch_pods();
     Some(step)
 }
 
 /// Records the digests that the pods run, for a Release that lacks the registry's digests because
 /// Belay did not deploy it.
-fn record_digests(target: &Target<'_>, active: &Release, may_be_new: bool) -> Option<Step> {
+fn record_digests(
+    target: &Target<'_>,
+    active: &Release,
+    may_run_other_digest: bool,
+) -> Option<Step> {
     let pods = target.pods()?;
     // A fixed tag's Releases have their digest already. With `image-check: skip`, a Rollback never
     // checks whether the tag has moved.
@@ -53,6 +59,7 @@ fn record_digests(target: &Target<'_>, active: &Release, may_be_new: bool) -> Op
     let mut digests = stored.clone();
     for container in target.config.containers.iter().filter(lacks_digest) {
         let serving = pods.iter().filter(|pod| pod.is_new && pod.ready && !pod.deleting);
+        // Each pod's creation time, and the digest that it runs.
         let running: Vec<_> = serving
             .filter_map(|pod| {
                 let facts = pod.containers.iter().find(|facts| facts.name == *container)?;
@@ -61,37 +68,40 @@ fn record_digests(target: &Target<'_>, active: &Release, may_be_new: bool) -> Op
             .collect();
 
         let name = container.to_string();
-        let is_settled = stored.from_pods.get(&name).is_some_and(|recorded| {
-            !may_be_new || running.iter().any(|(_, digest)| *digest == recorded)
+        let is_recorded = stored.from_pods.get(&name).is_some_and(|recorded| {
+            !may_run_other_digest || running.iter().any(|(_, digest)| *digest == recorded)
         });
         // If the pods differ, the oldest has worked for longest.
-        if !is_settled && let Some((_, digest)) = running.into_iter().min() {
+        if !is_recorded && let Some((_, digest)) = running.into_iter().min() {
             digests.from_pods.insert(name, digest.clone());
         }
     }
-    (digests != stored).then(|| rebuild::write_digests(active, &digests))
+    (digests != stored).then(|| write_digests(active, &digests))
 }
 
 /// Sets or removes the Release's condition `CrashLoop`. Pods that are merely unready do not count,
 /// because that is what an outage looks like.
 fn record_crashes(target: &Target<'_>, active: &Release) -> Option<Step> {
-    let is_recorded = was_crashing(active);
-    let crash = if is_unavailable(active) {
-        target.stored_conditions.note(Note::CrashLoop).map(|note| note.message.to_owned())
-    } else if has_failed(active) && is_proven(active) {
-        target.failing_pod()
-    } else if is_recorded {
+    let is_failing = is_unavailable(active) || (has_failed(active) && is_proven(active));
+    if was_crashing(active) {
+        if is_failing {
+            return None;
+        }
         return update_release(active, |status| {
             status.conditions.retain(|condition| condition.type_ != Note::CrashLoop.as_str());
         });
-    } else {
-        None
-    };
-
-    if is_recorded {
+    }
+    if !is_failing {
         return None;
     }
-    let message = crash?;
+
+    let message = if is_unavailable(active) {
+        // The pods have failed after the bake, and the target's note says whether they crash.
+        target.stored_conditions.note(Note::CrashLoop)?.message.to_owned()
+    } else {
+        // A version that is known to work has failed in a later rollout.
+        target.failing_pod()?
+    };
     update_release(active, |status| {
         put_condition(
             &mut status.conditions,

@@ -28,13 +28,20 @@ use crate::{
 /// How often Belay looks for corrected templates, counted in poll intervals.
 const POLLS_UNTIL_RETRY: i32 = 4;
 
-/// Who deploys a target, which decides how much analysis has to say.
+/// Who deploys a target. That decides whether analysis alone judges its Releases.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Deployer {
     /// Belay has judged the rollout, and only a failed run overrides that.
     Belay,
     /// Only analysis judges the Release.
     Pipeline,
+}
+
+/// What analysis has to do for a Release, according to the templates as they are now.
+struct ListedChecks {
+    checks: Checks,
+    /// The manifests of the AnalysisRuns that must still be created.
+    missing_runs: Vec<Value>,
 }
 
 pub(crate) fn analysis_started(release: &Release) -> bool {
@@ -47,7 +54,7 @@ pub fn pipeline_label(prefix: &AnnotationPrefix) -> String {
 }
 
 impl History<'_> {
-    /// The label by which a template selects this target.
+    /// The key and the value of the label by which a template selects this target.
     pub(crate) fn target_label(&self) -> (String, String) {
         (self.settings.prefix.key(AnnotationKey::Target), names::target_label(&self.target))
     }
@@ -96,8 +103,9 @@ impl History<'_> {
             });
         }
 
-        let (checks, missing) = self.list_checks(release, facts, deployer, findings)?;
-        if let Some(run) = missing.into_iter().next() {
+        let ListedChecks { checks, missing_runs } =
+            self.list_checks(release, facts, deployer, findings)?;
+        if let Some(run) = missing_runs.into_iter().next() {
             return Some(Step::CreateAnalysisRun(run));
         }
         if awaits_correction {
@@ -125,7 +133,8 @@ impl History<'_> {
         })
     }
 
-    /// Stores which templates applied to a Release that was replaced before its analysis began.
+    /// Stores which templates applied to a pipeline's Release that was replaced before its analysis
+    /// began. No run is created for it.
     pub(crate) fn close_analysis(
         &self,
         facts: &AnalysisFacts,
@@ -146,17 +155,17 @@ impl History<'_> {
             return update_release(release, |status| self.mark_analysis_missing(status));
         }
 
-        let (checks, _) = self.list_checks(release, facts, Deployer::Pipeline, findings)?;
-        self.store_checks(release, &checks)
+        let listed = self.list_checks(release, facts, Deployer::Pipeline, findings)?;
+        self.store_checks(release, &listed.checks)
     }
 
     /// Records that no template can apply to a Release that waits for its analysis.
     pub(crate) fn mark_analysis_missing(&self, status: &mut ReleaseStatus) {
-        for kind in ["Healthy", "RollbackRequired"] {
-            if find(&status.conditions, kind).is_some_and(is_in_progress) {
+        for condition_type in ["Healthy", "RollbackRequired"] {
+            if find(&status.conditions, condition_type).is_some_and(is_in_progress) {
                 self.put_typed_condition(
                     status,
-                    kind,
+                    condition_type,
                     ConditionStatus::Unknown,
                     HealthyReason::AnalysisMissing,
                     "",
@@ -185,15 +194,16 @@ impl History<'_> {
         Some(why)
     }
 
-    /// The checks of a Release, and the AnalysisRuns that must still be created for them. `None`
-    /// until the templates have been listed.
+    /// The checks of a Release. Returns `None` and starts a lookup until the templates have been
+    /// listed.
     fn list_checks(
         &self,
         release: &Release,
         facts: &AnalysisFacts,
         deployer: Deployer,
         findings: &mut Findings,
-    ) -> Option<(Checks, Vec<Value>)> {
+    ) -> Option<ListedChecks> {
+        // A template applies if it has all labels of the Release, apart from the pipeline's label.
         let mut labels = release.metadata.labels.clone().unwrap_or_default();
         labels.remove(&pipeline_label(&self.settings.prefix));
         // Releases that earlier versions of Belay created lack this label.
@@ -216,7 +226,9 @@ impl History<'_> {
             findings.look_up(Lookup::Templates(queries));
             return None;
         };
-        Some(subject.build_checks(templates, self.checks(release).as_ref(), &facts.runs))
+        let (checks, missing_runs) =
+            subject.build_checks(templates, self.checks(release).as_ref(), &facts.runs);
+        Some(ListedChecks { checks, missing_runs })
     }
 
     fn store_checks(&self, release: &Release, checks: &Checks) -> Option<Step> {
@@ -233,14 +245,15 @@ impl History<'_> {
             subject.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let label_selector = labels.join(",");
         let release = subject.release;
-        let chosen = self.annotation(release, AnnotationKey::AnalysisSelector).unwrap_or_default();
+        let user_selector =
+            self.annotation(release, AnnotationKey::AnalysisSelector).unwrap_or_default();
         let skips_global =
             self.annotation(release, AnnotationKey::NoGlobalAnalysis) == Some("true");
 
         let mut queries = vec![
             TemplateQuery { cluster_wide: false, selector: label_selector },
-            TemplateQuery { cluster_wide: false, selector: chosen.to_owned() },
-            TemplateQuery { cluster_wide: true, selector: chosen.to_owned() },
+            TemplateQuery { cluster_wide: false, selector: user_selector.to_owned() },
+            TemplateQuery { cluster_wide: true, selector: user_selector.to_owned() },
         ];
         if !skips_global {
             queries.push(TemplateQuery { cluster_wide: true, selector: "global=true".to_owned() });
@@ -251,29 +264,30 @@ impl History<'_> {
         queries
     }
 
-    /// Sets a condition whose type does not follow from its reason.
+    /// Sets a condition of a given type. `put_condition` takes the type from the reason, but
+    /// analysis uses the same reasons for several types.
     fn put_typed_condition(
         &self,
-        release: &mut ReleaseStatus,
-        kind: &str,
+        release_status: &mut ReleaseStatus,
+        condition_type: &str,
         status: ConditionStatus,
         reason: impl NamedValue,
         message: &str,
     ) {
         let condition = Condition {
-            type_: kind.to_owned(),
+            type_: condition_type.to_owned(),
             status: status.to_string(),
             reason: reason.to_string(),
             message: limits::clip(message, limits::CONDITION_MESSAGE),
             last_transition_time: Time(self.now),
             observed_generation: None,
         };
-        put_whole_condition(&mut release.conditions, condition);
+        put_whole_condition(&mut release_status.conditions, condition);
     }
 }
 
-fn has_reason(release: &Release, kind: &str, reason: impl NamedValue) -> bool {
-    condition(release, kind).is_some_and(|condition| condition.reason == reason.as_str())
+fn has_reason(release: &Release, condition_type: &str, reason: impl NamedValue) -> bool {
+    condition(release, condition_type).is_some_and(|condition| condition.reason == reason.as_str())
 }
 
 /// The reasons why templates were skipped. The text is empty if none was.

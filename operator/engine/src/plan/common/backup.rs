@@ -76,7 +76,7 @@ pub fn refuse_saved_status(
 }
 
 impl History<'_> {
-    fn saved<'m>(&self, metadata: &'m ObjectMeta) -> Option<&'m str> {
+    fn saved_text<'m>(&self, metadata: &'m ObjectMeta) -> Option<&'m str> {
         annotation(metadata, &self.settings.prefix, SavedStatus)
     }
 
@@ -86,7 +86,7 @@ impl History<'_> {
         &self,
         metadata: &ObjectMeta,
     ) -> Option<serde_json::Result<S>> {
-        match serde_json::from_str::<StatusCopy<S>>(self.saved(metadata)?) {
+        match serde_json::from_str::<StatusCopy<S>>(self.saved_text(metadata)?) {
             Ok(saved) if saved.name == metadata.name => Some(Ok(saved.status)),
             Ok(_) => None,
             Err(error) => Some(Err(error)),
@@ -98,7 +98,7 @@ impl History<'_> {
     pub(crate) fn save_status(&self) -> Option<Step> {
         for rollback in &self.rollbacks {
             let is_due = has_ended(rollback)
-                || (has_started(rollback) && self.saved(&rollback.metadata).is_none());
+                || (has_started(rollback) && self.saved_text(&rollback.metadata).is_none());
             if is_due
                 && let Some(step) =
                     self.save(RecordKind::Rollback, &rollback.metadata, &rollback.status)
@@ -113,13 +113,14 @@ impl History<'_> {
             .find_map(|release| self.save(RecordKind::Release, &release.metadata, &release.status))
     }
 
+    /// Writes the copy of an object's status, unless it is up to date.
     fn save(
         &self,
         kind: RecordKind,
         metadata: &ObjectMeta,
         status: &impl Serialize,
     ) -> Option<Step> {
-        let saved = self.saved(metadata);
+        let saved = self.saved_text(metadata);
         if saved == Some(UP_TO_DATE) {
             return None;
         }
@@ -136,7 +137,8 @@ impl History<'_> {
         })
     }
 
-    /// Gives one restored object its status back. `sanitize` removes untrusted parts.
+    /// Gives one restored object its status back. Anybody who may annotate a Release can forge the
+    /// copy, so `sanitize` removes the parts that must not be trusted.
     pub(crate) fn restore_status(&self, sanitize: impl Fn(&mut ReleaseStatus)) -> Option<Step> {
         if let Some(step) =
             self.rollbacks.iter().find_map(|rollback| self.restore_rollback(rollback))

@@ -76,6 +76,7 @@ fn refusing_policy(refusal: &str) -> Option<&str> {
     Some(policy)
 }
 
+/// Whether this is one of the policies with which the chart limits this operator's image changes.
 fn is_own_policy(policy: &str, instance: &str) -> bool {
     let prefix = format!("{}.", instance.replace('/', "."));
     matches!(

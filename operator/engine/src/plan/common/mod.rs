@@ -2,7 +2,7 @@
 
 pub(super) mod analysis;
 pub(super) mod backup;
-pub(super) mod cull;
+pub(super) mod cleanup;
 pub(super) mod denial;
 pub(super) mod objects;
 pub(super) mod policy;

@@ -12,6 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::{
     block::Block,
+    digests::Digests,
     history::name,
     plan::{Precondition, RecordKind, Step},
 };
@@ -95,6 +96,11 @@ pub(crate) fn annotate_release(release: &Release, key: AnnotationKey, value: Str
     }
 }
 
+pub(crate) fn write_digests(release: &Release, digests: &Digests) -> Step {
+    annotate_release(release, AnnotationKey::Digests, digests.to_annotation())
+}
+
+/// Writes the Release's whole status.
 pub(crate) fn write_release(release: &Release, status: ReleaseStatus) -> Step {
     Step::ReleaseStatus {
         name: name(release).to_owned(),

@@ -31,7 +31,9 @@ use crate::{
 /// The writes that a target's policies ask for.
 #[derive(Default)]
 pub(crate) struct PolicySteps {
+    /// Creates the Rollback of a policy that fires.
     pub(crate) rollback: Option<Step>,
+    /// Updates a policy's status.
     pub(crate) status: Option<Step>,
     /// Whether a policy watches a condition that no analysis template writes.
     pub(crate) lacks_template: bool,
@@ -50,6 +52,12 @@ pub(crate) enum Readiness {
 }
 
 pub(crate) const NO_DESTINATION: &str = "no earlier Release was healthy";
+
+/// The activation that meets a policy's trigger.
+struct TriggeredActivation<'a> {
+    release: &'a Release,
+    ordinal: i64,
+}
 
 /// A policy's conditions `Automated` and `RollbackBlocked`.
 struct PolicyConditions {
@@ -80,9 +88,10 @@ impl<'a> History<'a> {
             {
                 conditions.automated = self.policy_condition(reason, False, &message);
             } else {
-                let kind = &policy.spec.trigger.condition_type;
-                let triggered = self.triggered_run(&policy.spec.trigger);
-                let unwritten = self.why_unwritten(kind, automation.analysis.as_ref(), deployer);
+                let condition_type = &policy.spec.trigger.condition_type;
+                let triggered = self.triggered_activation(&policy.spec.trigger);
+                let unwritten =
+                    self.why_unwritten(condition_type, automation.analysis.as_ref(), deployer);
                 steps.lacks_template = unwritten.is_some();
 
                 let readiness = readiness(&self.build_rollback(policy));
@@ -94,10 +103,10 @@ impl<'a> History<'a> {
                 if let Readiness::Unable(why) = &readiness {
                     conditions.cannot_roll_back(why, triggered.is_some());
                 } else if let Some(why) = unwritten {
-                    let message = format!("nothing writes {kind}: {why}");
+                    let message = format!("nothing writes {condition_type}: {why}");
                     conditions.automated =
                         self.policy_condition(AutomatedReason::NothingToWatch, False, &message);
-                } else if let Some((active, ordinal)) = triggered {
+                } else if let Some(TriggeredActivation { release: active, ordinal }) = triggered {
                     if self.rollback_to(active).is_some() {
                         conditions.blocked =
                             self.no_destination_condition(active, "a Rollback went to it");
@@ -107,6 +116,7 @@ impl<'a> History<'a> {
                         steps.rollback = Some(self.fire(policy, active, ordinal));
                     }
                 } else if let Readiness::Unreachable(why) = &readiness {
+                    // The policy stays automated, and only its message warns of the server.
                     conditions.automated =
                         self.policy_condition(AutomatedReason::SetByUser, True, why);
                 }
@@ -139,7 +149,8 @@ impl<'a> History<'a> {
         self.policy_condition(RollbackBlockedReason::NoReleaseToGoTo, True, &message)
     }
 
-    /// Why a policy does not act. Sets and clears its latch.
+    /// The reason and the message of `Automated=False`, if a policy does not act. This also sets
+    /// and clears the latch in `status`.
     fn why_inactive(
         &self,
         policy: &Policy,
@@ -200,29 +211,30 @@ impl<'a> History<'a> {
         }
     }
 
-    /// The active Release and the ordinal of its activation, if it meets the trigger. `None` if a
-    /// Rollback is pending, or has already tried to leave this activation.
-    fn triggered_run(&self, trigger: &Trigger) -> Option<(&'a Release, i64)> {
+    /// The open activation of the active Release, if it meets the trigger. `None` if a Rollback is
+    /// pending, or has already tried to leave this activation.
+    fn triggered_activation(&self, trigger: &Trigger) -> Option<TriggeredActivation<'a>> {
         let active = self.active?;
         let run = open_activation(active)?;
         if meets(active, trigger) != Some(true) {
             return None;
         }
 
-        let was_left =
+        let was_rollback_tried =
             self.rollbacks.iter().filter_map(|rollback| rollback.status.as_ref()).any(|status| {
                 status.from_release_ref == Some(self.reference(active))
                     && status.start_time.as_ref() >= Some(&run.start_time)
             });
-        if was_left
-            || self.pending_rollbacks().next().is_some()
+        if was_rollback_tried
+            || self.has_pending_rollback()
             || self.system_rollback(active).is_some()
         {
             return None;
         }
-        Some((active, run.ordinal))
+        Some(TriggeredActivation { release: active, ordinal: run.ordinal })
     }
 
+    /// Creates the policy's Rollback from the activation `ordinal` of the active Release.
     fn fire(&self, policy: &Policy, active: &Release, ordinal: i64) -> Step {
         let Trigger { condition_type, condition_status } = &policy.spec.trigger;
         let detail = condition(active, condition_type).map_or("", |condition| &condition.message);
@@ -250,6 +262,7 @@ impl<'a> History<'a> {
             spec: RollbackSpec {
                 to_release_ref: ToReleaseRef {
                     target: self.target.to_string(),
+                    // Without a name, Belay chooses the destination when the Rollback starts.
                     name: String::new(),
                 },
                 reason: String::new(),
@@ -301,8 +314,9 @@ impl PolicyConditions {
 /// from an earlier activation.
 fn meets(release: &Release, trigger: &Trigger) -> Option<bool> {
     let watched = condition(release, &trigger.condition_type)?;
-    let earlier_end = activations(release).iter().nth_back(1).and_then(|run| run.end_time.as_ref());
-    if watched.status == "Unknown" || Some(&watched.last_transition_time) <= earlier_end {
+    let previous_run = activations(release).iter().nth_back(1);
+    let previous_end = previous_run.and_then(|run| run.end_time.as_ref());
+    if watched.status == "Unknown" || Some(&watched.last_transition_time) <= previous_end {
         return None;
     }
     Some(watched.status == trigger.condition_status.as_str())
@@ -310,12 +324,12 @@ fn meets(release: &Release, trigger: &Trigger) -> Option<bool> {
 
 /// The end of a message that says why a Rollback did not succeed, if it did not.
 fn failure_suffix(rollback: &Rollback) -> Option<String> {
-    let end = rollback.status.as_ref()?;
-    if status(&end.conditions, "Succeeded") != False {
+    let outcome = rollback.status.as_ref()?;
+    if status(&outcome.conditions, "Succeeded") != False {
         return None;
     }
 
-    let why = limits::clip(end.message.as_ref()?, limits::ITEM_MESSAGE);
+    let why = limits::clip(outcome.message.as_ref()?, limits::ITEM_MESSAGE);
     Some(format!("; the Rollback {} did not succeed: {why}", rollback_name(rollback)))
 }
 
@@ -323,6 +337,7 @@ fn name_of(policy: &Policy) -> &str {
     policy.metadata.name.as_deref().unwrap_or_default()
 }
 
+/// The initiator of the Rollbacks that this policy creates.
 fn principal(policy: &Policy) -> String {
     format!("policy {}", name_of(policy))
 }

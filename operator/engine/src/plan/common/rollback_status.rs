@@ -23,10 +23,12 @@ use crate::{
     time,
 };
 
+/// How many attempts a Rollback gets before it fails.
 pub(crate) const MAX_ATTEMPTS: i32 = 3;
 const MAX_BACKOFF_SECONDS: u64 = 120;
 const MAX_JITTER_PERCENT: u64 = 25;
-/// How long an automatic Rollback counts towards the limit that stops further updates.
+/// How long an automatic Rollback counts towards the breaker. The breaker stops the updates of a
+/// target that has had too many automatic Rollbacks in this time.
 const BREAKER_WINDOW: SignedDuration = SignedDuration::from_hours(24);
 
 /// How a Rollback ended.
@@ -81,6 +83,7 @@ impl RollbackEnd {
         PlannedEvent::new(reason, limits::clip(&self.message, limits::CONDITION_MESSAGE))
     }
 
+    /// The end of a Rollback with the driver `noop`, which deploys nothing.
     pub(crate) fn recorded() -> Self {
         Self::succeeded("recorded only".to_owned())
     }
@@ -138,7 +141,10 @@ pub(crate) fn counts_towards_breaker_until(
     }
     let status = rollback.status.as_ref()?;
     // A Rollback that ended before its first attempt has changed nothing.
-    status.attempt_count?;
+    let was_attempted = status.attempt_count.is_some();
+    if !was_attempted {
+        return None;
+    }
 
     let until = time::plus(status.start_time.as_ref()?.0, BREAKER_WINDOW);
     (now < until).then_some(until)
@@ -155,6 +161,7 @@ pub(crate) fn write_rollback(rollback: &Rollback, status: RollbackStatus) -> Ste
 impl History<'_> {
     /// The automatic Rollback from the activation `ordinal` of a Release.
     pub(crate) fn new_rollback(&self, from: &Release, ordinal: i64, reason: &str) -> Rollback {
+        // The Release to go to has no name, so Belay chooses it when the Rollback starts.
         let spec = RollbackSpec {
             to_release_ref: ToReleaseRef { target: self.target.to_string(), name: String::new() },
             reason: limits::clip(reason, limits::ROLLBACK_REASON),
@@ -175,6 +182,7 @@ impl History<'_> {
         Rollback { metadata, spec, status: None }
     }
 
+    /// Stores from which Release to which a Rollback goes, and when it has started.
     pub(crate) fn begin_rollback(
         &self,
         rollback: &Rollback,
@@ -195,6 +203,7 @@ impl History<'_> {
         write_rollback(rollback, status)
     }
 
+    /// Stores the reason of the Rollback's condition `InProgress`, unless it is stored already.
     pub(crate) fn report_progress(
         &self,
         rollback: &Rollback,
@@ -219,13 +228,13 @@ impl History<'_> {
     }
 
     /// Stores the number of an attempt. That must happen before the attempt is made.
-    pub(crate) fn count_attempt(&self, rollback: &Rollback, count: i32) -> Step {
+    pub(crate) fn count_attempt(&self, rollback: &Rollback, attempt: i32) -> Step {
         let mut status = status_of(rollback);
-        status.attempt_count = Some(count);
+        status.attempt_count = Some(attempt);
         status.deployment_id = None;
         status.deployment_url = None;
-        status.next_attempt_time = Some(Time(self.next_attempt(rollback, count)));
-        let reason = if count == 1 {
+        status.next_attempt_time = Some(Time(self.next_attempt(rollback, attempt)));
+        let reason = if attempt == 1 {
             InProgressReason::DeploymentTriggered
         } else {
             InProgressReason::Retrying
@@ -234,12 +243,13 @@ impl History<'_> {
         write_rollback(rollback, status)
     }
 
-    /// When the attempt after `count` is due, with exponential backoff. The jitter follows from the
-    /// Rollback's name, to keep the plan pure.
-    fn next_attempt(&self, rollback: &Rollback, count: i32) -> Timestamp {
-        let first = self.settings.timings.attempt_delay.as_secs();
-        let doublings = u32::try_from(count.saturating_sub(1)).unwrap_or_default();
-        let wait = first.saturating_mul(2_u64.saturating_pow(doublings)).min(MAX_BACKOFF_SECONDS);
+    /// When the attempt after this one is due, with exponential backoff. The jitter follows from
+    /// the Rollback's name, so that the same facts always give the same plan.
+    fn next_attempt(&self, rollback: &Rollback, attempt: i32) -> Timestamp {
+        let first_wait = self.settings.timings.attempt_delay.as_secs();
+        let doublings = u32::try_from(attempt.saturating_sub(1)).unwrap_or_default();
+        let wait =
+            first_wait.saturating_mul(2_u64.saturating_pow(doublings)).min(MAX_BACKOFF_SECONDS);
 
         let name_hash: u64 = rollback_name(rollback).bytes().map(u64::from).sum();
         let jitter_percent = name_hash % (MAX_JITTER_PERCENT + 1);

@@ -1,9 +1,9 @@
 //! Collects what the stages want to report.
 //!
-//! A stage can only add to [`Findings`], so its decisions cannot depend on what an earlier stage
-//! reported. The status has room for only one stall, one state of progress, one wait, and one gate
-//! per candidate. If several are reported, their rank decides which is shown, not the order of the
-//! calls.
+//! A stage adds to [`Findings`], and `report` reads them. So a stage's decisions do not depend on
+//! what an earlier stage has reported. The status has room for only one stall, one state of
+//! progress, one wait, and one gate per candidate. If several are reported, their rank decides
+//! which is shown, not the order of the calls.
 
 mod progress;
 mod stall;
@@ -33,9 +33,12 @@ use crate::{
 /// What the stages of one plan have reported so far.
 #[derive(Default)]
 pub(crate) struct Findings {
+    /// Every stall that was reported, with its message.
     stalls: Vec<(Stall, Message)>,
+    /// Everything that was reported as under way, with its message.
     progress: Vec<(Progress, String)>,
     waits: Vec<Wait>,
+    /// All other findings. [`Findings::conclude`] adds one stall, one progress and one wait.
     conclusions: Conclusions,
 }
 
@@ -75,22 +78,27 @@ pub(super) struct Conclusions {
     /// A partial plan: only the wake time, the lookups, the events, the messages and the idle step
     /// are set.
     pub(super) plan: Plan,
+    /// The reason and the message of the condition `Stalled`.
     pub(super) stall: Option<(Stall, Message)>,
+    /// The reason and the message of the condition `Progressing`.
     pub(super) progress: Option<(Progress, String)>,
     pub(super) waiting: Option<Wait>,
     /// By tag, the gates that a stage has found after selection.
     pub(super) gates: BTreeMap<String, ClosedGate>,
+    /// The notes with their messages. The key is the note's name, by which the status sorts them.
     pub(super) notes: BTreeMap<&'static str, (Note, Message)>,
     /// Why `Ready` is Unknown, if a read has failed.
     pub(super) failed_read: Option<String>,
     pub(super) selection: Selection,
     pub(super) wanted: Option<WantedImage>,
     pub(super) revert: Option<ImageRevert>,
+    /// Whether a stage has asked for the workload's pods to be watched.
     pub(super) needs_pods: bool,
+    /// See [`Findings::keep_pause_status`].
     pub(super) keeps_pause_status: bool,
 }
 
-/// A gate at which a version waits. The lowest one is the gate that an update reaches first.
+/// A gate at which a version waits. Closed gates sort in the order in which an update meets them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClosedGate {
     pub gate: Gate,
@@ -122,6 +130,7 @@ impl Findings {
             self.stalls.retain(|(stall, _)| *stall != Stall::MigrationFailed);
         }
 
+        // `Stall` and `Progress` list their variants by precedence, so the minimum is shown.
         let stall = self.stalls.into_iter().min_by_key(|(stall, _)| *stall);
         let withdrawn = self.conclusions.notes.get(Note::Withdrawn.as_str());
         self.conclusions.plan.messages = StatusMessages {
@@ -129,10 +138,11 @@ impl Findings {
             withdrawn: withdrawn.map(|(_, message)| message.clone()),
         };
 
+        // Among waits of one rank, the reason and the time only make the choice deterministic.
         let waiting = self
             .waits
             .into_iter()
-            .min_by_key(|wait| (progress::rank(wait.reason), wait.reason, wait.until));
+            .min_by_key(|wait| (progress::wait_rank(wait.reason), wait.reason, wait.until));
         Conclusions {
             stall,
             progress: self.progress.into_iter().min(),
@@ -199,6 +209,7 @@ impl Findings {
         self.waits.push(Wait { reason, until });
     }
 
+    /// Shows a wait, and schedules a reconcile for its end.
     pub(crate) fn wait_until(&mut self, reason: WaitReason, until: Timestamp) {
         self.show_wait(reason, Some(until));
         self.wake(until);
@@ -236,14 +247,17 @@ impl Findings {
         self.conclusions.selection = selection;
     }
 
+    /// Sets the status's `wanted` to an image. `release` is the name of its Release, if it has one.
     pub(crate) fn want(&mut self, image: String, release: Option<String>) {
         self.conclusions.wanted = Some(WantedImage { image, release });
     }
 
+    /// Sets the status's `wanted` to the first image of a Release.
     pub(crate) fn want_release(&mut self, release: &Release) {
         self.conclusions.wanted = WantedImage::from_release(release);
     }
 
+    /// Adds to the status's `reverts` that `manager` has replaced Belay's image with `image`.
     pub(crate) fn record_revert(&mut self, manager: &str, image: &str) {
         self.conclusions.revert =
             Some(ImageRevert { manager: manager.to_owned(), image: image.to_owned() });
@@ -258,8 +272,8 @@ impl Findings {
         self.conclusions.needs_pods = true;
     }
 
-    /// Keeps the stored `pause` in the status: the claim has disappeared, and a lookup has yet to
-    /// show why.
+    /// Keeps the stored `pause` in the status. Belay's claim has disappeared from the ScaledObject,
+    /// and a lookup has yet to show why.
     pub(crate) fn keep_pause_status(&mut self) {
         self.conclusions.keeps_pause_status = true;
     }

@@ -5,8 +5,8 @@ use belay_api::{gates::WaitReason, target::ProgressingReason};
 /// What is under way, in order of precedence: the status shows the first one that applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Progress {
-    /// This must be the one that is shown, because the deadline of a foreign rollout counts from
-    /// the transition time of the stored condition.
+    /// A rollout that Belay did not begin. It must be the one that is shown, because its deadline
+    /// counts from the transition time of the stored condition.
     ForeignRollout,
     // An apply waits for its KEDA pause.
     Pausing,
@@ -53,7 +53,7 @@ impl Progress {
 }
 
 /// The status shows the wait with the lowest rank.
-pub(super) fn rank(wait: WaitReason) -> u8 {
+pub(super) fn wait_rank(wait: WaitReason) -> u8 {
     match wait {
         // An apply is due. Later reconciles read the end of a pause's wait from the status.
         WaitReason::PauseProof => 0,

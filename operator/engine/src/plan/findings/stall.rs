@@ -87,6 +87,7 @@ impl Stall {
     }
 }
 
+/// The message of both stalls that a GitOps controller causes. `manager` is its field manager.
 pub(crate) fn gitops_message(manager: &str) -> String {
     format!("{manager} owns the image and would put its own back")
 }

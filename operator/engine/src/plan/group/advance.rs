@@ -65,6 +65,7 @@ fn why_member_cannot_take(
     }
 }
 
+/// Whether another member has blocked a candidate, or is failing on it.
 pub(crate) fn is_refused(target: &Target<'_>, candidate: &Candidate) -> bool {
     target.peers.iter().any(|peer| describe_refusal(target, peer, candidate).is_some())
 }
@@ -77,8 +78,8 @@ fn describe_refusal(
 ) -> Option<String> {
     let tag = &candidate.tag;
     let is_blocked = peer.blocks.iter().any(|(_, block)| {
-        // If a member runs a version inside the range of its block on another Release, it was
-        // allowed to, so that block does not count against the version.
+        // A block can cover a range of versions. If the member runs one from that range, other
+        // than the one that it was rolled back from, then it was allowed to run that version.
         let is_allowed = peer.overrides(block, tag) || (peer.runs(tag) && block.from.tag != *tag);
         target.covers(block, tag, &candidate.rank) && !is_allowed
     });
@@ -113,8 +114,8 @@ pub(crate) fn describe_unready_member(target: &Target<'_>, tag: &str) -> Option<
         return Some(describe(peer, &format!("cannot take {tag} yet")));
     }
 
-    let migrating = migration::choose_runner(target, tag).map(|runner| runner.member);
-    if let Some(peer) = behind.find(|peer| migrating == Some(peer.name)) {
+    let runner_name = migration::choose_runner(target, tag).map(|runner| runner.member);
+    if let Some(peer) = behind.find(|peer| runner_name == Some(peer.name)) {
         return Some(describe(peer, "runs the migration first"));
     }
 
@@ -129,7 +130,7 @@ pub(crate) fn describe_unready_member(target: &Target<'_>, tag: &str) -> Option<
 
     // A CronJob moves last, unless the migration has yet to run: if somebody moved the other
     // members ahead without it, they may need the migration to become healthy.
-    if !target.is_cron_job() || migrating.is_some() {
+    if !target.is_cron_job() || runner_name.is_some() {
         return None;
     }
     let peer = target.peers.iter().find(|peer| !peer.is_cron_job() && !peer.is_done(tag))?;
@@ -144,7 +145,8 @@ pub(crate) fn is_rolling_out(target: &Target<'_>, candidate: &Candidate) -> bool
         && why_cannot_take(target, candidate).is_none()
 }
 
-/// Whether admission denies another member a higher version, so that it wants or runs this one.
+/// Whether another member wants or runs this candidate because admission denies it a higher
+/// version.
 pub(crate) fn has_fallen_back_to(target: &Target<'_>, candidate: &Candidate) -> bool {
     target.peers.iter().any(|peer| {
         let stall = peer.conditions.stall.and_then(|stall| stall.reason);

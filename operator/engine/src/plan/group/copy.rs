@@ -21,7 +21,8 @@ use crate::{
 
 /// The Release that a target would have of another member's version.
 pub(crate) struct ReleaseCopy<'r> {
-    theirs: &'r Release,
+    /// The other member's Release.
+    original: &'r Release,
     /// One for each followed container, so never empty.
     images: Vec<ContainerImage>,
 }
@@ -29,11 +30,11 @@ pub(crate) struct ReleaseCopy<'r> {
 impl<'r> ReleaseCopy<'r> {
     /// Derives the target's images of that version, or returns `None` if it cannot. If the target
     /// already has a Release of that version with images, those are used.
-    pub(crate) fn from_peer_release(target: &Target<'_>, theirs: &'r Release) -> Option<Self> {
-        let name = target.release_name(tag(theirs));
+    pub(crate) fn from_peer_release(target: &Target<'_>, original: &'r Release) -> Option<Self> {
+        let name = target.release_name(tag(original));
         let own = target.history.release(&name);
         if let Some(own) = own.filter(|own| !images(own).is_empty()) {
-            return Some(Self { theirs, images: images(own).to_vec() });
+            return Some(Self { original, images: images(own).to_vec() });
         }
         // Another target's Release has this name, so the copy could not be created.
         if own.is_none() && target.is_name_taken(&name) {
@@ -41,21 +42,23 @@ impl<'r> ReleaseCopy<'r> {
         }
 
         let image_tag = match target.config.repo.fixed_tag() {
-            Some(fixed) if version(theirs).is_digest() => {
-                format!("{fixed}@{}", images(theirs).first()?.digest.as_ref()?)
+            Some(fixed) if version(original).is_digest() => {
+                format!("{fixed}@{}", images(original).first()?.digest.as_ref()?)
             }
+            // With a fixed tag, an image can be derived only from a digest.
             Some(_) => return None,
-            None => target.image_tag(&target.tag_form(), tag(theirs))?,
+            None => target.image_tag(&target.tag_form(), tag(original))?,
         };
-        let leaders = target.next_images(tag(theirs), &image_tag).ok()?;
+        let next_images = target.next_images(tag(original), &image_tag).ok()?;
 
         let mut images = Vec::new();
         for container in &target.config.containers {
-            let leader = target.leader(container);
-            let own = leaders.iter().find(|intended| intended.container == *leader)?;
-            images.push(copy_image(theirs, container, &own.image));
+            // Of the containers that get the same image, `next_images` lists only the first.
+            let listed = target.leader(container);
+            let intended = next_images.iter().find(|intended| intended.container == *listed)?;
+            images.push(copy_image(original, container, &intended.image));
         }
-        (!images.is_empty()).then_some(Self { theirs, images })
+        (!images.is_empty()).then_some(Self { original, images })
     }
 
     /// The first container's image.
@@ -67,15 +70,16 @@ impl<'r> ReleaseCopy<'r> {
         self.images.iter().map(|image| image.asked.as_str())
     }
 
-    /// Continues once the target has the Release.
+    /// Continues once the target has the Release. Until then, it breaks with the write that creates
+    /// the Release or stores its images.
     pub(crate) fn store<'a>(
         self,
         target: &Target<'a>,
         findings: &mut Findings,
     ) -> ControlFlow<Step, &'a Release> {
-        let version = tag(self.theirs);
+        let version = tag(self.original);
         let Some(own) = target.release_of(version) else {
-            let remark = remark(self.theirs).map(str::to_owned);
+            let remark = remark(self.original).map(str::to_owned);
             return Break(create_release(target, version, Origin::Source, remark, findings));
         };
         match update_release(own, |status| status.images = self.images) {
@@ -87,8 +91,8 @@ impl<'r> ReleaseCopy<'r> {
 
 /// What the copy records for a container that gets the image `own`. If the other member runs the
 /// same image, its digest is kept.
-fn copy_image(theirs: &Release, container: &ContainerName, own: &str) -> ContainerImage {
-    let same = images(theirs).iter().find(|image| {
+fn copy_image(original: &Release, container: &ContainerName, own: &str) -> ContainerImage {
+    let same = images(original).iter().find(|image| {
         image.asked == own || image.asked.split_once('@').is_some_and(|(name, _)| name == own)
     });
     let digest = match own.split_once('@') {

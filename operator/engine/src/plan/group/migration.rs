@@ -22,6 +22,7 @@ fn template<'t>(target: &'t Target<'_>) -> Option<&'t str> {
     target.group.migration_template.as_deref().or(target.config.before.as_deref())
 }
 
+/// Whether the target's updates run a migration first.
 pub(crate) fn migrates(target: &Target<'_>) -> bool {
     template(target).is_some()
 }
@@ -54,7 +55,7 @@ pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Optio
 }
 
 /// Chooses who must run the migration for `tag`. Of the members that have yet to move, it prefers
-/// one that is not a CronJob, and then one with the annotation `before`.
+/// one that is not a CronJob, and then one with the annotation `before`. The name breaks a tie.
 pub(super) fn choose_runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<MigrationRunner<'t>> {
     let template = template(target)?;
     if successful_migration(target, tag).is_some() {
@@ -65,6 +66,7 @@ pub(super) fn choose_runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<Mig
     let members = behind
         .filter_map(|peer| Some((peer.config?, peer.is_cron_job())))
         .chain([(&*target.config, target.is_cron_job())]);
+    // `false` sorts before `true`.
     let (first, _) = members.min_by_key(|(config, is_cron_job)| {
         (*is_cron_job, config.before.is_none(), config.target.as_str())
     })?;

@@ -34,7 +34,9 @@ const MISMATCH_GRACE: SignedDuration = SignedDuration::from_mins(1);
 fn report_mismatch(target: &Target<'_>, message: &str, findings: &mut Findings) {
     findings.note(Note::GroupDiffers, message);
     let due = time::plus(target.noted_since(Note::GroupDiffers), MISMATCH_GRACE);
-    if target.now >= due || target.stored_conditions.stalled_by(&[Stall::GroupMismatch]).is_some() {
+    // A stall that is stored already stays, whenever the note began.
+    let is_stalled = target.stored_conditions.stalled_by(&[Stall::GroupMismatch]).is_some();
+    if target.now >= due || is_stalled {
         findings.stall(Stall::GroupMismatch, message);
     } else {
         findings.wake(due);

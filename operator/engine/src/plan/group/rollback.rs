@@ -26,6 +26,7 @@ use crate::{
 /// Another member's move back from a version that this target has.
 struct MemberRollback<'t> {
     member: &'t Member<'t>,
+    /// The version that the member has gone back to.
     to: &'t str,
     /// When the member left the version. `None` until its activation has ended.
     left_at: Option<Timestamp>,
@@ -36,10 +37,10 @@ struct MemberRollback<'t> {
 
 impl<'t> MemberRollback<'t> {
     /// The move that a member's block on its Release `left` records, if this target must follow it
-    /// from `ours`.
+    /// and leave its Release `own`.
     fn from_block(
         target: &Target<'_>,
-        ours: &Release,
+        own: &Release,
         member: &'t Member<'t>,
         left: &Release,
         block: &'t Block,
@@ -65,35 +66,37 @@ impl<'t> MemberRollback<'t> {
                 block.reason,
                 BlockedReason::RolledBackByHelm | BlockedReason::RolledBackByPerson
             );
-        // A failure says nothing about the versions that the member never ran.
+        // A failure speaks only against the version that failed. The rest of the block's range
+        // counts if a person went back, or if the member went further back than one version.
         let has_skipped = member.has_skipped(left, block);
-        let concerns_us = block.from.tag == tag(ours)
-            || ((is_by_person || has_skipped) && target.blocks_release(block, ours));
+        let concerns_own = block.from.tag == tag(own)
+            || ((is_by_person || has_skipped) && target.blocks_release(block, own));
 
         // Digests have no order, so any other digest ranks as a step back. A later update of the
         // member must not be mistaken for one.
         let has_updated = version(left).is_digest()
             && !is_same(active, left)
             && open_activation(active).is_some_and(|open| target.history.is_applied(active, open));
-        let is_behind = to != tag(ours)
+        let has_gone_back = to != tag(own)
             && !has_updated
-            && target.rank_of_tag(to).is_downgrade_from(&target.rank(ours));
+            && target.rank_of_tag(to).is_downgrade_from(&target.rank(own));
 
-        if !concerns_us || !is_behind || member.overrides(block, tag(ours)) {
+        if !concerns_own || !has_gone_back || member.overrides(block, tag(own)) {
             return None;
         }
         Some(Self { member, to, left_at: block.abandoned_at, is_by_person, has_skipped })
     }
 }
 
+/// The other members' moves that this target would have to follow if it ran `own`.
 fn member_rollbacks<'t>(
     target: &'t Target<'_>,
-    ours: &'t Release,
+    own: &'t Release,
 ) -> impl Iterator<Item = MemberRollback<'t>> {
     let peers = target.peers.iter().filter(|peer| peer.follows(&target.config.repo));
     peers.flat_map(move |peer| {
         peer.blocks.iter().filter_map(move |(left, block)| {
-            MemberRollback::from_block(target, ours, peer, left, block)
+            MemberRollback::from_block(target, own, peer, left, block)
         })
     })
 }
@@ -149,13 +152,17 @@ fn copy_or_stall(
         if let Some(copy) = followed
             .member
             .release(followed.to)
-            .and_then(|theirs| ReleaseCopy::from_peer_release(target, theirs))
+            .and_then(|original| ReleaseCopy::from_peer_release(target, original))
         {
             return copy.store(target, findings).break_value();
         }
+
         // This target sees the other member's Release of that version only once the member is
         // moving to it. Until then, wait.
-        followed.left_at?;
+        let has_member_left = followed.left_at.is_some();
+        if !has_member_left {
+            return None;
+        }
     }
 
     let message = Message::with_advice(
@@ -218,13 +225,13 @@ fn choose_destination<'a>(
 
     // If the members ran different digests when Belay first pinned them, each returns to its own
     // digest.
-    let own_digest =
+    let own_previous_digest =
         if version(active).is_digest() && !followed.is_by_person { previous } else { None };
     let same_version = target.release_of(followed.to);
-    let is_only_theirs = same_version.and_then(last_activation).is_none()
+    let is_others_first_pin = same_version.and_then(last_activation).is_none()
         && followed.member.release(followed.to).is_some_and(is_first_pin);
-    if own_digest.is_some() && is_only_theirs {
-        return own_digest;
+    if own_previous_digest.is_some() && is_others_first_pin {
+        return own_previous_digest;
     }
 
     // This member may never have had a verdict on that version, for example if it had no replicas.
@@ -237,7 +244,8 @@ fn choose_destination<'a>(
     {
         return Some(same);
     }
-    // This target's Release of that version is unusable. Without any, the caller makes a copy
-    // first.
-    if same_version.is_some() { own_digest } else { None }
+
+    // If this target's Release of that version is unusable, only its own previous digest is left.
+    // If it has no such Release, the caller makes a copy first.
+    if same_version.is_some() { own_previous_digest } else { None }
 }

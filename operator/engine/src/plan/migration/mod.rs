@@ -108,14 +108,15 @@ fn decide_start(
 ) -> MigrationDecision {
     let version = tag(release);
 
-    // A failed migration blocks the Release before its failure is recorded. So this code is reached
-    // after a failed attempt only if the user has set `allow`.
+    // The first attempt is number 1. A failed migration blocks the Release before its failure is
+    // recorded, so this code is reached after a failed attempt only if the user has set `allow`.
     let attempt = group::releases(target, version)
         .filter_map(|other| target.migration_record(other))
         .map(|record| next_attempt(&record))
         .max()
         .unwrap_or(1);
 
+    // If the registry has deleted an image's index, the Job gets the index of its rebuild.
     let stored =
         group::releases(target, version).flat_map(images).map(|image| image.asked.as_str());
     let pullable: Vec<_> = release_images
@@ -142,7 +143,8 @@ fn next_attempt(record: &MigrationRecord) -> u32 {
     }
 }
 
-/// Pairs the release tag and the image tag of each other version with those of `release`.
+/// The tags by which the Job's template may still name another version, each as `(old, new)` with
+/// the tag that `release` has in its place. Both release tags and image tags are listed.
 fn earlier_tags(target: &Target<'_>, release: &Release) -> Vec<(String, String)> {
     // A fixed tag is the same in every version, and an unrelated image may have the same tag, such
     // as `latest`.
@@ -233,7 +235,7 @@ pub(super) fn explain_blocks(target: &Target<'_>, selection: &mut Selection) {
     }
 }
 
-/// The target's own migration that has not ended.
+/// The target's own migration that has not ended: its Release, and the record on that Release.
 fn running_migration<'a>(target: &Target<'a>) -> Option<(&'a Release, MigrationRecord)> {
     target.releases().find_map(|release| {
         let record = target.migration_record(release)?;
@@ -272,6 +274,7 @@ fn carry_out(
     decision: MigrationDecision,
     findings: &mut Findings,
 ) -> StageOutcome {
+    // If migrations are not enabled, the operator may not read Jobs either.
     if target.settings.migrations {
         match decision.read_at {
             Some(time) => findings.wake(time),

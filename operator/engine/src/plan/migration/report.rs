@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// A stored record of a migration.
-struct MigrationRun<'t> {
+struct RecordedMigration<'t> {
     release: &'t Release,
     record: MigrationRecord,
     /// The member whose Release holds the record; `None` for the target itself.
@@ -26,71 +26,88 @@ struct MigrationRun<'t> {
 }
 
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
-    let runs = started_migrations(target);
-    let running = runs.iter().find(|run| run.record.outcome == MigrationOutcome::Running);
-    if let Some(MigrationRun { record, .. }) = running {
+    let migrations = started_migrations(target);
+    let running =
+        migrations.iter().find(|migration| migration.record.outcome == MigrationOutcome::Running);
+    if let Some(RecordedMigration { record, .. }) = running {
         let message = format!("the migration's Job {} has not ended", record.job);
         findings.show_progress(Progress::MigrationUnread, message);
     }
 
     let migrating_peer = match running {
-        Some(run) => run.member,
+        Some(migration) => migration.member,
         None => target.peers.iter().find(|peer| peer.waits_for_migration()),
     };
     if let Some(peer) = migrating_peer {
         copy_status(peer, findings);
     }
 
-    report_newer_schema(target, &runs, findings);
-    report_failure(target, &runs, findings);
+    report_newer_schema(target, &migrations, findings);
+    report_failure(target, &migrations, findings);
 }
 
 /// The migrations of all members, except those that were postponed.
-fn started_migrations<'t>(target: &'t Target<'_>) -> Vec<MigrationRun<'t>> {
-    let mut runs = Vec::new();
+fn started_migrations<'t>(target: &'t Target<'_>) -> Vec<RecordedMigration<'t>> {
+    let mut migrations = Vec::new();
     for release in target.releases() {
         if let Some(record) = target.migration_record(release) {
-            runs.push(MigrationRun { release, record, member: None });
+            migrations.push(RecordedMigration { release, record, member: None });
         }
     }
     for peer in &target.peers {
         for (release, record) in peer.migrations() {
-            runs.push(MigrationRun { release, record: record.clone(), member: Some(peer) });
+            migrations.push(RecordedMigration {
+                release,
+                record: record.clone(),
+                member: Some(peer),
+            });
         }
     }
 
-    runs.retain(|run| run.record.outcome != MigrationOutcome::Postponed);
-    runs
+    migrations.retain(|migration| migration.record.outcome != MigrationOutcome::Postponed);
+    migrations
 }
 
-fn report_newer_schema(target: &Target<'_>, runs: &[MigrationRun<'_>], findings: &mut Findings) {
-    let succeeded = runs.iter().filter(|run| run.record.outcome == MigrationOutcome::Succeeded);
+/// Adds a note if the database was migrated to a later version than the one that runs.
+fn report_newer_schema(
+    target: &Target<'_>,
+    migrations: &[RecordedMigration<'_>],
+    findings: &mut Findings,
+) {
+    let succeeded = migrations
+        .iter()
+        .filter(|migration| migration.record.outcome == MigrationOutcome::Succeeded);
     let highest = succeeded.max_by(|left, right| {
         by_version(target, left, right).then(left.record.since.cmp(&right.record.since))
     });
-    if let Some(run) = highest
-        && is_ahead(target, run)
+    if let Some(migration) = highest
+        && is_ahead(target, migration)
     {
-        let message = newer_schema_warning(&target.live_version().tag, tag(run.release));
+        let message = newer_schema_warning(&target.live_version().tag, tag(migration.release));
         findings.note(Note::NewerSchema, message);
     }
 }
 
 /// Stalls the target if the latest migration has failed.
-fn report_failure(target: &Target<'_>, runs: &[MigrationRun<'_>], findings: &mut Findings) {
-    let latest = runs.iter().max_by(|left, right| {
+fn report_failure(
+    target: &Target<'_>,
+    migrations: &[RecordedMigration<'_>],
+    findings: &mut Findings,
+) {
+    // Times are whole seconds, so the version and then the attempt break ties.
+    let latest = migrations.iter().max_by(|left, right| {
         left.record
             .since
             .cmp(&right.record.since)
             .then_with(|| by_version(target, left, right))
             .then(left.record.attempt.cmp(&right.record.attempt))
     });
-    if let Some(run) = latest
-        && let MigrationOutcome::Failed(error) = &run.record.outcome
-        && needs_attention(target, run)
+    if let Some(migration) = latest
+        && let MigrationOutcome::Failed(error) = &migration.record.outcome
+        && needs_attention(target, migration)
     {
         let running = target.live_version().tag;
-        let tag = tag(run.release);
+        let tag = tag(migration.release);
         let message = format!(
             "{running} still runs, and the schema may be partly migrated to {tag}: {error}"
         );
@@ -98,14 +115,18 @@ fn report_failure(target: &Target<'_>, runs: &[MigrationRun<'_>], findings: &mut
     }
 }
 
-fn by_version(target: &Target<'_>, left: &MigrationRun<'_>, right: &MigrationRun<'_>) -> Ordering {
+fn by_version(
+    target: &Target<'_>,
+    left: &RecordedMigration<'_>,
+    right: &RecordedMigration<'_>,
+) -> Ordering {
     target.rank(left.release).total_cmp(&target.rank(right.release))
 }
 
 /// Whether a migration belongs to a later version than the running one. Digests have no order, so
 /// another digest counts as later unless its Release was created before the active one.
-fn is_ahead(target: &Target<'_>, run: &MigrationRun<'_>) -> bool {
-    let rank = target.rank(run.release);
+fn is_ahead(target: &Target<'_>, migration: &RecordedMigration<'_>) -> bool {
+    let rank = target.rank(migration.release);
     let running = target.live_version().rank;
     if rank.digest.is_none() {
         return rank.is_above(&running);
@@ -114,7 +135,7 @@ fn is_ahead(target: &Target<'_>, run: &MigrationRun<'_>) -> bool {
     rank != running
         && target
             .active
-            .is_none_or(|active| created(&run.release.metadata) >= created(&active.metadata))
+            .is_none_or(|active| created(&migration.release.metadata) >= created(&active.metadata))
 }
 
 /// Copies a migration's state from the status of the member that runs it, because only that member
@@ -133,18 +154,21 @@ fn copy_status(peer: &Member<'_>, findings: &mut Findings) {
 
 /// Whether a failed migration still needs attention. It no longer does once another version runs,
 /// or after a hold, an `allow`, or the removal of the annotation `before`.
-fn needs_attention(target: &Target<'_>, run: &MigrationRun<'_>) -> bool {
-    let active = match run.member {
+fn needs_attention(target: &Target<'_>, migration: &RecordedMigration<'_>) -> bool {
+    let active = match migration.member {
         Some(peer) => peer.active,
         None => target.active,
     };
-    let is_allowed = match run.member {
-        Some(peer) => peer.allows(tag(run.release)),
-        None => target.unused_allow().is_some_and(|allowed| target.has_tag(run.release, allowed)),
+    let is_allowed = match migration.member {
+        Some(peer) => peer.allows(tag(migration.release)),
+        None => {
+            target.unused_allow().is_some_and(|allowed| target.has_tag(migration.release, allowed))
+        }
     };
 
     let activation = active.and_then(open_activation);
-    let has_moved = activation.is_some_and(|activation| activation.start_time.0 > run.record.since)
-        || !is_ahead(target, run);
+    let has_moved = activation
+        .is_some_and(|activation| activation.start_time.0 > migration.record.since)
+        || !is_ahead(target, migration);
     !has_moved && !is_allowed && group::migrates(target) && !group::is_held(target)
 }

@@ -28,9 +28,13 @@ use crate::{
 
 /// How far the pause has come.
 enum PauseState {
+    /// The pause is in effect, or somebody else's pause protects the rollout.
     Confirmed,
+    /// Belay must write or renew its claim. `since` is the start that the claim will state.
     MustClaim { precondition: Precondition, since: Timestamp, event: Option<PlannedEvent> },
+    /// Belay waits for the pause, at most until the time `until`.
     Pending { until: Timestamp, message: String },
+    /// The pause has failed or timed out, for this reason.
     Impossible(String),
 }
 
@@ -94,6 +98,7 @@ pub(crate) fn claim_before_apply(
     }
 }
 
+/// Only the apply of a Rollback has the number of an attempt.
 fn is_rollback(intent: &Intent) -> bool {
     intent.attempt.is_some()
 }
@@ -103,6 +108,7 @@ fn is_required(request: PauseRequest<'_>, intent: &Intent) -> bool {
     request.is_required && !is_rollback(intent)
 }
 
+/// When Belay stops waiting for a pause that it has claimed at the time `since`.
 fn timeout(target: &Target<'_>, since: Timestamp) -> Timestamp {
     time::after(since, target.settings.timings.pause_proof_timeout)
 }
@@ -220,7 +226,7 @@ fn timeout_without_claim(target: &Target<'_>, release: &str) -> Timestamp {
 fn wait_for_user(
     target: &Target<'_>,
     cause: &str,
-    read: Timestamp,
+    read_time: Timestamp,
     findings: &mut Findings,
 ) -> StageOutcome {
     let key = target.settings.prefix.key(AnnotationKey::Pause);
@@ -231,9 +237,12 @@ fn wait_for_user(
     );
 
     findings.show_progress(Progress::CouldNotFreeze, message);
+    // A stored wait without an end tells later reconciles that the time for the pause is up.
     findings.show_wait(WaitReason::PauseProof, None);
-    let soon = time::plus(target.now, SignedDuration::from_secs(1));
-    findings.wake(time::plus(read, POLL_INTERVAL).max(soon));
+
+    let next_poll = time::plus(read_time, POLL_INTERVAL);
+    let earliest = time::plus(target.now, SignedDuration::from_secs(1));
+    findings.wake(next_poll.max(earliest));
     StageOutcome::Preparing
 }
 

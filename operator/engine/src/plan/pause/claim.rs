@@ -75,11 +75,11 @@ pub(super) fn drop_claim(
     settings: &Settings,
     now: Timestamp,
 ) -> Option<Step> {
-    let is_our_field = facts.mode.is_some();
+    let owns_pause_annotation = facts.mode.is_some();
     let may_drop = match (&facts.claim, facts.expires) {
         (Some(claim), _) if is_this_operator(claim, stored, settings) => true,
         (Some(_), Some(expires)) => expires <= now,
-        (Some(_), None) | (None, _) => is_our_field,
+        (Some(_), None) | (None, _) => owns_pause_annotation,
     };
     if !may_drop {
         return None;
@@ -91,7 +91,8 @@ pub(super) fn drop_claim(
     })
 }
 
-/// Removes an earlier operator's pause, unless somebody has claimed it since.
+/// Removes the pause of an operator that was used before Belay, along with the annotations that
+/// marked it (`migrateFrom.pauseMarks`). A pause that somebody has claimed since then stays.
 pub(super) fn remove_marks(facts: &ClaimFacts) -> Option<Step> {
     if facts.claim.is_some() || facts.marks.is_empty() {
         return None;
@@ -119,6 +120,7 @@ fn is_this_operator(
         || stored.is_some_and(|stored| stored.instance.as_ref() == Some(&settings.instance))
 }
 
+/// Whether the claim is for this target, and is this operator's.
 pub(super) fn is_ours(target: &Target<'_>, facts: &ClaimFacts) -> bool {
     facts.claim.as_ref().is_some_and(|claim| {
         claim.target == target.config.target.as_str()
@@ -142,6 +144,8 @@ fn lifetime(target: &Target<'_>) -> SignedDuration {
     time::signed(target.config.deadline).saturating_mul(2).saturating_add(EXPIRY_MARGIN)
 }
 
+/// Claims the pause for the rollout of `release`, with a new expiry. `since` is when the claim was
+/// first made.
 pub(super) fn write(
     target: &Target<'_>,
     request: PauseRequest<'_>,
@@ -194,24 +198,25 @@ pub(super) fn backoff<'a>(
     write: PauseWrite,
     now: Timestamp,
 ) -> Option<Backoff<'a>> {
-    let refused = observed.pause_refused.as_ref()?;
-    if refused.scaled_object != scaled_object || refused.is_drop != (write == PauseWrite::Drop) {
+    let refusal = observed.pause_refused.as_ref()?;
+    let refused_write = if refusal.is_drop { PauseWrite::Drop } else { PauseWrite::Claim };
+    if refusal.scaled_object != scaled_object || refused_write != write {
         return None;
     }
 
-    let is_transient = matches!(refused.cause, RefusalCause::Failed { .. });
+    let is_transient = matches!(refusal.cause, RefusalCause::Failed { .. });
     let retry = if is_transient {
-        let doublings = refused.times.saturating_sub(1);
+        let doublings = refusal.times.saturating_sub(1);
         let seconds = 2_u64.saturating_pow(doublings).min(MAX_RETRY_SECONDS);
-        time::after(refused.at, Duration::from_secs(seconds))
+        time::after(refusal.at, Duration::from_secs(seconds))
     } else {
-        time::plus(refused.at, DELAY_AFTER_DENIAL)
+        time::plus(refusal.at, DELAY_AFTER_DENIAL)
     };
     if now >= retry {
         return None;
     }
 
-    let message = match &refused.cause {
+    let message = match &refusal.cause {
         RefusalCause::Failed { message } | RefusalCause::Denied { message } => message,
         RefusalCause::Conflict { .. } => "somebody else owns its annotations",
     };

@@ -12,6 +12,7 @@ use crate::{
     text,
 };
 
+/// Why Belay does not claim a ScaledObject's pause.
 pub(super) enum PauseObstacle {
     /// Somebody else has paused it, which protects the rollout just as well.
     AlreadyPaused,
@@ -108,9 +109,9 @@ pub(super) fn precondition(facts: &ScalerFacts) -> Precondition {
 /// field manager as ours, so only the claim tells them apart. A claim that is unreadable, has
 /// expired or has lost its pause does not count, and may be replaced.
 fn is_claimed_by_another(target: &Target<'_>, facts: &ScalerFacts) -> bool {
-    let Some(other) = &facts.claim else { return false };
+    let Some(claim_facts) = &facts.claim else { return false };
     facts.has_our_pause()
-        && other.claim.is_some()
-        && !claim::is_ours(target, other)
-        && other.expires > Some(target.now)
+        && claim_facts.claim.is_some()
+        && !claim::is_ours(target, claim_facts)
+        && claim_facts.expires > Some(target.now)
 }

@@ -17,8 +17,10 @@ const FALSE_SPELLINGS: [&str; 6] = ["0", "f", "F", "false", "False", "FALSE"];
 /// Time for a running sync of the HPA controller to end, on servers whose HPAs have no
 /// `generation`.
 const HPA_SYNC_GRACE: SignedDuration = SignedDuration::from_secs(2);
+/// An HPA's `behavior.scaleDown.selectPolicy`, if it is not set.
 const DEFAULT_POLICY: &str = "Max";
-const DISABLED: &str = "Disabled";
+/// The `selectPolicy` with which KEDA stops the HPA from scaling in.
+const DISABLED_POLICY: &str = "Disabled";
 
 /// What is still missing before a pause counts as confirmed.
 #[derive(Debug, thiserror::Error)]
@@ -38,6 +40,8 @@ pub(super) enum Unconfirmed {
 }
 
 impl PauseKey {
+    /// Whether the annotation is in effect. The value of `paused-replicas` is a number, so there
+    /// even `0` pauses.
     fn pauses(&self) -> bool {
         self.kind == PauseKind::Replicas || !FALSE_SPELLINGS.contains(&self.value.as_str())
     }
@@ -70,14 +74,14 @@ impl ScalerFacts {
         self.pauses.iter().find(|key| key.kind == kind && !key.is_ours && !key.stops_scale_in())
     }
 
-    /// Checks that the pause, claimed at the time `claimed`, had stopped scale-in by the time
-    /// `read`.
+    /// Checks that the pause, which was claimed at `claim_time`, had stopped scale-in when the
+    /// ScaledObject was read at `read_time`.
     pub(super) fn check_paused(
         &self,
         mode: PauseMode,
         replicas: i32,
-        claimed: Timestamp,
-        read: Timestamp,
+        claim_time: Timestamp,
+        read_time: Timestamp,
     ) -> Result<(), Unconfirmed> {
         if self.our_pause(mode).is_none() {
             return Err(Unconfirmed::NoAnnotation);
@@ -85,14 +89,14 @@ impl ScalerFacts {
 
         match (mode, &self.hpa) {
             (PauseMode::ScaleIn, None) => Err(Unconfirmed::NoHpa),
-            (PauseMode::ScaleIn, Some(hpa)) if hpa.policy() != DISABLED => {
+            (PauseMode::ScaleIn, Some(hpa)) if hpa.policy() != DISABLED_POLICY => {
                 Err(Unconfirmed::ScaleInEnabled)
             }
             (PauseMode::ScaleIn, Some(hpa)) => match hpa.is_observed() {
                 Some(true) => Ok(()),
                 // A sync that is still running cannot scale in below the minimum.
                 None if hpa.min_replicas.is_some_and(|min| i64::from(replicas) <= min) => Ok(()),
-                None if read >= time::plus(claimed, HPA_SYNC_GRACE) => Ok(()),
+                None if read_time >= time::plus(claim_time, HPA_SYNC_GRACE) => Ok(()),
                 Some(false) | None => Err(Unconfirmed::NotObserved),
             },
             (PauseMode::Full, _) if !self.is_paused => Err(Unconfirmed::NotPaused),
@@ -104,10 +108,10 @@ impl ScalerFacts {
     /// Whether the HPA follows the ScaledObject's own spec again.
     pub(super) fn is_resumed(&self) -> bool {
         let Some(hpa) = &self.hpa else { return false };
-        let asked = self.scale_down.as_deref().unwrap_or(DEFAULT_POLICY);
+        let wanted_policy = self.scale_down.as_deref().unwrap_or(DEFAULT_POLICY);
         // No grace is needed here: a sync that is still running can at worst leave replicas in
         // place.
-        !self.has_our_pause() && hpa.policy() == asked && hpa.is_observed() != Some(false)
+        !self.has_our_pause() && hpa.policy() == wanted_policy && hpa.is_observed() != Some(false)
     }
 }
 

@@ -28,6 +28,7 @@ use crate::{
     time,
 };
 
+/// When the bake stops waiting for KEDA, after a rollout that `succeeded` at this time.
 fn deadline(target: &Target<'_>, succeeded: Timestamp) -> Timestamp {
     time::after(succeeded, target.settings.timings.pause_proof_timeout)
 }
@@ -104,7 +105,8 @@ pub(super) fn report_unconfirmed(target: &Target<'_>, rollout: &Rollout, finding
     }
 }
 
-/// The time after which a read can confirm the resume. `None` while the bake still waits for it.
+/// If the wait for KEDA has timed out, the time after which a read can confirm the resume. `None`
+/// while the bake still waits.
 fn overdue_since(target: &Target<'_>, rollout: &Rollout) -> Option<Timestamp> {
     let active = target.active?;
     match rollout.state.as_ref()? {
@@ -113,8 +115,9 @@ fn overdue_since(target: &Target<'_>, rollout: &Rollout) -> Option<Timestamp> {
             (target.now >= deadline(target, succeeded)).then_some(succeeded)
         }
         RolloutState::Healthy => {
-            target.stored_conditions.note(Note::ResumeUnproven)?;
-            Some(open_activation(active)?.start_time.0)
+            // After the bake, only the stored note shows that the resume was never confirmed.
+            let is_unconfirmed = target.stored_conditions.note(Note::ResumeUnproven).is_some();
+            if is_unconfirmed { Some(open_activation(active)?.start_time.0) } else { None }
         }
         _ => None,
     }

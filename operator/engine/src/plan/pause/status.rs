@@ -9,11 +9,13 @@ use super::{
 };
 use crate::plan::{findings::Findings, target::Target};
 
-/// This target's claim, preferably the one on the requested ScaledObject.
+/// The status's field `pause`. It shows this target's claim, preferably the one on the requested
+/// ScaledObject. If there is none, `keep_stored` keeps the stored field.
 pub(crate) fn status(target: &Target<'_>, keep_stored: bool) -> Option<PauseStatus> {
-    let ours = target.observed.claims.iter().filter(|facts| claim::is_ours(target, facts));
+    let mut ours = target.observed.claims.iter().filter(|facts| claim::is_ours(target, facts));
     let requested = target.config.scaled_object.as_ref();
-    let Some(facts) = ours.min_by_key(|facts| Some(&facts.scaled_object) != requested) else {
+    let on_requested = ours.clone().find(|facts| Some(&facts.scaled_object) == requested);
+    let Some(facts) = on_requested.or_else(|| ours.next()) else {
         return if keep_stored { target.stored_status?.pause.clone() } else { None };
     };
 

@@ -42,15 +42,16 @@ pub(crate) fn sync(
     let is_needed = is_needed(target, rollout);
     let step = next_drop(target, |facts, _| is_needed || awaits_apply(target, facts), findings);
     if let Some(step) = step {
-        return Some(announce(step, findings));
+        return Some(with_event(step, findings));
     }
     if !is_needed {
         resume::report_unconfirmed(target, rollout, findings);
         return None;
     }
 
-    let rolling = if is_our_rollout(target, rollout) { target.active.map(name) } else { None };
-    if let Some(release) = rolling
+    let rolling_release =
+        if is_our_rollout(target, rollout) { target.active.map(name) } else { None };
+    if let Some(release) = rolling_release
         && let Some(cause) = stored_unpaused_cause(target, release)
     {
         findings.note(Note::RolledUnpaused, cause);
@@ -66,8 +67,10 @@ pub(crate) fn sync(
         return Some(claim::write(target, request, precondition, &claim.release, claim.since));
     }
 
-    // A Rollback that has not been applied yet claims the pause in `claim_before_apply`.
-    reclaim(target, request, rolling?, ours, findings)
+    // The claim is missing or has another mode. It is restored only during a rollout, because a
+    // Rollback that has not been applied yet claims the pause in `claim_before_apply`.
+    let release = rolling_release?;
+    reclaim(target, request, release, ours, findings)
 }
 
 /// Runs when a reconcile has prepared no apply, and drops a claim that was made for one which is
@@ -86,7 +89,7 @@ pub(crate) fn drop_unused(
 
     // The events collected so far describe a status that only the next reconcile will write.
     findings.discard_events();
-    StageOutcome::Write(announce(step, findings))
+    StageOutcome::Write(with_event(step, findings))
 }
 
 /// Whether a claim's apply may still come, because the source has not answered since a restart.
@@ -97,7 +100,8 @@ fn awaits_source(target: &Target<'_>, facts: &ClaimFacts, findings: &mut Finding
         && !findings.is_due_or_wake(time::plus(claim.since, SOURCE_TIMEOUT), target.now)
 }
 
-fn announce(step: Step, findings: &mut Findings) -> Step {
+/// Adds the event for a step that drops a claim. Removing an earlier operator's pause has none.
+fn with_event(step: Step, findings: &mut Findings) -> Step {
     if let Step::DropPause { scaled_object, .. } = &step {
         let message = format!("dropping the pause of the ScaledObject {scaled_object}");
         findings.add_event(EventReason::Resuming, message);
@@ -149,6 +153,7 @@ fn is_needed(target: &Target<'_>, rollout: &Rollout) -> bool {
         && (is_our_rollout(target, rollout) || is_rolling_back(target) || will_roll_back(target))
 }
 
+/// Whether a rollout that Belay has started is under way.
 fn is_our_rollout(target: &Target<'_>, rollout: &Rollout) -> bool {
     let cause = target.active.and_then(|active| reason(active, "Active"));
     matches!(rollout.state, Some(RolloutState::Rolling { .. }))
@@ -185,6 +190,7 @@ fn will_roll_back(target: &Target<'_>) -> bool {
         return true;
     }
 
+    // These are the conditions under which `decide` creates the automatic Rollback.
     !history.system_rollback(active).is_some_and(is_system)
         && target.config.on_failure == OnFailure::Rollback
         && !is_written_by_other(active)
@@ -217,7 +223,7 @@ fn precedes_claim(run: &Activation, claimed: Timestamp) -> bool {
 fn reclaim(
     target: &Target<'_>,
     request: PauseRequest<'_>,
-    active: &str,
+    active_release: &str,
     ours: Option<&ClaimFacts>,
     findings: &mut Findings,
 ) -> Option<Step> {
@@ -259,7 +265,7 @@ fn reclaim(
 
     let (release, since) = match ours.and_then(|facts| facts.claim.as_ref()) {
         Some(claim) => (claim.release.as_str(), claim.since),
-        None => (active, target.now),
+        None => (active_release, target.now),
     };
     Some(claim::write(target, request, claimable::precondition(facts), release, since))
 }

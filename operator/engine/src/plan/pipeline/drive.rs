@@ -12,7 +12,7 @@ use belay_api::{
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::{Pipeline, mirror::mark_active, route::Route};
+use super::{Pipeline, annotations::mark_active, route::Route};
 use crate::{
     annotations::annotation,
     driver::{
@@ -30,8 +30,8 @@ use crate::{
     time,
 };
 
-/// `Ok` has the next write of a Rollback, or `None` while it waits. `Err` ends the Rollback, even
-/// with success.
+/// `Ok` has the next write of a Rollback, or `None` while it waits. `Err` ends the Rollback,
+/// whether it has succeeded or failed, so that `?` can return any end early.
 type NextStep = Result<Option<Step>, RollbackEnd>;
 
 /// Why no request can be made for a Rollback.
@@ -47,6 +47,7 @@ struct RunningRollback<'r> {
     /// A Release that the pipeline has made active meanwhile.
     newer: Option<&'r Release>,
     request: DriverRequest,
+    /// Whether the Rollback's `timeout` has passed.
     is_overdue: bool,
 }
 
@@ -54,7 +55,8 @@ impl Pipeline<'_> {
     /// Advances one Rollback. A deployment cannot be pre-empted, so a Rollback that has started
     /// ends before the next begins.
     pub(super) fn roll_back(&self, findings: &mut Findings) -> Option<Step> {
-        // Of those that have not started, a person's Rollback goes before an automatic one.
+        // A Rollback that has started comes first, and then a person's before an automatic one.
+        // `false` sorts before `true`.
         let rollback = self
             .history
             .pending_rollbacks()
@@ -66,7 +68,7 @@ impl Pipeline<'_> {
             }
             (Driver::Native, _) => Err(RollbackEnd::rejected(Rejection::NotFollowed)),
             (Driver::Noop, _) => Err(RollbackEnd::recorded()),
-            (_, Some(why)) => Err(self.cut_short(rollback, Rejection::NotAllowed, &why)),
+            (_, Some(why)) => Err(self.end_without_driver(rollback, Rejection::NotAllowed, &why)),
             _ if has_started(rollback) => self.drive(rollback, findings),
             _ => self.start(rollback, findings),
         };
@@ -75,22 +77,29 @@ impl Pipeline<'_> {
 
     /// Why the Rollback's driver may not be used, if the operator's configuration leaves it off.
     pub(super) fn why_driver_is_off(&self, rollback: &Rollback) -> Option<String> {
-        let value = match rollback.spec.driver {
+        let chart_value = match rollback.spec.driver {
             Driver::Github if self.facts.drivers.github_repos.is_none() => "allowDeployments",
             Driver::Argocd if !self.facts.drivers.has_argocd => "argocd.url",
             _ => return None,
         };
-        Some(format!("the chart's {value} is not set"))
+        Some(format!("the chart's {chart_value} is not set"))
     }
 
-    /// The end of a Rollback whose driver can no longer be asked.
-    fn cut_short(&self, rollback: &Rollback, rejection: Rejection, why: &str) -> RollbackEnd {
+    /// The end of a Rollback whose driver can no longer be asked. It is rejected if the driver has
+    /// changed nothing. Otherwise it fails, and says what remains changed.
+    fn end_without_driver(
+        &self,
+        rollback: &Rollback,
+        rejection: Rejection,
+        why: &str,
+    ) -> RollbackEnd {
         match self.read_journal(rollback) {
             Some(journal) => RollbackEnd::failed(format!("{why}; {}", journal.left_behind)),
             None => RollbackEnd::rejected(rejection).with_detail(why),
         }
     }
 
+    /// Chooses where a Rollback goes, and stores that.
     fn start(&self, rollback: &Rollback, findings: &mut Findings) -> NextStep {
         let named = named_destination(rollback);
         // A policy fires because the active Release is bad, so an automatic Rollback never goes to
@@ -110,6 +119,7 @@ impl Pipeline<'_> {
             return Err(RollbackEnd::superseded(describe_takeover(from)));
         }
 
+        // The request is only validated here. It is sent once the first attempt is stored.
         self.build_request(rollback, Some(from), to)
             .map_err(|error| RollbackEnd::rejected(error.rejection).with_detail(&error.message))?;
         Ok(Some(self.history.begin_rollback(rollback, from, to, findings)))
@@ -129,8 +139,9 @@ impl Pipeline<'_> {
             message: error.to_string(),
         })?;
 
+        let allowed_repos = &self.facts.drivers.github_repos;
         if let DriverDeployment::Github(github) = &request.deployment
-            && !self.facts.drivers.github_repos.iter().flatten().any(|repo| *repo == github.repo)
+            && !allowed_repos.iter().flatten().any(|repo| *repo == github.repo)
         {
             let message = format!("the chart's allowDeployments lacks {namespace}={}", github.repo);
             return Err(RequestError { rejection: Rejection::NotAllowed, message });
@@ -138,6 +149,7 @@ impl Pipeline<'_> {
         Ok(request)
     }
 
+    /// The Rollback's journal. `None` means that the driver has changed nothing.
     fn read_journal(&self, rollback: &Rollback) -> Option<Journal> {
         let prefix = &self.history.settings.prefix;
         let text = annotation(&rollback.metadata, prefix, AnnotationKey::Journal);
@@ -184,7 +196,7 @@ impl Pipeline<'_> {
 
         let request = self
             .build_request(rollback, from, to)
-            .map_err(|error| self.cut_short(rollback, error.rejection, &error.message))?;
+            .map_err(|error| self.end_without_driver(rollback, error.rejection, &error.message))?;
         let has_given_up = journal.as_ref().is_some_and(|journal| journal.gave_up.is_some());
         let request =
             DriverRequest { journal, withdraw: has_given_up || newer.is_some(), ..request };
@@ -204,8 +216,9 @@ impl Pipeline<'_> {
         findings: &mut Findings,
     ) -> NextStep {
         let request = &running.request;
-        let last_call = self.facts.deployment.as_ref().filter(|(asked, ..)| {
-            asked.rollback == request.rollback && asked.attempt == request.attempt
+        // A call consists of the request that was sent, its answer, and the time of that answer.
+        let last_call = self.facts.deployment.as_ref().filter(|(sent, ..)| {
+            sent.rollback == request.rollback && sent.attempt == request.attempt
         });
         // Even an answer to an outdated request has the deployment's ID and URL, so store those.
         if let Some((_, answer, _)) = last_call
@@ -216,11 +229,11 @@ impl Pipeline<'_> {
 
         // An answer decides nothing if the journal has changed or the withdrawal has begun since it
         // was asked for.
-        let current = last_call.filter(|(asked, ..)| {
-            asked.journal == request.journal && asked.withdraw == request.withdraw
+        let current_call = last_call.filter(|(sent, ..)| {
+            sent.journal == request.journal && sent.withdraw == request.withdraw
         });
-        if let Some((asked, answer, _)) = current
-            && let Some(step) = self.follow(&running, asked, answer, findings)?
+        if let Some((sent, answer, _)) = current_call
+            && let Some(step) = self.act_on_answer(&running, sent, answer, findings)?
         {
             return Ok(Some(step));
         }
@@ -233,13 +246,17 @@ impl Pipeline<'_> {
         }
 
         let mut is_second_opinion = false;
-        if let Some((_, answer, read)) = current {
-            // A failed attempt is not asked about again. `follow` starts the next one.
-            if answer.state == DeployState::Failed
-                || !findings.is_due_or_wake(self.history.after_polls(*read, 1), self.history.now)
-            {
+        if let Some((_, answer, answered_at)) = current_call {
+            // A failed attempt is not asked about again. `act_on_answer` starts the next one.
+            if answer.state == DeployState::Failed {
                 return Ok(None);
             }
+
+            let next_poll = self.history.after_polls(*answered_at, 1);
+            if !findings.is_due_or_wake(next_poll, self.history.now) {
+                return Ok(None);
+            }
+
             // A refusal, or an unconfirmed withdrawal after the timeout, ends the Rollback only if
             // the next answer repeats it.
             is_second_opinion = answer.state == DeployState::Refused || running.is_overdue;
@@ -249,11 +266,11 @@ impl Pipeline<'_> {
         Ok(None)
     }
 
-    /// The step that the driver's answer calls for.
-    fn follow(
+    /// The step that the driver's answer to the request `sent` calls for.
+    fn act_on_answer(
         &self,
         running: &RunningRollback<'_>,
-        asked: &DriverRequest,
+        sent: &DriverRequest,
         answer: &DriverAnswer,
         findings: &mut Findings,
     ) -> NextStep {
@@ -281,7 +298,7 @@ impl Pipeline<'_> {
             },
             // The withdrawal is not confirmed. Belay waits until the timeout, and asks once more.
             DeployState::Pending | DeployState::Refused if request.withdraw => {
-                if !(running.is_overdue && asked.is_second_opinion) {
+                if !(running.is_overdue && sent.is_second_opinion) {
                     return Ok(None);
                 }
                 let left_behind =
@@ -291,7 +308,7 @@ impl Pipeline<'_> {
             _ if request.withdraw => Err(end_after_withdrawal(running, &[&message])),
             DeployState::Pending => Ok(None),
             // A refusal counts only once the driver has repeated it.
-            DeployState::Refused if !asked.is_second_opinion => Ok(None),
+            DeployState::Refused if !sent.is_second_opinion => Ok(None),
             DeployState::Superseded => Err(RollbackEnd::superseded(message)),
             DeployState::Failed if request.attempt < MAX_ATTEMPTS => match status.next_attempt_time
             {
@@ -342,7 +359,8 @@ fn store_journal(rollback: &Rollback, journal: &Journal) -> Step {
     }
 }
 
-/// Ends at once if nothing can have changed, and otherwise begins the withdrawal.
+/// Ends the Rollback at once if nothing can have changed. Otherwise it stores in the journal why
+/// Belay gives up, which begins the withdrawal.
 fn give_up(running: &RunningRollback<'_>, why: GaveUp) -> NextStep {
     match running.request.journal.clone() {
         Some(journal) => {

@@ -3,8 +3,8 @@
 //! Belay writes no image here. It keeps the history, runs analysis, and has a driver carry out
 //! Rollbacks.
 
+mod annotations;
 mod drive;
-mod mirror;
 mod probe;
 mod route;
 
@@ -44,6 +44,9 @@ pub fn is_from_pipeline(release: &Release, prefix: &AnnotationPrefix) -> bool {
     let has_pipeline_annotation = [Active, DeploymentStartTime, DeploymentEndTime, PreviousRelease]
         .into_iter()
         .any(|key| annotation(&release.metadata, prefix, key).is_some());
+    // A pipeline's Release may have none of these annotations. A new one then differs from those
+    // of a followed workload by naming no workload. An older one has the condition that this
+    // operator has written about its annotations.
     has_pipeline_annotation
         || (release.status.is_none() && release.config().workload_ref.is_none())
         || condition(release, "AnnotationsValid")
@@ -136,25 +139,26 @@ impl<'a> Pipeline<'a> {
     /// Returns the most urgent write.
     fn next_step(&self, findings: &mut Findings) -> Option<Step> {
         let Self { history, facts } = self;
+        // If an operator has read the annotations, but no Release has this operator's prefix, then
+        // the target is that of an operator with another prefix.
         if history.releases.is_empty()
             && facts.releases.iter().any(|release| condition(release, "AnnotationsValid").is_some())
         {
-            // It is the target of an operator with another prefix.
             return None;
         }
 
         let analysis = facts.automation.analysis.as_ref();
         // Only the Releases of a followed workload have images, so any images in a saved status are
         // dropped.
-        let record = history
+        let history_step = history
             .restore_status(|status| status.images.clear())
             .or_else(|| self.follow_annotations(findings))
             .or_else(|| history.record_analysis(analysis?, Deployer::Pipeline, findings))
             .or_else(|| history.close_analysis(analysis?, findings));
         // Wait for a lookup of analysis templates too, because its answer affects where a Rollback
         // goes.
-        if record.is_some() || findings.has_lookups() {
-            return record;
+        if history_step.is_some() || findings.has_lookups() {
+            return history_step;
         }
 
         if let Some(step) = self.roll_back(findings) {
@@ -226,16 +230,16 @@ impl<'a> Pipeline<'a> {
     fn unfinished_deployment(&self) -> Option<(&'a Release, Timestamp)> {
         let active = self.history.active?;
         let active_run = last_activation(active)?;
-        let since = succeeded_time(active).unwrap_or(active_run.start_time.0);
-        let rolled_back = self.last_successful_rollback();
+        let active_since = succeeded_time(active).unwrap_or(active_run.start_time.0);
+        let last_rollback = self.last_successful_rollback();
 
         self.releases()
             .filter(|release| !self.history.is_active(release))
             .filter_map(|release| Some((release, self.deployment_start(release)?)))
             .filter(|(release, start)| {
                 let run_ended = last_activation(release).and_then(end_time);
-                let last_end = self.deployment_end(release).max(run_ended).max(rolled_back);
-                *start >= since && last_end < Some(*start)
+                let last_end = self.deployment_end(release).max(run_ended).max(last_rollback);
+                *start >= active_since && last_end < Some(*start)
             })
             .max_by_key(|(_, start)| *start)
     }
@@ -267,12 +271,24 @@ fn by_age(left: &Release, right: &Release) -> Ordering {
     age_order(left).cmp(&age_order(right))
 }
 
-fn age_order(release: &Release) -> impl Ord {
+/// A Release's place in [`by_age`]. The fields are compared in this order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct AgeKey<'r> {
+    /// The end of its last activation, or its creation if it has never been active.
+    last_used: Option<Timestamp>,
+    /// The start of its last activation.
+    started: Option<Timestamp>,
+    name: &'r str,
+}
+
+fn age_order(release: &Release) -> AgeKey<'_> {
+    let name = name(release);
     match last_activation(release) {
         Some(run) => {
+            // The active Release counts as the newest.
             let end = end_time(run).unwrap_or(Timestamp::MAX);
-            (Some(end), Some(run.start_time.0), name(release))
+            AgeKey { last_used: Some(end), started: Some(run.start_time.0), name }
         }
-        None => (created(&release.metadata), None, name(release)),
+        None => AgeKey { last_used: created(&release.metadata), started: None, name },
     }
 }

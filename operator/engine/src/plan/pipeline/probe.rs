@@ -49,20 +49,21 @@ impl Pipeline<'_> {
             Err(error) => return Readiness::Unable(error.message),
         };
 
-        let last = self.facts.drivers.probe.as_ref().filter(|(asked, ..)| *asked == request);
-        let (readiness, next_probe) = match last {
+        // A probe consists of the request that was sent, its answer, and the time of that answer.
+        let last_probe = self.facts.drivers.probe.as_ref().filter(|(sent, ..)| *sent == request);
+        let (readiness, next_probe) = match last_probe {
             None => (Readiness::Probing, self.history.now),
             // A driver asks for a journal just before its first change, so its checks have passed.
-            Some((_, answer, answered)) if answer.journal.is_some() => {
-                (Readiness::Ready, self.history.after_polls(*answered, POLLS_AFTER_SUCCESS))
+            Some((_, answer, answered_at)) if answer.journal.is_some() => {
+                (Readiness::Ready, self.history.after_polls(*answered_at, POLLS_AFTER_SUCCESS))
             }
-            Some((_, answer, answered)) => {
+            Some((_, answer, answered_at)) => {
                 let why = answer.message.clone();
                 let readiness = match answer.state {
                     DeployState::Refused | DeployState::Abandoned => Readiness::Unable(why),
                     _ => Readiness::Unreachable(why),
                 };
-                (readiness, self.history.after_polls(*answered, POLLS_AFTER_PROBLEM))
+                (readiness, self.history.after_polls(*answered_at, POLLS_AFTER_PROBLEM))
             }
         };
 

@@ -80,11 +80,13 @@ impl<'a> Pipeline<'a> {
     pub(super) fn earlier_destinations(&self) -> Vec<&'a Release> {
         let can_go_to = |release: &Release| self.is_good(release) && !was_rolled_back(release);
         let Some(from) = self.active_or_last() else { return Vec::new() };
+
+        // A Release's `previousRelease` describes only its first activation. Once it has been
+        // active again, that chain is outdated, and the Releases are sorted by age instead.
         if activations(from).len() == 1 {
             return self.history.destinations(from, can_go_to, by_age);
         }
 
-        // `previousRelease` describes only the first activation.
         let mut destinations = self.history.releases.clone();
         destinations.retain(|release| name(release) != name(from) && can_go_to(release));
         destinations.sort_by(|left, right| by_age(right, left));

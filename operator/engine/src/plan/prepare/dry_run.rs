@@ -18,6 +18,7 @@ use crate::{
 /// time.
 const MAX_AGE: SignedDuration = SignedDuration::from_secs(30);
 
+/// The last dry run of this target's own apply that the API server has accepted.
 fn own_dry_run<'a>(target: &Target<'a>) -> Option<&'a DryRun> {
     target.observed.automation.dry_runs.get(target.config.target.as_str()).map(AsRef::as_ref)
 }
@@ -37,10 +38,10 @@ pub(super) fn check_own(
         Err(obstacle) => return Break(ownership::report(target, obstacle, findings)),
     };
 
-    let is_accepted = own_dry_run(target).is_some_and(|sent| {
-        sent.is_for(target.workload)
-            && sent.intent.release == intent.release
-            && sent.intent.images == intent.images
+    let is_accepted = own_dry_run(target).is_some_and(|accepted| {
+        accepted.is_for(target.workload)
+            && accepted.intent.release == intent.release
+            && accepted.intent.images == intent.images
     });
     if is_accepted {
         return Continue(());
@@ -61,6 +62,7 @@ pub(super) fn check_all_recent(target: &Target<'_>, tag: &str, findings: &mut Fi
         .filter(|peer| peer.is_behind(tag))
         .map(|peer| (peer.name, peer.dry_run(target, tag)));
 
+    // The loop does not end early, so that all outdated dry runs are repeated at the same time.
     let mut outcome = Continue(());
     for (name, dry_run) in own.into_iter().chain(others) {
         match dry_run {

@@ -34,7 +34,7 @@ use crate::{
 
 /// An image that may be deployed.
 pub(super) struct CheckedImage {
-    /// The first of the containers that get this image; see `Target::leader`.
+    /// The first of the containers that get this image.
     pub(super) container: ContainerName,
     /// The string to apply, pinned if the target pins digests.
     pub(super) image: String,
@@ -79,7 +79,8 @@ pub(super) fn check(
     Continue(CheckedImage { container, image: format!("{image}@{pin}"), digest })
 }
 
-/// The image's digest, if the registry gives one.
+/// Continues once the registry has the image, for every platform that is needed. The value is the
+/// image's digest, if the registry gives one.
 fn ask_registry(
     target: &Target<'_>,
     candidate: &Candidate,
@@ -87,7 +88,7 @@ fn ask_registry(
     image: &str,
     findings: &mut Findings,
 ) -> Check<Option<String>> {
-    let since = gated_since(target, &candidate.tag).unwrap_or(target.now);
+    let since = waits_for_registry_since(target, &candidate.tag).unwrap_or(target.now);
     let Some(answer) = registry::look_up_awaited(target, image, Some(since), findings) else {
         return Break(StageOutcome::Undecided);
     };
@@ -161,13 +162,13 @@ fn check_age(
     findings: &mut Findings,
 ) -> Check {
     // The user can let an old image through with `allow`.
-    if passed_over::old_date(target, answer).is_none()
+    if passed_over::old_build_date(target, answer).is_none()
         || target.unused_allow() == Some(&candidate.tag)
     {
         return Continue(());
     }
 
-    let since = gated_since(target, &candidate.tag).unwrap_or(target.now);
+    let since = waits_for_registry_since(target, &candidate.tag).unwrap_or(target.now);
     let Some(running) =
         registry::look_up_awaited(target, target.asked_image_of(container), Some(since), findings)
     else {
@@ -180,6 +181,7 @@ fn check_age(
             (Gate::RegistryUnavailable, describe_unknown_date(describe_throttling(*anonymous)))
         }
         Ok(_) => match passed_over::flaw(target, container, &candidate.tag, answer) {
+            // The next selection skips the tag with the same gate.
             Some(ImageFlaw::Older(message)) => (Gate::Pattern, message),
             _ => return Continue(()),
         },
@@ -193,7 +195,7 @@ fn describe_unknown_date(why: &str) -> String {
 }
 
 /// Since when the registry has held a candidate back, by the stored status.
-fn gated_since(target: &Target<'_>, tag: &str) -> Option<Timestamp> {
+fn waits_for_registry_since(target: &Target<'_>, tag: &str) -> Option<Timestamp> {
     let candidate = target.stored_candidates().iter().find(|candidate| candidate.tag == tag)?;
     match candidate.known_gate()? {
         Gate::WaitingForImage
@@ -204,7 +206,8 @@ fn gated_since(target: &Target<'_>, tag: &str) -> Option<Timestamp> {
     }
 }
 
-/// Those of the `missing` platforms that the running image has.
+/// Those of the candidate's `missing` platforms that the running image has. An update need not wait
+/// for a platform that the workload does without already.
 fn lost_platforms(
     target: &Target<'_>,
     container: &ContainerName,
@@ -229,6 +232,7 @@ fn lost_platforms(
                 Digests::from_release(active, &target.settings.prefix).missing_platforms
             })
             .unwrap_or_else(|| missing.to_vec()),
+        // Without a clear answer, assume that the running image has every platform.
         _ => Vec::new(),
     };
     Continue(missing.iter().filter(|platform| !lacked_before.contains(platform)).cloned().collect())
@@ -241,6 +245,7 @@ fn template_hint(target: &Target<'_>, candidate: &Candidate) -> String {
         return String::new();
     }
     let key = target.settings.prefix.key(AnnotationKey::TagTemplate);
+    // An image's tag cannot contain `+`, so Belay has put `_` in its place.
     if candidate.tag.contains('+') && candidate.image_tag.contains('_') {
         return format!(
             "; if the image's tag has '-' for '+' or ends before it, set {key} to {{dashed}} or \

@@ -17,11 +17,8 @@ use crate::{
     image::ImageRef,
     migration::JobWrite,
     plan::{
-        IntendedImage, StageOutcome,
-        findings::Findings,
-        group, migration,
-        source::{rebuild, registry},
-        target::Target,
+        IntendedImage, StageOutcome, common::objects::write_digests, findings::Findings, group,
+        migration, source::registry, target::Target,
     },
     selection::Candidate,
     text,
@@ -48,9 +45,9 @@ pub(super) fn check_job(
     Continue(write)
 }
 
-/// Records the digests of the migration's images before a Release is offered for approval, so that
-/// the approval covers them. The Release is about to get `release_images`.
-pub(super) fn record_for_offer(
+/// Records the digests of the migration's images before a Release asks for approval, so that the
+/// approval covers them. The Release is about to get `release_images`.
+pub(super) fn record_before_approval(
     target: &Target<'_>,
     candidate: &Candidate,
     release: &Release,
@@ -81,6 +78,7 @@ struct JobImages<'t, 'a> {
     target: &'t Target<'a>,
     candidate: &'t Candidate,
     release: &'t Release,
+    /// The application's images in `release`, which may not be stored in its status yet.
     release_images: &'t [&'t str],
 }
 
@@ -114,10 +112,8 @@ impl JobImages<'_, '_> {
         if pinned == digests.migration {
             return Continue(());
         }
-        Break(StageOutcome::Write(rebuild::write_digests(
-            release,
-            &Digests { migration: pinned, ..digests },
-        )))
+        let digests = Digests { migration: pinned, ..digests };
+        Break(StageOutcome::Write(write_digests(release, &digests)))
     }
 
     /// The images of this version that a member has checked already.
@@ -128,6 +124,7 @@ impl JobImages<'_, '_> {
         checked.filter_map(|image| image.parse().ok()).collect()
     }
 
+    /// Checks one of the Job's images as if the workload's first followed container were to run it.
     fn check_image(&self, image: &str, findings: &mut Findings) -> Check<image::CheckedImage> {
         let Some(container) = self.target.config.containers.first().cloned() else {
             return Break(StageOutcome::Idle);
@@ -144,7 +141,8 @@ impl JobImages<'_, '_> {
     /// migration.
     fn may_be_earlier(&self, image: &str, pinned: &str, revision: &str) -> bool {
         let Some(active) = self.target.active else { return false };
-        if !is_digest_called(active, revision) {
+        let has_same_revision = is_digest_called(active, revision);
+        if !has_same_revision {
             return false;
         }
 
@@ -182,6 +180,7 @@ impl JobImages<'_, '_> {
             return Continue(pinned);
         };
 
+        // The matching image may be pushed soon after the application's, so keep asking for it.
         let pin = target.version(&candidate.tag).and_then(|version| version.pin.as_ref());
         let pushed = pin.map(|pin| pin.since);
         registry::poll(target, image, pushed, findings);
@@ -190,6 +189,7 @@ impl JobImages<'_, '_> {
     }
 
     /// Why the migration's `image` may be from another build than the `application`'s image.
+    /// `pinned` is `image` with its current digest.
     fn describe_mismatch(&self, image: &str, pinned: &str, application: &str) -> Option<String> {
         let Some(migration_revision) = self.revision(image) else {
             return Some(format!("the migration's image {image} lacks the label {REVISION_LABEL}"));

@@ -39,7 +39,7 @@ pub(super) fn prepare<'a>(
             // Only when no update can proceed are the candidates that wait for an approval or a
             // window stored as Releases.
             if matches!(change, Break(StageOutcome::Idle)) {
-                return release::offer(target, &updates.waiting, findings);
+                return release::store_waiting(target, &updates.waiting, findings);
             }
             change
         }
@@ -51,6 +51,7 @@ pub(super) fn prepare<'a>(
     }
 }
 
+/// Returns the apply, or a write that must come before it.
 fn apply(target: &Target<'_>, change: &ImageChange<'_>, findings: &mut Findings) -> StageOutcome {
     if let Err(objection) = reason::check(target, change.release, change.reason()) {
         return refuse(target, change, ApplyObstacle::Unjustified(objection.to_string()), findings);

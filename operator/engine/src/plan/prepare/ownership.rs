@@ -74,7 +74,7 @@ pub(super) fn build_intent(
 
     let attempt = change.rollback.map(|attempt| attempt.number);
     let force = match last_refusal(target, name(change.release), attempt) {
-        Some(refused) => decide_retry(target, refused, &change.force_against)? == Retry::Forced,
+        Some(refusal) => decide_retry(target, refusal, &change.force_against)? == Retry::Forced,
         None => false,
     };
 
@@ -102,28 +102,29 @@ pub(super) fn last_refusal<'a>(
     attempt: Option<i32>,
 ) -> Option<&'a RefusedApply> {
     let generation = target.workload.rollout.generation;
-    target.refused_apply(release, attempt).filter(|refused| refused.generation == generation)
+    target.refused_apply(release, attempt).filter(|refusal| refusal.generation == generation)
 }
 
 /// How to send a refused apply again, or why not to send it now.
 pub(super) fn decide_retry(
     target: &Target<'_>,
-    refused: &RefusedApply,
+    refusal: &RefusedApply,
     force_against: &[&str],
 ) -> Result<Retry, ApplyObstacle> {
-    // A Rollback retries by counting a new attempt.
-    let retry = refused.retry_time();
-    let is_due = refused.attempt.is_none() && target.now >= retry;
-    let is_dry_run = refused.attempt.is_none() && needs_dry_run(target);
+    // A Rollback sends no dry run, and it retries by counting a new attempt.
+    let is_rollback = refusal.attempt.is_some();
+    let retry = refusal.retry_time();
+    let is_due = !is_rollback && target.now >= retry;
+    let is_dry_run = !is_rollback && needs_dry_run(target);
 
-    match &refused.cause {
+    match &refusal.cause {
         RefusalCause::Conflict { managers } if may_force(target, managers, force_against) => {
             Ok(Retry::Forced)
         }
         RefusalCause::Conflict { managers } => Err(ApplyObstacle::Conflict(managers.clone())),
         RefusalCause::Denied { .. } | RefusalCause::Failed { .. } if is_due => Ok(Retry::Unforced),
         // A dry run that keeps failing is reported like a denial, so that the target stalls.
-        RefusalCause::Failed { message } if !is_dry_run || refused.times < MAX_FAILURES => {
+        RefusalCause::Failed { message } if !is_dry_run || refusal.times < MAX_FAILURES => {
             Err(ApplyObstacle::Failed { message: message.clone(), retry })
         }
         RefusalCause::Denied { message } | RefusalCause::Failed { message } => {
@@ -147,6 +148,8 @@ fn may_force(target: &Target<'_>, managers: &[String], force_against: &[&str]) -
 
 /// Whether Belay may force an apply against this manager without anybody's permission.
 fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
+    // The manager's entries in `managedFields` that own an image which the apply writes, and those
+    // that own Belay's annotation.
     let mut image_entries = target.other_owners();
     image_entries.extend(
         target.joining_containers().into_iter().flat_map(|container| target.owners(container)),
@@ -212,8 +215,8 @@ pub(super) fn report(
 pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
     if let Some((stall, message)) = target.refusal_stall(release) {
         findings.stall(stall, message);
-    } else if let Some(refused) = last_refusal(target, release, None)
-        && let RefusalCause::Failed { message } = &refused.cause
+    } else if let Some(refusal) = last_refusal(target, release, None)
+        && let RefusalCause::Failed { message } = &refusal.cause
     {
         findings.show_progress(Progress::ApplyFailed, message);
     }

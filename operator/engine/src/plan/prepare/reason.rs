@@ -72,6 +72,8 @@ pub(super) fn announce(
         return None;
     }
 
+    // An update or a Rollback announces nothing. If an apply that never happened has left its
+    // reason behind, the condition returns to what it was before.
     let (state, status) = match (wanted, last_activation(release)) {
         (Some(wanted), _) => (wanted, ConditionStatus::Unknown),
         (None, Some(_)) => (ActiveReason::Superseded, ConditionStatus::False),

@@ -73,6 +73,8 @@ pub(super) fn prepare_update<'a>(
         return Break(StageOutcome::Idle);
     }
 
+    // A write to the migration's Job is held back until the Job's images and the dry runs have
+    // been checked.
     let job = match migration::check_gate(target, release, findings) {
         Break(StageOutcome::Write(Step::WriteJob(write))) => {
             Some(migration_image::check_job(target, candidate, release, *write, findings)?)
@@ -94,13 +96,13 @@ pub(super) fn prepare_update<'a>(
 
 /// Stores the candidates that wait for an approval or a window, so that a person can see and
 /// approve their digests. The registry is asked again only when one may start.
-pub(super) fn offer(
+pub(super) fn store_waiting(
     target: &Target<'_>,
     waiting: &[Candidate],
     findings: &mut Findings,
 ) -> StageOutcome {
     let mut outcome = StageOutcome::Idle;
-    for candidate in waiting.iter().filter(|candidate| !is_offered(target, candidate)) {
+    for candidate in waiting.iter().filter(|candidate| !is_stored(target, candidate)) {
         let Continue(images) = next_images(target, candidate, findings) else { continue };
         match store(target, candidate, images, findings) {
             Break(write @ StageOutcome::Write(_)) => return write,
@@ -112,7 +114,7 @@ pub(super) fn offer(
 }
 
 /// Whether a candidate's Release has its images, and asks for approval exactly if it should.
-fn is_offered(target: &Target<'_>, candidate: &Candidate) -> bool {
+fn is_stored(target: &Target<'_>, candidate: &Candidate) -> bool {
     let Some(release) = target.release_of(&candidate.tag) else { return false };
     !images(release).is_empty()
         && approval::is_requested(release) == approval_request(target, release, candidate).is_some()
@@ -186,13 +188,21 @@ fn store<'a>(
     }
 
     report_wanted(candidate, first_image, &name, findings);
-    // An approval must cover the migration's images too. For a candidate that may start,
-    // `prepare_update` checks them when it creates the Job.
+
+    // A candidate with a gate comes from `store_waiting`, and its approval must cover the
+    // migration's images too. For a candidate that may start, `prepare_update` checks them when it
+    // creates the Job.
     if candidate.gate.is_some()
         && (images(release).is_empty() || migration_image::was_waiting(target, candidate))
     {
         let release_images: Vec<_> = checked.iter().map(|checked| checked.image.as_str()).collect();
-        migration_image::record_for_offer(target, candidate, release, &release_images, findings)?;
+        migration_image::record_before_approval(
+            target,
+            candidate,
+            release,
+            &release_images,
+            findings,
+        )?;
     }
     if let Some(step) = store_images(target, release, candidate, &checked) {
         return Break(StageOutcome::Write(step));
@@ -276,6 +286,8 @@ fn container_image(
     }
 }
 
+/// Writes the checked images into the Release's status, with its request for approval. `None` if
+/// they are stored already, or if the Release is active.
 fn store_images(
     target: &Target<'_>,
     release: &Release,
@@ -288,8 +300,9 @@ fn store_images(
 
     status.images.clear();
     for container in &target.config.containers {
-        let leader = target.leader(container);
-        if let Some(image) = checked.iter().find(|image| image.container == *leader) {
+        // Of the containers that get the same image, only the first was checked.
+        let listed = target.leader(container);
+        if let Some(image) = checked.iter().find(|image| image.container == *listed) {
             status.images.push(container_image(release, container, image));
         }
     }
@@ -311,6 +324,7 @@ fn store_images(
         return None;
     }
 
+    // This comes after the comparison, so that it never costs a write of its own.
     if candidate.gate.is_none() && pause::will_pause(target) {
         let pausing = ReleaseState::from(ReleaseReadyReason::Pausing);
         put_condition(&mut status.conditions, pausing, ConditionStatus::Unknown, "", target.now);

@@ -23,6 +23,7 @@ pub(super) fn prepare_attempt<'a>(
     to: &'a Release,
     findings: &mut Findings,
 ) -> Check<ImageChange<'a>> {
+    // A Rollback that has just started has no attempt yet.
     let number = attempts(rollback).unwrap_or(0);
     if number == 0 {
         return Break(StageOutcome::Write(target.history.count_attempt(rollback, 1)));

@@ -77,6 +77,8 @@ impl TargetHealth {
     }
 }
 
+/// The conditions `Ready` and `Progressing`, then `Stalled` and `Held` if they apply, and then the
+/// notes.
 pub(super) fn build(
     conclusions: &Conclusions,
     health: TargetHealth,
@@ -137,8 +139,9 @@ fn condition(
 fn keep_transition_times(conditions: &mut [Condition], stored: &[Condition], now: Timestamp) {
     carry_transition_times(conditions, stored);
 
-    // A foreign rollout's deadline counts from this transition time. Reset the time when such a
-    // rollout begins, because `Progressing` may already have been true for another reason.
+    // The deadline of a rollout that Belay did not begin counts from this transition time. Reset
+    // the time when such a rollout begins, because `Progressing` may already have been true for
+    // another reason.
     if stored.iter().any(|condition| condition.message == FOREIGN_ROLLOUT) {
         return;
     }
@@ -149,8 +152,8 @@ fn keep_transition_times(conditions: &mut [Condition], stored: &[Condition], now
     }
 }
 
-/// The command that a stall advises. A stall that is copied from the stored status keeps its stored
-/// command.
+/// The command that a stall advises. A stall that was copied from the stored status has no command
+/// of its own, and its cause is the whole stored message. It keeps the stored command.
 fn next_command<'a>(stall: &'a Message, stored: Option<&'a TargetStatus>) -> Option<&'a str> {
     if let Some(command) = &stall.command {
         return Some(command);
@@ -163,6 +166,7 @@ fn next_command<'a>(stall: &'a Message, stored: Option<&'a TargetStatus>) -> Opt
     Some(&find(stored, Note::NextCommand.as_str())?.message)
 }
 
+/// Works out `Held`, and what `Ready` is if no read has failed and the target is not stalled.
 pub(super) fn assess_health(
     target: &Target<'_>,
     rollout: &Rollout,
@@ -171,11 +175,11 @@ pub(super) fn assess_health(
 ) -> TargetHealth {
     let held = held_condition(target);
     // While Belay is about to replace the failing pods, `Ready` shows that progress instead.
-    let is_leaving =
+    let is_replacing_pods =
         matches!(conclusions.progress, Some((Progress::RollingBack | Progress::Pausing, _)));
     let ready = if let Some(active) = target.active
         && let PodHealth::Failing(cause) = &rollout.pod_health
-        && !is_leaving
+        && !is_replacing_pods
     {
         let message = format!("{} was healthy, but {cause}", tag(active));
         ReadyCondition::new(False, TargetReadyReason::Failed, message)
@@ -233,6 +237,7 @@ fn settled_readiness(target: &Target<'_>, rollout: &Rollout) -> Option<ReadyCond
 /// Whether a Rollback from a failed Release made this one active.
 fn replaced_a_failure(target: &Target<'_>, active: &Release) -> bool {
     let Some(rollback) = target.history.rollback_to(active) else { return false };
+    // Belay rolls back only after a failure, but a user may also leave a Release that works.
     is_system(rollback)
         || target
             .blocks()

@@ -37,6 +37,8 @@ pub(super) fn build(
         slot: slot(outcome, conclusions),
         waits_for_slot: conclusions.waits_at(Gate::ConcurrencyLimit),
         waits_for_success: conclusions.waits_at(Gate::FailedElsewhere),
+        // Belay has never moved a workload that has neither a Rollback nor the annotation
+        // `release`, which every apply writes.
         is_adoption: watches_pods
             && !begins_rollout(outcome)
             && target.history.rollbacks.is_empty()
@@ -72,6 +74,8 @@ fn is_judging(target: &Target<'_>, rollout: &Rollout, outcome: &StageOutcome) ->
     }
 }
 
+/// The target takes a slot with the first step of an image change, and keeps it through the writes
+/// and lookups that lead to the apply.
 fn slot(outcome: &StageOutcome, conclusions: &Conclusions) -> Slot {
     let reads_scaler = conclusions.plan.lookups.contains(&Lookup::Scaler);
     let awaits_dry_run =

@@ -34,8 +34,8 @@ pub(super) fn report(
     notes::add(target, &mut findings);
     let conclusions = findings.conclude();
 
-    // What is known about other targets may be only an estimate. That is enough to hold an update
-    // back, but the status must not state it as a fact.
+    // The number of other targets' rollouts and their failures may be only an estimate. That is
+    // enough to hold an update back, but the status must not state it as a fact.
     let is_guess = target.neighbours.accuracy != Accuracy::Exact
         && (conclusions.waits_at(Gate::FailedElsewhere)
             || conclusions.waits_at(Gate::ConcurrencyLimit));
@@ -111,10 +111,13 @@ pub(super) fn failed_read(
     let mut status = status::with_identity(stored, workload, settings);
     let new_conditions =
         conditions::build(&findings.conclude(), TargetHealth::unknown(), stored, now);
-    for old in std::mem::replace(&mut status.conditions, new_conditions) {
+    let stored_conditions = std::mem::replace(&mut status.conditions, new_conditions);
+
+    // Put every stored condition back, except `Ready`.
+    for old in stored_conditions {
         match status.conditions.iter_mut().find(|new| new.type_ == old.type_) {
             Some(new) if new.type_ != "Ready" => *new = old,
-            Some(_) => {}
+            Some(_ready) => {}
             None => status.conditions.push(old),
         }
     }

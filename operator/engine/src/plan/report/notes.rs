@@ -53,7 +53,7 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     note_change_by_admission(target, findings);
 }
 
-/// Notes the first image that the API server has stored otherwise than Belay wrote it.
+/// Notes the first image that an admission webhook or policy has changed when Belay applied it.
 fn note_change_by_admission(target: &Target<'_>, findings: &mut Findings) {
     let Some(active) = target.active else { return };
     // Unless Belay owns the images, the workload does not show what became of Belay's write.
@@ -62,11 +62,12 @@ fn note_change_by_admission(target: &Target<'_>, findings: &mut Findings) {
     }
 
     for image in images(active) {
-        let asked = target.written_image(active, image);
+        let written = target.written_image(active, image);
         if let Some(stored) = &image.stored
-            && asked != *stored
+            && written != *stored
         {
-            findings.note(Note::ChangedByAdmission, format!("asked for {asked}, stored {stored}"));
+            let message = format!("asked for {written}, stored {stored}");
+            findings.note(Note::ChangedByAdmission, message);
             return;
         }
     }
@@ -75,11 +76,11 @@ fn note_change_by_admission(target: &Target<'_>, findings: &mut Findings) {
 /// Names the containers that are not followed, and those that join the next update.
 fn describe_left_out(target: &Target<'_>) -> String {
     let joining = target.joining_containers();
-    let staying: Vec<_> =
+    let unfollowed: Vec<_> =
         target.config.left_out.iter().filter(|name| !joining.contains(name)).collect();
 
     let mut clauses = Vec::new();
-    for (state, names) in [("not followed", &staying), ("joins the next update", &joining)] {
+    for (state, names) in [("not followed", &unfollowed), ("joins the next update", &joining)] {
         if !names.is_empty() {
             let names: Vec<_> = names.iter().map(ToString::to_string).collect();
             clauses.push(format!("{state}: {}", names.join(", ")));
@@ -142,6 +143,7 @@ fn describe_derived_form(target: &Target<'_>) -> Option<String> {
         template.to_string()
     };
 
+    // Pinning that the annotation `digest` has not asked for was derived too.
     if target.config.digest.is_none() && target.pins_digest(target.config.containers.first()?) {
         return Some(format!("{text}, pinned by digest"));
     }

@@ -81,12 +81,12 @@ fn current(target: &Target<'_>) -> Option<Current> {
         return None;
     }
 
-    let open = target.active.filter(|active| open_activation(active).is_some());
+    let running = target.active.filter(|active| open_activation(active).is_some());
     Some(Current {
         image: Some(text::clipped(live.to_owned(), limits::IMAGE)),
         tag: shown_tag(target, live),
         digest: live_digest(target),
-        release: open.map(|active| name(active).to_owned()),
+        release: running.map(|active| name(active).to_owned()),
     })
 }
 
@@ -109,6 +109,7 @@ fn shown_tag(target: &Target<'_>, image: &str) -> Option<String> {
     target.config.repo.pinned_version(&image).or_else(|| image.tag().map(str::to_owned))
 }
 
+/// The image that a stage wants, or else that of the active Release, and since when it is wanted.
 fn wanted(target: &Target<'_>, conclusions: &Conclusions) -> Option<Wanted> {
     let WantedImage { image, release } = match &conclusions.wanted {
         Some(wanted) => wanted.clone(),
@@ -125,6 +126,7 @@ fn wanted(target: &Target<'_>, conclusions: &Conclusions) -> Option<Wanted> {
     Some(Wanted { image, tag, release, since: Some(since) })
 }
 
+/// The candidates of the selection, each with its gate and the time since which it waits.
 fn candidates(
     target: &Target<'_>,
     outcome: &StageOutcome,
@@ -132,7 +134,8 @@ fn candidates(
 ) -> Vec<CandidateStatus> {
     let stored = target.stored_candidates();
     let selected = &conclusions.selection.candidates;
-    // Selection may not have run in this reconcile.
+    // Keep the stored candidates if selection may not have run, because a stage has ended the plan
+    // early or the source has not answered.
     if selected.is_empty()
         && (!matches!(outcome, StageOutcome::Idle) || target.versions().is_none())
     {
@@ -165,16 +168,17 @@ fn candidates(
     statuses
 }
 
-/// Whether a candidate keeps the time since which it waits. It does when it passes one gate and
-/// meets the next. But a wait for the registry starts anew, because Belay's polls and timeouts
-/// count from there.
+/// Whether a candidate keeps the time since which it waits. It does if it stays at its gate, or
+/// moves on to a gate of the step `Release`. A wait for its image starts anew at each gate, because
+/// Belay's polls and timeouts count from there.
 fn is_same_wait(old: &CandidateStatus, new: &CandidateStatus) -> bool {
     old.gate == new.gate
         || (matches!(update_step(old), Some(UpdateStep::Release | UpdateStep::Image))
             && update_step(new) == Some(UpdateStep::Release))
 }
 
-/// The step of an update at which a candidate waits. A blocked candidate is not on its way.
+/// The step of an update at which a candidate waits. A blocked candidate is at no step, so its wait
+/// starts anew when the block ends.
 fn update_step(candidate: &CandidateStatus) -> Option<UpdateStep> {
     match candidate.known_gate()? {
         Gate::Blocked => None,
@@ -182,20 +186,18 @@ fn update_step(candidate: &CandidateStatus) -> Option<UpdateStep> {
     }
 }
 
-/// The blocks in force: the highest version first, or the latest digest.
+/// The blocks in force, the highest version first. Digests have no order, so among them the one
+/// that the target has left last comes first.
 fn blocked(target: &Target<'_>) -> Vec<BlockStatus> {
     let mut blocks: Vec<_> = target.blocks().map(|(_, block)| block).collect();
     blocks.retain(|block| block.is_in_effect_at(target.now));
 
     let pattern = &target.config.tag_pattern;
     blocks.sort_by(|first, second| {
-        let first_left = first.abandoned_at.unwrap_or(target.now);
-        let second_left = second.abandoned_at.unwrap_or(target.now);
-        second
-            .from
-            .rank(pattern)
-            .total_cmp(&first.from.rank(pattern))
-            .then(second_left.cmp(&first_left))
+        let first_left_at = first.abandoned_at.unwrap_or(target.now);
+        let second_left_at = second.abandoned_at.unwrap_or(target.now);
+        let by_version = second.from.rank(pattern).total_cmp(&first.from.rank(pattern));
+        by_version.then(second_left_at.cmp(&first_left_at))
     });
     blocks.into_iter().take(limits::BLOCKS).map(block_status).collect()
 }
@@ -210,6 +212,7 @@ fn block_status(block: &Block) -> BlockStatus {
     }
 }
 
+/// The latest times that another field manager has replaced Belay's image, oldest first.
 fn reverts(target: &Target<'_>, conclusions: &Conclusions) -> Vec<Revert> {
     let mut reverts = target.stored_status.map(|stored| stored.reverts.clone()).unwrap_or_default();
     if let Some(ImageRevert { manager, image }) = &conclusions.revert {
@@ -224,7 +227,7 @@ fn reverts(target: &Target<'_>, conclusions: &Conclusions) -> Vec<Revert> {
     reverts
 }
 
-/// The state of GitHub's rate limit.
+/// The status's field `forge`, which is the state of GitHub's rate limit.
 fn forge(target: &Target<'_>) -> Option<ForgeStatus> {
     if target.config.repo.is_registry() {
         return None;

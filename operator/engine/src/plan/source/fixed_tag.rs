@@ -59,9 +59,13 @@ pub(crate) fn why_unsteady(
 ) -> Option<String> {
     let pin = target.version(&candidate.tag)?.pin.as_ref()?;
     let release = target.release_of(&candidate.tag)?;
-    last_activation(release)?;
+    let has_run_before = last_activation(release).is_some();
+    if !has_run_before {
+        return None;
+    }
 
     let due = time::plus(pin.since, MIN_STEADY_TIME);
+    // It is the time of the last poll that counts, because only a poll shows that the tag stays.
     if target.observed.source.read_time() >= due {
         return None;
     }
@@ -80,8 +84,9 @@ pub(crate) fn why_unsteady(
 /// the newer digest.
 pub(crate) fn unfinished_update(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
     let (current, _) = target.pinned_version()?;
-    let since = open_activation(target.active?)?.start_time.0;
-    let updates = last_migration(target, since).into_iter().chain(moved_by_peer(target, since));
+    let active_since = open_activation(target.active?)?.start_time.0;
+    let migrated = last_migration(target, active_since);
+    let updates = migrated.into_iter().chain(moved_by_peer(target, active_since));
     let (release, _) = updates.max_by_key(|(_, began)| *began)?;
     let image = images(release).first()?;
     // An update to a digest that the registry has deleted could never end.
@@ -96,6 +101,8 @@ pub(crate) fn unfinished_update(target: &Target<'_>, selection: &Selection) -> O
     let has_switched = target.release_of(&current.tag).is_some()
         || behind.any(|peer| peer.release(&current.tag).is_some())
         || target.group.update_starts.contains_key(current.tag.as_str());
+
+    // The new digest also takes over if the API server refuses the apply of the older one.
     if selection.chosen().is_some()
         && (has_switched || target.refusal_stall(&target.release_name(tag(release))).is_some())
     {
@@ -104,11 +111,15 @@ pub(crate) fn unfinished_update(target: &Target<'_>, selection: &Selection) -> O
 
     let fixed_tag = target.config.repo.fixed_tag()?;
     let digest = image.digest.clone()?;
-    Some(Versions::from_fixed_tag(fixed_tag, Pin { digest, since }))
+    Some(Versions::from_fixed_tag(fixed_tag, Pin { digest, since: active_since }))
 }
 
-/// The Release that another member has moved ahead to, and when.
-fn moved_by_peer<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Release, Timestamp)> {
+/// The Release that another member has moved ahead to, and when. `active_since` is when this target
+/// last moved.
+fn moved_by_peer<'a>(
+    target: &Target<'a>,
+    active_since: Timestamp,
+) -> Option<(&'a Release, Timestamp)> {
     let group = target.config.group.as_ref()?;
     target.peers.iter().filter_map(|peer| peer.active).find_map(|peer_release| {
         let moved = group_update(peer_release, group)?.start_time.0;
@@ -116,23 +127,27 @@ fn moved_by_peer<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Relea
 
         // The other member is ahead only if it moved after this target last did, and after this
         // target last ran that digest. Otherwise the other member is the one that is behind.
-        let is_ahead = moved >= since
+        let is_ahead = moved >= active_since
             && activations(release).iter().all(|run| end_time(run).is_some_and(|end| end < moved));
         (is_ahead && version(release).is_digest()).then_some((release, moved))
     })
 }
 
-/// The Release of the group's last migration and its time, unless it has failed or the target has
-/// moved since.
-fn last_migration<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Release, Timestamp)> {
+/// The Release of the group's last migration and its time, unless it has failed or began before
+/// `active_since`, when the target last moved.
+fn last_migration<'a>(
+    target: &Target<'a>,
+    active_since: Timestamp,
+) -> Option<(&'a Release, Timestamp)> {
     let releases = target.releases().chain(target.peers.iter().flat_map(Member::releases));
     let migrations =
         releases.filter_map(|release| Some((release, target.migration_record(release)?)));
+    // Of two records from the same second, a failed one counts as the later.
     let (release, last) = migrations.max_by_key(|(_, record)| {
         (record.since, matches!(record.outcome, MigrationOutcome::Failed(_)))
     })?;
     let is_under_way =
-        last.outcome.is_under_way() && last.since > since && version(release).is_digest();
+        last.outcome.is_under_way() && last.since > active_since && version(release).is_digest();
     is_under_way.then_some((release, last.since))
 }
 
@@ -153,6 +168,7 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let Some(active) = target.active else { return };
     let destinations = target.destinations(active);
     if destinations.is_empty() {
+        // The remark of a Release without a digest says why the digest is unknown.
         let mut unpinned = target.releases().filter(|release| target.has_bare_tag(release));
         if let Some(why) = unpinned.find_map(remark) {
             let message = format!(
@@ -163,12 +179,12 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
         }
         return;
     }
-    report_dropped(target, active, &destinations, findings);
+    report_deleted_destination(target, active, &destinations, findings);
 }
 
 /// Warns if the registry has deleted the previous digest. Such a registry will probably delete the
 /// running digest too, once the tag moves on.
-fn report_dropped(
+fn report_deleted_destination(
     target: &Target<'_>,
     active: &Release,
     destinations: &[&Release],

@@ -20,7 +20,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Points one earlier Release at the copies of its images. This waits until the active Release has
 /// been healthy, because until then a rollback must be able to reach the old registry.
-pub(crate) fn adopt_copies(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+pub(crate) fn switch_to_copies(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let active = target.active?;
     if !is_proven(active) || target.config.image_check == ImageCheck::Skip {
         return None;
@@ -29,10 +29,10 @@ pub(crate) fn adopt_copies(target: &Target<'_>, findings: &mut Findings) -> Opti
     target
         .releases()
         .filter(|release| is_proven(release))
-        .find_map(|release| adopt_copies_of(target, release, active, findings))
+        .find_map(|release| switch_release(target, release, active, findings))
 }
 
-fn adopt_copies_of(
+fn switch_release(
     target: &Target<'_>,
     release: &Release,
     active: &Release,
@@ -66,8 +66,8 @@ fn in_repository_of(active: &Release, image: &ContainerImage) -> Option<Containe
         return Some(image.clone());
     }
 
-    let version = image.asked.strip_prefix(old.repository().spelled())?;
-    let asked = format!("{}{version}", new.repository().spelled());
+    let tag_and_digest = image.asked.strip_prefix(old.repository().spelled())?;
+    let asked = format!("{}{tag_and_digest}", new.repository().spelled());
     Some(ContainerImage { asked, stored: None, ..image.clone() })
 }
 
@@ -97,8 +97,9 @@ fn is_copied(
         return *digest == image.digest;
     }
 
-    // Belay has not asked the registry about a version that Helm installed. A pod may report the
-    // digest of its own platform only, so another digest there proves nothing.
+    // Belay has not asked the registry about a version that Helm installed, so it has no digest to
+    // compare. The same path on the new host is then enough, and so is the digest that the pods
+    // ran. A pod may report the digest of its own platform only, so another digest proves nothing.
     let pod_digest =
         Digests::from_release(release, &target.settings.prefix).from_pods.remove(&image.container);
     let has_same_path = match (image.asked.parse::<ImageRef>(), copy.asked.parse::<ImageRef>()) {

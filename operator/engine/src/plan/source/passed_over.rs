@@ -18,7 +18,8 @@ use crate::{
 /// Half a year. The margin is wide because a higher version can have the older image: a maintained
 /// 1.x is often rebuilt after 2.0 was published.
 const MAX_AGE_GAP: SignedDuration = SignedDuration::from_hours(183 * 24);
-/// The start of 2013, before any image was built. Reproducible builds claim 1970, 1980 or 2000.
+/// The start of 2013 as a Unix time, before any image was built. Reproducible builds claim 1970,
+/// 1980 or 2000.
 const FIRST_REAL_DATE: i64 = 1_356_998_400;
 
 /// The flaws that the registry's answers show, by image tag. An answer of any age counts, so that a
@@ -34,7 +35,8 @@ fn keyed_flaw(
     image: &str,
     answer: &ImageAnswer,
 ) -> Option<(String, ImageFlaw)> {
-    if !matches!(answer, ImageAnswer::NoImage { .. }) && old_date(target, answer).is_none() {
+    // Most images have no flaw, and need not be parsed.
+    if !matches!(answer, ImageAnswer::NoImage { .. }) && old_build_date(target, answer).is_none() {
         return None;
     }
 
@@ -65,21 +67,21 @@ pub(crate) fn flaw(
         return Some(ImageFlaw::NoImage(format!("it is no image but {kind}")));
     }
 
-    let built = old_date(target, answer)?;
+    let built_at = old_build_date(target, answer)?;
     if target.unused_allow() == Some(tag) {
         return None;
     }
     let running_answer = target.observed.images.get(target.asked_image_of(container))?.value()?;
-    let running = build_date(target, running_answer)?;
-    if time::between(built, running) <= MAX_AGE_GAP {
+    let running_built_at = build_date(target, running_answer)?;
+    if time::between(built_at, running_built_at) <= MAX_AGE_GAP {
         return None;
     }
 
     Some(ImageFlaw::Older(format!(
         "its image was built on {}, and is far older than the running one, built on {}; to run it \
          anyway: {} --allow {}",
-        built.strftime("%F"),
-        running.strftime("%F"),
+        built_at.strftime("%F"),
+        running_built_at.strftime("%F"),
         target.plugin_command("resume"),
         quote(tag)
     )))
@@ -88,7 +90,7 @@ pub(crate) fn flaw(
 /// An image's build date, if it is old enough that Belay must compare it with the running image's.
 /// This applies only to a registry's tags: GitHub's releases have publication dates, and a fixed
 /// tag has only one candidate.
-pub(crate) fn old_date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
+pub(crate) fn old_build_date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
     if !matches!(target.config.repo, Source::Registry(_)) {
         return None;
     }

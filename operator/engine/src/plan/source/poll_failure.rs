@@ -19,18 +19,18 @@ struct PollFailure {
     /// `None` while the failure may still be temporary.
     stall: Option<Stall>,
     /// When the failure no longer counts as temporary.
-    lasting_at: Timestamp,
+    stalls_at: Timestamp,
 }
 
 /// Adds the note and the stall, even if selection did not run in this reconcile. Otherwise a
 /// Rollback during an outage would clear them, and Belay would announce the same outage again
 /// afterwards.
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
-    let Some(PollFailure { message, stall, lasting_at }) = find_failure(target) else { return };
+    let Some(PollFailure { message, stall, stalls_at }) = find_failure(target) else { return };
     findings.note(Note::SourceUnread, &message);
     match stall {
         Some(stall) => findings.stall(stall, message),
-        None => findings.wake(lasting_at),
+        None => findings.wake(stalls_at),
     }
 }
 
@@ -64,7 +64,7 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
     let host = if repo.is_registry() { "the registry" } else { "GitHub" };
     let polled = target.observed.source.get();
     let is_refusal = matches!(polled, Ok(SourceAnswer::NotFound | SourceAnswer::Denied { .. }));
-    let answer = match polled {
+    let cause = match polled {
         Ok(SourceAnswer::Found { .. } | SourceAnswer::NotAllowed) => return None,
         Ok(SourceAnswer::NotFound) => {
             let subject = if repo.fixed_tag().is_some() { "tag" } else { "repository" };
@@ -80,15 +80,15 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
     };
 
     let message = match last_read(target) {
-        Some(read) => format!("{answer}{}{read}", last_read_clause(&repo.to_string())),
-        None if is_refusal => answer,
-        None => format!("{answer}; no list has been read since the operator started"),
+        Some(read) => format!("{cause}{}{read}", last_read_clause(&repo.to_string())),
+        None if is_refusal => cause,
+        None => format!("{cause}; no list has been read since the operator started"),
     };
 
-    let lasting_at =
+    let stalls_at =
         time::after(target.noted_since(Note::SourceUnread), target.settings.timings.source_timeout);
     let was_stalled_by = |stall: Stall| target.stored_conditions.stalled_by(&[stall]).is_some();
-    let is_lasting = target.now >= lasting_at || was_stalled_by(Stall::SourceUnavailable);
+    let is_lasting = target.now >= stalls_at || was_stalled_by(Stall::SourceUnavailable);
     // A refusal is not temporary, so it stalls at once. An outage that follows it keeps that
     // reason, because nothing has shown that the repository can be read again.
     let stall = if is_refusal || (is_lasting && was_stalled_by(Stall::RepositoryNotFound)) {
@@ -96,10 +96,11 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
     } else {
         is_lasting.then_some(Stall::SourceUnavailable)
     };
-    Some(PollFailure { message, stall, lasting_at })
+    Some(PollFailure { message, stall, stalls_at })
 }
 
-/// When the source was last read, as text. After a restart, only the stored note knows that.
+/// When the source was last read, as text. After a restart, only the message of the stored note
+/// still has that time.
 fn last_read(target: &Target<'_>) -> Option<String> {
     if let Some(read) = target.observed.source_read {
         return Some(read.strftime("%FT%TZ").to_string());
@@ -114,22 +115,21 @@ fn last_read(target: &Target<'_>) -> Option<String> {
 fn describe_denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> String {
     let repo = &target.config.repo;
     let verb = if repo.fixed_tag().is_some() { "show" } else { "list" };
-    match (repo.is_registry(), is_anonymous) {
-        (true, true) => {
-            format!(
-                "the registry does not {verb} {repo} without a pull secret ({status}); see the \
-                 chart's registry.readPullSecrets"
-            )
-        }
-        (true, false) => {
-            format!("the registry refuses the credentials for {verb}ing {repo} ({status})")
-        }
-        (false, true) => format!(
+    if repo.is_registry() && is_anonymous {
+        format!(
+            "the registry does not {verb} {repo} without a pull secret ({status}); see the \
+             chart's registry.readPullSecrets"
+        )
+    } else if repo.is_registry() {
+        format!("the registry refuses the credentials for {verb}ing {repo} ({status})")
+    } else if is_anonymous {
+        format!(
             "GitHub refuses to show {repo} without a token ({status}); see the chart's \
              github.tokenSecret"
-        ),
-        (false, false) => format!(
+        )
+    } else {
+        format!(
             "GitHub refuses the credential for {repo} ({status}); check the operator's token or App"
-        ),
+        )
     }
 }

@@ -6,10 +6,7 @@
 //! migration all still apply. Belay writes the new index to the workload only once the registry has
 //! deleted the old one.
 
-use belay_api::{
-    Release,
-    annotations::{AnnotationKey, ImageCheck},
-};
+use belay_api::{Release, annotations::ImageCheck};
 
 use super::registry;
 use crate::{
@@ -18,7 +15,7 @@ use crate::{
     observed::{ImageAnswer, ImageDetails},
     plan::{
         Step,
-        common::objects::{annotate_release, update_release},
+        common::objects::{update_release, write_digests},
         findings::Findings,
         group,
         new_release::{Origin, create_release},
@@ -53,7 +50,8 @@ pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
     Some(Rebuild { index: pin.digest.clone(), versions })
 }
 
-/// The tag's digest, if no member has a Release of it.
+/// The digest that the fixed tag points to, if no member of the group has a Release of it. With
+/// `image-check: skip` Belay does not ask for its manifests, so it recognises no rebuild.
 fn new_pin<'a>(target: &Target<'a>) -> Option<&'a Pin> {
     let (current, pin) = target.pinned_version()?;
     let is_new = group::releases(target, &current.tag).next().is_none();
@@ -77,15 +75,15 @@ fn has_manifests(target: &Target<'_>, release: &Release, pulled: &[String]) -> b
     let Some(digest) = images(release).first().and_then(|image| image.digest.as_ref()) else {
         return false;
     };
-    let members = Digests::from_release(release, &target.settings.prefix).manifests;
-    version(release).is_digest() && provides_all(digest, &members, pulled)
+    let manifests = Digests::from_release(release, &target.settings.prefix).manifests;
+    version(release).is_digest() && provides_all(digest, &manifests, pulled)
 }
 
-/// Whether the image with this digest and these `members` has every manifest that the nodes pull.
-/// An image for a single platform has no members, and is itself the manifest.
-fn provides_all(digest: &str, members: &[String], pulled: &[String]) -> bool {
+/// Whether the image with this digest has every manifest that the nodes pull. `manifests` are those
+/// in its index. An image for a single platform has no index, and is itself the manifest.
+fn provides_all(digest: &str, manifests: &[String], pulled: &[String]) -> bool {
     !pulled.is_empty()
-        && pulled.iter().all(|manifest| manifest == digest || members.contains(manifest))
+        && pulled.iter().all(|manifest| manifest == digest || manifests.contains(manifest))
 }
 
 /// Asks for the manifests of a new digest. Returns true until the registry has answered or failed,
@@ -113,10 +111,11 @@ pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Op
     let (_, pin) = target.pinned_version()?;
     let pulled = &target.digest_details(&pin.digest)?.for_nodes;
 
+    // Among the registry's answers, look for the tag's digest, or one that the tag has rebuilt.
     target.observed.images.iter().find_map(|(image, answer)| {
         let (_, digest) = image.split_once('@')?;
-        let members = &answer.value()?.details()?.members;
-        let is_rebuilt = new_pin(target).is_some() && provides_all(digest, members, pulled);
+        let manifests = &answer.value()?.details()?.members;
+        let is_rebuilt = new_pin(target).is_some() && provides_all(digest, manifests, pulled);
         if digest != pin.digest && !is_rebuilt {
             return None;
         }
@@ -162,14 +161,13 @@ pub(crate) fn record(target: &Target<'_>) -> Option<Step> {
     Some(write_digests(release, &digests))
 }
 
-pub(crate) fn write_digests(release: &Release, digests: &Digests) -> Step {
-    annotate_release(release, AnnotationKey::Digests, digests.to_annotation())
-}
-
 /// The active Release, if the registry has deleted the index that the workload names, and the tag
 /// points to another index with the same manifests.
 pub(crate) fn release_to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
-    target.polled_digest()?;
+    let has_polled_fixed_tag = target.polled_digest().is_some();
+    if !has_polled_fixed_tag {
+        return None;
+    }
     let active = target.active?;
 
     // A Release that has failed must be left, not deployed again.

@@ -27,7 +27,7 @@ use crate::{
 const MAX_DIGESTS: usize = 100;
 /// The status gets a note once a fixed tag has moved on from this many digests in a row before they
 /// reached `min-age`.
-const MAX_OUTRUN: u32 = 3;
+const MAX_EARLY_MOVES: u32 = 3;
 /// How often Belay asks again for the digest of a listed tag, until the registry gives one.
 const RETRY_INTERVAL: Duration = Duration::from_secs(300);
 
@@ -37,9 +37,11 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(300);
 pub(crate) struct Sightings {
     tags: Vec<Sighting>,
     /// How many times in a row a fixed tag has moved on before its digest reached `min-age`.
-    outrun: u32,
+    #[serde(rename = "outrun")]
+    early_moves: u32,
 }
 
+/// Since when Belay has seen a tag with these digests.
 #[derive(PartialEq, Serialize, Deserialize)]
 struct Sighting {
     tag: String,
@@ -79,11 +81,11 @@ impl Sightings {
     /// The stored sightings, brought up to date: a deleted tag is dropped, and the age of a tag
     /// that points to another digest starts again.
     pub(crate) fn load(target: &Target<'_>) -> Self {
-        let Self { mut tags, mut outrun } = read_stored(target);
+        let Self { mut tags, mut early_moves } = read_stored(target);
         tags.retain_mut(|old| {
             let is_old_enough = target.now >= time::after(old.since, target.config.min_age);
             if is_old_enough {
-                outrun = 0;
+                early_moves = 0;
             }
             match current_sighting(target, &old.tag) {
                 Ok(new) if new.digests != old.digests => {
@@ -91,7 +93,7 @@ impl Sightings {
                 }
                 Err(NoSighting::Gone(_)) => {
                     if !is_old_enough && target.config.repo.fixed_tag().is_some() {
-                        outrun = outrun.saturating_add(1);
+                        early_moves = early_moves.saturating_add(1);
                     }
                     return false;
                 }
@@ -99,7 +101,7 @@ impl Sightings {
             }
             true
         });
-        Self { tags, outrun }
+        Self { tags, early_moves }
     }
 
     /// Adds back the tags that are still waiting for `min-age`, but that newer tags have pushed out
@@ -130,7 +132,8 @@ impl Sightings {
         versions
     }
 
-    /// Since when each tag counts as seen.
+    /// Since when each tag counts as seen. A version that need not wait for `min-age` gets the
+    /// earliest possible time.
     pub(crate) fn times(&self, target: &Target<'_>) -> BTreeMap<String, Timestamp> {
         let seen = self.tags.iter().map(|sighting| (sighting.tag.clone(), sighting.since));
         seen.chain(exempt_versions(target).map(|tag| (tag.to_owned(), Timestamp::MIN))).collect()
@@ -154,8 +157,9 @@ impl Sightings {
         self.tags.retain(|sighting| waiting.contains(&sighting.tag));
         self.add_new(target, &waiting, selection, findings);
 
-        // `outrun` is reset when a digest is old enough, even one that another gate holds back.
-        if self.outrun > 0 {
+        // Reconcile when a digest is old enough, even one that another gate holds back, because
+        // that resets `early_moves`.
+        if self.early_moves > 0 {
             for sighting in &self.tags {
                 findings.wake(time::after(sighting.since, target.config.min_age));
             }
@@ -189,7 +193,7 @@ impl Sightings {
             if is_new && room < images.len() {
                 let message =
                     "too many tags are waiting; its age starts to count when there is room";
-                explain(selection, tag, Gate::Age, message.to_owned());
+                set_gate(selection, tag, Gate::Age, message.to_owned());
                 continue;
             }
 
@@ -202,9 +206,9 @@ impl Sightings {
             match current_sighting(target, tag) {
                 Ok(sighting) => new.push(sighting),
                 Err(NoSighting::Pending) => is_complete = false,
-                Err(NoSighting::Gone(why)) => explain(selection, tag, Gate::WaitingForImage, why),
+                Err(NoSighting::Gone(why)) => set_gate(selection, tag, Gate::WaitingForImage, why),
                 Err(NoSighting::ReadFailed(why)) => {
-                    explain(selection, tag, Gate::RegistryUnavailable, why);
+                    set_gate(selection, tag, Gate::RegistryUnavailable, why);
                 }
             }
         }
@@ -237,10 +241,12 @@ fn images_of(target: &Target<'_>, tag: &str) -> Vec<String> {
     if target.config.repo.fixed_tag().is_some() {
         return Vec::new();
     }
+    // A registry's versions are named by their image tags, so the two tags are the same.
     let images = target.next_images(tag, tag).unwrap_or_default();
     images.into_iter().map(|intended| intended.image).collect()
 }
 
+/// Keeps asking the registry for the digests of these images.
 fn poll_digests(target: &Target<'_>, images: &[String], findings: &mut Findings) {
     for image in images {
         let answer = target.observed.heads.get(image).and_then(Fact::value);
@@ -254,11 +260,13 @@ fn poll_digests(target: &Target<'_>, images: &[String], findings: &mut Findings)
     }
 }
 
-/// The digests that a tag points to, according to the registry's answers so far.
+/// The digests that a tag points to, according to the registry's answers so far. The sighting
+/// counts from the latest of those answers.
 fn current_sighting(target: &Target<'_>, tag: &str) -> Result<Sighting, NoSighting> {
     let mut sighting = Sighting { tag: tag.to_owned(), digests: Vec::new(), since: Timestamp::MIN };
     if target.config.repo.fixed_tag().is_some() {
         let Some(pin) = target.version(tag).and_then(|version| version.pin.as_ref()) else {
+            // The fixed tag has moved on. No candidate has this digest, so it needs no message.
             return Err(NoSighting::Gone(String::new()));
         };
         return Ok(Sighting { digests: vec![pin.digest.clone()], since: pin.since, ..sighting });
@@ -301,8 +309,8 @@ fn latest_answer<'a>(target: &Target<'a>, image: &str) -> Option<&'a Fact<ImageA
         .max_by_key(|answer| answer.read_time())
 }
 
-/// Says why a candidate's age has not started to count.
-fn explain(selection: &mut Selection, tag: &str, gate: Gate, message: String) {
+/// Says why a candidate's age has not started to count, in place of its wait for `min-age`.
+fn set_gate(selection: &mut Selection, tag: &str, gate: Gate, message: String) {
     let too_young = selection
         .candidates
         .iter_mut()
@@ -313,11 +321,12 @@ fn explain(selection: &mut Selection, tag: &str, gate: Gate, message: String) {
     }
 }
 
+/// Adds a note if a fixed tag keeps moving before any of its digests reaches `min-age`.
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
-    let Sightings { tags, outrun } = read_stored(target);
-    if outrun >= MAX_OUTRUN && !tags.is_empty() {
+    let Sightings { tags, early_moves } = read_stored(target);
+    if early_moves >= MAX_EARLY_MOVES && !tags.is_empty() {
         let message = format!(
-            "the tag moved {MAX_OUTRUN} or more times in a row, each within {}; nothing will \
+            "the tag moved {MAX_EARLY_MOVES} or more times in a row, each within {}; nothing will \
              deploy until it stays unchanged for that long",
             target.config.min_age
         );

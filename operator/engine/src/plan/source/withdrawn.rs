@@ -30,10 +30,13 @@ use crate::{
 /// before the target stalls. At a gate that a person can open, the target stalls at once.
 const STALL_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
+/// Whether the running release or one of its images still exists.
 enum Presence {
     /// The release or image exists, or Belay does not check it.
     Present,
+    /// GitHub or the registry has not said.
     Unknown,
+    /// It was deleted. The text says what is missing.
     Gone(String),
 }
 
@@ -72,8 +75,8 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
 }
 
 fn report_gone(target: &Target<'_>, active: &Release, cause: &str, findings: &mut Findings) {
-    if let Some((next, since)) = successor(target, active) {
-        report_dropped_pin(target, cause, next, since, findings);
+    if let Some((next, moved_at)) = successor(target, active) {
+        report_deleted_digest(target, cause, next, moved_at, findings);
         return;
     }
 
@@ -97,11 +100,11 @@ fn successor<'a>(target: &Target<'a>, active: &Release) -> Option<(&'a str, Time
 /// Reports that the registry has deleted the running digest, so that no replacement pod can start
 /// until the next version runs. Belay does not skip a gate even then; it stalls and tells the user
 /// how to open the gate.
-fn report_dropped_pin(
+fn report_deleted_digest(
     target: &Target<'_>,
     deletion: &str,
     next: &str,
-    since: Timestamp,
+    moved_at: Timestamp,
     findings: &mut Findings,
 ) {
     // If nothing holds the next version back, it is about to replace the deleted digest.
@@ -109,7 +112,7 @@ fn report_dropped_pin(
     let GateAdvice { purpose, command } = if let Some(advice) = how_to_open(target, gate, next) {
         advice
     } else {
-        let due = time::plus(since, STALL_DELAY);
+        let due = time::plus(moved_at, STALL_DELAY);
         if target.stored_conditions.stalled_by(&[Stall::Withdrawn]).is_none()
             && !findings.is_due_or_wake(due, target.now)
         {
@@ -134,6 +137,7 @@ fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<GateAdvice
         Gate::Approval | Gate::Window => {
             format!("{} {version} --now", target.plugin_command("approve"))
         }
+        // The target has no hold of its own, so its namespace is frozen.
         Gate::Hold if target.config.hold.is_none() => {
             format!("kubectl release resume --all -n {namespace}")
         }
@@ -144,6 +148,7 @@ fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<GateAdvice
             format!("kubectl release resume {} -n {namespace}", held.target)
         }
         Gate::Age if target.config.min_age.as_secs() > 0 => command_to_remove_min_age(target),
+        // Without `min-age`, this is the wait of a digest that has run before.
         Gate::Age => format!("{resume} --allow {version}"),
         Gate::Blocked | Gate::FailedElsewhere => {
             let purpose = "push a corrected image, or try it anyway";
@@ -193,6 +198,7 @@ fn check_github(target: &Target<'_>, active: &Release) -> Presence {
 
     match versions.get(tag(active)) {
         Some(release) if !release.draft => Presence::Present,
+        // The release may be in the part of the list that Belay has not read.
         None if versions.truncated => Presence::Unknown,
         _ => Presence::Gone(format!("GitHub no longer has the release {} of {repo}", tag(active))),
     }
@@ -233,7 +239,7 @@ fn check_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> 
     // Some registries answer 404 when they deny access, so a 404 counts only while the source can
     // be read.
     let has_access = !repo.is_registry() || target.versions().is_some();
-    let lost_tag = matches!(repo, Source::FixedTag(..))
+    let is_fixed_tag_gone = matches!(repo, Source::FixedTag(..))
         && target.observed.source.value() == Some(&SourceAnswer::NotFound);
 
     let answer = match target.pinned_version() {
@@ -246,7 +252,7 @@ fn check_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> 
         Some(Ok(ImageAnswer::Missing)) if has_access => {
             Presence::Gone(format!("the registry no longer has {image}"))
         }
-        Some(Ok(ImageAnswer::Present { .. })) if lost_tag => {
+        Some(Ok(ImageAnswer::Present { .. })) if is_fixed_tag_gone => {
             Presence::Gone(format!("the registry no longer has the tag {repo}"))
         }
         Some(Ok(ImageAnswer::Present { .. })) if has_access => Presence::Present,

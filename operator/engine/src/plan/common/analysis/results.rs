@@ -21,11 +21,12 @@ use crate::{
     },
 };
 
-/// Whether a template with these labels counts towards the condition `kind`.
-fn counts_towards(kind: &str, health: bool, rollback: bool) -> bool {
-    kind == ANALYSIS_PASSED
-        || (kind == "Healthy" && health)
-        || (kind == "RollbackRequired" && rollback)
+/// Whether a template counts towards a condition. Every template counts towards `AnalysisPassed`.
+/// Its labels `health` and `rollback` say whether it counts towards the other two.
+fn counts_towards(condition_type: &str, affects_health: bool, affects_rollback: bool) -> bool {
+    condition_type == ANALYSIS_PASSED
+        || (condition_type == "Healthy" && affects_health)
+        || (condition_type == "RollbackRequired" && affects_rollback)
 }
 
 impl History<'_> {
@@ -59,23 +60,23 @@ impl History<'_> {
 
         let passed = combine(release, ANALYSIS_PASSED, checks.as_ref(), &runs);
         // Where Belay has judged the rollout, only a failed analysis overrides its verdict.
-        let overrides =
+        let may_write =
             |result: &CombinedResult| deployer == Deployer::Pipeline || result.has_failed();
-        let health = combine(release, "Healthy", checks.as_ref(), &runs).filter(overrides);
+        let health = combine(release, "Healthy", checks.as_ref(), &runs).filter(may_write);
         let rollback =
-            combine(release, "RollbackRequired", checks.as_ref(), &runs).filter(overrides);
+            combine(release, "RollbackRequired", checks.as_ref(), &runs).filter(may_write);
 
         update_release(release, |status| {
             if let Some(passed) = &passed {
-                let (state, reason) = passed.healthy();
+                let (state, reason) = passed.health_condition();
                 self.put_typed_condition(status, ANALYSIS_PASSED, state, reason, &passed.message);
             }
             if let Some(health) = &health {
-                let (state, reason) = health.healthy();
+                let (state, reason) = health.health_condition();
                 self.put_typed_condition(status, "Healthy", state, reason, &health.message);
             }
             if let Some(rollback) = &rollback {
-                let (state, reason) = rollback.rollback_required();
+                let (state, reason) = rollback.rollback_condition();
                 self.put_typed_condition(
                     status,
                     "RollbackRequired",
@@ -103,15 +104,15 @@ impl History<'_> {
         })
     }
 
-    /// Why nothing will ever write the condition `kind` of the active Release, as far as Belay can
-    /// tell.
+    /// Why nothing will ever write a condition of the active Release, as far as Belay can tell. A
+    /// policy that watches this condition would then never fire.
     pub(crate) fn why_unwritten(
         &self,
-        kind: &str,
+        condition_type: &str,
         facts: Option<&AnalysisFacts>,
         deployer: Deployer,
     ) -> Option<String> {
-        let label = match (kind, deployer) {
+        let label_clause = match (condition_type, deployer) {
             ("Healthy", Deployer::Pipeline) => " and health: \"true\"",
             ("RollbackRequired", Deployer::Pipeline) => " and rollback: \"true\"",
             (ANALYSIS_PASSED, _) => "",
@@ -119,9 +120,10 @@ impl History<'_> {
         };
         let active = self.active?;
 
-        // Something other than analysis, such as the user's own tests, may write the condition.
+        // Something other than analysis, such as the user's own tests, may write the condition. But
+        // a result of analysis on an earlier Release does not show that a template still applies.
         let is_written = self.releases.iter().any(|release| {
-            let Some(condition) = condition(release, kind) else { return false };
+            let Some(condition) = condition(release, condition_type) else { return false };
             let is_by_analysis = matches!(
                 condition.reason.parse(),
                 Ok(HealthyReason::AnalysisSuccessful | HealthyReason::AnalysisFailed)
@@ -140,24 +142,25 @@ impl History<'_> {
             return Some(started.message.clone());
         }
         let Some(checks) = self.checks(active) else {
-            let is_missing = has_reason(active, kind, HealthyReason::AnalysisMissing);
-            return is_missing.then(|| no_template(active, label));
+            let is_missing = has_reason(active, condition_type, HealthyReason::AnalysisMissing);
+            return is_missing.then(|| no_template(active, label_clause));
         };
 
         let mut skipped = None;
-        for check in checks_for(kind, Some(&checks)) {
+        for check in checks_for(condition_type, Some(&checks)) {
             match &check.state {
                 CheckState::Run(_) => return None,
                 CheckState::Skipped(why) => skipped = skipped.or(Some(why)),
             }
         }
-        Some(skipped.cloned().unwrap_or_else(|| no_template(active, label)))
+        Some(skipped.cloned().unwrap_or_else(|| no_template(active, label_clause)))
     }
 }
 
-fn no_template(release: &Release, label: &str) -> String {
+/// `label_clause` names the label that a template needs in addition, or is empty.
+fn no_template(release: &Release, label_clause: &str) -> String {
     format!(
-        "no analysis template applies to {}; one needs all labels of the Release{label}",
+        "no analysis template applies to {}; one needs all labels of the Release{label_clause}",
         tag(release)
     )
 }
@@ -169,19 +172,20 @@ struct CombinedResult {
     message: String,
 }
 
-/// The result for the condition `kind`; `None` leaves the condition unchanged.
+/// The result for one condition of a Release. `None` leaves the condition unchanged.
 fn combine(
     release: &Release,
-    kind: &str,
+    condition_type: &str,
     checks: Option<&Checks>,
     runs: &[&AnalysisRunFacts],
 ) -> Option<CombinedResult> {
     use HealthyReason::{AnalysisError, AnalysisFailed, AnalysisInProgress, AnalysisSuccessful};
 
-    let results = collect_results(kind, checks, runs);
-    let has_skipped = checks_for(kind, checks).any(|check| check.run_name().is_none());
-    let is_open = has_skipped || results.iter().any(|(result, _)| *result == RunResult::InProgress);
-    let old = condition(release, kind);
+    let results = collect_results(condition_type, checks, runs);
+    let has_skipped = checks_for(condition_type, checks).any(|check| check.run_name().is_none());
+    let awaits_results =
+        has_skipped || results.iter().any(|(result, _)| *result == RunResult::InProgress);
+    let old = condition(release, condition_type);
     let reason = old.and_then(|old| old.reason.parse().ok());
 
     let worst = results.into_iter().max_by_key(|(result, _)| *result);
@@ -189,8 +193,8 @@ fn combine(
         // A stored result stays, even after its AnalysisRuns have been deleted.
         (_, Some(AnalysisFailed)) => return None,
         (Some((RunResult::Failed, why)), _) => (Some(RunResult::Failed), why),
-        (_, Some(AnalysisSuccessful)) if !is_open => return None,
-        // More runs are to come.
+        (_, Some(AnalysisSuccessful)) if !awaits_results => return None,
+        // The checks are stored after the last run has been created, so more runs are to come.
         _ if checks.is_none() && !analysis_started(release) => return None,
         // Another writer has set the condition.
         _ if reason != Some(AnalysisSuccessful)
@@ -209,24 +213,26 @@ fn combine(
     Some(CombinedResult { result, message })
 }
 
-/// The stored checks that count towards the condition `kind`.
+/// The stored checks that count towards a condition.
 fn checks_for<'c>(
-    kind: &str,
+    condition_type: &str,
     checks: Option<&'c Checks>,
 ) -> impl Iterator<Item = &'c TemplateCheck> {
     let stored = checks.into_iter().flat_map(|checks| checks.templates.values());
-    stored.filter(move |check| counts_towards(kind, check.affects_health, check.affects_rollback))
+    stored.filter(move |check| {
+        counts_towards(condition_type, check.affects_health, check.affects_rollback)
+    })
 }
 
-/// The result and the message of everything that counts towards the condition `kind`. A check
-/// without a run counts as an error.
+/// The result and the message of everything that counts towards a condition. A check without a run
+/// counts as an error.
 fn collect_results(
-    kind: &str,
+    condition_type: &str,
     checks: Option<&Checks>,
     runs: &[&AnalysisRunFacts],
 ) -> Vec<(RunResult, String)> {
     let mut results = Vec::new();
-    for check in checks_for(kind, checks) {
+    for check in checks_for(condition_type, checks) {
         let why = match &check.state {
             CheckState::Skipped(why) => why.clone(),
             CheckState::Run(name) if runs.iter().any(|run| run.name == *name) => continue,
@@ -240,10 +246,12 @@ fn collect_results(
             checks.templates.values().find(|check| check.run_name() == Some(&run.name))
         });
         let counts = match check {
-            Some(check) => counts_towards(kind, check.affects_health, check.affects_rollback),
+            Some(check) => {
+                counts_towards(condition_type, check.affects_health, check.affects_rollback)
+            }
             // This run ended with an error, and a run of the corrected template has replaced it.
             None if checks.is_some() && run.result == RunResult::Error => false,
-            None => counts_towards(kind, run.affects_health, run.affects_rollback),
+            None => counts_towards(condition_type, run.affects_health, run.affects_rollback),
         };
         if counts {
             results.push((run.result, describe_run(run)));
@@ -252,6 +260,7 @@ fn collect_results(
     results
 }
 
+/// Names a run, followed by its message if it has one.
 fn describe_run(run: &AnalysisRunFacts) -> String {
     format!("AnalysisRun {}: {}", run.name, run.message).trim_end_matches([':', ' ']).to_owned()
 }
@@ -261,7 +270,8 @@ impl CombinedResult {
         self.result == Some(RunResult::Failed)
     }
 
-    fn healthy(&self) -> (ConditionStatus, HealthyReason) {
+    /// The status and the reason of the conditions `Healthy` and `AnalysisPassed`.
+    fn health_condition(&self) -> (ConditionStatus, HealthyReason) {
         use ConditionStatus::{False, True, Unknown};
         match self.result {
             None => (Unknown, HealthyReason::AnalysisMissing),
@@ -272,7 +282,8 @@ impl CombinedResult {
         }
     }
 
-    fn rollback_required(&self) -> (ConditionStatus, RollbackRequiredReason) {
+    /// The status and the reason of the condition `RollbackRequired`.
+    fn rollback_condition(&self) -> (ConditionStatus, RollbackRequiredReason) {
         use ConditionStatus::{False, True, Unknown};
         match self.result {
             None => (Unknown, RollbackRequiredReason::AnalysisMissing),

@@ -45,11 +45,11 @@ pub(crate) fn look_up_awaited<'a>(
         return None;
     };
 
-    let windows = &target.settings.timings;
+    let timings = &target.settings.timings;
     let is_present = matches!(answer.value(), Some(ImageAnswer::Present { .. }));
     let stale_at = match answer.value() {
         Some(ImageAnswer::Present { .. }) => {
-            time::after(answer.read_time(), windows.image_answer_lifetime)
+            time::after(answer.read_time(), timings.image_answer_lifetime)
         }
         Some(ImageAnswer::Throttled { until, .. }) => *until,
         Some(ImageAnswer::NoImage { .. }) => time::plus(answer.read_time(), NO_IMAGE_INTERVAL),
@@ -74,17 +74,19 @@ fn is_from_before_push(target: &Target<'_>, answer: &Fact<ImageAnswer>) -> bool 
     answer.read_time() < pin.since && time::whole_second(pin.since) <= target.now
 }
 
+/// When to ask again for an image that is not there yet. The interval equals the time waited so
+/// far, so it doubles with each poll until it reaches its maximum.
 fn next_poll(
     target: &Target<'_>,
     answer: &Fact<ImageAnswer>,
     waiting_since: Option<Timestamp>,
 ) -> Timestamp {
-    let first = time::signed(target.settings.timings.missing_image_delay);
+    let min_interval = time::signed(target.settings.timings.missing_image_delay);
     let waited = match waiting_since {
         Some(since) => time::between(since, answer.read_time()),
         None => MAX_POLL_INTERVAL,
     };
-    time::plus(answer.read_time(), waited.clamp(first, MAX_POLL_INTERVAL.max(first)))
+    time::plus(answer.read_time(), waited.clamp(min_interval, MAX_POLL_INTERVAL.max(min_interval)))
 }
 
 /// Keeps asking about a tag that exists, but does not name the awaited image yet.
@@ -169,7 +171,8 @@ pub(crate) fn describe_throttling(anonymous: bool) -> &'static str {
     }
 }
 
-/// The labels of an image that has been checked.
+/// The version and revision labels of an image that has been checked, as the remark of its Release.
+/// Only the Releases of a fixed tag record them.
 pub(crate) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
     let fixed_tag = target.config.repo.fixed_tag()?;
     let answer = target.observed.images.get(image)?.value()?;

@@ -46,13 +46,14 @@ pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
         let Some(answer) = fresh_answer(target, rollback, &intended.image) else {
             return Recheck::Ask(intended.image.clone());
         };
-        let (tag_digest, tag_lacks, details) = match answer.value() {
+        let (tag_digest, tag_missing_platforms, details) = match answer.value() {
             Some(answer) if answer.is_gone() && still_serves(target, release) => continue,
             Some(answer) if answer.is_gone() => return Recheck::Gone,
             Some(ImageAnswer::NoImage { .. }) => return Recheck::Gone,
             Some(ImageAnswer::Present {
                 digest: Some(digest), missing_platforms, details, ..
             }) => (digest, missing_platforms, details.as_deref()),
+            // The registry has not said which digest the tag has, which never stops a Rollback.
             _ => continue,
         };
 
@@ -71,7 +72,7 @@ pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
         let is_usable = matches!(
             answer.value(),
             Some(ImageAnswer::Present { missing_platforms, .. })
-                if missing_platforms.iter().all(|platform| tag_lacks.contains(platform))
+                if missing_platforms.iter().all(|platform| tag_missing_platforms.contains(platform))
         );
 
         // A node may report a digest that the registry never had, or that of its own platform only.
@@ -98,6 +99,7 @@ fn fresh_answer<'a>(
 ) -> Option<&'a Fact<ImageAnswer>> {
     // The API server's clock may be ahead of the operator's.
     let since = created(&rollback.metadata).map_or(Timestamp::MIN, |time| time.min(target.now));
+    // With a lifetime of zero, no answer would ever count, and the Rollback would wait forever.
     let lifetime = target.settings.timings.image_answer_lifetime.max(Duration::from_secs(1));
 
     target.observed.images.get(image).filter(|answer| {

@@ -1,4 +1,4 @@
-//! Deletes old Releases and Rollbacks.
+//! Deletes old Releases and Rollbacks, once a target has more of them than it may keep.
 
 use std::cmp::Ordering;
 
@@ -30,12 +30,13 @@ pub(crate) fn releases_to_keep(limit: &ReleaseLimit) -> usize {
 }
 
 impl History<'_> {
-    /// Deletes the oldest Release or Rollback that is over its limit and not needed.
+    /// Deletes one Release that is over the limit and not needed, or else one such Rollback. The
+    /// Release that comes first in `deletion_order` goes first.
     pub(crate) fn delete_excess(
         &self,
         limit: &ReleaseLimit,
         is_needed: impl Fn(&Release) -> bool,
-        by_age: impl Fn(&Release, &Release) -> Ordering,
+        deletion_order: impl Fn(&Release, &Release) -> Ordering,
     ) -> Option<Step> {
         if self.releases.len() > releases_to_keep(limit) {
             let unneeded = self.releases.iter().copied().filter(|release| {
@@ -43,14 +44,15 @@ impl History<'_> {
                     && !is_needed(release)
                     && !self.has_pending_rollback_for(release)
             });
-            if let Some(oldest) = unneeded.min_by(|left, right| by_age(left, right)) {
-                let precondition = Precondition::from_metadata(&oldest.metadata);
-                return Some(Step::DeleteRelease { name: name(oldest).to_owned(), precondition });
+            if let Some(first) = unneeded.min_by(|left, right| deletion_order(left, right)) {
+                let precondition = Precondition::from_metadata(&first.metadata);
+                return Some(Step::DeleteRelease { name: name(first).to_owned(), precondition });
             }
         }
         self.delete_excess_rollback()
     }
 
+    /// Whether a pending Rollback needs this Release. Until it starts, only its spec names one.
     fn has_pending_rollback_for(&self, release: &Release) -> bool {
         self.pending_rollbacks().any(|rollback| {
             rollback.spec.to_release_ref.name == name(release) || involves(rollback, release)
@@ -63,8 +65,8 @@ impl History<'_> {
             return None;
         }
 
-        // Keep the Rollbacks that count towards the breaker, and those from or to the active
-        // Release.
+        // Keep the Rollbacks that count towards the limit on automatic rollbacks, and those from or
+        // to the active Release.
         let oldest = ended.find(|rollback| {
             counts_towards_breaker_until(rollback, self.now).is_none()
                 && !self.active.is_some_and(|active| involves(rollback, active))

@@ -49,7 +49,8 @@ pub(super) struct InvalidAnnotation {
     expected: &'static str,
 }
 
-/// Analysis subtracts five seconds from a time, and the result must not be before the epoch.
+/// The earliest Unix time that an annotation may state. Analysis subtracts five seconds from it for
+/// the argument `pre-release-timestamp`, which must not be negative.
 const EARLIEST_SECOND: i64 = 5;
 /// How much of an invalid annotation a message quotes.
 const MAX_QUOTED: usize = 100;
@@ -113,18 +114,18 @@ impl Pipeline<'_> {
             && self.history.annotation(release, DeploymentEndTime).is_none()
     }
 
-    /// When its deployment last began, as the pipeline says.
+    /// When its deployment last began, as the pipeline says. An invalid time counts as none.
     pub(super) fn deployment_start(&self, release: &Release) -> Option<Timestamp> {
-        self.time(release, DeploymentStartTime).ok().flatten()
+        self.annotated_time(release, DeploymentStartTime).ok().flatten()
     }
 
-    /// When its deployment last ended, as the pipeline says.
+    /// When its deployment last ended, as the pipeline says. An invalid time counts as none.
     pub(super) fn deployment_end(&self, release: &Release) -> Option<Timestamp> {
-        self.time(release, DeploymentEndTime).ok().flatten()
+        self.annotated_time(release, DeploymentEndTime).ok().flatten()
     }
 
     /// The time in an annotation of a Release.
-    fn time(
+    fn annotated_time(
         &self,
         release: &Release,
         key: AnnotationKey,
@@ -183,24 +184,29 @@ impl Pipeline<'_> {
             rollback.map_or("pipeline", |rollback| &rollback.spec.initiated_by.principal);
 
         let is_first = status.activations.is_empty();
-        push_activation(status, now, initiator, None, None);
+        // A pipeline's target has no workload, and `record_predecessor` stores what came before.
+        let workload = None;
+        let previous = None;
+        push_activation(status, now, initiator, workload, previous);
 
         let conditions = &mut status.conditions;
+        // `Ready` says how the previous activation ended.
         conditions.retain(|condition| condition.type_ != "Ready");
         put_condition(conditions, ReleaseState::from(ActiveReason::Annotated), True, "", now);
 
-        let (healthy, required) = match self.facts.automation.analysis {
+        let (healthy, rollback_required) = match self.facts.automation.analysis {
             Some(_) => {
                 (HealthyReason::AnalysisInProgress, RollbackRequiredReason::AnalysisInProgress)
             }
             None => (HealthyReason::AnalysisMissing, RollbackRequiredReason::AnalysisMissing),
         };
-        // Keep a condition that a test has set on the Release before its first activation.
+        // Keep a condition that the user's tests have set on the Release before its first
+        // activation.
         if !is_first || find(conditions, "Healthy").is_none() {
             put_condition(conditions, ReleaseState::from(healthy), Unknown, "", now);
         }
         if !is_first || find(conditions, "RollbackRequired").is_none() {
-            put_condition(conditions, ReleaseState::from(required), Unknown, "", now);
+            put_condition(conditions, ReleaseState::from(rollback_required), Unknown, "", now);
         }
     }
 
@@ -252,6 +258,7 @@ impl Pipeline<'_> {
         }
     }
 
+    /// Copies what the annotations say into the status, and sets `AnnotationsValid`.
     fn copy_annotations(&self, release: &Release, status: &mut ReleaseStatus) {
         let now = self.history.now;
         status.signature.get_or_insert_with(|| release.config().signature().as_str().to_owned());
@@ -278,7 +285,7 @@ impl Pipeline<'_> {
             }
             Err(error) => (AnnotationsValidReason::Unparsable, error.to_string()),
         };
-        let is_valid = checked.is_ok().into();
+        let is_valid = if checked.is_ok() { True } else { False };
         put_condition(&mut status.conditions, ReleaseState::from(reason), is_valid, &message, now);
     }
 
@@ -289,9 +296,10 @@ impl Pipeline<'_> {
         release: &Release,
         status: &mut ReleaseStatus,
     ) -> Result<(), InvalidAnnotation> {
-        let earlier_end = status.activations.iter().nth_back(1).and_then(end_time);
-        let start = self.time_after(release, DeploymentStartTime, earlier_end);
-        let end = self.time_after(release, DeploymentEndTime, earlier_end);
+        let previous_run = status.activations.iter().nth_back(1);
+        let previous_end = previous_run.and_then(end_time);
+        let start = self.time_after(release, DeploymentStartTime, previous_end);
+        let end = self.time_after(release, DeploymentEndTime, previous_end);
 
         if let Ok(Some(start)) = &start
             && let Some(run) = status.activations.last_mut()
@@ -311,17 +319,18 @@ impl Pipeline<'_> {
     }
 
     /// The time in an annotation, unless it is left over from an activation that ended at
-    /// `earlier_end`.
+    /// `previous_end`.
     fn time_after(
         &self,
         release: &Release,
         key: AnnotationKey,
-        earlier_end: Option<Timestamp>,
+        previous_end: Option<Timestamp>,
     ) -> Result<Option<Time>, InvalidAnnotation> {
-        let time = self.time(release, key)?.map(whole_second);
-        Ok(if time > earlier_end { time.map(Time) } else { None })
+        let time = self.annotated_time(release, key)?.map(whole_second);
+        Ok(if time > previous_end { time.map(Time) } else { None })
     }
 
+    /// Checks that the annotation `active` is a boolean, if it is set.
     fn check_active(&self, release: &Release) -> Result<(), InvalidAnnotation> {
         match self.history.annotation(release, Active) {
             None | Some("true" | "false") => Ok(()),
