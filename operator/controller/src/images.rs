@@ -17,11 +17,14 @@ use belay_adapters::{
 };
 use belay_api::limits::{ITEM_MESSAGE, clip};
 use belay_connect::error_chain;
-use belay_engine::observed::{Fact, ImageAnswer, ImageDetails};
+use belay_engine::{
+    observed::{Fact, ImageAnswer, ImageDetails},
+    placement::NodePlatform,
+};
 
 use crate::{
     config::{AllowRules, RegistryConfig},
-    stores::{NodePlatform, Workload},
+    stores::Workload,
 };
 
 /// Why an image could not be checked.

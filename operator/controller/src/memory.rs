@@ -14,7 +14,7 @@ use belay_api::{Release, Rollback, target::TargetStatus};
 use belay_engine::{
     Timestamp,
     analysis::{TemplateQuery, Templates},
-    driver::{DriverAnswer, DriverRequest},
+    driver::AnsweredCall,
     migration::{MigrationObjects, MigrationQuery, RefusedJob},
     observed::{DryRun, Fact, ImageAnswer, PauseRefused, RefusalCause, RefusedApply, Scaler},
     placement::Placement,
@@ -43,9 +43,9 @@ pub(crate) struct KeyState {
     /// The lists of Argo Rollouts' analysis templates.
     pub(crate) templates: Lookups<Vec<TemplateQuery>, Result<Templates, TemplatesUnknown>>,
     pub(crate) analysis_error: Option<AnalysisError>,
-    /// The calls of a Rollback's driver. Each result holds the request, the answer and the time of
-    /// that answer. It is `None` if the operator lost its Lease during the call.
-    pub(crate) driver_calls: Lookups<DriverCall, Option<(DriverRequest, DriverAnswer, Timestamp)>>,
+    /// The calls of a Rollback's driver. A result is `None` if the operator lost its Lease during
+    /// the call.
+    pub(crate) driver_calls: Lookups<DriverCall, Option<AnsweredCall>>,
     pub(crate) unreported: UnreportedWrites,
 
     /// The workload that the remaining fields are about.

@@ -11,7 +11,10 @@ use std::{
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_connect::error_chain;
-use belay_engine::{hold::HoldRecord, observed::ReleaseLimit};
+use belay_engine::{
+    hold::{HoldRecord, stops_updates},
+    observed::ReleaseLimit,
+};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client, api::ObjectMeta};
 use tokio::time::{Instant, interval};
@@ -49,7 +52,7 @@ impl NamespaceSettings {
             release_limit: release_limit.map_or(ReleaseLimit::Unset, ReleaseLimit::Set),
             // Any value but `false` is a freeze, because someone who misspells `true` still wants
             // one.
-            is_frozen: hold.is_some_and(|value| value != "false"),
+            is_frozen: hold.as_deref().is_some_and(stops_updates),
             frozen_by,
             is_forbidden: false,
         }

@@ -33,10 +33,10 @@ pub const MIGRATION_ORDINAL: i64 = 0;
 #[serde(rename_all = "camelCase")]
 pub struct Block {
     /// The abandoned version.
-    pub from: Mark,
+    pub from: BlockBound,
     /// The version that replaced it, which is not refused. If absent, only `from` is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub to: Option<Mark>,
+    pub to: Option<BlockBound>,
     pub reason: BlockedReason,
     /// When a temporary block expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -62,7 +62,7 @@ pub struct Block {
 /// One end of a blocked range.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Mark {
+pub struct BlockBound {
     /// The release tag, or the image tag if no release is known.
     pub tag: VersionId,
     /// The publication time, which orders releases that have no version number.
@@ -84,7 +84,7 @@ pub struct Allowed {
 #[error("read the annotation of a blocked Release")]
 pub struct InvalidBlock(#[source] Option<serde_json::Error>);
 
-impl Mark {
+impl BlockBound {
     pub fn rank(&self, pattern: &TagPattern) -> Rank {
         Rank::from_tag(&self.tag, pattern, self.published)
     }
@@ -109,7 +109,7 @@ impl Block {
     pub fn from_release(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Blocked)?;
         let block = Self::parse(text).unwrap_or_else(|_| Self {
-            from: Mark { tag: tag(release).into(), published: None },
+            from: BlockBound { tag: tag(release).into(), published: None },
             to: None,
             reason: BlockedReason::RolledBack,
             until: None,
@@ -220,11 +220,11 @@ mod tests {
         Timestamp::from_second(second).unwrap()
     }
 
-    fn mark(tag: &str, published: Option<i64>) -> Mark {
-        Mark { tag: tag.into(), published: published.map(at) }
+    fn mark(tag: &str, published: Option<i64>) -> BlockBound {
+        BlockBound { tag: tag.into(), published: published.map(at) }
     }
 
-    fn block(from: Mark, to: Option<Mark>) -> Block {
+    fn block(from: BlockBound, to: Option<BlockBound>) -> Block {
         Block {
             from,
             to,

@@ -43,20 +43,28 @@ pub enum Trial {
 }
 
 impl Trial {
-    /// Returns the repository, the tag and the result, if the Release has a result.
-    pub fn from_release<'r>(
-        release: &'r Release,
-        prefix: &AnnotationPrefix,
-    ) -> Option<(Source, &'r str, Self)> {
+    /// Returns `None` if the Release has neither failed by its own fault nor been healthy.
+    pub fn from_release(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
+        if failed_by_itself(release, prefix) {
+            return Some(Self::Failed(end_time(last_activation(release)?)));
+        }
+
+        let healthy =
+            activations(release).iter().filter(|run| verdict(run) == Some(Verdict::Healthy));
+        Some(Self::Healthy(healthy.map(|run| run.start_time.0).max()?))
+    }
+}
+
+/// Names a version in the same way for all targets that follow its repository.
+pub struct SourceVersion<'r> {
+    pub repo: Source,
+    pub tag: &'r str,
+}
+
+impl<'r> SourceVersion<'r> {
+    pub fn from_release(release: &'r Release) -> Option<Self> {
         let revision = release.config().revisions.first()?;
-        let trial = if failed_by_itself(release, prefix) {
-            Self::Failed(end_time(last_activation(release)?))
-        } else {
-            let healthy =
-                activations(release).iter().filter(|run| verdict(run) == Some(Verdict::Healthy));
-            Self::Healthy(healthy.map(|run| run.start_time.0).max()?)
-        };
-        Some((revision.source.as_deref()?.parse().ok()?, &revision.id, trial))
+        Some(Self { repo: revision.source.as_deref()?.parse().ok()?, tag: &revision.id })
     }
 }
 
@@ -74,11 +82,11 @@ pub fn still_fails(trials: impl IntoIterator<Item = Trial>) -> bool {
     matches!(latest, Some(Trial::Failed(_)))
 }
 
-/// The repository and tag of a Release that its target was rolled back from and has not run since.
+/// The version of a Release that its target was rolled back from and has not run since.
 pub fn rolled_back_version<'r>(
     release: &'r Release,
     prefix: &AnnotationPrefix,
-) -> Option<(Source, &'r str)> {
+) -> Option<SourceVersion<'r>> {
     let block = parse_block(release, prefix)?;
     let last = last_activation(release)?;
     // A block without `to` was not followed by a rollback. The other two tests show that the
@@ -87,8 +95,7 @@ pub fn rolled_back_version<'r>(
         return None;
     }
 
-    let revision = release.config().revisions.first()?;
-    Some((revision.source.as_deref()?.parse().ok()?, &revision.id))
+    SourceVersion::from_release(release)
 }
 
 fn parse_block(release: &Release, prefix: &AnnotationPrefix) -> Option<Block> {
@@ -189,8 +196,7 @@ mod tests {
             releases.push(release("b", "v2", &activation(Some("Healthy"), start, None), None));
         }
         let prefix = AnnotationPrefix::default();
-        let trials =
-            releases.iter().filter_map(|release| Some(Trial::from_release(release, &prefix)?.2));
+        let trials = releases.iter().filter_map(|release| Trial::from_release(release, &prefix));
         assert_eq!(still_fails(trials), expected);
     }
 }

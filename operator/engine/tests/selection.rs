@@ -11,7 +11,7 @@ use belay_engine::{
         AnnotatedWorkload, EnabledFeatures, LiveContainer, ParsedAnnotations, TargetSettings,
         parse_annotations,
     },
-    block::{Block, Mark},
+    block::{Block, BlockBound},
     selection::{
         ListedVersion, MissingImage, RunningImage, Selection, SelectionContext, Versions, select,
     },
@@ -335,7 +335,7 @@ fn a_gate_keeps_the_only_candidate_back(
 }
 
 fn block(from: &str, to: Option<&str>, until: Option<i64>) -> Block {
-    let mark = |tag: &str| Mark { tag: tag.into(), published: None };
+    let mark = |tag: &str| BlockBound { tag: tag.into(), published: None };
     Block {
         from: mark(from),
         to: to.map(mark),

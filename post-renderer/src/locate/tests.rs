@@ -143,7 +143,7 @@ fn a_token_is_compared_but_never_shown() {
     "the namespace is unknown"
 )]
 #[case::an_uncertain_helm(
-    helm(|helm| helm.problem = Some(crate::helm::ParseProblem::Encoding)),
+    helm(|helm| helm.problem = Some(ParseProblem::Encoding)),
     LocationOptions::default(),
     "could not be understood in full"
 )]

@@ -61,7 +61,8 @@ impl Context {
 
     /// Whether the output gets `belay`'s signature. Every revision that Helm stores does, so that
     /// the next run and `kubectl release doctor` know that the release uses `belay`. helm-diff's
-    /// preview is signed like the upgrade, or it would always show a difference.
+    /// preview is signed like the upgrade, or it would always show a difference. With
+    /// `--fields all`, every run signs, because the next one must know which fields were edited.
     fn signs(&self) -> bool {
         if self.cli.offline || self.cli.live.is_some() {
             return false;

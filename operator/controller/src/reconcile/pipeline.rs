@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use belay_api::rollback::RollbackStatus;
 use belay_engine::{
-    driver::{DriverDeployment, DriverRequest, Drivers},
+    driver::{AnsweredCall, DriverDeployment, DriverRequest, Drivers},
     observed::PipelineFacts,
 };
 
@@ -83,7 +83,7 @@ impl Operator {
                     operator.leadership.while_leading(argocd.deploy(deployment, &request)).await?
                 }
             };
-            Some((request, answer, operator.clock.now()))
+            Some(AnsweredCall { request, answer, answered_at: operator.clock.now() })
         };
         self.look_up(key, |state| &mut state.driver_calls, call, send);
     }

@@ -16,16 +16,16 @@ use super::{
 };
 use crate::{key::Key, operator::Operator, stores::Snapshot};
 
-/// How many workloads may be adopted at a time. To adopt a workload is to judge its pods before
-/// Belay has ever updated it. Each needs a pod watch, which takes two connections and about
-/// 110 KiB. The others try again after `ADOPTION_RETRY_DELAY`.
-const MAX_ADOPTIONS: usize = 400;
+/// How many baselines may be judged at a time. A baseline is the version that ran before Belay
+/// first updated a workload. Each needs a pod watch, which takes two connections and about 110 KiB.
+/// The others try again after `BASELINE_RETRY_DELAY`.
+const MAX_BASELINE_WATCHES: usize = 400;
 /// How many unhealthy workloads may have a pod watch after their verdict. The limit keeps an outage
-/// of the whole cluster from exhausting the operator's memory or stopping adoptions. The others try
-/// again after `WATCH_RETRY_DELAY`.
+/// of the whole cluster from exhausting the operator's memory or taking the watches that baselines
+/// need. The others try again after `WATCH_RETRY_DELAY`.
 const MAX_UNHEALTHY_WATCHES: usize = 300;
 const WATCH_RETRY_DELAY: Duration = Duration::from_secs(30);
-const ADOPTION_RETRY_DELAY: Duration = Duration::from_secs(10);
+const BASELINE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// A plan, and the facts that it was made from.
 pub(super) struct Planned {
@@ -35,7 +35,7 @@ pub(super) struct Planned {
 }
 
 impl Operator {
-    /// Observes and plans. Ends the reconcile if too many workloads are being adopted.
+    /// Observes and plans. Ends the reconcile if too many baselines are being judged.
     pub(super) fn observe_and_plan(
         self: &Arc<Self>,
         key: &Key,
@@ -66,7 +66,8 @@ impl Operator {
             self.queue.enqueue_after(key, WATCH_RETRY_DELAY);
         }
 
-        let must_wait = plan.demand.is_adoption && !self.memory.may_watch_pods(key, MAX_ADOPTIONS);
+        let must_wait =
+            plan.demand.is_for_baseline && !self.memory.may_watch_pods(key, MAX_BASELINE_WATCHES);
         // The plan of a target that must wait is discarded, so it must not hold or wait for a slot.
         let demand = if must_wait { SharedLimitDemand::default() } else { plan.demand };
         if let Some(target) = key.target()
@@ -76,7 +77,7 @@ impl Operator {
         }
 
         if must_wait {
-            self.queue.enqueue_after(key, ADOPTION_RETRY_DELAY);
+            self.queue.enqueue_after(key, BASELINE_RETRY_DELAY);
             return Err(ReconcileOutcome::Nothing);
         }
         Ok(Planned { snapshot, observation, plan })

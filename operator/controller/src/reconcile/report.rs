@@ -69,6 +69,7 @@ impl Operator {
                     .await;
             }
             // The ReleaseTarget belongs to another workload, so only an event can report this.
+            // A lookup ends with another reconcile, so the event waits for that one.
             (None, None) if plan.lookups.is_empty() => {
                 self.record_events(key, scope.workload, plan.events);
             }

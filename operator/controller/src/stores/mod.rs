@@ -41,8 +41,8 @@ use self::{
     workloads::Workloads,
 };
 pub(crate) use self::{
-    nodes::NodePlatform, snapshot::Snapshot, watched_release::WatchedRelease,
-    watched_workload::WatchedWorkload, workloads::Workload,
+    snapshot::Snapshot, watched_release::WatchedRelease, watched_workload::WatchedWorkload,
+    workloads::Workload,
 };
 use crate::{
     key::{Key, NamespacedName, TargetId, WorkloadId},

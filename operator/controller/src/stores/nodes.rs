@@ -2,17 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use belay_engine::{placement::Placement, slim::Node};
+use belay_engine::{
+    placement::{NodePlatform, Placement},
+    slim::Node,
+};
 
 use super::{CachedKind, Stores};
 use crate::key::NamespacedName;
-
-/// The platform of a node, such as `linux` on `arm64`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct NodePlatform {
-    pub(crate) os: String,
-    pub(crate) architecture: String,
-}
 
 impl Stores {
     /// The platforms of the nodes that pods with this placement can run on.
@@ -22,7 +18,6 @@ impl Stores {
             .values()
             .filter(|node| placement.allows(node))
             .filter_map(|node| node.platform.clone())
-            .map(|(os, architecture)| NodePlatform { os, architecture })
             .collect()
     }
 }

@@ -13,7 +13,7 @@ use belay_api::{AnnotationPrefix, Release};
 use belay_engine::{
     annotations::Source,
     group::{Group, Peer},
-    neighbours::{Trial, is_healthy, is_rolling, rolled_back_version, still_fails},
+    neighbours::{SourceVersion, Trial, is_healthy, is_rolling, rolled_back_version, still_fails},
     plan::drop_saved_status,
 };
 
@@ -202,12 +202,14 @@ impl Releases {
             self.for_peers.insert(id.clone(), name.clone());
         }
 
-        if let Some((repo, tag)) = rolled_back_version(release, prefix) {
+        if let Some(SourceVersion { repo, tag }) = rolled_back_version(release, prefix) {
             let tags = self.rolled_back.entry(RepositoryKey::new(id, repo)).or_default();
             tags.entry(tag.to_owned()).or_default().insert(name.clone());
         }
 
-        if let Some((repo, tag, trial)) = Trial::from_release(release, prefix) {
+        if let Some(trial) = Trial::from_release(release, prefix)
+            && let Some(SourceVersion { repo, tag }) = SourceVersion::from_release(release)
+        {
             let tags = self.trials.entry(RepositoryKey::new(id, repo)).or_default();
             let trials = tags.entry(tag.to_owned()).or_insert_with(|| Vec::with_capacity(1));
             // Failures go first, because `failed_elsewhere` looks at the first entry to skip a tag
@@ -233,10 +235,12 @@ impl Releases {
         self.rolling.remove(&RollingRelease { target: id.clone(), name: name.into() });
         self.for_peers.remove(id, &name.into());
 
-        if let Some((repo, tag)) = rolled_back_version(release, prefix) {
+        if let Some(SourceVersion { repo, tag }) = rolled_back_version(release, prefix) {
             self.remove_rolled_back(&RepositoryKey::new(id, repo), tag, name);
         }
-        if let Some((repo, tag, _)) = Trial::from_release(release, prefix) {
+        if Trial::from_release(release, prefix).is_some()
+            && let Some(SourceVersion { repo, tag }) = SourceVersion::from_release(release)
+        {
             self.remove_trial(&RepositoryKey::new(id, repo), tag, name);
         }
     }
@@ -278,7 +282,7 @@ impl Contents {
         if before.is_some() == after.is_some() {
             return BTreeSet::new();
         }
-        let Some((repo, tag)) = before.or(after) else { return BTreeSet::new() };
+        let Some(SourceVersion { repo, tag }) = before.or(after) else { return BTreeSet::new() };
 
         // The note names only one target, so further rollbacks from the same tag need not queue
         // anyone. Otherwise a release that fails everywhere would queue every target for each

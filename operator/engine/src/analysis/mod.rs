@@ -17,7 +17,7 @@ use serde_json::Value;
 
 pub(crate) use self::{
     checks::{CheckState, Checks, TemplateCheck},
-    subject::AnalysisSubject,
+    subject::{AnalysisSubject, ListedChecks},
 };
 
 /// The label on Belay's AnalysisRuns. Its value is the activation's ordinal.

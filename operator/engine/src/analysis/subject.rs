@@ -38,15 +38,21 @@ pub(crate) struct AnalysisSubject<'a> {
     pub(crate) instance_id: Option<&'a str>,
 }
 
+/// What analysis has to do for a Release, according to the templates as they are now.
+pub(crate) struct ListedChecks {
+    pub(crate) checks: Checks,
+    /// The manifests of the AnalysisRuns that must be created before the checks are stored.
+    pub(crate) missing_runs: Vec<Value>,
+}
+
 impl AnalysisSubject<'_> {
-    /// Returns the checks for these templates, and the runs that must be created before the checks
-    /// are stored.
+    /// Builds one check for each template. `old` are the checks that the Release has stored.
     pub(crate) fn build_checks(
         &self,
         templates: &Templates,
         old: Option<&Checks>,
         runs: &[AnalysisRunFacts],
-    ) -> (Checks, Vec<Value>) {
+    ) -> ListedChecks {
         // A run still counts after its template is deleted.
         let mut checks = old.map(|old| old.templates.clone()).unwrap_or_default();
         checks.retain(|_, check| check.run_name().is_some());
@@ -76,7 +82,9 @@ impl AnalysisSubject<'_> {
             let check = TemplateCheck { affects_health: true, affects_rollback: true, state };
             checks.insert("selector".to_owned(), check);
         }
-        (Checks { ordinal: self.activation.ordinal, templates: checks }, missing_runs)
+
+        let checks = Checks { ordinal: self.activation.ordinal, templates: checks };
+        ListedChecks { checks, missing_runs }
     }
 
     /// Adds a template's run to `missing_runs`, unless the template must be skipped.

@@ -26,8 +26,16 @@ pub struct Drivers {
     pub github_repos: Option<Vec<String>>,
     /// Whether an Argo CD server is configured.
     pub has_argocd: bool,
-    /// The last probe for the target's policy, with its answer and the time of that answer.
-    pub probe: Option<(DriverRequest, DriverAnswer, Timestamp)>,
+    /// The last probe for the target's policy.
+    pub probe: Option<AnsweredCall>,
+}
+
+/// A call of a driver that has returned.
+#[derive(Debug, Clone)]
+pub struct AnsweredCall {
+    pub request: DriverRequest,
+    pub answer: DriverAnswer,
+    pub answered_at: Timestamp,
 }
 
 /// One attempt at a Rollback. Drivers are idempotent: they may get the same request many times.

@@ -26,6 +26,13 @@ pub enum Problem {
     Crash,
 }
 
+/// A container's problem, in words for a person.
+pub struct ProblemSummary<'a> {
+    /// What `kubectl get pods` shows, such as `CrashLoopBackOff`.
+    pub status: &'a str,
+    pub details: String,
+}
+
 impl ContainerFacts {
     /// Why it does not run. A crash loop cycles through `running`, `terminated` and `waiting`. All
     /// three count as a crash until the container is ready.
@@ -59,21 +66,23 @@ impl ContainerFacts {
         phrases.iter().any(|phrase| message.contains(phrase))
     }
 
-    /// The status that kubectl shows for its problem, and the details. Both stay the same during
-    /// one cycle of a crash loop, and between two attempts to pull.
-    pub fn summary(&self) -> Option<(&str, String)> {
+    /// Summarizes its problem. The summary stays the same during one cycle of a crash loop, and
+    /// between two attempts to pull.
+    pub fn summary(&self) -> Option<ProblemSummary<'_>> {
         let waiting = self.waiting.as_deref().unwrap_or_default();
         let message = self.message.as_deref().unwrap_or_default();
 
         match self.problem()? {
-            Problem::Crash => Some(("CrashLoopBackOff", self.restart_details())),
+            Problem::Crash => {
+                Some(ProblemSummary { status: "CrashLoopBackOff", details: self.restart_details() })
+            }
             Problem::ImagePull if matches!(waiting, "ErrImagePull" | "ImagePullBackOff") => {
                 // A back-off repeats the error after a preamble.
                 let error =
                     message.split_once("ErrImagePull: ").map_or(message, |(_, error)| error);
-                Some(("ImagePullBackOff", error.to_owned()))
+                Some(ProblemSummary { status: "ImagePullBackOff", details: error.to_owned() })
             }
-            _ => Some((waiting, message.to_owned())),
+            _ => Some(ProblemSummary { status: waiting, details: message.to_owned() }),
         }
     }
 

@@ -24,7 +24,7 @@ use jiff::Timestamp;
 
 pub use self::{
     comparison::Comparison,
-    container::Problem,
+    container::{Problem, ProblemSummary},
     facts::{
         Availability, ContainerFacts, Exit, KindFacts, PodFacts, ProgressingFacts, ReplicaFailure,
         RolloutFacts, StatefulSetFacts,

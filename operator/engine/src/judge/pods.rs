@@ -387,8 +387,9 @@ pub(super) fn new_containers(
 
 /// Describes a container's problem, if it has one.
 pub(super) fn describe_problem(pod: &PodFacts, container: &ContainerFacts) -> Option<String> {
-    let (status, details) = container.summary()?;
-    Some(with_details(&format!("pod {} {} {status}", pod.name, container.name), &details))
+    let summary = container.summary()?;
+    let text = format!("pod {} {} {}", pod.name, container.name, summary.status);
+    Some(with_details(&text, &summary.details))
 }
 
 fn with_details(text: &str, details: &str) -> String {

@@ -19,9 +19,17 @@ use crate::{
 pub struct MigrationTags<'a> {
     /// The images that the group will run, the migrating member's first.
     pub images: &'a [&'a str],
-    /// Tags of earlier versions, each followed by the release's tag of the same form, as in
-    /// `("1.4-alpine", "2.0-alpine")`.
-    pub earlier: &'a [(&'a str, &'a str)],
+    /// The tags by which the template may still name an earlier version.
+    pub earlier: &'a [TagChange],
+}
+
+/// A tag of an earlier version, and the release's tag of the same form.
+#[derive(Debug, Clone)]
+pub struct TagChange {
+    /// For example `1.4-alpine`.
+    pub old: String,
+    /// For example `2.0-alpine`.
+    pub new: String,
 }
 
 /// Why no Job can be made from a template. Each message is the rest of a sentence whose subject is
@@ -147,13 +155,13 @@ fn describe_repositories(images: &[ImageRef]) -> String {
 ///
 /// A chart gives all images of a template the same version. So the tag that a followed image has in
 /// the template counts as an earlier version too, however old it is.
-fn earlier_tag<'i>(old: &'i ImageRef, new_images: &'i [ImageRef]) -> Option<(&'i str, &'i str)> {
+fn earlier_tag(old: &ImageRef, new_images: &[ImageRef]) -> Option<TagChange> {
     let new = counterpart(old, new_images)?;
     let old_tag = old.tag()?;
     if new.is_other_variant(old) || Version::find(old_tag).is_none() {
         return None;
     }
-    Some((old_tag, new.tag()?))
+    Some(TagChange { old: old_tag.to_owned(), new: new.tag()?.to_owned() })
 }
 
 /// The release's image from the repository of `old` or a mirror of it. One of the same variant is
@@ -170,7 +178,7 @@ fn counterpart<'i>(old: &ImageRef, new_images: &'i [ImageRef]) -> Option<&'i Ima
 fn image_for_listed(
     old: &ImageRef,
     new_images: &[ImageRef],
-    earlier: &[(&str, &str)],
+    earlier: &[TagChange],
 ) -> Option<String> {
     if let Some(image) = with_new_version(old, earlier) {
         return Some(image);
@@ -195,11 +203,11 @@ fn with_tag_of(old: &ImageRef, new: &ImageRef, digest: Option<&str>) -> Option<S
 
 /// Replaces an earlier version in the image's tag with the new one. If several match, the longest
 /// wins.
-fn with_new_version(image: &ImageRef, earlier: &[(&str, &str)]) -> Option<String> {
+fn with_new_version(image: &ImageRef, earlier: &[TagChange]) -> Option<String> {
     let tag = image.tag()?;
     let (_, new_tag) = earlier
         .iter()
-        .filter_map(|(old, new)| Some((old, replace_version(tag, old, new)?)))
+        .filter_map(|TagChange { old, new }| Some((old, replace_version(tag, old, new)?)))
         .max_by_key(|(old, _)| old.len())?;
     Some(image.repository().with_tag(&new_tag))
 }

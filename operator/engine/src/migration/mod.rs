@@ -21,7 +21,7 @@ pub use self::{
         EarlierPod, JOB_LABEL, JobFacts, JobState, MigrationFacts, MigrationObjects,
         MigrationQuery, MigrationTemplate, PodState, RefusedJob,
     },
-    images::MigrationTags,
+    images::{MigrationTags, TagChange},
     record::{DamagedRecord, MigrationOutcome, MigrationRecord, has_succeeded},
 };
 use crate::{

@@ -86,7 +86,8 @@ fn job_images(
     };
     let found = MigrationObjects { template: Some(template), ..MigrationObjects::default() };
     let facts = facts_with_answer(&job_name("web", "", 1), Some("migrate"), found);
-    let tags = MigrationTags { images, earlier: &[("1.4", "2.0")] };
+    let earlier = [TagChange { old: "1.4".to_owned(), new: "2.0".to_owned() }];
+    let tags = MigrationTags { images, earlier: &earlier };
     match with_migration("web", "", &facts, |migration| migration.begin("migrate", 1, tags).next) {
         MigrationStep::Write(JobWrite::Create { images, .. }) => {
             Ok(images.into_iter().map(|container| container.image).collect())

@@ -111,8 +111,8 @@ fn describe_waiting(container: &ContainerFacts) -> Option<String> {
         return None;
     }
 
-    let (status, details) = container.summary()?;
-    Some(format!("{} {status}: {details}", container.name))
+    let summary = container.summary()?;
+    Some(format!("{} {}: {}", container.name, summary.status, summary.details))
 }
 
 fn describe_pending(pod: &PodFacts) -> Option<String> {

@@ -22,7 +22,7 @@ pub use self::{
 };
 use crate::{
     analysis::AnalysisFacts,
-    driver::{DriverAnswer, DriverRequest, Drivers},
+    driver::{AnsweredCall, Drivers},
     intent::Intent,
     judge::PodFacts,
     migration::MigrationFacts,
@@ -127,8 +127,8 @@ pub struct PipelineFacts {
     pub release_limit: ReleaseLimit,
     /// The drivers that the target may use.
     pub drivers: Drivers,
-    /// The last driver request, with its answer and the time of that answer.
-    pub deployment: Option<(DriverRequest, DriverAnswer, Timestamp)>,
+    /// The last call of a driver for a Rollback.
+    pub deployment: Option<AnsweredCall>,
 }
 
 /// The parts of a ReleaseTarget that the plan needs.

@@ -80,7 +80,7 @@ pub struct SharedLimitDemand {
     pub waits_for_success: bool,
     /// Whether pods are watched only to judge a workload that Belay has never moved. Such a watch
     /// is not urgent.
-    pub is_adoption: bool,
+    pub is_for_baseline: bool,
     /// Whether pods are watched only because they are in trouble after the verdict. The plan also
     /// works without that watch.
     pub is_after_verdict: bool,

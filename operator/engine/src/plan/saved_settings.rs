@@ -25,6 +25,7 @@ use crate::{
     annotations::{Hold, annotation, nearest_annotation},
     history::{activations, is_same},
     hold::HoldRecord,
+    hold::stops_updates,
     observed::{Undo, WorkloadFacts},
     settings::Settings,
     time,
@@ -110,7 +111,7 @@ fn starts_following(name: &str) -> bool {
 }
 
 fn is_held(settings: &SettingValues) -> bool {
-    settings.get(HOLD).is_some_and(|hold| hold != "false")
+    settings.get(HOLD).is_some_and(|hold| stops_updates(hold))
 }
 
 fn is_in_observe_mode(settings: &SettingValues) -> bool {

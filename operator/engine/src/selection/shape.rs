@@ -5,7 +5,7 @@ use super::{
     Versions,
     image_version::{ImageVersion, KnownSuffixes},
 };
-use crate::version::{NumberKind, TagParts, TagPattern, TagTemplate, Version};
+use crate::version::{NumberKind, Numbering, TagParts, TagPattern, TagTemplate, Version};
 
 /// The parts of a tag that stay the same from one version to the next. In `v1.6.0-debian-12-r4`,
 /// that is everything except `1.6.0` and `4`.
@@ -55,7 +55,7 @@ impl Shape {
         }
 
         let count = parts.numbers.split(['.', '-']).count();
-        let (suffix, kinds) = version.without_build(pattern).shape(count);
+        let Numbering { kinds, suffix } = version.without_build(pattern).numbering(count);
         let product = version.product().to_owned();
         Some((Self { has_v: None, product, count: Some(count), kinds, suffix }, version))
     }

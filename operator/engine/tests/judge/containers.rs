@@ -180,8 +180,9 @@ fn a_round_of_a_crash_loop_reads_the_same_throughout() {
         (waits("CrashLoopBackOff", "back-off 20s"), exit),
     ] {
         let pod = pod(&json!({ "state": state, "lastState": last, "restartCount": 2 }));
-        let expected = ("CrashLoopBackOff", "exit code 1 (Error), 2 restarts".to_owned());
-        assert_eq!(pod.containers[0].summary(), Some(expected));
+        let summary = pod.containers[0].summary().unwrap();
+        assert_eq!(summary.status, "CrashLoopBackOff");
+        assert_eq!(summary.details, "exit code 1 (Error), 2 restarts");
     }
 }
 

@@ -6,7 +6,7 @@ use belay_api::conditions::find;
 use belay_engine::{
     Timestamp,
     analysis::{AnalysisFacts, AnalysisRunFacts, RunResult, Templates},
-    driver::{DeployState, DriverAnswer, DriverRequest, Drivers, Journal},
+    driver::{AnsweredCall, DeployState, DriverAnswer, DriverRequest, Drivers, Journal},
     observed::PipelineFacts,
     plan::{Lookup, Plan, plan_pipeline},
 };
@@ -26,7 +26,7 @@ pub(crate) struct Outside {
     pub(crate) finished: Option<Timestamp>,
     /// The requests that came with a journal.
     pub(crate) requests: Vec<DriverRequest>,
-    pub(crate) answer: Option<(DriverRequest, DriverAnswer, Timestamp)>,
+    pub(crate) answer: Option<AnsweredCall>,
     pub(crate) templates: BTreeMap<String, Value>,
     pub(crate) runs: Vec<Value>,
 }
@@ -163,7 +163,11 @@ impl Case {
                     Some(drivers) if request.is_probe() => &mut drivers.probe,
                     _ => &mut outside.answer,
                 };
-                *slot = Some((*request.clone(), answer, at(self.now)));
+                *slot = Some(AnsweredCall {
+                    request: *request.clone(),
+                    answer,
+                    answered_at: at(self.now),
+                });
             }
             _ => return false,
         }

@@ -7,7 +7,7 @@ use belay_api::{
     target::Gate,
 };
 use belay_engine::{
-    block::{Block, Mark},
+    block::{Block, BlockBound},
     judge::{ContainerFacts, PodFacts, ReplicaFailure},
     observed::{Fact, ImageAnswer, RefusalCause},
     plan::{Lookup, Step},
@@ -505,7 +505,7 @@ fn a_block_that_is_over_is_shown_to_be_over() {
     case.work(10);
     let until = at(case.now + 60);
     let block = Block { until: Some(until), ..case.block("v1.1.0").unwrap() };
-    assert_eq!(block.from, Mark { tag: "v1.1.0".into(), published: block.from.published });
+    assert_eq!(block.from, BlockBound { tag: "v1.1.0".into(), published: block.from.published });
     case.set_block("v1.1.0", &block);
     case.work(59);
     let blocked = |case: &mut Case| {

@@ -436,9 +436,12 @@ fn an_activation_begins_with_its_apply_however_late_it_is_seen() {
 #[rstest]
 #[case::never_moved(Case::bare("1.0.0"), true)]
 #[case::moved(Case::moved(10, None), false)]
-fn only_an_adoption_may_be_postponed(#[case] mut case: Case, #[case] is_adoption: bool) {
+fn only_the_pod_watch_for_a_baseline_may_be_postponed(
+    #[case] mut case: Case,
+    #[case] is_for_baseline: bool,
+) {
     case.hang();
     case.work(1);
     let plan = case.plan();
-    assert_eq!((plan.watches_pods, plan.demand.is_adoption), (true, is_adoption));
+    assert_eq!((plan.watches_pods, plan.demand.is_for_baseline), (true, is_for_baseline));
 }

@@ -10,11 +10,18 @@ use k8s_openapi::api::core::v1::{NodeSelectorRequirement, NodeSelectorTerm, Tain
 
 use crate::{TemplatePodSpec, slim::Node};
 
+/// The platform of a node, such as `linux` on `arm64`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NodePlatform {
+    pub os: String,
+    pub architecture: String,
+}
+
 /// The parts of a node that affect scheduling.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SchedulingNode {
-    /// The operating system and architecture. Absent until the kubelet reports them.
-    pub platform: Option<(String, String)>,
+    /// Absent until the kubelet reports it.
+    pub platform: Option<NodePlatform>,
     name: String,
     labels: BTreeMap<String, String>,
     /// Only the taints that keep pods away for good.
@@ -29,8 +36,8 @@ impl From<Node> for SchedulingNode {
         let platform = node
             .status
             .node_info
-            .map(|info| (info.operating_system, info.architecture))
-            .filter(|(os, architecture)| !os.is_empty() && !architecture.is_empty());
+            .map(|info| NodePlatform { os: info.operating_system, architecture: info.architecture })
+            .filter(|platform| !platform.os.is_empty() && !platform.architecture.is_empty());
 
         Self {
             platform,
@@ -89,7 +96,7 @@ impl Placement {
 
     fn matches_os(&self, node: &SchedulingNode) -> bool {
         match (&self.os, &node.platform) {
-            (Some(wanted), Some((os, _architecture))) => wanted == os,
+            (Some(wanted), Some(platform)) => *wanted == platform.os,
             // A node whose platform is still unknown might match.
             _ => true,
         }

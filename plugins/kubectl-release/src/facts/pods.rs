@@ -77,7 +77,7 @@ fn first_problem(facts: &PodFacts) -> Option<ContainerProblem<'_>> {
 
     for container in &facts.containers {
         let (reason, details) = match (container.summary(), container.waiting.as_deref()) {
-            (Some(summary), _) => summary,
+            (Some(summary), _) => (summary.status, summary.details),
             (None, Some(reason)) if !NORMAL_WAITING_REASONS.contains(&reason) => {
                 (reason, container.message.clone().unwrap_or_default())
             }

@@ -5,15 +5,25 @@ use crate::{
     split::{Document, split},
 };
 
-/// Adds comments, each given as the index of a document and the text of a line.
+/// A comment to add to a stream of documents.
+pub struct Comment {
+    /// The index of its document.
+    pub document: usize,
+    /// The whole line, with `#` and without a line break.
+    pub line: String,
+}
+
+/// Adds comments to documents.
 ///
 /// A line goes below the document's leading comments. Helm 4 keeps comments there, and helm-diff
 /// still finds Helm's `# Source:` line first.
-pub fn add_comments(input: &[u8], lines: &[(usize, String)]) -> Vec<u8> {
+pub fn add_comments(input: &[u8], comments: &[Comment]) -> Vec<u8> {
     let documents = split(input);
-    let changes = lines
+    let changes = comments
         .iter()
-        .filter_map(|(index, line)| Some(insert_line(input, documents.get(*index)?, line)))
+        .filter_map(|comment| {
+            Some(insert_line(input, documents.get(comment.document)?, &comment.line))
+        })
         .collect();
     replace(input, changes)
 }
@@ -59,7 +69,8 @@ mod tests {
     #[case::json("--- {\"a\": 1}", "--- \n# x\n{\"a\": 1}")]
     #[case::glued("---a: 1\n", "---\n# x\na: 1\n")]
     fn a_comment_gets_its_own_line_above_the_content(#[case] input: &str, #[case] output: &str) {
-        let commented = add_comments(input.as_bytes(), &[(0, "# x".to_owned())]);
+        let commented =
+            add_comments(input.as_bytes(), &[Comment { document: 0, line: "# x".to_owned() }]);
         assert_eq!(str::from_utf8(&commented), Ok(output));
         crate::verify::check_same_values(input.as_bytes(), &commented).unwrap();
     }

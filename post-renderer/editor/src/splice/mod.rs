@@ -19,7 +19,7 @@ use belay_ownership::Element;
 use belay_workload::image::is_writable;
 use serde_json::Value;
 
-pub use self::comment::add_comments;
+pub use self::comment::{Comment, add_comments};
 use crate::scan::{Entry, Field, Form, Layout, Manifest, Obstacle, Position};
 
 /// What to do with a field. Both variants carry the live value.

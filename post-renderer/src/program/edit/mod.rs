@@ -77,7 +77,10 @@ fn record_chart_values<'i>(
     let comments: Vec<_> = decisions
         .comments
         .iter()
-        .map(|comment| (comment.document, comment.chart_value.to_comment()))
+        .map(|comment| splice::Comment {
+            document: comment.document,
+            line: comment.chart_value.to_comment(),
+        })
         .collect();
     if comments.is_empty() {
         return Ok(output);

@@ -17,7 +17,8 @@ pub(super) fn sign(output: &[u8]) -> Option<Vec<u8>> {
         .filter(|(_, document)| document.has_content && is_stored_object(document.body(output)))
         .min_by_key(|(_, document)| document.body(output).len())?;
 
-    let signed = splice::add_comments(output, &[(index, ChartValue::signature().to_comment())]);
+    let signature = splice::Comment { document: index, line: ChartValue::signature().to_comment() };
+    let signed = splice::add_comments(output, &[signature]);
     verify::check_same_values(output, &signed).ok()?;
     Some(signed)
 }

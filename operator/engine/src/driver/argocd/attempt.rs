@@ -188,6 +188,7 @@ impl Attempt<'_> {
         let status = &self.syncs.application["status"];
         // Argo CD applies `allowEmpty` only to automated syncs, so enforce it here.
         if prune && !allows_empty && requires_pruning_all(list(&status["resources"])) {
+            // Only `OutOfSync` shows that Argo CD has compared the revision and would prune.
             let is_out_of_sync = status["sync"]["status"] == "OutOfSync";
             let state = if is_out_of_sync { DeployState::Refused } else { DeployState::Pending };
             let message = "Argo CD finds no resources in that revision, and would prune all";

@@ -15,11 +15,11 @@ use belay_api::{
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::objects::{annotate_release, put_whole_condition, update_release};
 use crate::{
-    analysis::{AnalysisFacts, AnalysisSubject, CheckState, Checks, TemplateQuery},
+    analysis::{AnalysisFacts, AnalysisSubject, CheckState, Checks, ListedChecks, TemplateQuery},
     history::{History, condition, last_activation},
     plan::{Lookup, Step, findings::Findings},
     time,
@@ -35,13 +35,6 @@ pub(crate) enum Deployer {
     Belay,
     /// Only analysis judges the Release.
     Pipeline,
-}
-
-/// What analysis has to do for a Release, according to the templates as they are now.
-struct ListedChecks {
-    checks: Checks,
-    /// The manifests of the AnalysisRuns that must still be created.
-    missing_runs: Vec<Value>,
 }
 
 pub(crate) fn analysis_started(release: &Release) -> bool {
@@ -226,9 +219,7 @@ impl History<'_> {
             findings.look_up(Lookup::Templates(queries));
             return None;
         };
-        let (checks, missing_runs) =
-            subject.build_checks(templates, self.checks(release).as_ref(), &facts.runs);
-        Some(ListedChecks { checks, missing_runs })
+        Some(subject.build_checks(templates, self.checks(release).as_ref(), &facts.runs))
     }
 
     fn store_checks(&self, release: &Release, checks: &Checks) -> Option<Step> {

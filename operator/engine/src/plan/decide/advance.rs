@@ -76,8 +76,8 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
     // Whoever approves a version must know if it has failed on another target, and only the
     // operator sees those.
     for candidate in selection.waiting() {
-        if let Some(ClosedGate { gate, message }) = failed_elsewhere_gate(target, candidate) {
-            findings.stop_at_gate(&candidate.tag, gate, message);
+        if let Some(closed) = failed_elsewhere_gate(target, candidate) {
+            findings.stop_at_gate(&candidate.tag, closed);
         }
     }
 
@@ -93,8 +93,8 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
         Some(message) => Some(ClosedGate::new(Gate::InFlight, message)),
         None => check_gates(target, candidate, findings),
     };
-    if let Some(ClosedGate { gate, message }) = gate {
-        findings.stop_at_gate(&candidate.tag, gate, message);
+    if let Some(closed) = gate {
+        findings.stop_at_gate(&candidate.tag, closed);
         return Updates { cleared: None, waiting };
     }
     Updates { cleared: Some(Box::new(Cleared(selected))), waiting }

@@ -18,7 +18,7 @@ use crate::{
     observed::ImageAnswer,
     plan::{
         common::objects::update_release,
-        findings::{ClosedGate, Findings, Progress},
+        findings::{Findings, Progress},
         new_release::{Origin, create_release},
         source::{fixed_tag, registry},
         target::Target,
@@ -83,9 +83,9 @@ pub(super) fn pin_running_digest<'a>(
     };
 
     findings.want_release(release);
-    if let Some(ClosedGate { gate, message }) = check_concurrency(target, findings) {
-        findings.show_progress(Progress::FirstSight, format!("the pin waits: {message}"));
-        findings.stop_at_gate(tag(release), gate, message);
+    if let Some(closed) = check_concurrency(target, findings) {
+        findings.show_progress(Progress::FirstSight, format!("the pin waits: {}", closed.message));
+        findings.stop_at_gate(tag(release), closed);
         return Continue(NoPin::NotYet);
     }
     Break(Decision::Apply(Reapply::FirstPin, release))

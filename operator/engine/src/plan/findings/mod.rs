@@ -217,8 +217,8 @@ impl Findings {
 
     /// Reports that a candidate waits at a gate. Of several gates, the one that it meets first is
     /// kept.
-    pub(crate) fn stop_at_gate(&mut self, tag: &str, gate: Gate, message: String) {
-        let new = ClosedGate::new(gate, text::clipped(message, limits::ITEM_MESSAGE));
+    pub(crate) fn stop_at_gate(&mut self, tag: &str, closed: ClosedGate) {
+        let new = ClosedGate::new(closed.gate, text::clipped(closed.message, limits::ITEM_MESSAGE));
         let first = match self.conclusions.gates.remove(tag) {
             Some(earlier) => earlier.min(new),
             None => new,

@@ -16,7 +16,7 @@ use belay_api::{
 pub(super) use self::report::report;
 use super::{
     Lookup, Precondition, StageOutcome, Step,
-    findings::{Findings, Progress, Stall},
+    findings::{ClosedGate, Findings, Progress, Stall},
     group,
     target::Target,
 };
@@ -26,7 +26,7 @@ use crate::{
     image::ImageRef,
     migration::{
         JobWrite, Migration, MigrationDecision, MigrationOutcome, MigrationRecord, MigrationStep,
-        MigrationTags,
+        MigrationTags, TagChange,
     },
     selection::Selection,
     text,
@@ -62,7 +62,10 @@ pub(super) fn check_gate(
     };
     if let Some(Err(damaged)) = own_record {
         let message = damaged.to_string();
-        findings.stop_at_gate(tag(release), Gate::WaitingForMigration, message.clone());
+        findings.stop_at_gate(
+            tag(release),
+            ClosedGate::new(Gate::WaitingForMigration, message.clone()),
+        );
         findings.stall(Stall::MigrationCannotStart, message);
         return Break(StageOutcome::Idle);
     }
@@ -128,7 +131,6 @@ fn decide_start(
     let pullable: Vec<_> = pullable.iter().map(String::as_str).collect();
 
     let earlier = earlier_tags(target, release);
-    let earlier: Vec<_> = earlier.iter().map(|(old, new)| (old.as_str(), new.as_str())).collect();
     let tags = MigrationTags { images: &pullable, earlier: &earlier };
     migration_of(target, release).begin(template, attempt, tags)
 }
@@ -143,9 +145,9 @@ fn next_attempt(record: &MigrationRecord) -> u32 {
     }
 }
 
-/// The tags by which the Job's template may still name another version, each as `(old, new)` with
-/// the tag that `release` has in its place. Both release tags and image tags are listed.
-fn earlier_tags(target: &Target<'_>, release: &Release) -> Vec<(String, String)> {
+/// The tags by which the Job's template may still name another version, each with the tag that
+/// `release` has in its place. Both release tags and image tags are listed.
+fn earlier_tags(target: &Target<'_>, release: &Release) -> Vec<TagChange> {
     // A fixed tag is the same in every version, and an unrelated image may have the same tag, such
     // as `latest`.
     if target.config.repo.fixed_tag().is_some() {
@@ -157,16 +159,16 @@ fn earlier_tags(target: &Target<'_>, release: &Release) -> Vec<(String, String)>
     let others =
         target.releases().filter(|other| !is_same(other, release)).map(VersionTags::from_release);
 
-    let mut pairs = Vec::new();
+    let mut changes = Vec::new();
     for old in others.chain([live]) {
-        pairs.push((old.release_tag, new.release_tag.clone()));
+        changes.push(TagChange { old: old.release_tag, new: new.release_tag.clone() });
         if let Some(old_tag) = old.image_tag
             && let Some(new_tag) = &new.image_tag
         {
-            pairs.push((old_tag, new_tag.clone()));
+            changes.push(TagChange { old: old_tag, new: new_tag.clone() });
         }
     }
-    pairs
+    changes
 }
 
 /// The tags by which a Job's template may name a version, without a leading `v`.
@@ -264,7 +266,7 @@ fn report_wait(release: &Release, decision: &MigrationDecision, findings: &mut F
             format!("waiting for the migration's Job {}", decision.query.job)
         }
     };
-    findings.stop_at_gate(tag(release), Gate::WaitingForMigration, message);
+    findings.stop_at_gate(tag(release), ClosedGate::new(Gate::WaitingForMigration, message));
 }
 
 /// Turns a decision about a migration into a write or a report.

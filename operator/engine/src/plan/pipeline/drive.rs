@@ -16,7 +16,7 @@ use super::{Pipeline, annotations::mark_active, route::Route};
 use crate::{
     annotations::annotation,
     driver::{
-        DeployState, DriverAnswer, DriverDeployment, DriverRequest, GaveUp, Journal,
+        AnsweredCall, DeployState, DriverAnswer, DriverDeployment, DriverRequest, GaveUp, Journal,
         ResolvedRollback,
     },
     history::{
@@ -216,24 +216,24 @@ impl Pipeline<'_> {
         findings: &mut Findings,
     ) -> NextStep {
         let request = &running.request;
-        // A call consists of the request that was sent, its answer, and the time of that answer.
-        let last_call = self.facts.deployment.as_ref().filter(|(sent, ..)| {
-            sent.rollback == request.rollback && sent.attempt == request.attempt
+        let last_call = self.facts.deployment.as_ref().filter(|call| {
+            call.request.rollback == request.rollback && call.request.attempt == request.attempt
         });
         // Even an answer to an outdated request has the deployment's ID and URL, so store those.
-        if let Some((_, answer, _)) = last_call
-            && let Some(step) = store_answer(running.rollback, answer)
+        if let Some(call) = last_call
+            && let Some(step) = store_answer(running.rollback, &call.answer)
         {
             return Ok(Some(step));
         }
 
         // An answer decides nothing if the journal has changed or the withdrawal has begun since it
         // was asked for.
-        let current_call = last_call.filter(|(sent, ..)| {
-            sent.journal == request.journal && sent.withdraw == request.withdraw
+        let current_call = last_call.filter(|call| {
+            call.request.journal == request.journal && call.request.withdraw == request.withdraw
         });
-        if let Some((sent, answer, _)) = current_call
-            && let Some(step) = self.act_on_answer(&running, sent, answer, findings)?
+        if let Some(call) = current_call
+            && let Some(step) =
+                self.act_on_answer(&running, &call.request, &call.answer, findings)?
         {
             return Ok(Some(step));
         }
@@ -246,7 +246,7 @@ impl Pipeline<'_> {
         }
 
         let mut is_second_opinion = false;
-        if let Some((_, answer, answered_at)) = current_call {
+        if let Some(AnsweredCall { answer, answered_at, .. }) = current_call {
             // A failed attempt is not asked about again. `act_on_answer` starts the next one.
             if answer.state == DeployState::Failed {
                 return Ok(None);

@@ -6,7 +6,7 @@ use belay_api::{Rollback, rollback::Driver};
 
 use super::Pipeline;
 use crate::{
-    driver::DeployState,
+    driver::{AnsweredCall, DeployState},
     plan::{Lookup, common::policy::Readiness, findings::Findings},
 };
 
@@ -49,15 +49,14 @@ impl Pipeline<'_> {
             Err(error) => return Readiness::Unable(error.message),
         };
 
-        // A probe consists of the request that was sent, its answer, and the time of that answer.
-        let last_probe = self.facts.drivers.probe.as_ref().filter(|(sent, ..)| *sent == request);
+        let last_probe = self.facts.drivers.probe.as_ref().filter(|call| call.request == request);
         let (readiness, next_probe) = match last_probe {
             None => (Readiness::Probing, self.history.now),
             // A driver asks for a journal just before its first change, so its checks have passed.
-            Some((_, answer, answered_at)) if answer.journal.is_some() => {
+            Some(AnsweredCall { answer, answered_at, .. }) if answer.journal.is_some() => {
                 (Readiness::Ready, self.history.after_polls(*answered_at, POLLS_AFTER_SUCCESS))
             }
-            Some((_, answer, answered_at)) => {
+            Some(AnsweredCall { answer, answered_at, .. }) => {
                 let why = answer.message.clone();
                 let readiness = match answer.state {
                     DeployState::Refused | DeployState::Abandoned => Readiness::Unable(why),

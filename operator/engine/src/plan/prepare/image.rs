@@ -20,7 +20,7 @@ use crate::{
     observed::ImageAnswer,
     plan::{
         IntendedImage, StageOutcome,
-        findings::{Findings, Stall},
+        findings::{ClosedGate, Findings, Stall},
         source::{
             passed_over,
             registry::{self, describe_throttling},
@@ -73,7 +73,7 @@ pub(super) fn check(
             "the image is to be pinned, but the registry was not asked or gives no digest; to do \
              without, set {key} to \"false\""
         );
-        findings.stop_at_gate(&candidate.tag, Gate::RegistryUnavailable, message);
+        findings.stop_at_gate(&candidate.tag, ClosedGate::new(Gate::RegistryUnavailable, message));
         return Break(StageOutcome::Idle);
     };
     Continue(CheckedImage { container, image: format!("{image}@{pin}"), digest })
@@ -148,7 +148,7 @@ fn ask_registry(
         }
         Err(why) => (Gate::RegistryUnavailable, why.to_owned()),
     };
-    findings.stop_at_gate(&candidate.tag, gate, message);
+    findings.stop_at_gate(&candidate.tag, ClosedGate::new(gate, message));
     Break(StageOutcome::Idle)
 }
 
@@ -186,7 +186,7 @@ fn check_age(
             _ => return Continue(()),
         },
     };
-    findings.stop_at_gate(&candidate.tag, gate, message);
+    findings.stop_at_gate(&candidate.tag, ClosedGate::new(gate, message));
     Break(StageOutcome::Idle)
 }
 

@@ -17,8 +17,12 @@ use crate::{
     image::ImageRef,
     migration::JobWrite,
     plan::{
-        IntendedImage, StageOutcome, common::objects::write_digests, findings::Findings, group,
-        migration, source::registry, target::Target,
+        IntendedImage, StageOutcome,
+        common::objects::write_digests,
+        findings::{ClosedGate, Findings},
+        group, migration,
+        source::registry,
+        target::Target,
     },
     selection::Candidate,
     text,
@@ -184,7 +188,7 @@ impl JobImages<'_, '_> {
         let pin = target.version(&candidate.tag).and_then(|version| version.pin.as_ref());
         let pushed = pin.map(|pin| pin.since);
         registry::poll(target, image, pushed, findings);
-        findings.stop_at_gate(&candidate.tag, Gate::WaitingForImage, message);
+        findings.stop_at_gate(&candidate.tag, ClosedGate::new(Gate::WaitingForImage, message));
         Break(StageOutcome::Idle)
     }
 

@@ -65,11 +65,11 @@ pub(super) fn prepare_update<'a>(
     dry_run::check_own(target, &change, findings)?;
 
     if let Some(message) = group::describe_unready_member(target, &candidate.tag) {
-        findings.stop_at_gate(&candidate.tag, Gate::WaitingForGroup, message);
+        findings.stop_at_gate(&candidate.tag, ClosedGate::new(Gate::WaitingForGroup, message));
         return Break(StageOutcome::Idle);
     }
-    if let Some(ClosedGate { gate, message }) = check_concurrency(target, findings) {
-        findings.stop_at_gate(&candidate.tag, gate, message);
+    if let Some(closed) = check_concurrency(target, findings) {
+        findings.stop_at_gate(&candidate.tag, closed);
         return Break(StageOutcome::Idle);
     }
 
@@ -183,7 +183,7 @@ fn store<'a>(
         checked.iter().find_map(|image| describe_moved_tag(target, release, candidate, image))
     {
         findings.note(Note::TagMoved, &message);
-        findings.stop_at_gate(&candidate.tag, Gate::TagMoved, message);
+        findings.stop_at_gate(&candidate.tag, ClosedGate::new(Gate::TagMoved, message));
         return Break(StageOutcome::Idle);
     }
 

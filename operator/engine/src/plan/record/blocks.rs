@@ -7,7 +7,7 @@ use belay_api::{
 };
 
 use crate::{
-    block::{Block, MIGRATION_ORDINAL, Mark, NEEDS_PERSON},
+    block::{Block, BlockBound, MIGRATION_ORDINAL, NEEDS_PERSON},
     history::{excuse, is_healthy, must_roll_back, open_activation, version},
     migration::MigrationOutcome,
     plan::{
@@ -45,7 +45,7 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
 
     // A block written during a GitHub outage lacks publication times. Without them it would cover
     // every later release whose tag is not a version number.
-    let complete = |end: &Mark| {
+    let complete = |end: &BlockBound| {
         if end.published.is_some() { end.clone() } else { target.range_end(&end.tag) }
     };
     let mut new =

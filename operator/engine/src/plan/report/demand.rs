@@ -39,7 +39,7 @@ pub(super) fn build(
         waits_for_success: conclusions.waits_at(Gate::FailedElsewhere),
         // Belay has never moved a workload that has neither a Rollback nor the annotation
         // `release`, which every apply writes.
-        is_adoption: watches_pods
+        is_for_baseline: watches_pods
             && !begins_rollout(outcome)
             && target.history.rollbacks.is_empty()
             && target.release_annotation().is_none()

@@ -54,6 +54,7 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     }
 
     let mut checks = vec![check_github(target, active)];
+    // During a rollout, a missing image shows in the new pods, which cannot pull it.
     if target.config.image_check == ImageCheck::Required && !is_rolling(active) {
         for image in running_images(target, active) {
             checks.push(check_registry(target, &image, findings));

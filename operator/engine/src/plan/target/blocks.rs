@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Member, Target};
 use crate::{
     approval::Rejected,
-    block::{Allowed, Block, MIGRATION_ORDINAL, Mark},
+    block::{Allowed, Block, BlockBound, MIGRATION_ORDINAL},
     history::{
         Evidence, activations, created, excuse, has_failed, is_same, is_unavailable,
         last_activation, tag,
@@ -119,8 +119,8 @@ impl<'a> Target<'a> {
     }
 
     /// A version with its publication time, as a block stores each end of its range.
-    pub(crate) fn range_end(&self, tag: &str) -> Mark {
-        Mark { tag: tag.into(), published: self.published(tag) }
+    pub(crate) fn range_end(&self, tag: &str) -> BlockBound {
+        BlockBound { tag: tag.into(), published: self.published(tag) }
     }
 
     /// The value of the annotation `allow`, until the run that it permits has begun.

@@ -177,8 +177,8 @@ impl<'a> Member<'a> {
                 || reason(active, "Ready") == Some(ReleaseReadyReason::ScaledToZero))
     }
 
-    /// The member's Releases for which [`Peer::needs`] holds, and the one that its status names as
-    /// `wanted`.
+    /// The member's Releases for which [`Peer::is_release_needed`] holds, and the one that its
+    /// status names as `wanted`.
     pub(crate) fn releases(&self) -> impl Iterator<Item = &'a Release> + use<'a> {
         self.peer.releases.iter().map(|release| &**release)
     }

@@ -33,6 +33,14 @@ pub struct Version {
     pub(super) product: String,
 }
 
+/// How a version is numbered, whatever the values of its numbers are.
+pub struct Numbering {
+    /// The kinds of the numbers, followed by those of the build numbers.
+    pub kinds: Vec<NumberKind>,
+    /// The suffix, with `#` for each build number.
+    pub suffix: String,
+}
+
 impl Version {
     /// The name before the version, or empty. It has `{commit}` in place of a commit.
     pub fn product(&self) -> &str {
@@ -69,19 +77,21 @@ impl Version {
         version
     }
 
-    /// Describes the numbering scheme. Returns the suffix with `#` for each build number, and the
-    /// kinds of the first `count` numbers followed by those of the build numbers.
-    pub fn shape(&self, count: usize) -> (String, Vec<NumberKind>) {
+    /// Describes how the version is numbered, up to its first `count` numbers.
+    pub fn numbering(&self, count: usize) -> Numbering {
         let shape = suffix::shape(&self.suffix);
         let numbers: Vec<_> = (0..count).map(|index| self.number(index).into()).collect();
-        (shape.text, NumberKind::guess_all(&numbers, &shape.build_numbers))
+        Numbering {
+            kinds: NumberKind::guess_all(&numbers, &shape.build_numbers),
+            suffix: shape.text,
+        }
     }
 
     /// Whether one of the two versions has a date in a position where the other has none.
     pub fn differs_by_date(&self, other: &Self) -> bool {
         let count = self.numbers.len().max(other.numbers.len());
-        let (_, kinds) = self.shape(count);
-        let (_, other_kinds) = other.shape(count);
+        let kinds = self.numbering(count).kinds;
+        let other_kinds = other.numbering(count).kinds;
 
         // The kinds of the build numbers come last, and `take` leaves them out.
         let pairs = kinds.into_iter().zip(other_kinds).take(count);

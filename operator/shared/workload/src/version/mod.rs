@@ -11,7 +11,7 @@ pub mod suffix;
 mod template;
 
 pub use self::{
-    compare::Version,
+    compare::{Numbering, Version},
     id::{APPLICATION_REVISION, VersionId},
     number::NumberKind,
     order::Rank,

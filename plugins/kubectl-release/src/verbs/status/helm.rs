@@ -51,7 +51,7 @@ impl TargetView<'_> {
     pub(super) fn chart_line(&self) -> Option<Line> {
         Some(match self.declared_image()?.image {
             Ok(image) => field("Chart", image),
-            Err(why) => field("Chart", unknown_value(&why)),
+            Err(why) => field("Chart", unknown_value(&why.to_string())),
         })
     }
 

@@ -71,6 +71,8 @@ pub(crate) fn look_up_awaited<'a>(
 /// Whether the fixed tag has moved since the answer. The registry may have dropped the digest then.
 fn is_from_before_push(target: &Target<'_>, answer: &Fact<ImageAnswer>) -> bool {
     let Some((_, pin)) = target.pinned_version() else { return false };
+    // If the move seems to lie in the future, every answer would be too old, however often Belay
+    // asked again.
     answer.read_time() < pin.since && time::whole_second(pin.since) <= target.now
 }
 
