@@ -50,6 +50,7 @@ impl ArgoCd {
             Ok(answer) | Err(answer) => answer,
         };
 
+        // An answer has an id once there is a sync, which the Application's page then shows.
         answer.url = if answer.id.is_some() { Some(self.web_url(application_sync)) } else { None };
         answer
     }
@@ -57,7 +58,7 @@ impl ArgoCd {
     /// Returns the address of the Application in Argo CD's web interface.
     fn web_url(&self, application_sync: &ApplicationSync) -> String {
         let page = format!("{}/{}", application_sync.namespace, application_sync.application);
-        // The namespace may be empty.
+        // An empty namespace stands for Argo CD's own. The address then leaves it out.
         format!("{}/applications/{}", self.url, page.trim_start_matches('/'))
     }
 
@@ -78,6 +79,7 @@ impl ArgoCd {
         match application_sync.next_action(&application, request) {
             SyncAction::Report(answer) => Ok(answer),
             SyncAction::Patch(patch, answer_if_patched) => {
+                // A withdrawal deploys nothing, so it need not wait for a sync window.
                 if !request.withdraw
                     && let Some(windows) = self.read_sync_windows(&path, &query).await
                     && let Some(wait) = application_sync.wait_for_window(&windows)

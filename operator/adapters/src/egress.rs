@@ -20,6 +20,21 @@ pub enum SetupError {
     Http(#[from] reqwest::Error),
 }
 
+/// The user name and password for a proxy.
+#[derive(Clone, Copy)]
+pub struct ProxyLogin<'a> {
+    user: &'a str,
+    password: &'a str,
+}
+
+impl<'a> ProxyLogin<'a> {
+    /// Parses `USER:PASSWORD`. Returns `None` if there is no colon.
+    pub fn parse(text: &'a str) -> Option<Self> {
+        let (user, password) = text.split_once(':')?;
+        Some(Self { user, password })
+    }
+}
+
 /// An HTTP proxy.
 #[derive(Clone)]
 pub struct Proxy {
@@ -29,8 +44,8 @@ pub struct Proxy {
 
 impl Proxy {
     /// Describes the proxy at `url`. `direct` lists the hosts that bypass it, in the syntax of Go's
-    /// `NO_PROXY`. `login` is a user name and a password.
-    pub fn new(url: &Url, direct: &[String], login: Option<(&str, &str)>) -> Self {
+    /// `NO_PROXY`.
+    pub fn new(url: &Url, direct: &[String], login: Option<ProxyLogin<'_>>) -> Self {
         let proxy = url.clone();
         let direct = direct.join(",");
         let mut inner = reqwest::Proxy::custom(move |destination| {
@@ -38,7 +53,7 @@ impl Proxy {
                 destination.as_str().parse().is_ok_and(|uri| matches_no_proxy(&uri, &direct));
             if is_direct { None } else { Some(proxy.clone()) }
         });
-        if let Some((user, password)) = login {
+        if let Some(ProxyLogin { user, password }) = login {
             inner = inner.basic_auth(user, password);
         }
 

@@ -50,6 +50,7 @@ fn parse_go_duration(text: &str) -> Option<Duration> {
     let number: f64 = number.parse().ok()?;
     let seconds = match unit {
         "ns" => number / 1e9,
+        // Go accepts both the micro sign and the Greek letter mu, which look the same.
         "us" | "µs" | "μs" => number / 1e6,
         "ms" => number / 1e3,
         "s" => number,

@@ -10,7 +10,7 @@ use std::{
 };
 
 use belay_adapters::{
-    egress::Proxy,
+    egress::{Proxy, ProxyLogin},
     notify::{DeliveryOutcome, Notifier, NotifierSettings, Timing},
     registry::{DnsLookup, HostPolicy},
 };
@@ -247,7 +247,7 @@ async fn the_proxy_carries_a_message_over_tls() {
     scene.settings.hosts = HostPolicy::default();
     scene.settings.ca = trusting(&authority);
     scene.settings.proxy =
-        Some(Proxy::new(&proxy.url.parse().unwrap(), &[], LOGIN.split_once(':')));
+        Some(Proxy::new(&proxy.url.parse().unwrap(), &[], ProxyLogin::parse(LOGIN)));
     let _notifier = scene.send(1);
     scene.counted(0, DeliveryOutcome::Delivered, 1).await;
     assert_eq!(proxy.asked(), ["chat.example:443"]);

@@ -4,7 +4,7 @@ use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use belay_adapters::cluster::{
     AnalysisRun, ScaledObject,
-    watch::{Cache, ObjectNames, Recovery, watch},
+    watch::{Cache, ObjectName, ObjectNames, Recovery, watch},
 };
 use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback};
 use belay_connect::error_chain;
@@ -182,7 +182,9 @@ impl<K: CachedKind> Cache<K> for StoreFeeder {
 
     fn retain(&mut self, listed: &ObjectNames) {
         for id in std::mem::take(&mut self.before_list) {
-            if !listed.contains(&(id.namespace.to_string(), id.name.to_string())) {
+            let name =
+                ObjectName { namespace: id.namespace.to_string(), name: id.name.to_string() };
+            if !listed.contains(&name) {
                 K::remove(&self.stores, &id);
             }
         }

@@ -46,6 +46,7 @@ impl AnalysisRun {
             name: self.name_any(),
             release: owner.uid.clone(),
             ordinal,
+            // Belay has copied these two labels from the template when it created the run.
             affects_health: self.is_label_true("health"),
             affects_rollback: self.is_label_true("rollback"),
             result: RunResult::from_phase(phase, self.spec.terminate),

@@ -1,5 +1,7 @@
 //! Lists Argo Rollouts' AnalysisTemplates and ClusterAnalysisTemplates.
 
+use std::time::Duration;
+
 use belay_connect::error_chain;
 use belay_engine::analysis::{TemplateQuery, Templates};
 use kube::{
@@ -9,8 +11,11 @@ use kube::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{WriterSettings, send::ApiSender};
+use super::send::ApiSender;
 use crate::Clock;
+
+/// The timeout of one list request.
+const LIST_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The analysis templates could not be listed.
 #[derive(Debug)]
@@ -35,7 +40,7 @@ pub async fn list_analysis_templates(
     namespace: &str,
     queries: Vec<TemplateQuery>,
 ) -> Result<Templates, TemplatesUnknown> {
-    let sender = ApiSender::new(client.clone(), Clock::system(), WriterSettings::default().timeout);
+    let sender = ApiSender::new(client.clone(), Clock::system(), LIST_TIMEOUT);
     let mut templates = Templates { queries, ..Templates::default() };
     for TemplateQuery { cluster_wide, selector } in &templates.queries {
         let (kind, resource) = if *cluster_wide {

@@ -1,7 +1,7 @@
 //! Tracks the API server's clock.
 //!
-//! Deadlines and bakes start at timestamps that the cluster wrote. If the operator compared them
-//! with its own clock, a node that is five minutes ahead would end every bake at once.
+//! Deadlines and bake times start at timestamps that the cluster wrote. If the operator compared
+//! them with its own clock, a node that is five minutes ahead would end every bake time at once.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -37,10 +37,17 @@ struct ClockState {
     jump_guard: JumpGuard,
 }
 
-/// A guard that makes the clock ignore jumps. A jump would end a deadline or a bake early, or delay
-/// it for a long time.
+/// A guard that makes the clock ignore jumps. A jump would end a deadline or a bake time early, or
+/// delay it for a long time.
 #[derive(Debug, Clone, Default)]
 pub struct JumpGuard(Arc<()>);
+
+impl JumpGuard {
+    /// Whether a caller holds a clone of this guard, besides the one that the clock keeps.
+    fn is_held(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
+}
 
 /// The same instant on the local clock and on the server's.
 #[derive(Debug, Clone, Copy)]
@@ -91,9 +98,11 @@ impl ServerClock {
         let new = Anchor::updated(state.anchor, date, sent_at, now);
 
         if state.anchor.is_some_and(|old| old.is_jump_to(new, now)) {
-            let is_guarded = Arc::strong_count(&state.jump_guard.0) > 1;
-            if is_guarded && state.jump_seen_at.get_or_insert(now).elapsed() < MAX_JUMP_DELAY {
-                return;
+            if state.jump_guard.is_held() {
+                let jump_seen_at = state.jump_seen_at.get_or_insert(now);
+                if jump_seen_at.elapsed() < MAX_JUMP_DELAY {
+                    return;
+                }
             }
             tracing::warn!(%date, "the API server's clock has jumped");
         }

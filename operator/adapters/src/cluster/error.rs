@@ -44,6 +44,11 @@ impl RequestError {
         Self::new(operation, ErrorClass::Bug, Cause::Unsendable(reason.to_string()))
     }
 
+    /// The error of a write that cannot go on, because an object is not as the plan saw it.
+    pub(super) fn conflict(operation: &str, reason: &str) -> Self {
+        Self::new(operation, ErrorClass::Conflict, Cause::Unsendable(reason.to_owned()))
+    }
+
     /// Reclassifies the error, for a caller who knows that the object has changed although the
     /// response does not show it.
     pub(super) fn into_conflict(self) -> Self {
@@ -111,7 +116,7 @@ pub(super) enum Cause {
     /// The response is not an object of the expected kind.
     #[error("the answer cannot be read")]
     Unreadable(#[source] serde_json::Error),
-    /// The request could not be built.
+    /// The request could not be built, or no longer fits the objects in the cluster.
     #[error("{0}")]
     Unsendable(String),
 }

@@ -105,7 +105,8 @@ fn log_dropped_event(regarding: &ObjectReference, planned: &PlannedEvent, cause:
 
 fn to_event(planned: &PlannedEvent) -> Event {
     // The recorder merges events that have the same action, and keeps the first one's note. A hash
-    // of the message in the action keeps different messages apart.
+    // of the message in the action keeps different messages apart. A Release's `Signature` serves
+    // as that hash.
     let no_revisions = [];
     let message_hash = Signature::of(&planned.message, no_revisions);
 

@@ -45,6 +45,8 @@ pub async fn read_keyring(
     service_account: &str,
 ) -> Result<Keyring, SecretsError> {
     let sender = ApiSender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
+
+    // `Keyring::secret_names` takes a pod, but reads only its pull secrets.
     let named = pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
     let pod = PodSpec { image_pull_secrets: Some(named.collect()), ..PodSpec::default() };
 

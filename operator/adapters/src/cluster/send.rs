@@ -201,6 +201,7 @@ fn classify_status(
         _ if namespace_is_gone(status) => ErrorClass::Gone,
         // The CRD is missing, which may be temporary.
         (404, _) if !names_an_object(status) => ErrorClass::Transient,
+        // The object was deleted or has changed since it was read.
         (404 | 409 | 410, _) => ErrorClass::Conflict,
         // The object was deleted and recreated under the same name.
         (422, _) if causes(status).iter().any(|cause| cause.field == "metadata.uid") => {
@@ -225,6 +226,7 @@ fn namespace_is_gone(status: &Status) -> bool {
     }
 }
 
+/// Returns the details of an error: one cause for each field or rule that it is about.
 pub(super) fn causes(status: &Status) -> &[StatusCause] {
     status.details.as_ref().map(|details| details.causes.as_slice()).unwrap_or_default()
 }

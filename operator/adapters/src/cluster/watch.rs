@@ -17,8 +17,15 @@ use tokio::time::Instant;
 /// connection. If kube hears nothing for five seconds more, it resumes on a new connection.
 const WATCH_SECONDS: u32 = 45;
 
-/// A set of `(namespace, name)` pairs.
-pub type ObjectNames = HashSet<(String, String)>;
+/// Identifies an object of a known kind.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct ObjectName {
+    /// Empty for an object that is not in a namespace, such as a Node.
+    pub namespace: String,
+    pub name: String,
+}
+
+pub type ObjectNames = HashSet<ObjectName>;
 
 /// A store that a watch keeps up to date.
 pub trait Cache<K> {
@@ -67,7 +74,8 @@ where
             match event {
                 Ok(Event::Init) => listed.clear(),
                 Ok(Event::InitApply(object)) => {
-                    listed.insert((object.namespace().unwrap_or_default(), object.name_any()));
+                    let namespace = object.namespace().unwrap_or_default();
+                    listed.insert(ObjectName { namespace, name: object.name_any() });
                     cache.put(object);
                 }
                 Ok(Event::InitDone) => cache.retain(&mem::take(&mut listed)),

@@ -2,6 +2,9 @@
 //!
 //! GitHub may ban a client that keeps calling while it is rate limited. All requests with one
 //! credential therefore share a [`Budget`], and none is sent before the time that it names.
+//!
+//! GitHub has two kinds of limit. The *primary* one is a quota of requests per hour, which each
+//! response reports. The *secondary* ones guard against bursts, and show only when they are hit.
 
 use std::time::Duration;
 
@@ -13,7 +16,7 @@ use crate::{
     retry_after,
 };
 
-/// The delay after a secondary rate limit that names none. It doubles up to the ceiling.
+/// The delay after a secondary rate limit that names none. It doubles up to the maximum.
 const SECONDARY_DELAY: Duration = Duration::from_mins(1);
 const MAX_SECONDARY_DELAY: Duration = Duration::from_hours(1);
 /// The delay after a primary rate limit that names no reset time.
@@ -130,6 +133,7 @@ impl Budget {
         };
         let until = match requested.max(quota_reset) {
             Some(until) => until,
+            // The quota is exhausted, but the response does not say when it is reset.
             None if header_number(headers, "x-ratelimit-remaining") == Some(0) => {
                 after(now, PRIMARY_DELAY)
             }

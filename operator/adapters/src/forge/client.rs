@@ -88,6 +88,7 @@ impl ForgeClient {
             headers.insert(name, value);
         }
 
+        // octocrab's methods with a leading underscore are public. They return the raw response.
         let result = match session.authorized_client().await {
             Ok(octocrab) => octocrab._get_with_headers(path, Some(headers)).await,
             Err(error) => Err(error),
@@ -112,7 +113,7 @@ impl ForgeClient {
                 ForgeResponse::Found { page, is_modified: true }
             }
             304 => match cached {
-                Some(cached) if cached.validator.is_contradicted(&head.headers) => {
+                Some(cached) if cached.validator.is_about_other_release(&head.headers) => {
                     // The 304 is about another release, so ask again without a condition.
                     lock(&self.etags).forget(session.serial, path);
                     drop(slot);
@@ -146,8 +147,8 @@ impl ForgeClient {
     }
 
     /// Drops the cached responses whose path begins with `prefix`.
-    pub(super) fn forget_below(&self, prefix: &str) {
-        lock(&self.etags).forget_below(prefix);
+    pub(super) fn forget_with_prefix(&self, prefix: &str) {
+        lock(&self.etags).forget_with_prefix(prefix);
     }
 
     /// Sends one GET, or one POST if there is a body, without caching or retries. Every rate limit
@@ -204,7 +205,7 @@ impl ForgeClient {
         if current.replace(session.clone()).is_some() {
             tracing::info!("GitHub's credential has changed");
             lock(&self.budget).reset_for_new_token();
-            lock(&self.etags).keep_only(serial);
+            lock(&self.etags).forget_other_credentials(serial);
         }
         Ok(session)
     }

@@ -56,6 +56,7 @@ impl ForgeCredential {
     pub(crate) async fn load(&self) -> Result<LoadedCredential, ForgeError> {
         match self {
             Self::Anonymous => {
+                // This credential never changes, so any constant serves as its fingerprint.
                 Ok(LoadedCredential { secret: LoadedSecret::None, fingerprint: [0; 32] })
             }
             Self::TokenFile(path) => {

@@ -46,6 +46,7 @@ impl Forge {
         let Some(new_name) = self.read_new_name(old_name).await else {
             return new_name_unknown(old_name);
         };
+        // A withdrawal creates no deployment, so it needs no permission for the new name.
         let refusal = if request.withdraw || may_deploy(&new_name) {
             None
         } else {

@@ -60,8 +60,8 @@ impl Validator {
         }
     }
 
-    /// Whether a 304 refers to a different release than the cached one.
-    pub(crate) fn is_contradicted(&self, headers: &HeaderMap) -> bool {
+    /// Whether the headers of a 304 refer to a different release than the cached one.
+    pub(crate) fn is_about_other_release(&self, headers: &HeaderMap) -> bool {
         match (&self.last_modified, headers.get(header::LAST_MODIFIED)) {
             (Some(cached), Some(reported)) => cached.date != reported,
             _ => false,
@@ -83,9 +83,16 @@ struct CacheEntry {
     last_used: u64,
 }
 
-/// An LRU cache of responses, by the serial number of the credential and by path.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct CacheKey {
+    /// The serial number of the credential, which goes up whenever the credential changes.
+    credential: u64,
+    path: String,
+}
+
+/// A cache of responses. When it is full, it drops the entry that was used least recently.
 pub(crate) struct EtagCache {
-    entries: HashMap<(u64, String), CacheEntry>,
+    entries: HashMap<CacheKey, CacheEntry>,
     capacity: usize,
     /// Counts reads and writes, to order the entries by their last use.
     uses: u64,
@@ -103,15 +110,16 @@ impl EtagCache {
         path: &str,
     ) -> Option<CachedPage<T>> {
         self.uses += 1;
-        let entry = self.entries.get_mut(&(credential, path.to_owned()))?;
+        let entry = self.entries.get_mut(&CacheKey { credential, path: path.to_owned() })?;
         entry.last_used = self.uses;
 
         let page = Page { value: entry.value.clone().downcast().ok()?, has_next: entry.has_next };
         Some(CachedPage { page, validator: entry.validator.clone() })
     }
 
-    pub(crate) fn forget_below(&mut self, prefix: &str) {
-        self.entries.retain(|(_, path), _| !path.starts_with(prefix));
+    /// Drops the entries whose path begins with `prefix`.
+    pub(crate) fn forget_with_prefix(&mut self, prefix: &str) {
+        self.entries.retain(|key, _| !key.path.starts_with(prefix));
     }
 
     pub(crate) fn put<T: Send + Sync + 'static>(
@@ -128,7 +136,7 @@ impl EtagCache {
             has_next: page.has_next,
             last_used: self.uses,
         };
-        self.entries.insert((credential, path.to_owned()), entry);
+        self.entries.insert(CacheKey { credential, path: path.to_owned() }, entry);
 
         while self.entries.len() > self.capacity {
             let oldest = self.entries.iter().min_by_key(|(_, entry)| entry.last_used);
@@ -138,12 +146,11 @@ impl EtagCache {
     }
 
     pub(crate) fn forget(&mut self, credential: u64, path: &str) {
-        self.entries.remove(&(credential, path.to_owned()));
+        self.entries.remove(&CacheKey { credential, path: path.to_owned() });
     }
 
-    /// Drops the entries of all other credentials.
-    pub(crate) fn keep_only(&mut self, credential: u64) {
-        self.entries.retain(|(owner, _), _| *owner == credential);
+    pub(crate) fn forget_other_credentials(&mut self, credential: u64) {
+        self.entries.retain(|key, _| key.credential == credential);
     }
 }
 
@@ -170,7 +177,7 @@ mod tests {
         assert_eq!(value(&mut etags, 1, "/a"), Some(1));
         assert_eq!(value(&mut etags, 2, "/a"), None);
         etags.put(2, "/a", validator(), &page(2));
-        etags.keep_only(2);
+        etags.forget_other_credentials(2);
         assert_eq!((value(&mut etags, 1, "/a"), value(&mut etags, 2, "/a")), (None, Some(2)));
     }
 

@@ -1,4 +1,5 @@
-//! Reads a GitHub repository's releases and identity.
+//! Reads a GitHub repository's releases and identity. *Forge* is the general word for a service
+//! that hosts repositories, and GitHub is the only one that Belay supports.
 //!
 //! - [`ForgeClient`] sends one conditional request with one credential, within its [`Budget`], and
 //!   returns a [`ForgeResponse`]. It never retries.
@@ -42,7 +43,7 @@ pub use self::{
     error::ForgeError,
     poll_result::{PollResult, ReadFailure, RepoIdentity, RequestCounts},
     poller::{Poller, PollerSettings},
-    poller_state::{LastPoll, PollTotals},
+    poller_state::{LastPoll, LastRead, PollTotals},
     repository::Forge,
     response::{ForgeResponse, Page},
     schedule::{PollOutcome, PollPace, next_poll},

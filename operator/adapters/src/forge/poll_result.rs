@@ -67,8 +67,9 @@ pub struct PollResult {
     /// The list of releases, up to the page limit.
     pub list: Option<Result<Versions, ReadFailure>>,
     /// The first page of releases.
-    pub recent: Option<Result<Vec<ListedVersion>, ReadFailure>>,
-    /// The first page of releases if the latest one is a backport, and otherwise empty.
+    pub first_page: Option<Result<Vec<ListedVersion>, ReadFailure>>,
+    /// The first page of releases if the latest one is a backport, and otherwise empty. A backport
+    /// is a release that was published although a higher one existed.
     pub backport: Option<Result<Vec<ListedVersion>, ReadFailure>>,
     /// The commits of the releases that were read, by tag.
     pub commits: Option<Result<BTreeMap<String, String>, ReadFailure>>,
@@ -101,7 +102,7 @@ impl PollResult {
             identity: Err(failure.clone()),
             latest: failed_if(wants.needs_latest, failure),
             list: failed_if(wants.needs_all_pages, failure),
-            recent: failed_if(wants.needs_first_page, failure),
+            first_page: failed_if(wants.needs_first_page, failure),
             backport: failed_if(wants.needs_backport_check, failure),
             commits: failed_if(wants.needs_commits, failure),
             tags: wants.tags.iter().map(|tag| (tag.clone(), Err(failure.clone()))).collect(),
@@ -118,7 +119,7 @@ impl PollResult {
         error(Some(&self.identity))
             .or_else(|| error(self.latest.as_ref()))
             .or_else(|| error(self.list.as_ref()))
-            .or_else(|| error(self.recent.as_ref()))
+            .or_else(|| error(self.first_page.as_ref()))
             .or_else(|| error(self.backport.as_ref()))
             .or_else(|| self.tags.values().find_map(|part| part.as_ref().err()))
             .or_else(|| error(self.commits.as_ref()))
@@ -133,7 +134,7 @@ impl PollResult {
             identity,
             latest,
             list,
-            recent,
+            first_page,
             backport,
             commits,
             tags,
@@ -143,7 +144,7 @@ impl PollResult {
         *identity == other.identity
             && *latest == other.latest
             && *list == other.list
-            && *recent == other.recent
+            && *first_page == other.first_page
             && *backport == other.backport
             && *commits == other.commits
             && self.first_failure() == other.first_failure()

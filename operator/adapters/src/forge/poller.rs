@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 
 use super::{
     Forge, PollPace, PollResult, ReleaseQuery, RepoSlug, WantedReleases, next_poll,
-    poller_state::{DuePolls, LastPoll, PollTotals, PollerState},
+    poller_state::{DuePolls, LastPoll, LastRead, PollTotals, PollerState},
 };
 use crate::clock::between;
 
@@ -98,7 +98,8 @@ impl Poller {
         self.forget_abandoned(abandoned);
     }
 
-    /// Polls a repository now, if it has followers. Hints in quick succession share one later poll.
+    /// Polls a repository now, if it has followers. A *hint* is a call of the operator's webhook
+    /// that says that the repository has changed. Hints in quick succession share one later poll.
     pub fn hint(&self, repo: &RepoSlug) {
         self.forge.forget_first_page(repo);
 
@@ -122,8 +123,8 @@ impl Poller {
         self.state().repositories.get(repo)?.last_poll.clone()
     }
 
-    /// Returns when a repository was last read without an error, and whether it was private.
-    pub fn last_read(&self, repo: &RepoSlug) -> Option<(Timestamp, bool)> {
+    /// Returns the last poll of a repository that had no error, if there was one.
+    pub fn last_read(&self, repo: &RepoSlug) -> Option<LastRead> {
         self.state().repositories.get(repo)?.last_read
     }
 
@@ -249,6 +250,7 @@ fn jitter_seed(process_seed: u64, repo: &RepoSlug, poll_count: u64) -> u64 {
     /// 2^64 divided by the golden ratio. Its multiples are spread evenly over all 64 bits.
     const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
 
+    // This is the usual polynomial hash of a text. GitHub ignores the case of a name.
     let name_hash = repo.as_str().bytes().fold(process_seed, |hash, byte| {
         hash.wrapping_mul(31).wrapping_add(u64::from(byte.to_ascii_lowercase()))
     });

@@ -28,6 +28,14 @@ pub struct LastPoll {
     pub is_quota_low: bool,
 }
 
+/// The last poll of a repository that had no error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LastRead {
+    pub started_at: Timestamp,
+    /// Whether the repository was private at that time.
+    pub is_private: bool,
+}
+
 /// Counters since the start, for metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PollTotals {
@@ -160,8 +168,7 @@ pub(super) struct FollowedRepo {
     /// The number of consecutive polls that failed.
     failures: u32,
     pub(super) poll_count: u64,
-    /// When it was last read without an error, and whether it was private.
-    pub(super) last_read: Option<(Timestamp, bool)>,
+    pub(super) last_read: Option<LastRead>,
     pub(super) last_poll: Option<Arc<LastPoll>>,
 }
 
@@ -237,7 +244,8 @@ impl FollowedRepo {
         if let Ok(identity) = &result.identity
             && result.first_failure().is_none()
         {
-            self.last_read = Some((result.started_at, identity.is_private));
+            self.last_read =
+                Some(LastRead { started_at: result.started_at, is_private: identity.is_private });
         }
 
         match result.first_failure() {

@@ -87,6 +87,7 @@ impl Forge {
         let cache = self.caches().get(repo).cloned().unwrap_or_default();
         let mut reader = RepoReader::new(&client, repo, cache);
         for _ in 0..MAX_ATTEMPTS {
+            // An error means that the name now leads somewhere else, so the read starts over.
             if let Ok(result) = reader.read(wants).await {
                 self.caches().insert(repo.clone(), reader.cache);
                 return PollResult { requests: reader.requests, ..result };

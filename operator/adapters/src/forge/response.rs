@@ -58,7 +58,7 @@ impl<T> ForgeResponse<T> {
         Self::Unknown { failure, was_sent: true }
     }
 
-    /// Whether GitHub timed out, which it does after ten seconds.
+    /// Whether GitHub gave up on the request. It does so after ten seconds, with a 502 or a 504.
     pub(super) fn took_too_long(&self) -> bool {
         let Self::Unknown { failure, .. } = self else { return false };
         *failure == server_failure(502) || *failure == server_failure(504)
@@ -77,6 +77,7 @@ fn server_failure(status: u16) -> ReadFailure {
     ReadFailure::Failed { message: format!("GitHub answered {status}"), category: "upstream" }
 }
 
+/// Turns an error into [`ForgeResponse::Unknown`], for callers that treat all failures alike.
 impl<T> From<Result<Self, ForgeError>> for ForgeResponse<T> {
     fn from(result: Result<Self, ForgeError>) -> Self {
         result.unwrap_or_else(|error| Self::Unknown {

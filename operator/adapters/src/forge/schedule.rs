@@ -22,7 +22,8 @@ const MAX_BACKOFF: Duration = Duration::from_mins(10);
 /// The outcome of the last poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PollOutcome {
-    /// Everything was read.
+    /// The poll needs no back-off. Either everything was read, or GitHub rejected the credential,
+    /// in which case the client backs off by itself.
     Read,
     /// The poll failed.
     Failed {

@@ -84,6 +84,7 @@ fn build_octocrab(
         size_limit: settings.size_limit,
         signer: signer.map(Arc::new),
     };
+    // The error type of `build` is `Infallible`, so this pattern always matches.
     let Ok(octocrab) = OctocrabBuilder::new_empty()
         .with_service(transport)
         .with_layer(&BaseUriLayer::new(base.clone()))

@@ -25,6 +25,11 @@ use crate::{
     json_object::JsonObject,
 };
 
+/// GitHub advises to backdate a JWT by a minute, in case the two clocks differ.
+const JWT_BACKDATE_SECONDS: i64 = 60;
+/// GitHub's limit for a JWT is ten minutes. Belay counts them from the backdated time.
+const JWT_LIFETIME_SECONDS: i64 = 600;
+
 /// Signs requests as the App. octocrab would use the node's clock, and GitHub rejects the JWT if
 /// that is a minute fast.
 pub(crate) struct AppSigner {
@@ -34,11 +39,12 @@ pub(crate) struct AppSigner {
 }
 
 impl AppSigner {
-    /// Creates a JWT that is backdated by a minute, as GitHub advises, and expires within its
-    /// ten-minute limit.
+    /// Returns an `Authorization` header with a new JWT.
     fn sign_bearer_token(&self) -> Result<HeaderValue, BoxError> {
-        let now = self.clock.now().as_second();
-        let claims = json!({ "iss": self.app, "iat": now - 60, "exp": now + 540 });
+        let issued_at = self.clock.now().as_second() - JWT_BACKDATE_SECONDS;
+        let expires_at = issued_at + JWT_LIFETIME_SECONDS;
+        let claims = json!({ "iss": self.app, "iat": issued_at, "exp": expires_at });
+
         let jwt = jsonwebtoken::encode(&Header::new(Algorithm::RS256), &claims, &self.key)?;
         let mut value = HeaderValue::try_from(format!("Bearer {jwt}"))?;
         value.set_sensitive(true);
@@ -95,7 +101,7 @@ impl LimitedTransport {
         request.headers_mut().insert(header::USER_AGENT, HeaderValue::from_static(USER_AGENT));
 
         // octocrab signs a token request itself, with the node's clock, so that signature is
-        // replaced.
+        // replaced. A request of the App itself, and not of an installation, has none yet.
         let is_token_request =
             request.method() == Method::POST && request.uri().path().ends_with("/access_tokens");
         let needs_signature =

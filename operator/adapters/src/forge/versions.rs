@@ -50,7 +50,7 @@ impl PollResult {
             versions.truncated = list.truncated;
         }
         if wants.needs_first_page {
-            versions.items.extend_from_slice(require(self.recent.as_ref())?);
+            versions.items.extend_from_slice(require(self.first_page.as_ref())?);
         }
         if wants.needs_backport_check {
             versions.items.extend_from_slice(require(self.backport.as_ref())?);
@@ -66,10 +66,11 @@ impl PollResult {
             }
         }
 
-        // A leftover draft can have the tag of a published release. Keep the published one.
+        // The parts overlap, so keep only the first release of each tag. A leftover draft can have
+        // the tag of a published release, so drafts are moved to the end before that.
         versions.items.sort_by_key(|release| release.draft);
-        let mut tags = HashSet::new();
-        versions.items.retain(|release| tags.insert(release.tag.clone()));
+        let mut seen_tags = HashSet::new();
+        versions.items.retain(|release| seen_tags.insert(release.tag.clone()));
         Ok(versions)
     }
 }

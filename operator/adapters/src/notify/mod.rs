@@ -29,6 +29,10 @@ use crate::{
 
 /// How many times a message is sent before it is dropped.
 const MAX_ATTEMPTS: u32 = 5;
+/// Each retry waits this many times as long as the one before.
+const BACKOFF_FACTOR: u32 = 4;
+/// How many bytes of a message's hash make up its id.
+const ID_BYTES: usize = 16;
 
 #[derive(Debug, Clone)]
 pub struct NotifierSettings {
@@ -155,6 +159,7 @@ impl Notifier {
         Ok(Self { outboxes, github: settings.github.clone(), _tasks: tasks })
     }
 
+    /// Returns where the links to release notes lead.
     pub fn github(&self) -> &GithubSite {
         &self.github
     }
@@ -234,9 +239,10 @@ impl Outbox {
     async fn deliver(&self, events: &[Event]) -> Delivery {
         let webhook = &self.webhook.name;
         let body = self.format_body(self.subscription.format, events);
-        // Retries keep the id. Two messages differ at least in the times of their events.
+        // The id lets a receiver recognise a retry. It is a hash of the full format, in which two
+        // messages differ at least in the times of their events.
         let digest = Sha256::digest(self.format_body(Format::Full, events));
-        let id = format!("msg_{}", HEXLOWER.encode(&digest[..16]));
+        let id = format!("msg_{}", HEXLOWER.encode(&digest[..ID_BYTES]));
 
         let mut attempt = 1;
         let mut backoff = self.timing.first_retry_delay;
@@ -266,7 +272,7 @@ impl Outbox {
             tracing::warn!(webhook, error, attempt, "notification failed; it will be retried");
             wait(backoff.max(failure.retry_after)).await;
             attempt += 1;
-            backoff *= 4;
+            backoff *= BACKOFF_FACTOR;
         }
     }
 }

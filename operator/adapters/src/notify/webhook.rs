@@ -25,6 +25,12 @@ pub(super) struct Webhook {
     http: reqwest::Client,
 }
 
+/// The content of a webhook's Secret.
+pub(super) struct WebhookSecret {
+    url: Url,
+    keys: SigningKeys,
+}
+
 /// Why a message was not delivered.
 pub(super) struct PostFailure {
     pub(super) cause: String,
@@ -85,13 +91,13 @@ impl Webhook {
 
     /// Reads the webhook's address and keys. This happens before each attempt, so a Secret can be
     /// corrected or replaced without a restart.
-    pub(super) async fn read_secret(&self) -> Result<(Url, SigningKeys), SecretError> {
+    pub(super) async fn read_secret(&self) -> Result<WebhookSecret, SecretError> {
         let url: Url = self.read_file("url").await?.parse().map_err(SecretError::InvalidUrl)?;
         self.hosts.check(&url).map_err(|refusal| refused_url(&refusal))?;
 
         let keys =
             SigningKeys::parse(&self.read_file("key").await?).ok_or(SecretError::InvalidKey)?;
-        Ok((url, keys))
+        Ok(WebhookSecret { url, keys })
     }
 
     async fn read_file(&self, file: &str) -> Result<String, SecretError> {
@@ -101,8 +107,9 @@ impl Webhook {
     }
 
     pub(super) async fn post(&self, id: &str, body: &str) -> Result<(), PostFailure> {
-        let (url, keys) =
+        let WebhookSecret { url, keys } =
             self.read_secret().await.map_err(|error| PostFailure::temporary(error.to_string()))?;
+
         let timestamp = Timestamp::now().as_second();
         let request = self
             .http
@@ -133,6 +140,7 @@ fn refused_url(refusal: &HostRefusal) -> SecretError {
     })
 }
 
+/// Describes a request that got no response. The word `HOST` takes the place of the host's name.
 fn describe_without_host(error: reqwest::Error, url: &Url) -> String {
     if let Some(refusal) = HostRefusal::find_in(&error) {
         return refused_url(refusal).to_string();

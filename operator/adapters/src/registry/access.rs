@@ -13,12 +13,13 @@ pub struct Access {
     pub(crate) auth: RegistryAuth,
     /// The only scheme, host and port that `auth` is sent to.
     pub(crate) issued_for: Box<Url>,
-    /// The fingerprint of the credential whose rate limit applies.
+    /// The fingerprint of the credential whose rate limit applies, or `None` without a credential.
     pub(crate) credential_id: Option<[u8; 32]>,
 }
 
 impl Access {
     /// Returns the access for a first request, whose challenge then says how to authenticate.
+    /// `credential` is not sent. It only selects the rate limit that the request waits for.
     pub(super) fn anonymous(base: &Url, credential: Option<&PullCredential>) -> Self {
         let credential_id = credential.map(PullCredential::fingerprint);
         Self { auth: RegistryAuth::Anonymous, issued_for: base.clone().into(), credential_id }

@@ -71,8 +71,9 @@ impl Registry {
         self.with_timeout(image.host(), read).await
     }
 
-    /// Adds the details of a manifest, of its representative and of its configuration to
-    /// `collected`, in that order. After an error, `collected` has those that were read so far.
+    /// Fills `collected` from up to three places, of which the first wins: an index, the manifest
+    /// of an image, and that image's configuration. For an index, the image is the member that
+    /// stands for it. After an error, `collected` has what was read so far.
     async fn collect_details(
         &self,
         image: &Image,

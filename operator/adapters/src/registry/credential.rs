@@ -48,6 +48,7 @@ impl PullCredential {
     /// A hash that identifies the credential without containing it.
     pub(crate) fn fingerprint(&self) -> [u8; 32] {
         let mut hash = Sha256::new();
+        // Without the length, `ab` with the password `c` would equal `a` with the password `bc`.
         hash.update(self.username().len().to_le_bytes());
         hash.update(self.username());
         hash.update(self.password());

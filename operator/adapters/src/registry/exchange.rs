@@ -83,10 +83,11 @@ impl Throttling {
     }
 
     /// Decides which requests must wait after one of the scope `refused` was throttled.
-    fn delayed_scope(&self, refused: DelayScope) -> DelayScope {
+    fn scope_to_delay(&self, refused: DelayScope) -> DelayScope {
         match refused {
             // Lists often have a lower limit of their own, unless the host names a delay.
             DelayScope::Lists if self.requested_wait.is_none() => DelayScope::Lists,
+            // A 429 means that the pulls are used up, whereas a 503 is about the whole host.
             DelayScope::Pulls if self.status == StatusCode::TOO_MANY_REQUESTS => DelayScope::Pulls,
             _ => DelayScope::All,
         }
@@ -156,11 +157,13 @@ impl Registry {
 
             if request.is_list() || pace.is_some() {
                 let pace = self.throttles().start_pace(&bucket);
+                // The retries of one request widen the gap between requests only once.
                 let is_first_refusal = waited.is_zero();
                 if is_first_refusal {
                     pace.slow_down();
                 }
 
+                // Unless the host names a delay, each one is twice as long as the one before.
                 let delay = throttling.requested_wait.unwrap_or(waited + FIRST_GAP);
                 waited += delay;
                 if waited <= MAX_RETRY_WAIT {
@@ -170,7 +173,7 @@ impl Registry {
             }
 
             let until = after(now, throttling.requested_wait.unwrap_or(DEFAULT_RETRY_AFTER));
-            self.throttles().record_delay(bucket, throttling.delayed_scope(scope), until, now);
+            self.throttles().record_delay(bucket, throttling.scope_to_delay(scope), until, now);
             return Err(RegistryError::Throttled {
                 host,
                 kind,

@@ -175,11 +175,11 @@ impl Registry {
         access: &Access,
     ) -> Result<Reply, RegistryError> {
         let reply =
-            self.request_manifest(Method::HEAD, base, image, image.version(), access).await?;
+            self.request_manifest(Method::HEAD, base, image, image.tag_or_digest(), access).await?;
         if reply.status != StatusCode::METHOD_NOT_ALLOWED {
             return Ok(reply);
         }
-        self.request_manifest(Method::GET, base, image, image.version(), access).await
+        self.request_manifest(Method::GET, base, image, image.tag_or_digest(), access).await
     }
 
     /// Computes the digest from the manifest, for a registry that does not send it.
@@ -190,7 +190,7 @@ impl Registry {
         access: &Access,
     ) -> Result<String, RegistryError> {
         let reply =
-            self.request_manifest(Method::GET, base, image, image.version(), access).await?;
+            self.request_manifest(Method::GET, base, image, image.tag_or_digest(), access).await?;
         let reply = reply.require_ok()?;
         // A server that returns 200 for every path, with a web page or no body, is not a registry.
         if serde_json::from_slice::<OciManifest>(&reply.body).is_err() {
@@ -199,16 +199,16 @@ impl Registry {
         Ok(sha256(&reply.body))
     }
 
-    /// Requests the manifest of `version`, which is a tag or a digest.
+    /// Requests the manifest that a tag or a digest names.
     pub(super) async fn request_manifest(
         &self,
         method: Method,
         base: &Url,
         image: &Image,
-        version: &str,
+        tag_or_digest: &str,
         access: &Access,
     ) -> Result<Reply, RegistryError> {
-        let url = image.url(base, "manifests", version);
+        let url = image.url(base, "manifests", tag_or_digest);
         self.request(RegistryRequest { kind: RequestKind::Manifest, method, url, access }).await
     }
 }
@@ -222,6 +222,7 @@ fn digest_in_headers(headers: &HeaderMap) -> Option<String> {
     if is_valid { Some(text.to_owned()) } else { None }
 }
 
+/// Computes a digest in the form `sha256:HEX`.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
     format!("sha256:{}", HEXLOWER.encode(&Sha256::digest(bytes)))
 }

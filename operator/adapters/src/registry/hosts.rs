@@ -15,6 +15,21 @@ use crate::credential_file;
 /// How much of an invalid text an error quotes.
 const MAX_QUOTED: usize = 100;
 
+/// The host and the port that a URL leads to.
+#[derive(PartialEq, Eq)]
+struct Endpoint {
+    /// In lower case, and without a trailing dot.
+    host: String,
+    port: u16,
+}
+
+impl Endpoint {
+    fn from_url(url: &Url) -> Option<Self> {
+        let host = url.host_str().filter(|host| !host.is_empty())?;
+        Some(Self { host: canonical(host), port: url.port_or_known_default()? })
+    }
+}
+
 /// A host that the operator's configuration allows, as `HOST[:PORT]`. The default port is 443. The
 /// prefix `http://` allows plain HTTP and makes the default port 80.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,7 +51,7 @@ impl AllowedHost {
 
         // Requests go through the same URL parser, so every spelling of a host is normalized alike.
         let url: Url = format!("{scheme}{authority}").parse().ok()?;
-        let (host, port) = host_and_port(&url)?;
+        let Endpoint { host, port } = Endpoint::from_url(&url)?;
         Some(Self { host, port, allows_http })
     }
 
@@ -46,6 +61,7 @@ impl AllowedHost {
 
     /// Whether a closed policy that lists this host allows a request to `host` and `port`.
     fn covers(&self, host: &str, port: u16, kind: RequestKind) -> bool {
+        // Images name Docker Hub `docker.io`, but its API is on these two hosts.
         let is_docker_hub =
             self.host == "docker.io" && ["index.docker.io", "registry-1.docker.io"].contains(&host);
         let is_same_endpoint = (self.host == host || is_docker_hub) && self.port == port;
@@ -150,7 +166,7 @@ impl HostPolicy {
         self.webhook_files
             .iter()
             .filter_map(|file| credential_file::read_blocking(file).ok()?.parse::<Url>().ok())
-            .any(|webhook| host_and_port(&webhook) == host_and_port(url))
+            .any(|webhook| Endpoint::from_url(&webhook) == Endpoint::from_url(url))
     }
 
     /// Like [`HostPolicy::check`], for a request to a registry. It also enforces the list of a
@@ -162,7 +178,7 @@ impl HostPolicy {
         kind: RequestKind,
     ) -> Result<(), HostRefusal> {
         self.check(url)?;
-        let (host, port) = host_and_port(url).ok_or(HostRefusal::InvalidUrl)?;
+        let Endpoint { host, port } = Endpoint::from_url(url).ok_or(HostRefusal::InvalidUrl)?;
         if self.is_for_webhook(url) {
             return Err(HostRefusal::Notifications { host });
         }
@@ -179,7 +195,7 @@ impl HostPolicy {
         if !url.username().is_empty() || url.password().is_some() {
             return Err(HostRefusal::InvalidUrl);
         }
-        let (host, port) = host_and_port(url).ok_or(HostRefusal::InvalidUrl)?;
+        let Endpoint { host, port } = Endpoint::from_url(url).ok_or(HostRefusal::InvalidUrl)?;
 
         let listed = self.allowed.iter().find(|allowed| allowed.is_endpoint(&host, port));
         match url.scheme() {
@@ -220,7 +236,10 @@ impl HostPolicy {
     /// Returns the URL scheme to use for the registry `HOST[:PORT]`.
     pub(crate) fn scheme(&self, registry: &str) -> &'static str {
         let url = format!("http://{registry}").parse::<Url>().ok();
-        let Some((host, port)) = url.as_ref().and_then(host_and_port) else { return "https" };
+        let Some(Endpoint { host, port }) = url.as_ref().and_then(Endpoint::from_url) else {
+            return "https";
+        };
+
         let allows_http = self
             .allowed
             .iter()
@@ -234,29 +253,23 @@ impl HostPolicy {
 }
 
 fn contains_endpoint(hosts: &[AllowedHost], url: &Url) -> bool {
-    let Some((host, port)) = host_and_port(url) else { return false };
+    let Some(Endpoint { host, port }) = Endpoint::from_url(url) else { return false };
     hosts.iter().any(|allowed| allowed.is_endpoint(&host, port))
-}
-
-/// Returns the URL's canonical host and its port.
-fn host_and_port(url: &Url) -> Option<(String, u16)> {
-    let host = url.host_str().filter(|host| !host.is_empty())?;
-    Some((canonical(host), url.port_or_known_default()?))
 }
 
 /// Formats `HOST[:PORT]`, for messages and as the key of a rate limit.
 pub(super) fn host_name(url: &Url) -> String {
-    match host_and_port(url) {
-        Some((host, port)) if url.port().is_some() => format!("{host}:{port}"),
-        Some((host, _)) => host,
+    match Endpoint::from_url(url) {
+        Some(Endpoint { host, port }) if url.port().is_some() => format!("{host}:{port}"),
+        Some(Endpoint { host, .. }) => host,
         None => String::new(),
     }
 }
 
 /// Whether the hosts of two URLs are equal or share a registrable domain.
 pub(super) fn have_same_owner(left: &Url, right: &Url) -> bool {
-    match (host_and_port(left), host_and_port(right)) {
-        (Some((left, _)), Some((right, _))) => hosts_have_same_owner(&left, &right),
+    match (Endpoint::from_url(left), Endpoint::from_url(right)) {
+        (Some(left), Some(right)) => hosts_have_same_owner(&left.host, &right.host),
         _ => false,
     }
 }

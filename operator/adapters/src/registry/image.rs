@@ -15,7 +15,7 @@ const MAX_QUOTED: usize = 100;
 pub struct Image {
     registry: String,
     repository: String,
-    version: String,
+    tag_or_digest: String,
     digest: Option<String>,
     /// The registry that `registry` is a mirror of.
     upstream: Option<String>,
@@ -52,7 +52,7 @@ impl Image {
         Ok(Self {
             registry: registry.to_owned(),
             repository: repository.to_owned(),
-            version: image.digest().or(image.tag()).unwrap_or("latest").to_owned(),
+            tag_or_digest: image.digest().or(image.tag()).unwrap_or("latest").to_owned(),
             digest: image.digest().map(str::to_owned),
             upstream: None,
         })
@@ -72,11 +72,11 @@ impl Image {
     /// Returns the image with another tag in the same repository. The tag must be valid.
     #[must_use]
     pub fn with_tag(&self, tag: &str) -> Self {
-        Self { version: tag.to_owned(), digest: None, ..self.clone() }
+        Self { tag_or_digest: tag.to_owned(), digest: None, ..self.clone() }
     }
 
-    /// Returns the URL of one of the repository's `manifests` or `blobs`. Like containerd, it
-    /// passes the upstream registry to a mirror in `ns`.
+    /// Returns the URL `/v2/REPOSITORY/KIND/NAME`, where `kind` is `manifests`, `blobs` or `tags`.
+    /// Like containerd, it passes the upstream registry to a mirror in the parameter `ns`.
     pub(crate) fn url(&self, base: &Url, kind: &str, name: &str) -> Url {
         let mut url = base.clone();
         url.set_path(&format!("/v2/{}/{kind}/{name}", self.repository));
@@ -102,8 +102,8 @@ impl Image {
     }
 
     /// The digest if the reference has one, otherwise the tag.
-    pub(crate) fn version(&self) -> &str {
-        &self.version
+    pub(crate) fn tag_or_digest(&self) -> &str {
+        &self.tag_or_digest
     }
 
     /// The `HOST[:PORT]` that requests go to.
@@ -156,7 +156,7 @@ mod tests {
         #[case] version: &str,
     ) {
         let image = Image::parse(text).unwrap();
-        let parts = (image.registry(), image.host(), image.repository(), image.version());
+        let parts = (image.registry(), image.host(), image.repository(), image.tag_or_digest());
         assert_eq!(parts, (registry, host, repository, version));
         assert_eq!(image.digest(), None);
     }
@@ -165,7 +165,10 @@ mod tests {
     fn a_digest_wins_over_a_tag() {
         let digest = format!("sha256:{}", "a".repeat(64));
         let image = Image::parse(&format!("ghcr.io/acme/web:v1@{digest}")).unwrap();
-        assert_eq!((image.version(), image.digest()), (digest.as_str(), Some(digest.as_str())));
+        assert_eq!(
+            (image.tag_or_digest(), image.digest()),
+            (digest.as_str(), Some(digest.as_str()))
+        );
         assert_eq!(image.on_mirror("mirror.example:5000").host(), "mirror.example:5000");
     }
 

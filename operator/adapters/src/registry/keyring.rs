@@ -6,7 +6,7 @@
 
 use k8s_openapi::api::core::v1::{PodSpec, ServiceAccount};
 
-use super::{Image, PullCredential, PullSecret};
+use super::{Image, PullCredential, PullSecret, pull_secret::SecretEntry};
 
 /// The credentials of all pull secrets of a pod.
 #[derive(Debug, Default)]
@@ -27,9 +27,10 @@ impl Keyring {
     /// [`Keyring::secret_names`].
     pub fn new(secrets: impl IntoIterator<Item = PullSecret>) -> Self {
         let mut entries: Vec<KeyringEntry> = Vec::new();
-        for (text, credential) in secrets.into_iter().flat_map(|secret| secret.entries) {
+        for secret_entry in secrets.into_iter().flat_map(|secret| secret.entries) {
+            let SecretEntry { key, credential } = secret_entry;
             // Like the kubelet, ignore invalid keys.
-            let Some(key) = RegistryKey::parse(&text) else { continue };
+            let Some(key) = RegistryKey::parse(&key) else { continue };
             match entries.iter_mut().find(|entry| entry.key == key) {
                 Some(entry) => entry.credentials.push(credential),
                 None => entries.push(KeyringEntry { key, credentials: vec![credential] }),
@@ -182,7 +183,8 @@ mod tests {
                     .iter()
                     .map(|(key, user)| {
                         let secret = format!("s{number}");
-                        ((*key).to_owned(), PullCredential::new(secret, *user, "password"))
+                        let credential = PullCredential::new(secret, *user, "password");
+                        SecretEntry { key: (*key).to_owned(), credential }
                     })
                     .collect(),
             }

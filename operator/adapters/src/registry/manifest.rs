@@ -14,11 +14,11 @@ use crate::json_object::JsonObject;
 const MAX_PLATFORMS: usize = 64;
 /// A longer label is not kept, for the same reason.
 const MAX_LABEL: usize = 128;
-/// The media types of the configurations of runnable images. Old versions of Docker wrote the
-/// third.
+/// The media types of the configurations of runnable images.
 const RUNNABLE_CONFIG_TYPES: [&str; 4] = [
     "application/vnd.oci.image.config.v1+json",
     "application/vnd.docker.container.image.v1+json",
+    // Old versions of Docker wrote this one.
     "application/octet-stream",
     "application/vnd.wasm.config.v0+json",
 ];
@@ -182,7 +182,8 @@ fn members_of(images: &[&ImageIndexEntry]) -> Vec<IndexMember> {
         .collect()
 }
 
-/// Whether an entry of an index holds build metadata, such as provenance, and not an image.
+/// Whether an entry of an index holds build metadata, such as provenance, and not an image. Docker
+/// gives such an entry the platform `unknown/unknown`, and an annotation with its type.
 fn is_attestation(entry: &ImageIndexEntry) -> bool {
     let platform = entry.platform.as_ref();
     let annotations = entry.annotations.as_ref();

@@ -5,8 +5,8 @@
 //! - [`HostPolicy`] decides which hosts may be contacted. A name is resolved once, and the
 //!   connection goes to the addresses that were checked.
 //! - [`Registry`] sends a HEAD for one image with one credential, and fetches a token if the
-//!   registry asks for one. It does not store pods' credentials, so one tenant's token or response
-//!   cannot reach another.
+//!   registry asks for one. A token is reused only with the credential that it was fetched with, so
+//!   no tenant gets another's.
 //!
 //! `oci-client` parses manifests. Its client is not used, because it resolves names and follows
 //! redirects without checks, and reads responses without a size limit.

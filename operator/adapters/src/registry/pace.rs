@@ -44,6 +44,13 @@ struct PaceState {
     paused_until: Instant,
 }
 
+/// When a request may be sent next.
+struct Turn {
+    time: Instant,
+    /// If the turn is not reserved, the request must ask again at that time.
+    is_reserved: bool,
+}
+
 impl HostPace {
     pub(super) fn new() -> Self {
         let now = Instant::now();
@@ -62,36 +69,40 @@ impl HostPace {
         let is_list = priority == Priority::List;
         let _place_in_queue = if is_list { Some(self.list_queue.lock().await) } else { None };
         loop {
-            let (turn, is_reserved) = {
-                let mut state = self.state();
-                let now = Instant::now();
-                let turn = state.next_turn.max(state.paused_until).max(now);
-                let is_reserved = !is_list || turn == now;
-                if is_reserved {
-                    state.next_turn = turn + state.gap;
-                }
-                (turn, is_reserved)
-            };
+            let turn = self.next_turn(priority);
 
             #[expect(
                 clippy::disallowed_methods,
                 reason = "the pace of requests to a registry that throttles"
             )]
-            sleep_until(turn).await;
+            sleep_until(turn.time).await;
             // A refusal in the meantime may have paused the host beyond this turn.
-            if is_reserved && self.state().paused_until <= turn {
+            if turn.is_reserved && self.state().paused_until <= turn.time {
                 return;
             }
         }
     }
 
-    /// Narrows the gap after a response.
+    /// Returns the first free turn, and reserves it if the priority permits that.
+    fn next_turn(&self, priority: Priority) -> Turn {
+        let mut state = self.state();
+        let now = Instant::now();
+        let time = state.next_turn.max(state.paused_until).max(now);
+
+        let is_reserved = priority == Priority::ImageCheck || time == now;
+        if is_reserved {
+            state.next_turn = time + state.gap;
+        }
+        Turn { time, is_reserved }
+    }
+
+    /// Narrows the gap by a hundredth after a response.
     pub(super) fn speed_up(&self) {
         let mut state = self.state();
         state.gap = state.gap * 99 / 100;
     }
 
-    /// Widens the gap after a refusal.
+    /// Widens the gap by a quarter after a refusal.
     pub(super) fn slow_down(&self) {
         let mut state = self.state();
         state.gap = (state.gap * 5 / 4).clamp(FIRST_GAP, MAX_GAP);

@@ -87,6 +87,7 @@ impl Paging {
         paging
     }
 
+    /// Whether only the first page has been requested so far.
     pub(super) fn is_at_start(&self) -> bool {
         self.requested.len() == 1
     }
@@ -125,6 +126,7 @@ impl Paging {
     /// a part of the path, and Nexus adds one or loses the port.
     fn follow_link(&self, reply: &Reply, link: &str) -> Result<Url, ResponseProblem> {
         let target = reply.url.join(link).map_err(|_| ResponseProblem::MalformedLink)?;
+        // A link without a query names the page by its path, so it is used whole.
         if target.query().is_none() {
             if target.origin() != reply.url.origin() {
                 return Err(ResponseProblem::LinkToOtherHost);
@@ -156,10 +158,14 @@ impl Paging {
         }
 
         if reason == PageReason::Unpaged {
+            // The whole list has at least as many tags as the full page before. With fewer, the
+            // registry has cut it at a page size of its own.
             let is_whole = count >= self.size;
             return if is_whole { Ok(None) } else { Err(ResponseProblem::NoSecondPage) };
         }
 
+        // A shorter page is the last one. A longer one shows that the registry ignores the size,
+        // and has sent all tags.
         if count != self.size {
             return Ok(None);
         }

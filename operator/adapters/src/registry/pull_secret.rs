@@ -27,9 +27,16 @@ struct Login {
     password: String,
 }
 
-/// The registry keys of a pull secret, as written and in order, with their credentials.
+/// The entries of a pull secret, in order.
 pub struct PullSecret {
-    pub(crate) entries: Vec<(String, PullCredential)>,
+    pub(super) entries: Vec<SecretEntry>,
+}
+
+/// The credential that a pull secret has for one registry.
+pub(super) struct SecretEntry {
+    /// The registry as the Secret spells it, such as `https://index.docker.io/v1/`.
+    pub(super) key: String,
+    pub(super) credential: PullCredential,
 }
 
 /// A malformed pull secret. A kubelet fails the pull on it too, even if another secret would work.
@@ -95,7 +102,8 @@ impl PullSecret {
             let Login { username, password } = parse_entry(entry).map_err(unreadable)?;
             // The entry of a credential helper has neither.
             if !username.is_empty() || !password.is_empty() {
-                entries.push((key, PullCredential::new(name, username, password)));
+                let credential = PullCredential::new(name, username, password);
+                entries.push(SecretEntry { key, credential });
             }
         }
         Ok(Self { entries })
@@ -184,7 +192,7 @@ mod tests {
 
     fn entries_of(secret: &Secret) -> Result<Vec<(String, String, String)>, UnreadableSecret> {
         let secret = PullSecret::from_secret(secret)?;
-        let entries = secret.entries.iter().map(|(key, credential)| {
+        let entries = secret.entries.iter().map(|SecretEntry { key, credential }| {
             (key.clone(), credential.username().to_owned(), credential.password().to_owned())
         });
         Ok(entries.collect())
@@ -251,7 +259,7 @@ mod tests {
     fn debug_output_contains_no_credential() {
         let text = r#"{"auths":{"ghcr.io":{"username":"robot","password":"hunter2"}}}"#;
         let secret = PullSecret::from_secret(&json(text)).unwrap();
-        let text = format!("{secret:?} {:?}", secret.entries[0].1);
+        let text = format!("{secret:?} {:?}", secret.entries[0].credential);
         assert!(!text.contains("hunter2") && !text.contains("robot"), "{text}");
         assert!(text.contains("pull"), "{text}");
     }

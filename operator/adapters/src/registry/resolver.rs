@@ -27,6 +27,7 @@ impl DnsLookup {
     /// The system's resolver.
     pub fn system() -> Self {
         Self::from_fn(|name| async move {
+            // The call needs a port, but only the addresses are used.
             let resolved = tokio::net::lookup_host((name, 0)).await?;
             Ok(resolved.map(|address| address.ip()).collect())
         })
@@ -84,6 +85,7 @@ impl Resolve for CheckedResolver {
                 if !is_proxy {
                     hosts.check_address(name.as_str(), address)?;
                 }
+                // reqwest replaces the port 0 with that of the URL.
                 addresses.push(SocketAddr::new(address, 0));
             }
             Ok(Box::new(addresses.into_iter()) as Addrs)

@@ -88,7 +88,7 @@ async fn recent_releases_and_commits_cost_little_at_rest_although_assets_are_dow
     let newest = async || {
         polled.github.advance(Duration::from_mins(1));
         let reading = polled.forge.read(&slug(REPO), &wants).await;
-        let newest = reading.recent.unwrap().unwrap().remove(0).tag;
+        let newest = reading.first_page.unwrap().unwrap().remove(0).tag;
         assert_eq!(reading.commits.unwrap().unwrap()[newest.as_str()].len(), 40);
         newest
     };

@@ -5,7 +5,7 @@ use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
 use belay_adapters::{
     Clock,
-    egress::Proxy,
+    egress::{Proxy, ProxyLogin},
     registry::{
         Cloud, CloudIdentity, DnsLookup, HostPolicy, Image, ImagePresence, PullCredential,
         Registry, RegistrySettings, WorkloadCredentials,
@@ -223,7 +223,7 @@ async fn a_named_registry_is_asked_through_the_proxy(
         settings.proxy = Some(Proxy::new(
             &proxy.url.parse().unwrap(),
             &[direct.to_owned()],
-            login.split_once(':'),
+            ProxyLogin::parse(login),
         ));
         settings.hosts = settings.hosts.clone().closed(Vec::new());
     })

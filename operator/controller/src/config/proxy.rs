@@ -1,6 +1,9 @@
 //! The egress proxy.
 
-use belay_adapters::{credential_file, egress::Proxy};
+use belay_adapters::{
+    credential_file,
+    egress::{Proxy, ProxyLogin},
+};
 
 use super::ConfigError;
 use crate::cli::Run;
@@ -18,6 +21,6 @@ pub(super) fn build_proxy(run: &Run) -> Result<Option<Proxy>, ConfigError> {
         return Ok(Some(Proxy::new(&url, &run.no_proxy, None)));
     };
     let text = credential_file::read_blocking(file).map_err(ConfigError::UnreadableProxyLogin)?;
-    let login = text.split_once(':').ok_or(ConfigError::MalformedProxyLogin)?;
+    let login = ProxyLogin::parse(&text).ok_or(ConfigError::MalformedProxyLogin)?;
     Ok(Some(Proxy::new(&url, &run.no_proxy, Some(login))))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_adapters::forge::LastPoll;
+use belay_adapters::forge::{LastPoll, LastRead};
 use belay_engine::{
     Timestamp,
     observed::{Fact, SourceAnswer},
@@ -102,10 +102,11 @@ impl Operator {
             // Hide the time from a namespace that may not follow the repository, because it would
             // reveal that a private repository exists.
             SourceRequest::Releases { query, namespace } => {
-                let (read, is_private) = self.github_poller.last_read(&query.repo)?;
+                let LastRead { started_at, is_private } =
+                    self.github_poller.last_read(&query.repo)?;
                 let last_poll = self.github_poller.last_poll(&query.repo)?;
                 let access = self.repo_access(namespace, query, &last_poll);
-                if is_private && !access.may_be_private { None } else { Some(read) }
+                if is_private && !access.may_be_private { None } else { Some(started_at) }
             }
             SourceRequest::Tags(request) => self.tag_poller.last_read(request),
         }

@@ -59,7 +59,9 @@ impl LeaseSettings {
 #[derive(Debug)]
 pub struct Election {
     leadership: Leadership,
+    /// Dropping this sender tells the task to release the Lease and to end.
     stop: oneshot::Sender<()>,
+    /// The only task. Unlike a `JoinHandle`, a `JoinSet` aborts it when it is dropped.
     task: JoinSet<Result<(), RequestError>>,
 }
 
@@ -165,6 +167,7 @@ impl Candidate {
             }
             // The Lease was deleted. Its holder may not know yet, so its term still counts.
             _ if resource_version.is_none() => {}
+            // The Lease is free, or this process holds it.
             _ => self.other_holder = None,
         }
         if self.other_holder.as_ref().is_some_and(|other| now < other.term_ends) {

@@ -76,7 +76,8 @@ impl LeaseObserver {
         Self { sender, observations: Arc::default(), min_duration: Duration::ZERO }
     }
 
-    /// Sets a minimum for the duration of every Lease.
+    /// Makes a Lease expire only after it has been unchanged for at least `min_duration`, even if
+    /// its own duration is shorter.
     #[must_use]
     pub fn with_min_duration(self, min_duration: Duration) -> Self {
         Self { min_duration, ..self }

@@ -42,8 +42,16 @@ pub(super) struct CachedPod {
     facts: PodFacts,
 }
 
-/// The objects by name, or a message for users that says why they are unknown.
-type ObjectsByName<T> = Result<BTreeMap<String, T>, String>;
+/// Why the objects of a kind are unknown. Users see the message.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum ObjectsUnknown {
+    #[error("{plural} have not been listed yet")]
+    NotListed { plural: &'static str },
+    #[error("list {plural}: {cause}")]
+    ListFailed { plural: &'static str, cause: String },
+}
+
+type ObjectsByName<T> = Result<BTreeMap<String, T>, ObjectsUnknown>;
 
 /// The cached objects of one kind.
 #[derive(Debug)]
@@ -72,9 +80,9 @@ enum Origin<'v> {
 }
 
 impl<T> CachedKind<T> {
-    fn unlisted(read_at: Timestamp, kind: &str) -> Self {
+    fn unlisted(read_at: Timestamp, plural: &'static str) -> Self {
         Self {
-            objects: Err(format!("{kind} have not been listed yet")),
+            objects: Err(ObjectsUnknown::NotListed { plural }),
             read_at,
             list_count: 0,
             version: None,
@@ -99,8 +107,11 @@ impl<T> CachedKind<T> {
             Origin::Refresh { version, .. } | Origin::Event(version) => version,
         };
 
-        let version = version.and_then(|text| text.parse().ok());
-        if version.is_some() && version < self.version {
+        let version: Option<u128> = version.and_then(|text| text.parse().ok());
+        if let Some(new) = version
+            && let Some(cached) = self.version
+            && new < cached
+        {
             return false;
         }
         self.version = version;
@@ -219,11 +230,14 @@ impl PodCache {
         }
 
         self.update::<K>(origin, |cached| {
-            for (name, earlier) in cached.iter().flatten() {
-                if let Some(new) = listed.get_mut(name) {
-                    K::carry_over(new, earlier);
+            if let Ok(earlier_objects) = cached.as_ref() {
+                for (name, earlier) in earlier_objects {
+                    if let Some(new) = listed.get_mut(name) {
+                        K::carry_over(new, earlier);
+                    }
                 }
             }
+
             let differs = cached.as_ref() != Ok(&listed);
             *cached = Ok(listed);
             differs
@@ -260,10 +274,11 @@ impl PodCache {
     }
 
     /// Marks the objects of a kind as unknown after a failed list.
-    pub(super) fn mark_unknown<K: Watched>(&self, message: String) {
+    pub(super) fn mark_unknown<K: Watched>(&self, cause: String) {
+        let error = ObjectsUnknown::ListFailed { plural: K::PLURAL, cause };
         self.update::<K>(Origin::List, |cached| {
-            let differs = cached.as_ref().err() != Some(&message);
-            *cached = Err(message);
+            let differs = cached.as_ref().err() != Some(&error);
+            *cached = Err(error);
             differs
         });
     }
@@ -295,22 +310,27 @@ impl PodCache {
         K::cached_kind(&mut self.lock()).limitation = limitation;
     }
 
+    /// Whether the first list of pods or of ReplicaSets is still in flight.
     pub(super) fn is_pending(&self) -> bool {
         let contents = self.lock();
         contents.pods.list_count == 0 || contents.replica_sets.list_count == 0
     }
 
+    /// Returns why the pods or the ReplicaSets are polled instead of watched, if they are.
     pub(super) fn limitation(&self) -> Option<String> {
         let contents = self.lock();
         contents.pods.limitation.clone().or_else(|| contents.replica_sets.limitation.clone())
     }
 
+    /// Returns the workload's pods, and marks those of its current template as new.
     pub(super) fn facts(&self, workload: &WorkloadFacts) -> Fact<Vec<PodFacts>> {
         let contents = self.lock();
         let read = contents.pods.read_at.min(contents.replica_sets.read_at);
         let (pods, replica_sets) = match (&contents.pods.objects, &contents.replica_sets.objects) {
             (Ok(pods), Ok(replica_sets)) => (pods, replica_sets),
-            (Err(why), _) | (_, Err(why)) => return Fact::Unknown { reason: why.clone(), read },
+            (Err(error), _) | (_, Err(error)) => {
+                return Fact::Unknown { reason: error.to_string(), read };
+            }
         };
 
         let current = replica_sets::current(replica_sets.values(), workload);

@@ -57,6 +57,7 @@ impl<K: Watched + Clone + DeserializeOwned + fmt::Debug + Send> Cache<K> for Cac
         self.cache.remove(object);
     }
 
+    /// Hands the complete list to the cache. It replaces everything, so the names are not needed.
     fn retain(&mut self, _: &ObjectNames) {
         if let Some(unfinished_list) = self.unfinished_list.take() {
             self.cache.replace_all(&unfinished_list);
@@ -67,7 +68,7 @@ impl<K: Watched + Clone + DeserializeOwned + fmt::Debug + Send> Cache<K> for Cac
         self.unfinished_list = Some(Vec::new());
         match &error {
             watcher::Error::InitialListFailed(error) => {
-                self.cache.mark_unknown::<K>(failure_message::<K>(error));
+                self.cache.mark_unknown::<K>(describe_failure(error));
             }
             watcher::Error::WatchStartFailed(kube::Error::Api(status)) if status.code == 403 => {
                 poll(&self.api, self.selector, self.cache).await;
@@ -100,19 +101,18 @@ where
         tokio::time::sleep_until(Instant::now() + POLL_INTERVAL).await;
         match api.list(&params).await {
             Ok(list) => cache.replace_all(&list.items),
-            Err(error) => cache.mark_unknown::<K>(failure_message::<K>(&error)),
+            Err(error) => cache.mark_unknown::<K>(describe_failure(&error)),
         }
     }
 
     cache.set_limitation::<K>(None);
 }
 
-fn failure_message<K: Watched>(error: &kube::Error) -> String {
-    let plural = K::PLURAL;
+fn describe_failure(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => {
-            format!("list {plural}: the API server answered {}: {}", status.code, status.message)
+            format!("the API server answered {}: {}", status.code, status.message)
         }
-        error => format!("list {plural}: {error}"),
+        error => error.to_string(),
     }
 }

@@ -148,7 +148,7 @@ fn nothing_is_known_until_both_kinds_are_listed() {
     cache.replace_all(&read::<ReplicaSet>(&[set("one", "1", "i:1")]));
     assert_eq!(pod_names(&cache.facts(&deployment("i:1", true))), "a+");
 
-    cache.mark_unknown::<Pod>("list pods: no".to_owned());
+    cache.mark_unknown::<Pod>("no".to_owned());
     assert_eq!(why(&cache), "list pods: no");
 }
 

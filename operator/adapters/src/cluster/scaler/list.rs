@@ -53,6 +53,7 @@ impl ScalerReader {
 }
 
 impl PauseKeys {
+    /// Returns the claim on a ScaledObject or, without one, the annotations that remain of a claim.
     fn find_claim(&self, object: &ScaledObject) -> Option<ClaimedScaledObject> {
         let metadata = &object.metadata;
         let namespace = metadata.namespace.clone().unwrap_or_default();

@@ -1,5 +1,8 @@
 //! KEDA's ScaledObjects: their cached form, fresh reads of one and its HPA, and the annotations and
 //! field manager that identify this operator's pauses.
+//!
+//! Belay pauses a ScaledObject during a rollout. It records in annotations on the ScaledObject who
+//! has paused it and until when, and the code calls that record a *claim*.
 
 mod list;
 mod object;

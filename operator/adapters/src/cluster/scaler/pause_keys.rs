@@ -76,6 +76,7 @@ impl PauseKeys {
             self.marks.iter().filter(|mark| annotations.contains_key(*mark)).cloned().collect();
 
         let owned_keys = self.owned_keys(metadata);
+        // The mode is that of the pause annotation which our field manager owns.
         let mode = [PauseMode::Full, PauseMode::ScaleIn].into_iter().find(|mode| {
             let Some(key) = PauseKind::from_mode(*mode).map(PauseKind::key) else { return false };
             annotations.contains_key(key) && owned_keys.iter().any(|owned| owned == key)
@@ -174,6 +175,7 @@ impl PauseKeys {
                 kind,
                 value: belay_api::limits::clip(value, MAX_VALUE),
                 is_ours,
+                // An annotation without any owner counts as someone else's too.
                 is_others: !is_ours || has_other_owner || has_unknown_owners,
             });
         }

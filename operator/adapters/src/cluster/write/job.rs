@@ -61,7 +61,7 @@ impl Writer {
         let cron_job: Value = self.sender.send(&operation, request).await?;
 
         if cron_job["metadata"]["resourceVersion"] != resource_version {
-            return Err(RequestError::unsendable(&operation, "it has changed").into_conflict());
+            return Err(RequestError::conflict(&operation, "it has changed"));
         }
         Ok(cron_job)
     }

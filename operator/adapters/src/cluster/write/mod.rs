@@ -89,7 +89,7 @@ pub enum WriteResult {
     },
     /// Annotations of a workload were set or removed.
     Annotated(Box<WorkloadObject>),
-    /// The pause of a ScaledObject was claimed, dropped or removed.
+    /// A pause was written to a ScaledObject, or removed from it.
     Paused(Box<ScaledObject>),
     /// The apply, the pause or the Job was rejected for a reason that the next plan needs to know.
     Refused(RefusalCause),

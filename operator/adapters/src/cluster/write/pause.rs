@@ -47,8 +47,8 @@ impl Writer {
         }
     }
 
-    /// Applies an empty body. The API server then removes the annotations that no other manager
-    /// owns, so a pause that a user also applied stays.
+    /// Ends Belay's own pause by applying an empty body. The API server then removes the
+    /// annotations that no other manager owns, so a pause that a user also applied stays.
     pub(super) async fn drop_pause(
         &self,
         namespace: &str,

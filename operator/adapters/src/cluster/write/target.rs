@@ -79,12 +79,12 @@ impl Writer {
             status: None,
         };
 
-        self.create(scope.namespace, &target).await?.ok_or_else(|| {
+        let Some(created) = self.create(scope.namespace, &target).await? else {
             let operation =
                 describe_operation::<ReleaseTarget>("create", scope.namespace, scope.target);
-            RequestError::unsendable(&operation, "it exists, although none was seen")
-                .into_conflict()
-        })
+            return Err(RequestError::conflict(&operation, "it exists, although none was seen"));
+        };
+        Ok(created)
     }
 }
 

@@ -54,7 +54,8 @@ pub(super) struct FirstPage {
     pub(super) releases: Vec<ListedVersion>,
     /// The latest release when the page was read.
     pub(super) latest: Option<Fetched<ListedVersion>>,
-    /// When GitHub sent the page again although no release had changed.
+    /// When GitHub sent the whole page again, and not a 304, although no release had changed. Each
+    /// such response counts against the rate limit, so the page is then not requested for a while.
     pub(super) repeated_at: Option<Timestamp>,
 }
 

@@ -41,7 +41,7 @@ pub(super) struct Restart;
 struct FetchedReleases {
     latest: Option<Fetched<ListedVersion>>,
     list: Option<Fetched<Versions>>,
-    recent: Option<Fetched<Vec<ListedVersion>>>,
+    first_page: Option<Fetched<Vec<ListedVersion>>>,
     backport: Option<Fetched<Vec<ListedVersion>>>,
     by_tag: BTreeMap<String, Fetched<ListedVersion>>,
 }
@@ -51,7 +51,7 @@ impl FetchedReleases {
     fn all(&self) -> impl Iterator<Item = &ListedVersion> {
         let single = self.latest.iter().chain(self.by_tag.values()).filter_map(Fetched::found);
         let listed = self.list.iter().filter_map(Fetched::found).flat_map(|list| &list.items);
-        let first_pages = self.recent.iter().chain(&self.backport).filter_map(Fetched::found);
+        let first_pages = self.first_page.iter().chain(&self.backport).filter_map(Fetched::found);
         single.chain(listed).chain(first_pages.flatten())
     }
 }
@@ -87,13 +87,13 @@ impl<'a> RepoReader<'a> {
         let identity = self.read_identity(now).await?;
         self.cache.is_hidden = identity == Err(ReadFailure::Hidden);
 
-        let FetchedReleases { latest, list, recent, backport, by_tag } = releases;
+        let FetchedReleases { latest, list, first_page, backport, by_tag } = releases;
         let tags = by_tag.into_iter().map(|(tag, release)| (tag, release.into_optional(&identity)));
         Ok(PollResult {
             started_at: now,
             latest: latest.map(|latest| latest.into_optional(&identity)),
             list: list.map(|list| list.into_required(&identity)),
-            recent: recent.map(|page| page.into_required(&identity)),
+            first_page: first_page.map(|page| page.into_required(&identity)),
             backport: backport.map(|page| page.into_required(&identity)),
             commits: commits.map(|commits| commits.into_required(&identity)),
             tags: tags.collect(),
@@ -117,12 +117,13 @@ impl<'a> RepoReader<'a> {
             releases.list = Some(self.list_releases(base, MAX_PAGES).await?);
         }
         if wants.needs_first_page {
-            releases.recent = Some(self.read_first_page(base, releases.latest.as_ref()).await?);
+            releases.first_page = Some(self.read_first_page(base, releases.latest.as_ref()).await?);
         }
         if wants.needs_backport_check {
             releases.backport = Some(match &releases.latest {
                 Some(Fetched::Found(latest)) => {
-                    self.read_first_page_if_backport(base, latest, releases.recent.clone()).await?
+                    self.read_first_page_if_backport(base, latest, releases.first_page.clone())
+                        .await?
                 }
                 _ => Fetched::Found(Vec::new()),
             });
@@ -133,7 +134,7 @@ impl<'a> RepoReader<'a> {
             matches!(&releases.backport, Some(Fetched::Found(page)) if !page.is_empty());
         let needs_pages = wants.needs_all_pages || wants.needs_first_page || is_backport;
         if !needs_pages && self.cache.first_page.take().is_some() {
-            self.client.forget_below(&format!("{base}/releases?"));
+            self.client.forget_with_prefix(&format!("{base}/releases?"));
         }
 
         releases.by_tag =
@@ -186,8 +187,12 @@ impl<'a> RepoReader<'a> {
         let was_sent = !matches!(response, Ok(ForgeResponse::Unknown { was_sent: false, .. }));
         let is_not_modified =
             matches!(response, Ok(ForgeResponse::Found { is_modified: false, .. }));
-        self.requests.total += u32::from(was_sent);
-        self.requests.not_modified += u32::from(is_not_modified);
+        if was_sent {
+            self.requests.total += 1;
+        }
+        if is_not_modified {
+            self.requests.not_modified += 1;
+        }
         response
     }
 }

@@ -150,8 +150,8 @@ impl RepoReader<'_> {
         Ok(page)
     }
 
-    /// Reads the commit of each of `tags`. A release names only the branch that its tag was made
-    /// from.
+    /// Reads the commit of each of `tags` from the repository's list of tags. A release itself
+    /// names only the branch that its tag was made from.
     pub(super) async fn read_commits(
         &mut self,
         base: &str,

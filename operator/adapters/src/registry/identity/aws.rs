@@ -58,13 +58,15 @@ impl Region {
         };
         let account = labels.first()?;
 
-        // Check both labels, because anyone can create a bucket under `s3.amazonaws.com`.
+        // The labels must look like an account and a region, as in `123456789012` and `eu-west-1`,
+        // because anyone can create a bucket under `s3.amazonaws.com`.
         let is_region = matches!(name.as_bytes(), [b'a'..=b'z', b'a'..=b'z', b'-', ..]);
         let is_account = account.len() == 12 && account.bytes().all(|byte| byte.is_ascii_digit());
         if is_region && is_account { Some(Self { name: name.to_owned(), api }) } else { None }
     }
 }
 
+/// Returns the domain of AWS's APIs in a region. China has its own.
 fn domain(region: &str) -> &'static str {
     if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" }
 }
@@ -100,10 +102,10 @@ fn parse_token(data: &Value) -> Option<Token> {
 
 async fn fetch_keys_from_sts(
     client: &TokenClient,
-    registry: &Region,
+    registry_region: &Region,
 ) -> Result<Credentials, TokenError> {
     // Prefer the cluster's region: an isolated network has a private endpoint only there.
-    let region = client.variable("AWS_REGION").unwrap_or(&registry.name);
+    let region = client.variable("AWS_REGION").unwrap_or(&registry_region.name);
     let regional = format!("https://sts.{region}.{}", domain(region));
     let token = client.read_token_file("AWS_WEB_IDENTITY_TOKEN_FILE").await?;
 

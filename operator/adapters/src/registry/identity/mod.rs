@@ -63,8 +63,11 @@ impl fmt::Debug for CloudIdentity {
 /// The registries that one token is valid for.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Audience {
+    /// All ECR registries in one region.
     Ecr(aws::Region),
+    /// All of Google's registries.
     Google,
+    /// One Azure Container Registry, as `HOST[:PORT]`.
     Acr(String),
 }
 
@@ -193,7 +196,7 @@ impl CloudTokens {
             Audience::Acr(host) => azure::fetch_token(&self.client, registry, host).await?,
         };
 
-        // Such a token would become unusable before its renewal is due.
+        // The renewal is due after half of the lifetime, and the token must be usable until then.
         if token.expires <= after(self.client.clock.now(), 2 * MIN_LIFETIME) {
             return Err(TokenError::ExpiresTooSoon(token.expires));
         }
