@@ -70,6 +70,10 @@ impl<'v> Package<'v> {
     pub(crate) fn of(component: Component, kubernetes: &'v str) -> Option<Self> {
         let (names, version, program): (&[&str], _, _) = match component {
             Component::Etcd => (&["etcd"], "3.4.16", None),
+            // The guide's smoke test needs kubectl 1.32, which supports a 1.31 server too.
+            Component::Kubernetes if kubernetes.starts_with("1.31.") => {
+                (&["kubernetes-server", "kubernetes-client==1.32.3"], kubernetes, None)
+            }
             Component::Kubernetes => {
                 (&["kubernetes-server", "kubernetes-client"], kubernetes, None)
             }
