@@ -238,6 +238,10 @@ async fn records_that_cannot_be_read_never_lead_to_a_strip(#[case] answer: Answe
     Ok(())
 }
 
+/// Some tests wait until `belay` gives up, but it must have sent a request by then. One second is
+/// not enough for that while a build keeps the processor busy.
+const TIMEOUT_AFTER_REQUEST: &str = "--timeout=4s";
+
 /// A server that fails while it knows the token.
 #[derive(Debug, Clone, Copy)]
 enum Failing {
@@ -283,7 +287,7 @@ async fn a_token_is_sent_and_never_shown(
 ) -> Result<()> {
     let server = failing.server().await?;
     let belay = Belay::at(&server.url(), "shop")?.args(["--kube-token", "hunter2"]);
-    let ended = belay.args(["--timeout", "1s", "--report", format]).run().await?;
+    let ended = belay.args([TIMEOUT_AFTER_REQUEST, "--report", format]).run().await?;
     assert_eq!(
         (ended.code, &*ended.stdout),
         (Some(1), FAILURE_LINE.as_bytes()),
@@ -315,7 +319,7 @@ async fn a_token_on_helms_command_line_is_never_shown(
     let url = server.url();
     let command =
         ["template", "--debug", "-n", "shop", "--kube-apiserver", &url, "--kube-token", "hunter2"];
-    let ended = helm.web(&command, &["--timeout=1s"]).await?.run().await?;
+    let ended = helm.web(&command, &[TIMEOUT_AFTER_REQUEST]).await?.run().await?;
     helm.refused(&ended, &[&url]);
     assert!(server.heads()[0].contains("hunter2"), "the token is for the server");
     for shown in [&ended.stdout, &ended.stderr, &helm.report()] {
