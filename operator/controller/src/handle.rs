@@ -79,7 +79,7 @@ impl OperatorHandle {
             ..Sample::default()
         };
 
-        for pause in operator.stores.claims() {
+        for pause in operator.stores.all_claims() {
             let claimed_by = pause.claim.as_ref().map(|claim| &claim.instance);
             if claimed_by == Some(&operator.settings.instance) {
                 sample.pauses += 1;

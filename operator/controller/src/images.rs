@@ -193,7 +193,7 @@ impl ImageChecker {
                 Ok(ImageAnswer::NotAllowed)
             }
             Err(RegistryError::Throttled { until, is_anonymous, .. }) => {
-                Ok(ImageAnswer::Throttled { until, anonymous: is_anonymous })
+                Ok(ImageAnswer::Throttled { until, is_anonymous })
             }
             Err(error) => Err(CheckError::Registry(error)),
         }
@@ -265,12 +265,13 @@ impl ImageChecker {
 
         let mut details = None;
         if check.needs_details {
-            let mut for_nodes: Vec<_> = members.into_iter().map(|member| member.digest).collect();
+            let mut manifests_for_nodes: Vec<_> =
+                members.into_iter().map(|member| member.digest).collect();
             if !is_index {
-                for_nodes.push(digest.clone());
+                manifests_for_nodes.push(digest.clone());
             }
             let from_registry = self.registry.read_details(image, &digest, access).await?;
-            details = Some(ImageDetails { for_nodes, ..from_registry }.into());
+            details = Some(ImageDetails { manifests_for_nodes, ..from_registry }.into());
         }
         Ok(ImageAnswer::Present { digest: Some(digest), missing_platforms, built, details })
     }

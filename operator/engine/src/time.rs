@@ -8,11 +8,11 @@ use jiff::{SignedDuration, Timestamp};
 
 /// The time that lies `duration` after `time`, or the latest representable time.
 pub(crate) fn after(time: Timestamp, duration: Duration) -> Timestamp {
-    plus(time, signed(duration))
+    after_signed(time, signed(duration))
 }
 
 /// Like [`after`], for a [`SignedDuration`].
-pub(crate) fn plus(time: Timestamp, duration: SignedDuration) -> Timestamp {
+pub(crate) fn after_signed(time: Timestamp, duration: SignedDuration) -> Timestamp {
     time.saturating_add(duration).unwrap_or(Timestamp::MAX).min(latest())
 }
 

@@ -20,14 +20,14 @@ const ADDED_BY_HELM: [&[&str]; 4] = [
 #[derive(Debug)]
 pub struct Comparison {
     /// The rendered object as Helm would apply it, for use in a dry run.
-    pub body: Value,
+    pub rendered: Value,
     pub live: Value,
     pub(crate) ownership: Ownership,
     /// A Secret's `stringData`. `rendered` has it as `data`, because only `data` appears in
     /// managedFields.
     string_data: Value,
     /// Whether undoing `belay`'s edits made `rendered` differ from Helm's stored manifest.
-    pub(crate) is_restored: bool,
+    pub(crate) has_undone_edits: bool,
 }
 
 /// Why the managedFields of an object cannot be used.
@@ -54,15 +54,15 @@ impl Comparison {
     /// Fails if the live object's managedFields cannot be decoded.
     pub fn new(chart: &Value, live: Value) -> Result<Self, OwnershipError> {
         let ownership = decode_ownership(&live)?;
-        let mut body = chart.clone();
-        let string_data = move_string_data(&mut body);
+        let mut rendered = chart.clone();
+        let string_data = move_string_data(&mut rendered);
 
         for path in ADDED_BY_HELM {
             if let Some(value) = FieldPath::of_fields(path.iter().copied()).value_in(&live) {
-                set_with_parents(&mut body, path, value.clone());
+                set_with_parents(&mut rendered, path, value.clone());
             }
         }
-        Ok(Self { body, live, ownership, string_data, is_restored: false })
+        Ok(Self { rendered, live, ownership, string_data, has_undone_edits: false })
     }
 
     /// Returns the field manager for a dry run: the one that Helm applied the object with. The

@@ -91,8 +91,8 @@ impl Comparison {
             let chart = match chart_value.value() {
                 Some(Value::Null) => Value::Null,
                 Some(chart) => {
-                    self.is_restored |=
-                        set_field(&mut self.body, path.elements(), chart.clone()).is_some();
+                    self.has_undone_edits |=
+                        set_field(&mut self.rendered, path.elements(), chart.clone()).is_some();
                     continue;
                 }
                 None => chart_value.placeholder().into(),
@@ -120,9 +120,9 @@ impl Comparison {
             if !fields.contains(&path.api_spelling().trim_start_matches('.')) {
                 continue;
             }
-            let Some(chart) = path.value_in(&self.body) else { continue };
+            let Some(chart) = path.value_in(&self.rendered) else { continue };
             let drift = self.field_drift(path, chart.clone(), settings);
-            set_field(&mut self.body, path.elements(), drift.live.clone());
+            set_field(&mut self.rendered, path.elements(), drift.live.clone());
             let conflicts = settings.apply == ApplyMode::ServerSide;
             rejected.push(Drift { conflicts, is_refused: true, ..drift });
         }
@@ -138,11 +138,11 @@ impl Comparison {
 
     /// Whether a dry run could find anything.
     pub fn may_drift(&self, settings: &Settings) -> bool {
-        let is_changed = !is_subset(&self.body, &self.live);
+        let is_changed = !is_subset(&self.rendered, &self.live);
         if settings.apply != ApplyMode::ServerSide {
             // For a custom resource, Helm diffs its old and new manifests and ignores the live
             // object.
-            return is_changed && (is_built_in(&self.body) || self.is_restored);
+            return is_changed && (is_built_in(&self.rendered) || self.has_undone_edits);
         }
 
         let mut entries = self.ownership.entries();

@@ -94,7 +94,7 @@ fn patch_entry(
     let fields_path = entry_path.with_trailing_token("fieldsV1");
     let mut fields = entry["fieldsV1"].clone();
     // A JSON patch can add the mark only to an entry that already has a map of annotations.
-    let is_operator = settings.owners.iter().any(|owner| owner == manager)
+    let is_operator = settings.image_owners.iter().any(|owner| owner == manager)
         && fields["f:metadata"]["f:annotations"].is_object();
 
     let mut changes = Vec::new();

@@ -147,7 +147,7 @@ impl<'o> ImageOwners<'o> {
     fn find(container: &'o LiveContainer, settings: &Settings) -> Self {
         let mut others =
             container.owners.iter().filter(|owner| owner.manager != settings.helm_manager);
-        let listed = others.clone().find(|owner| settings.owners.contains(&owner.manager));
+        let listed = others.clone().find(|owner| settings.image_owners.contains(&owner.manager));
         let other = listed.or_else(|| others.find(|owner| !is_helm(&owner.manager)));
         Self { other, is_listed: listed.is_some() }
     }
@@ -276,7 +276,7 @@ fn to_verdict(
     }
 
     let ImageDecision::Pass { warning } = decision else {
-        return ImageVerdict { notes: warnings, ..ImageVerdict::new(question, decision, &reason) };
+        return ImageVerdict { warnings, ..ImageVerdict::new(question, decision, &reason) };
     };
     warnings.extend(warning);
     let warning = if warnings.is_empty() { None } else { Some(warnings.join("; ")) };

@@ -14,7 +14,7 @@ use super::{
     history::{ChartChange, PreviousObject},
     hooks::is_hook,
     kept::{
-        ACCEPT_ADVICE, KeptImage, compare, find_leader, is_higher, is_pinned,
+        ACCEPT_ADVICE, KeptImage, compare, find_image_to_copy, is_higher, is_pinned,
         without_needless_digest,
     },
     object::{items, kind_and_name},
@@ -93,7 +93,7 @@ impl<'a> HookOrJob<'a> {
     /// image than the chart's.
     pub fn needs_decision(self) -> bool {
         images(self.object).iter().any(|image| {
-            find_leader(image.image, self.namespace, self.kept).is_some()
+            find_image_to_copy(image.image, self.namespace, self.kept).is_some()
                 || (is_immutable(self.object) && self.may_have_had_another_image(image))
         })
     }
@@ -138,7 +138,7 @@ impl<'a> HookOrJob<'a> {
         let to_copy = if self.has_own_verdict(container) {
             None
         } else {
-            find_leader(image, self.namespace, self.kept)
+            find_image_to_copy(image, self.namespace, self.kept)
         };
 
         match live {
@@ -149,7 +149,7 @@ impl<'a> HookOrJob<'a> {
                 {
                     return Some(choice);
                 }
-                to_copy.map(|to_copy| self.follow(path, image, to_copy))
+                to_copy.map(|to_copy| self.copy_image(path, image, to_copy))
             }
             Err(FetchError::Forbidden(why)) => {
                 let to_copy = to_copy?;
@@ -186,7 +186,7 @@ impl<'a> HookOrJob<'a> {
         image: &str,
         live: &'a str,
     ) -> Option<JobChoice<'a>> {
-        let has_image_to_copy = find_leader(image, self.namespace, self.kept).is_some();
+        let has_image_to_copy = find_image_to_copy(image, self.namespace, self.kept).is_some();
         let change = self.revisions.first().map(|deployed| deployed.change_of(path, image));
         // A revision in which the chart said the same as now has given the Job its image.
         let is_unchanged = self.revisions.iter().any(|revision| {
@@ -223,7 +223,7 @@ impl<'a> HookOrJob<'a> {
     }
 
     /// Gives the container the live image of `to_copy`, unless that would do harm.
-    fn follow(self, path: &FieldPath, image: &str, to_copy: &'a KeptImage) -> JobChoice<'a> {
+    fn copy_image(self, path: &FieldPath, image: &str, to_copy: &'a KeptImage) -> JobChoice<'a> {
         let live = &to_copy.live;
         let workload = to_copy.workload_name();
         let own_change = self.own_change(path, image);

@@ -103,7 +103,7 @@ impl KeptImage {
 
     /// Says how to run the chart's image. `waiting` is its version, if that waits for an approval.
     fn how_to_run_chart_image(&self, waiting: Option<&str>, settings: &Settings) -> String {
-        let flags = format!("-n {}{}", quote(&self.namespace), settings.cluster_flags);
+        let flags = format!("-n {}{}", quote(&self.namespace), settings.kubectl_flags);
         // Among several images, the bare option lowers only a tag that the same upgrade changes.
         let accept = if settings.has_several_images && !self.is_behind_chart() {
             format!("upgrade once with `{}`", accept_option(&self.name))
@@ -146,7 +146,7 @@ impl KeptImage {
 /// Among the workloads for which the chart renders `image`, returns the one whose live image hooks,
 /// Jobs and new group members get. Workloads in the same namespace are preferred. Among those the
 /// lowest version wins, so that a Job is never newer than a workload's code.
-pub fn find_leader<'k>(
+pub fn find_image_to_copy<'k>(
     image: &str,
     namespace: &str,
     kept: impl IntoIterator<Item = &'k KeptImage>,
@@ -247,7 +247,7 @@ pub fn describe_acceptance(
             job_name(migration, chart),
             quote(&format!("cronjob/{migration}")),
             quote(namespace),
-            settings.cluster_flags,
+            settings.kubectl_flags,
         ),
         _ => String::new(),
     };
@@ -310,7 +310,7 @@ mod tests {
             group: None,
             change,
         };
-        let settings = Settings { cluster_flags: " --context=a".into(), ..Settings::default() };
+        let settings = Settings { kubectl_flags: " --context=a".into(), ..Settings::default() };
 
         let line = kept.describe_override(&[], &settings);
         assert!(line.as_ref().is_none_or(|line| line.contains(ACCEPT_ADVICE)), "{line:?}");
@@ -372,6 +372,6 @@ mod tests {
             live: format!("web:{tag}"),
             ..KeptImage::default()
         });
-        assert_eq!(find_leader("web:1.0.0", namespace, &kept).unwrap().live, expected);
+        assert_eq!(find_image_to_copy("web:1.0.0", namespace, &kept).unwrap().live, expected);
     }
 }

@@ -132,7 +132,7 @@ impl WorkloadUpgrade<'_> {
     fn unrepaired_upgrade(&self, container: &FollowedImage<'_>) -> Option<&UpgradeStart> {
         let earlier = self.earlier_mark.as_ref()?;
         let live = container.live?;
-        let is_accident = container.is_owned_by_helm && earlier.lists(live);
+        let is_accident = container.is_owned_by_helm && earlier.may_write_unrequested(live);
         if is_accident { earlier.start.as_ref() } else { None }
     }
 
@@ -224,7 +224,7 @@ mod tests {
     fn stripped_revisions_need_no_mark_once_the_earlier_one_is_replaced() {
         let first = upgrade(STRIPPED, &["till:1"]).build_mark();
         let second = WorkloadUpgrade { earlier_mark: first, ..upgrade(STRIPPED, &[]) }.build_mark();
-        assert!(!second.as_ref().unwrap().lists("till:1"));
+        assert!(!second.as_ref().unwrap().may_write_unrequested("till:1"));
 
         assert_eq!(
             WorkloadUpgrade { earlier_mark: second, ..upgrade(STRIPPED, &[]) }.build_mark(),
@@ -241,7 +241,10 @@ mod tests {
             mark = WorkloadUpgrade { earlier_mark: mark, ..upgrade(rolled_back, &["till:1"]) }
                 .build_mark();
             let mark = mark.as_ref().unwrap();
-            assert!(mark.keeps("till:2") && mark.lists("till:1"), "{mark:?}");
+            assert!(
+                mark.ran_at_start("till:2") && mark.may_write_unrequested("till:1"),
+                "{mark:?}"
+            );
         }
     }
 

@@ -57,7 +57,7 @@ impl Comparison {
 
             for path in leaves(entry) {
                 let path = self.null_parent(&path).unwrap_or(path);
-                let Some(chart) = path.value_in(&self.body) else { continue };
+                let Some(chart) = path.value_in(&self.rendered) else { continue };
                 let Some(live) = path.value_in(&self.live) else { continue };
 
                 // Images have their own rule. Only a manager that `--keep-owner` names overrides
@@ -85,7 +85,7 @@ impl Comparison {
     /// Returns the map that contains a field, if the chart renders that map as null (a bare
     /// `data:`).
     fn null_parent(&self, path: &FieldPath) -> Option<FieldPath> {
-        let mut value = &self.body;
+        let mut value = &self.rendered;
         for (depth, element) in path.elements().iter().enumerate() {
             value = FieldPath::new(vec![element.clone()]).value_in(value)?;
             if value.is_null() {
@@ -130,7 +130,7 @@ impl Comparison {
                 && self.is_atomic(path)
             {
                 // Without a comment, the next upgrade could mistake the value for a preserved one.
-                let chart_value = Some(ChartValue::in_object(&self.body, path, &field.chart));
+                let chart_value = Some(ChartValue::in_object(&self.rendered, path, &field.chart));
                 verdicts.push(FieldVerdict {
                     chart_value,
                     ..field.verdict(FieldDecision::Preserve, path.clone(), "")
@@ -158,14 +158,14 @@ impl Comparison {
             return field.verdict(settings.how_to_keep(), path, "");
         }
 
-        let (kind, name) = kind_and_name(&self.body);
+        let (kind, name) = kind_and_name(&self.rendered);
         let rendered_path = self.rendered_path(&path);
         let is_always_kept = settings
             .keep_fields
             .iter()
             .any(|kept| kept.covers(kind, name, &path) || kept.covers(kind, name, &rendered_path));
         let option = quote(&KeepField::new(kind, name, &rendered_path).to_string()).to_string();
-        let was_kept_without_comments = self.was_always_kept(&path, settings);
+        let was_kept_without_comments = self.was_kept_without_comments(&path, settings);
 
         let is_unchanged = match &previous {
             Ok(previous) => self.is_unchanged(&path, field, *previous, settings),
@@ -203,8 +203,8 @@ impl Comparison {
             return field.verdict(FieldDecision::Pass, path, " owns it, and Helm leaves it alone");
         }
 
-        let chart_value =
-            ChartValue::in_object(&self.body, &path, &field.chart).with_always_kept(is_always_kept);
+        let chart_value = ChartValue::in_object(&self.rendered, &path, &field.chart)
+            .with_always_kept(is_always_kept);
         let detail = if is_always_kept { ", --keep-field" } else { "" };
         FieldVerdict {
             live: value_to_write,
@@ -224,7 +224,7 @@ impl Comparison {
     }
 
     /// Whether the versions of `belay` that wrote no comments kept this field.
-    fn was_always_kept(&self, path: &FieldPath, settings: &Settings) -> bool {
+    fn was_kept_without_comments(&self, path: &FieldPath, settings: &Settings) -> bool {
         self.owners(path).iter().any(|owner| settings.was_kept_without_comments(owner))
     }
 
@@ -242,7 +242,7 @@ impl Comparison {
         // If no older `belay` kept the field, a stored value that is neither missing nor the live
         // value came from the chart, and the chart has changed it since.
         if matches!(rendered, Err(UnknownPrevious::Uncommented(_)))
-            && !self.was_always_kept(path, settings)
+            && !self.was_kept_without_comments(path, settings)
             && !previous.stored(path).is_null()
             && *previous.stored(path) != field.live
         {
@@ -260,7 +260,7 @@ impl Comparison {
     /// Returns the rendered object with live values in the `kept` fields. The paths in `kept` are
     /// spelled as in the verdicts, so they may be under `stringData`.
     pub fn with_kept_values(&self, shared: &SharedFields, kept: &[&FieldPath]) -> Value {
-        let mut object = self.body.clone();
+        let mut object = self.rendered.clone();
         for (path, field) in &shared.0 {
             if kept.contains(&&self.rendered_path(path)) {
                 set_field(&mut object, path.elements(), field.live.clone());
@@ -290,20 +290,20 @@ impl Comparison {
         }
 
         // Helm patches a custom resource with the diff of its two manifests, replacing whole lists.
-        let ignores_live = !is_built_in(&self.body) && !settings.take_ownership;
+        let ignores_live = !is_built_in(&self.rendered) && !settings.take_ownership;
         // So the patch touches the outermost list around the field, or else the field itself.
         let fields =
             path.elements().iter().take_while(|element| matches!(element, Element::Field(_)));
         let patched = FieldPath::new(fields.cloned().collect());
         if ignores_live
             && let Some(previous) = previous
-            && Some(previous.stored(&patched)) == patched.value_in(&self.body)
+            && Some(previous.stored(&patched)) == patched.value_in(&self.rendered)
         {
             return field.chart.clone();
         }
 
         let stored = previous.map_or(&Value::Null, |previous| previous.stored(path));
-        without_foreign_keys(&field.live, &field.chart, stored)
+        without_unrendered_keys(&field.live, &field.chart, stored)
     }
 
     /// Fails on a conflict whose field is not in the manifest. Either the object changed after it
@@ -314,7 +314,7 @@ impl Comparison {
         settings: &Settings,
     ) -> Option<FieldVerdict> {
         let paths = self.ownership.entries().flat_map(Entry::paths);
-        let mut rendered = paths.filter(|path| path.value_in(&self.body).is_some());
+        let mut rendered = paths.filter(|path| path.value_in(&self.rendered).is_some());
         if !settings.keeps_fields_of(&conflict.identity())
             || rendered.any(|path| path.api_spelling() == conflict.field)
         {
@@ -330,9 +330,9 @@ impl Comparison {
     }
 
     fn is_workload_image(&self, path: &FieldPath) -> bool {
-        self.body["apiVersion"] == "apps/v1"
+        self.rendered["apiVersion"] == "apps/v1"
             && is_image_field(path)
-            && jobs::images(&self.body).iter().any(|image| image.path == *path)
+            && jobs::images(&self.rendered).iter().any(|image| image.path == *path)
     }
 
     /// Returns the path under which the chart renders a field, which may be in `stringData`.
@@ -381,7 +381,7 @@ impl FieldVerdict {
 
     /// Puts the chart's value in place of the live one, for output that is printed and not applied.
     #[must_use]
-    pub fn into_concealed(self) -> Self {
+    pub fn without_live_value(self) -> Self {
         let reason = format!("{}; a dry run shows the chart's value", self.reason);
         Self { live: self.chart.clone(), reason, ..self }
     }
@@ -396,12 +396,14 @@ impl SharedField {
 }
 
 /// Returns `live` without the map keys that neither manifest has.
-fn without_foreign_keys(live: &Value, chart: &Value, stored: &Value) -> Value {
+fn without_unrendered_keys(live: &Value, chart: &Value, stored: &Value) -> Value {
     let (Value::Object(map), Value::Object(_) | Value::Null) = (live, chart) else {
         return live.clone();
     };
     map.iter()
         .filter(|(key, _)| chart.get(key).or(stored.get(key)).is_some())
-        .map(|(key, value)| (key.clone(), without_foreign_keys(value, &chart[key], &stored[key])))
+        .map(|(key, value)| {
+            (key.clone(), without_unrendered_keys(value, &chart[key], &stored[key]))
+        })
         .collect()
 }

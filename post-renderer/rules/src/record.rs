@@ -41,7 +41,7 @@ pub struct Record {
     /// The manifest that was applied, after any post-renderer.
     pub manifest: String,
     /// The manifests of the hooks, except those that get their image from `belay-image`.
-    pub hooks: Vec<String>,
+    pub hooks_with_chart_image: Vec<String>,
     /// The manifests of all hooks that run before or after an upgrade.
     pub upgrade_hooks: Vec<String>,
     /// How many bytes it takes in its Secret or ConfigMap, or 0 if the reader did not say.
@@ -49,7 +49,7 @@ pub struct Record {
     /// All text that the manifests are rendered from: templates, values and versions.
     sources: Vec<String>,
     /// The user-supplied values whose key ends in `image`, `tag`, `digest` or `version`.
-    overrides: Vec<String>,
+    image_overrides: Vec<String>,
     /// The index in `sources` of each template, by `CHART/TEMPLATE`.
     templates: BTreeMap<String, usize>,
 }
@@ -86,7 +86,8 @@ impl Record {
     /// Whether the chart probably rendered this image's tag or digest. A default does not count if
     /// the user's values may override it.
     pub(crate) fn has_probably_rendered(&self, image: &str) -> bool {
-        let sources = if self.overrides.is_empty() { &self.sources } else { &self.overrides };
+        let sources =
+            if self.image_overrides.is_empty() { &self.sources } else { &self.image_overrides };
         let tag_or_digest = image.rsplit(':').next().unwrap_or(image);
         sources.iter().any(|source| has_word(source, tag_or_digest))
     }
@@ -208,12 +209,12 @@ impl From<RawRecord> for Record {
             sources.push(source);
         }
 
-        let mut overrides = Vec::new();
+        let mut image_overrides = Vec::new();
         visit_scalars("", &raw.chart.values, &mut |_, text| sources.push(text));
         visit_scalars("", &raw.config, &mut |key, text| {
             let key = key.to_lowercase();
             if ["image", "tag", "digest", "version"].iter().any(|word| key.ends_with(word)) {
-                overrides.push(text.clone());
+                image_overrides.push(text.clone());
             }
             sources.push(text);
         });
@@ -236,11 +237,11 @@ impl From<RawRecord> for Record {
             chart: metadata.name,
             chart_version: metadata.version,
             manifest: raw.manifest.unwrap_or_default(),
-            hooks: hooks.into_iter().map(|hook| hook.manifest).collect(),
+            hooks_with_chart_image: hooks.into_iter().map(|hook| hook.manifest).collect(),
             upgrade_hooks,
             stored_size: 0,
             sources,
-            overrides,
+            image_overrides,
             templates,
         }
     }

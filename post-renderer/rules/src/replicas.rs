@@ -231,7 +231,7 @@ fn group_of(api_version: &str) -> &str {
 /// Whether the upgrade deletes a live autoscaler, or replaces it with one in `rendered`. An HPA
 /// that a ScaledObject owns is judged by that ScaledObject. `history` is called only if the
 /// autoscaler may belong to a Helm release.
-pub fn is_outgoing<'h>(
+pub fn is_removed_by_upgrade<'h>(
     live: &Value,
     rendered: &[&Value],
     history: impl FnOnce() -> Option<&'h History>,
@@ -292,7 +292,7 @@ pub(crate) fn how_to_start(workload: ObjectName<'_>, chart: &Value, settings: &S
         "to start it, run `kubectl scale {} -n {}{} --replicas={count}`",
         quote(&workload),
         quote(namespace),
-        settings.cluster_flags
+        settings.kubectl_flags
     )
 }
 
@@ -460,6 +460,9 @@ mod tests {
         let hpa = json!({ "metadata": { "namespace": "shop", "ownerReferences": [owner] } });
         let rendered = Vec::from_iter(is_rendered.then_some(&owner));
 
-        assert_eq!(is_outgoing(&hpa, &rendered, || Some(&history), &Settings::default()), expected);
+        assert_eq!(
+            is_removed_by_upgrade(&hpa, &rendered, || Some(&history), &Settings::default()),
+            expected
+        );
     }
 }

@@ -47,7 +47,7 @@ pub struct ImageVerdict {
     /// ghcr.io/acme/web:1.0.0 -> ghcr.io/acme/web:1.4.2 (belay-operator, Apply)`.
     pub sentence: String,
     /// Warnings about an image that is kept.
-    pub notes: Vec<String>,
+    pub warnings: Vec<String>,
     /// Whether the chart's image replaces the running one because an option lets it.
     pub is_accepted: bool,
 }
@@ -70,7 +70,7 @@ impl ImageVerdict {
         };
 
         let sentence = format!("{verb} {workload} {container} {chart}{arrow} ({reason}{warning})");
-        Self { decision, sentence: one_line(&sentence), notes: Vec::new(), is_accepted: false }
+        Self { decision, sentence: one_line(&sentence), warnings: Vec::new(), is_accepted: false }
     }
 }
 

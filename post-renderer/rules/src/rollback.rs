@@ -112,7 +112,7 @@ impl Upgrade<'_> {
         let mut lost = stripped_fields(self.previous);
         let (is_certain, cause) = match self.find_loss(&mut lost, settings) {
             Ok(Some(cause)) => (true, cause.to_owned()),
-            Ok(None) if settings.may_vanish => {
+            Ok(None) if settings.objects_may_be_deleted => {
                 // `find_loss` has emptied the list, but a deleted object loses every stripped
                 // field.
                 lost = stripped_fields(self.previous);
@@ -144,11 +144,11 @@ impl Upgrade<'_> {
         let comparison = Comparison::new(self.next?, live.clone()).ok()?;
         let (kind, name) = kind_and_name(&comparison.live);
 
-        let mut without_fields = comparison.body.clone();
+        let mut without_fields = comparison.rendered.clone();
         let mut removals = Vec::new();
         let mut fields = Vec::new();
         for path in stripped_with_comment(self.previous) {
-            let is_dropped = path.value_in(&comparison.body).is_none()
+            let is_dropped = path.value_in(&comparison.rendered).is_none()
                 && !kept
                     .iter()
                     .any(|chart_value| chart_value.path_in(kind, name).as_ref() == Some(path));
@@ -173,11 +173,11 @@ impl Upgrade<'_> {
             fields.join(" and "),
             quote(&format!("{}/{name}", kind.to_lowercase())),
             quote(namespace),
-            settings.cluster_flags,
+            settings.kubectl_flags,
             quote(&json!(removals).to_string()),
         );
         let manager = comparison.helm_manager(settings).to_owned();
-        Some(LeftBehind { with_fields: comparison.body, without_fields, manager, sentence })
+        Some(LeftBehind { with_fields: comparison.rendered, without_fields, manager, sentence })
     }
 
     /// Narrows `lost` to the fields that the rollback would lose, and returns why it would. Fails
@@ -217,7 +217,7 @@ impl Upgrade<'_> {
         // This upgrade writes the field again, so the rollback drops it from Helm's manifest. It
         // survives that only under server-side apply, and only if another manager still owns it. A
         // write that changes the value takes the field from its other owners.
-        if let Some(value) = path.value_in(&comparison.body) {
+        if let Some(value) = path.value_in(&comparison.rendered) {
             return self.rolls_back_client_side
                 || path.value_in(&comparison.live) != Some(value)
                 || !comparison.has_other_owner(path, settings);
@@ -228,7 +228,7 @@ impl Upgrade<'_> {
         // kept image is handed over to Helm.
         let can_stay_with_owner = settings.apply != ApplyMode::ClientSide && !is_image_field(path);
         enclosing_items(path)
-            .filter(|item| item.value_in(&comparison.body).is_none())
+            .filter(|item| item.value_in(&comparison.rendered).is_none())
             .any(|item| !(can_stay_with_owner && comparison.has_other_owner(&item, settings)))
     }
 }

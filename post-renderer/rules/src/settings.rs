@@ -39,9 +39,9 @@ pub struct Settings {
     pub force_conflicts: bool,
     /// Whether an object may be deleted or changed before Helm applies it, as by a hook. A stripped
     /// field would then be missing.
-    pub may_vanish: bool,
+    pub objects_may_be_deleted: bool,
     /// `--owner`: the field managers whose images are kept.
-    pub owners: Vec<String>,
+    pub image_owners: Vec<String>,
     /// `--keep-owner`: the field managers whose other fields are kept.
     pub keep_owners: Vec<String>,
     /// `--keep-field`: fields that are kept even if the chart changes them.
@@ -58,13 +58,13 @@ pub struct Settings {
     /// Whether the chart gives its followed containers more than one image.
     pub has_several_images: bool,
     /// Whether Helm runs hooks that the post-renderer never sees, as Helm 3 does.
-    pub hides_hooks: bool,
+    pub helm_hides_hooks: bool,
     /// Helm's `--take-ownership`.
     pub take_ownership: bool,
     /// `--offline`: no cluster is read, and nothing is kept.
     pub offline: bool,
     /// What a suggested `kubectl` needs to reach Helm's cluster, such as ` --context=prod`.
-    pub cluster_flags: String,
+    pub kubectl_flags: String,
 }
 
 impl Default for Settings {
@@ -74,8 +74,8 @@ impl Default for Settings {
             apply: ApplyMode::Unknown,
             force_replace: false,
             force_conflicts: false,
-            may_vanish: false,
-            owners: vec!["belay-operator".to_owned()],
+            objects_may_be_deleted: false,
+            image_owners: vec!["belay-operator".to_owned()],
             keep_owners: vec![CONTROLLERS.to_owned()],
             keep_fields: Vec::new(),
             helm_manager: "helm".to_owned(),
@@ -84,10 +84,10 @@ impl Default for Settings {
             accept_repository: false,
             accept_image: AcceptImage::No,
             has_several_images: false,
-            hides_hooks: false,
+            helm_hides_hooks: false,
             take_ownership: false,
             offline: false,
-            cluster_flags: String::new(),
+            kubectl_flags: String::new(),
         }
     }
 }
@@ -109,7 +109,7 @@ impl Settings {
 
     /// Whether a field that another manager owns would survive being stripped.
     pub(crate) fn may_strip(&self) -> bool {
-        self.apply == ApplyMode::ServerSide && !self.force_replace && !self.may_vanish
+        self.apply == ApplyMode::ServerSide && !self.force_replace && !self.objects_may_be_deleted
     }
 
     pub(crate) fn is_helm(&self, owner: &Identity) -> bool {

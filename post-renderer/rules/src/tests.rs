@@ -154,7 +154,7 @@ fn a_workload_of_another_release_fails_unless_it_is_taken_over(
     let settings = Settings { take_ownership, ..settings(apply) };
     let verdict = decide(&ask(CHART, LiveState::Found(object)), &settings);
     assert_eq!(summary(&verdict), expected, "{verdict:?}");
-    assert_eq!(verdict.notes.iter().any(|note| note.contains("shop")), take_ownership);
+    assert_eq!(verdict.warnings.iter().any(|note| note.contains("shop")), take_ownership);
 }
 
 #[rstest]
@@ -233,7 +233,7 @@ fn force_preserves_what_would_be_kept(
     let settings = Settings { force_replace: true, ..settings(apply) };
     let verdict = decide(&ask(CHART, LiveState::Found(live(followed, owners))), &settings);
     assert_eq!(summary(&verdict), expected, "{verdict:?}");
-    let refused = verdict.notes.iter().any(|note| note.contains("Helm refuses"));
+    let refused = verdict.warnings.iter().any(|note| note.contains("Helm refuses"));
     assert_eq!(refused, apply == SSA && expected == "preserve");
 }
 

@@ -64,7 +64,7 @@ pub type WorkloadRead = Result<Option<LiveWorkload>, FetchError>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AfterUpgrade {
     /// Its workload will not be followed.
-    NoRepo,
+    WorkloadNotFollowed,
     /// Only other containers of its workload will be followed.
     LeftOut,
     /// It will be followed, and may be already.
@@ -261,10 +261,12 @@ impl LiveWorkload {
         let has = |key| self.annotation(key).is_some();
 
         let followed = match after_upgrade {
-            AfterUpgrade::NoRepo if has(AnnotationKey::Release) || has(AnnotationKey::Repo) => {
+            AfterUpgrade::WorkloadNotFollowed
+                if has(AnnotationKey::Release) || has(AnnotationKey::Repo) =>
+            {
                 Followed::Formerly
             }
-            AfterUpgrade::NoRepo => Followed::No,
+            AfterUpgrade::WorkloadNotFollowed => Followed::No,
             AfterUpgrade::LeftOut => {
                 // Belay's own operator is the manager of the annotation `release`.
                 // Another operator may own the image of a container that Belay leaves out.

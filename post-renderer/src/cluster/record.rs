@@ -46,9 +46,9 @@ struct Metadata {
 #[derive(Debug, Default)]
 pub(crate) struct Records {
     /// The newest record, and then the deployed one if that is another.
-    pub(crate) current: Vec<NamedRecord>,
+    pub(crate) newest_and_deployed: Vec<NamedRecord>,
     /// The record that Helm's automatic rollback restores, unless that is the last of the above.
-    pub(crate) restored: Option<Record>,
+    pub(crate) restored_on_failure: Option<Record>,
 }
 
 #[derive(Debug)]
@@ -100,12 +100,14 @@ impl Cluster {
             list.items.iter().flatten().map(|item| (&item.metadata.name, &item.metadata.labels));
         let mut records = Records::default();
         for name in helm_record::newest_and_deployed(items.clone()) {
-            records.current.push(NamedRecord { name: name.clone(), record: read(name).await? });
+            records
+                .newest_and_deployed
+                .push(NamedRecord { name: name.clone(), record: read(name).await? });
         }
         if let Some(name) = helm_record::restored_on_failure(items)
-            && records.current.last().is_none_or(|last| last.name != *name)
+            && records.newest_and_deployed.last().is_none_or(|last| last.name != *name)
         {
-            records.restored = Some(read(name).await?);
+            records.restored_on_failure = Some(read(name).await?);
         }
         Ok(records)
     }

@@ -57,7 +57,7 @@ impl<T> Sourced<T> {
     }
 
     /// Whether the value comes from one of belay's own options, and not from Helm.
-    fn is_belays(&self) -> bool {
+    fn is_from_belay(&self) -> bool {
         matches!(self.source, Source::BelayOption(_) | Source::BelayVariable(_))
     }
 }
@@ -151,7 +151,7 @@ pub fn locate(
 
     // If the namespace is belay's, Helm has none. Otherwise the two were already compared.
     let namespace_must_be_default =
-        helm.is_some() && namespace.as_ref().is_some_and(Sourced::is_belays);
+        helm.is_some() && namespace.as_ref().is_some_and(Sourced::is_from_belay);
     Ok(Location { access, helm_access, namespace, namespace_must_be_default })
 }
 
@@ -244,9 +244,9 @@ fn resolve_access(sources: &Sources<'_>) -> Result<Access, LocateError> {
 /// Returns the settings that Helm uses, if belay's options could select a different server.
 fn helm_access(access: &Access) -> Option<Access> {
     let mut helms = access.clone();
-    helms.kubeconfig.take_if(|setting| setting.is_belays());
-    helms.context.take_if(|setting| setting.is_belays());
-    helms.server.take_if(|setting| setting.is_belays());
+    helms.kubeconfig.take_if(|setting| setting.is_from_belay());
+    helms.context.take_if(|setting| setting.is_from_belay());
+    helms.server.take_if(|setting| setting.is_from_belay());
     if helms == *access { None } else { Some(helms) }
 }
 

@@ -262,7 +262,7 @@ pub(crate) struct Reporting {
 impl Reporting {
     /// Extracts these options from a command line that clap has rejected, because clap stops at the
     /// first error.
-    pub(crate) fn salvage(arguments: impl Iterator<Item = OsString>) -> Self {
+    pub(crate) fn from_rejected_arguments(arguments: impl Iterator<Item = OsString>) -> Self {
         let words: Vec<_> = arguments.map(|word| word.to_string_lossy().into_owned()).collect();
         let value =
             |option, variable| last_value(&words, option).or_else(|| env::var(variable).ok());

@@ -70,7 +70,7 @@ fn may_delete(
     let is_empty = observed
         .parse_history(|_| true)
         .is_ok_and(|history| history.current_objects().next().is_none());
-    Ok(!is_empty && !observed.is_new())
+    Ok(!is_empty && !observed.is_new_release())
 }
 
 /// Whether `--post-renderer` names this program. A script that ends with `exec belay` leaves no

@@ -129,7 +129,8 @@ fn print_usage(error: &clap::Error, under_helm: bool, helm_id: Option<u32>) -> E
     let first_paragraph = text.lines().take_while(|line| !line.is_empty()).map(str::trim);
     let why = first_paragraph.collect::<Vec<_>>().join(" ").replacen("error: ", "", 1);
 
-    let reporter = Reporter::new(Reporting::salvage(env::args_os()), under_helm, helm_id);
+    let reporter =
+        Reporter::new(Reporting::from_rejected_arguments(env::args_os()), under_helm, helm_id);
     let failure = reporter.fail_without_stderr(&Report::new(), why);
     if failure.has_reached_helm || error.print().is_ok() { Exit::Usage } else { Exit::Failed }
 }

@@ -44,7 +44,7 @@ impl AnalysisRun {
         let message = if message.is_empty() { phase } else { message };
         let run = AnalysisRunFacts {
             name: self.name_any(),
-            release: owner.uid.clone(),
+            release_uid: owner.uid.clone(),
             ordinal,
             // Belay has copied these two labels from the template when it created the run.
             affects_health: self.is_label_true("health"),

@@ -83,7 +83,7 @@ impl Registry {
     ) -> Result<(), RegistryError> {
         if let Manifest::Index { representative, members, details, .. } = manifest {
             let members = members.into_iter().map(|member| member.digest).collect();
-            *collected = ImageDetails { members, ..details };
+            *collected = ImageDetails { index_manifests: members, ..details };
             let Some(representative) = representative else { return Ok(()) };
             manifest = self.read_manifest(image, &representative, access).await?;
         }

@@ -138,8 +138,8 @@ fn keys(object: &ScaledObject) -> Vec<&str> {
     object.annotations().keys().map(String::as_str).collect()
 }
 
-fn pause(kind: PauseKind, is_ours: bool, is_others: bool) -> PauseKey {
-    PauseKey { kind, value: "true".to_owned(), is_ours, is_others }
+fn pause(kind: PauseKind, is_ours: bool, is_owned_by_others: bool) -> PauseKey {
+    PauseKey { kind, value: "true".to_owned(), is_ours, is_owned_by_others }
 }
 
 #[tokio::test]
@@ -202,7 +202,10 @@ async fn a_pause_that_a_person_patches_to_another_value_becomes_theirs() -> Resu
     // A different value takes ownership. A claim then fails, and the error names the new owner.
     paused.annotate(SCALE_IN, Some("false")).await?;
     let facts = paused.facts().await?;
-    ensure!(facts.pauses.iter().all(|pause| !pause.is_ours && pause.is_others), "{facts:?}");
+    ensure!(
+        facts.pauses.iter().all(|pause| !pause.is_ours && pause.is_owned_by_others),
+        "{facts:?}"
+    );
     ensure!(
         facts.claim.is_some_and(|claim| claim.mode.is_none()),
         "still our claim, without a pause"

@@ -40,7 +40,7 @@ impl Operator {
 
         let migration = self.memory.if_present(key, |state| MigrationFacts {
             answer: state.migration_reads.answers().last().cloned(),
-            refused: state.refused_job.as_deref().cloned(),
+            refused_write: state.refused_job.as_deref().cloned(),
         });
         let denied = self.memory.if_present(key, |state| state.denied_updates.clone());
 
@@ -49,7 +49,7 @@ impl Operator {
             analysis,
             migration: migration.unwrap_or_default(),
             dry_runs: self.accepted_dry_runs(target),
-            denied: denied.unwrap_or_default(),
+            denied_updates: denied.unwrap_or_default(),
         }
     }
 

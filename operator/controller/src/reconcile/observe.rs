@@ -177,7 +177,7 @@ impl Operator {
                 source: source_answer,
                 source_read: source.read_at,
                 images: state.image_checks.answers().iter().cloned().collect(),
-                heads: state.digest_checks.answers().iter().cloned().collect(),
+                digest_checks: state.digest_checks.answers().iter().cloned().collect(),
                 pods: match watch {
                     Some(watch) => watch.facts(&workload.facts),
                     None => {
@@ -187,7 +187,7 @@ impl Operator {
                 scaler,
                 claims: snapshot.claims.iter().map(|claim| (**claim).clone()).collect(),
                 neighbours: Fact::known(neighbours, now),
-                refused: state.refused_apply.clone(),
+                refused_apply: state.refused_apply.clone(),
                 pause_refused: state.refused_pause.clone(),
                 limitations: Limitations {
                     pod_polling_reason: watch.and_then(PodWatch::limitation),
@@ -212,12 +212,12 @@ impl Operator {
 
         Neighbours {
             duplicate_of: snapshot.duplicate_of.clone(),
-            scaled_object_of: snapshot.scaled_object_owner.clone(),
+            scaled_object_used_by: snapshot.scaled_object_owner.clone(),
             held_leases: prefetched.held_lease.iter().cloned().collect(),
             rollouts_elsewhere: u32::try_from(rolling.len()).unwrap_or(u32::MAX),
             failed_elsewhere: take(&mut snapshot.failed_elsewhere),
-            accuracy: snapshot.accuracy,
-            rolled_back: take(&mut snapshot.rolled_back),
+            other_targets_accuracy: snapshot.accuracy_elsewhere,
+            rolled_back_elsewhere: take(&mut snapshot.rolled_back_elsewhere),
             group: snapshot.group.clone(),
             is_frozen: prefetched.namespace.is_frozen,
             frozen_by: prefetched.namespace.frozen_by.clone(),
@@ -234,10 +234,10 @@ impl Operator {
 
         let statuses = snapshot.releases.iter().filter_map(|release| release.status.as_ref());
         let applied_images = statuses.flat_map(|status| &status.images).map(|image| &image.asked);
-        let mut refused: Vec<String> =
+        let mut forbidden_images: Vec<String> =
             applied_images.filter(|image| !self.allow.may_run(image)).cloned().collect();
-        refused.sort();
-        refused.dedup();
-        Registries::Listed { refused }
+        forbidden_images.sort();
+        forbidden_images.dedup();
+        Registries::Listed { forbidden_images }
     }
 }

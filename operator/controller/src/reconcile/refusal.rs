@@ -55,7 +55,7 @@ impl Operator {
                 }
                 let refused = PauseRefused {
                     scaled_object: write.scaled_object.to_owned(),
-                    is_drop: write.is_drop,
+                    is_drop: write.ends_pause,
                     // `record_refused_pause` sets the count.
                     times: 0,
                     at: self.clock.now(),
@@ -112,7 +112,7 @@ impl Operator {
         if written.metadata.resource_version.as_ref() == Some(version_before) {
             return Some("the write changed nothing");
         }
-        if !write.is_drop {
+        if !write.ends_pause {
             return None;
         }
 

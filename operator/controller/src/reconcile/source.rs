@@ -60,7 +60,7 @@ impl Operator {
                         .if_present(key, |state| state.image_checks.answers().len())
                         .unwrap_or(0)
                 };
-                query.filter = query.filter.after_checks(checked_images);
+                query.filter = query.filter.with_spare_tags_for(checked_images);
 
                 let check = build_image_check(snapshot, query.repository.spelled());
                 if !check.is_some_and(|check| self.image_checker.permits(&check)) {

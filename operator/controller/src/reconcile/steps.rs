@@ -20,17 +20,17 @@ pub(super) struct PauseWrite<'a> {
     pub(super) scaled_object: &'a str,
     pub(super) precondition: &'a Precondition,
     /// Whether the step ends a pause.
-    pub(super) is_drop: bool,
+    pub(super) ends_pause: bool,
 }
 
 pub(super) fn pause_write(step: &Step) -> Option<PauseWrite<'_>> {
     match step {
         Step::ClaimPause(PauseIntent { scaled_object, precondition, .. }) => {
-            Some(PauseWrite { scaled_object, precondition, is_drop: false })
+            Some(PauseWrite { scaled_object, precondition, ends_pause: false })
         }
         Step::DropPause { scaled_object, precondition }
         | Step::RemovePause { scaled_object, precondition, .. } => {
-            Some(PauseWrite { scaled_object, precondition, is_drop: true })
+            Some(PauseWrite { scaled_object, precondition, ends_pause: true })
         }
         _ => None,
     }

@@ -58,10 +58,10 @@ fn file() -> DebugFile {
         scaler: None,
         claims: Vec::new(),
         pause_refused: None,
-        heads: BTreeMap::new(),
+        digest_checks: BTreeMap::new(),
         pods: Fact::known(Vec::new(), now),
         neighbours: Fact::known(Neighbours::default(), now),
-        refused: None,
+        refused_apply: None,
         limitations: Limitations::default(),
         automation: Automation::default(),
     };

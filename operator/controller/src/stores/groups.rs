@@ -40,7 +40,8 @@ impl Contents {
         &'a self,
         workload: &'a Workload,
     ) -> impl Iterator<Item = &'a Workload> {
-        let members = self.workloads.group_of(workload).filter(|member| !member.facts.deleting);
+        let members =
+            self.workloads.group_members(workload).filter(|member| !member.facts.deleting);
         members.take(Group::MAX_MEMBERS + 1)
     }
 

@@ -268,7 +268,7 @@ impl Stores {
     }
 
     /// The claims on all paused ScaledObjects, including those of other operators.
-    pub(crate) fn claims(&self) -> Vec<Arc<ClaimFacts>> {
+    pub(crate) fn all_claims(&self) -> Vec<Arc<ClaimFacts>> {
         self.contents().claims.all().map(|(_, claim)| claim.clone()).collect()
     }
 

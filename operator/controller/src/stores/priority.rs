@@ -38,6 +38,9 @@ impl Contents {
         let applied = workload.facts.annotations.get(&prefix.key(AnnotationKey::Release));
         let has_just_begun = applied.is_some() && applied != status.active.as_ref();
         let rollout = &workload.facts.rollout;
-        is_progressing || has_failed || has_just_begun || rollout.available < rollout.wanted
+        is_progressing
+            || has_failed
+            || has_just_begun
+            || rollout.available < rollout.desired_replicas
     }
 }

@@ -48,10 +48,10 @@ pub(crate) struct Snapshot {
     pub(crate) failed_elsewhere: Vec<String>,
     /// For each tag of the same repository, one other target in the namespace that was rolled back
     /// from that tag.
-    pub(crate) rolled_back: BTreeMap<String, String>,
+    pub(crate) rolled_back_elsewhere: BTreeMap<String, String>,
     pub(crate) group: Arc<Group>,
     /// How accurate `rolling_elsewhere` and `failed_elsewhere` are.
-    pub(crate) accuracy: Accuracy,
+    pub(crate) accuracy_elsewhere: Accuracy,
 }
 
 impl Snapshot {
@@ -163,7 +163,8 @@ impl Contents {
             // version for the whole group anyway.
             snapshot.failed_elsewhere =
                 self.releases.failed_elsewhere(&self.target_and_peers(id), repo);
-            snapshot.rolled_back = self.releases.rolled_back(id, repo, is_other_followed_target);
+            snapshot.rolled_back_elsewhere =
+                self.releases.rolled_back(id, repo, is_other_followed_target);
         }
     }
 
@@ -172,7 +173,7 @@ impl Contents {
     /// candidates have failed.
     pub(super) fn estimate_neighbours(&self, snapshot: &mut Snapshot, prefix: &AnnotationPrefix) {
         let Some(workload) = &snapshot.workload else { return };
-        snapshot.accuracy = Accuracy::AtWorst;
+        snapshot.accuracy_elsewhere = Accuracy::AtWorst;
         let release_key = prefix.key(AnnotationKey::Release);
 
         for other in self.workloads.all().filter(|other| other.id != workload.id) {
@@ -184,7 +185,7 @@ impl Contents {
             else {
                 // Belay has updated this workload, but there is no status to estimate from.
                 if other.facts.annotations.contains_key(&release_key) {
-                    snapshot.accuracy = Accuracy::Unknown;
+                    snapshot.accuracy_elsewhere = Accuracy::Unknown;
                 }
                 continue;
             };

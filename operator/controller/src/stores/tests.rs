@@ -404,17 +404,23 @@ fn until_releases_are_listed_other_targets_count_at_their_worst(
     let test = TestStores { stores: listing_stores(Box::new(|_, _| {})), enqueued: Arc::default() };
     deployment("api", 1, "01", FOLLOWED).put(&test.stores);
     deployment("web", 1, "01", &[("repo", "acme/web"), ("release", "web-new")]).put(&test.stores);
-    assert_eq!(test.snapshot_of("api").accuracy, Accuracy::Unknown, "web has no status");
+    assert_eq!(test.snapshot_of("api").accuracy_elsewhere, Accuracy::Unknown, "web has no status");
 
     let mut status = json!({"active": "web-new"});
     status.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
     let status = serde_json::from_value(status).unwrap();
     ReleaseTarget { status, ..target("web", "web") }.put(&test.stores);
     let snapshot = test.snapshot_of("api");
-    assert_eq!((snapshot.accuracy, snapshot.rolling_elsewhere.len()), (Accuracy::AtWorst, rolling));
+    assert_eq!(
+        (snapshot.accuracy_elsewhere, snapshot.rolling_elsewhere.len()),
+        (Accuracy::AtWorst, rolling)
+    );
     assert_eq!(snapshot.failed_elsewhere, failed);
 
     test.stores.finish_release_list();
     let snapshot = test.snapshot_of("api");
-    assert_eq!((snapshot.accuracy, snapshot.failed_elsewhere.len()), (Accuracy::Exact, 0));
+    assert_eq!(
+        (snapshot.accuracy_elsewhere, snapshot.failed_elsewhere.len()),
+        (Accuracy::Exact, 0)
+    );
 }

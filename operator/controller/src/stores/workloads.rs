@@ -153,7 +153,7 @@ impl Workloads {
     }
 
     /// The members of a workload's group, including itself.
-    pub(super) fn group_of(&self, workload: &Workload) -> impl Iterator<Item = &Workload> {
+    pub(super) fn group_members(&self, workload: &Workload) -> impl Iterator<Item = &Workload> {
         let ids = workload.group_id().map(|group| self.by_group.get(&group));
         ids.into_iter().flatten().filter_map(|id| self.get(id)).map(Arc::as_ref)
     }

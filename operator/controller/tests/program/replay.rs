@@ -29,10 +29,10 @@ fn file() -> Value {
         scaler: None,
         claims: Vec::new(),
         pause_refused: None,
-        heads: BTreeMap::new(),
+        digest_checks: BTreeMap::new(),
         pods: Fact::known(Vec::new(), now),
         neighbours: Fact::Unknown { reason: unknown(), read: now },
-        refused: None,
+        refused_apply: None,
         limitations: Limitations::default(),
         automation: Automation::default(),
     };

@@ -52,7 +52,7 @@ pub struct AnalysisRunFacts {
     pub name: String,
     /// The UID of its Release.
     #[serde(rename = "release")]
-    pub release: String,
+    pub release_uid: String,
     /// The ordinal of the activation that it analyses.
     pub ordinal: i64,
     /// Whether it affects the `Healthy` condition.

@@ -86,7 +86,7 @@ impl GithubDeployment {
 
         // The plan must store a journal before the deployment is created.
         let journal = Journal {
-            rollback: request.rollback.clone(),
+            rollback_uid: request.rollback_uid.clone(),
             left_behind: format!(
                 "a workflow of {repo} may still deploy {reference}: cancel it, or record that \
                  Release when it is done"

@@ -44,7 +44,7 @@ pub struct DriverRequest {
     /// The Rollback's UID. Empty for a probe, which checks in advance that a policy's Rollback
     /// would work.
     #[serde(rename = "rollback")]
-    pub rollback: String,
+    pub rollback_uid: String,
     /// Counted from 1.
     pub attempt: i32,
     /// The driver's ID for the deployment, once that is known to exist.
@@ -61,7 +61,7 @@ pub struct DriverRequest {
 impl DriverRequest {
     /// Whether this only checks that a policy could roll back.
     pub fn is_probe(&self) -> bool {
-        self.rollback.is_empty()
+        self.rollback_uid.is_empty()
     }
 
     /// Classifies a failed read. Once the driver may have changed something, the failure says
@@ -85,7 +85,7 @@ pub enum DriverDeployment {
 pub struct Journal {
     /// The Rollback's UID, so that a copy of the object starts afresh.
     #[serde(rename = "rollback")]
-    pub rollback: String,
+    pub rollback_uid: String,
     /// Tells the user what remains changed if the Rollback ends without an outcome.
     pub left_behind: String,
     /// The Application's state before the attempt.
@@ -195,7 +195,7 @@ impl ResolvedRollback<'_> {
     /// invalid.
     pub(crate) fn build_request(&self) -> Result<DriverRequest, InvalidOptions> {
         let status = self.rollback.status.as_ref();
-        let rollback = self.rollback.metadata.uid.clone().unwrap_or_default();
+        let rollback_uid = self.rollback.metadata.uid.clone().unwrap_or_default();
         let attempt = status.and_then(|status| status.attempt_count).unwrap_or(1);
         let deployment = match self.rollback.spec.driver {
             Driver::Argocd => {
@@ -206,7 +206,7 @@ impl ResolvedRollback<'_> {
         };
 
         Ok(DriverRequest {
-            rollback,
+            rollback_uid,
             attempt,
             id: status.and_then(|status| status.deployment_id.clone()),
             deployment,

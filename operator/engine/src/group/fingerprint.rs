@@ -90,8 +90,9 @@ impl Hashers {
     fn add_workload(&mut self, peer: &Peer, summary: &MemberSummary, prefix: &AnnotationPrefix) {
         let workload = &peer.workload;
         let rollout = &workload.rollout;
-        (&workload.kind, summary.config.is_some(), rollout.wanted == 0).hash(&mut self.facts);
-        workload.lacks_copies.hash(&mut self.facts);
+        (&workload.kind, summary.settings.is_some(), rollout.desired_replicas == 0)
+            .hash(&mut self.facts);
+        workload.lacks_copied_settings.hash(&mut self.facts);
 
         // These annotations differ from member to member, and no other member reads them.
         let ignored: Vec<_> = OWN_ANNOTATIONS

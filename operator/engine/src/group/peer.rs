@@ -38,7 +38,7 @@ pub(crate) struct MemberSummary {
     /// Its target name, or its workload's if its annotations are invalid.
     pub(crate) name: String,
     /// `None` if its annotations are invalid.
-    pub(crate) config: Option<Box<TargetSettings>>,
+    pub(crate) settings: Option<Box<TargetSettings>>,
     pub(crate) active: Option<Arc<Release>>,
     /// Its blocks, including expired ones, each with the Release that stores it.
     pub(crate) blocks: Vec<(Arc<Release>, Block)>,
@@ -87,17 +87,17 @@ impl Peer {
         self.summary.0.get_or_init(|| self.summarize(settings))
     }
 
-    fn summarize(&self, settings: &Settings) -> MemberSummary {
-        let config = match self.workload.parse_annotations(settings) {
+    fn summarize(&self, operator: &Settings) -> MemberSummary {
+        let settings = match self.workload.parse_annotations(operator) {
             ParsedAnnotations::Followed { settings, .. } => Some(settings),
             ParsedAnnotations::NotFollowed | ParsedAnnotations::Problems(_) => None,
         };
-        let name = match &config {
-            Some(config) => config.target.as_str().to_owned(),
+        let name = match &settings {
+            Some(settings) => settings.target.as_str().to_owned(),
             None => self.workload.name.clone(),
         };
 
-        let prefix = &settings.prefix;
+        let prefix = &operator.prefix;
         let mut blocks = Vec::new();
         let mut migrations = Vec::new();
         for release in &self.releases {
@@ -111,7 +111,7 @@ impl Peer {
 
         let mut summary = MemberSummary {
             name,
-            config,
+            settings,
             active: self.releases.iter().find(|release| self.is_active(release)).cloned(),
             blocks,
             migrations,

@@ -34,7 +34,7 @@ pub(crate) struct GroupView {
 /// A member with valid annotations.
 #[derive(Clone, Copy)]
 struct ValidMember<'a> {
-    config: &'a TargetSettings,
+    settings: &'a TargetSettings,
     is_cron_job: bool,
 }
 
@@ -46,16 +46,16 @@ impl GroupView {
             view.add_decisions(peer, &settings.prefix);
 
             let summary = peer.summary(settings);
-            if let Some(config) = summary.config.as_deref() {
-                valid.push(ValidMember { config, is_cron_job: peer.workload.is_cron_job() });
-                view.add_updates(summary, config);
+            if let Some(settings) = summary.settings.as_deref() {
+                valid.push(ValidMember { settings, is_cron_job: peer.workload.is_cron_job() });
+                view.add_updates(summary, settings);
             }
         }
 
         let summaries = members.iter().map(|peer| peer.summary(settings));
         view.fingerprint = Fingerprint::from_members(summaries);
         view.migration_template =
-            migrating_members(&valid).first().and_then(|member| member.config.before.clone());
+            migrating_members(&valid).first().and_then(|member| member.settings.before.clone());
         view.mismatch = describe_mismatch(&valid, members.len(), &settings.prefix);
         view
     }
@@ -74,9 +74,9 @@ impl GroupView {
 
     /// Adds the updates that a member has begun. One from before it joined does not count, because
     /// that has not passed the group's gates.
-    fn add_updates(&mut self, summary: &MemberSummary, config: &TargetSettings) {
+    fn add_updates(&mut self, summary: &MemberSummary, settings: &TargetSettings) {
         if let Some(active) = &summary.active
-            && let Some(group) = &config.group
+            && let Some(group) = &settings.group
             && let Some(update) = group_update(active, group)
         {
             self.record_start(tag(active), update.start_time.0);
@@ -85,7 +85,7 @@ impl GroupView {
         for (release, record) in &summary.migrations {
             // A Job's name follows from the group, so the migration of an earlier group or of the
             // target alone has another.
-            let is_of_group = record.job == job_name(config, tag(release), record.attempt);
+            let is_of_group = record.job == job_name(settings, tag(release), record.attempt);
             if is_of_group && record.outcome.is_under_way() {
                 self.record_start(tag(release), record.since);
             }
@@ -101,8 +101,8 @@ impl GroupView {
 /// The members that have `before`, CronJobs last.
 fn migrating_members<'a>(members: &[ValidMember<'a>]) -> Vec<ValidMember<'a>> {
     let mut migrating = members.to_vec();
-    migrating.retain(|member| member.config.before.is_some());
-    migrating.sort_by_key(|member| (member.is_cron_job, member.config.target.as_str()));
+    migrating.retain(|member| member.settings.before.is_some());
+    migrating.sort_by_key(|member| (member.is_cron_job, member.settings.target.as_str()));
     migrating
 }
 
@@ -112,7 +112,7 @@ fn describe_mismatch(
     count: usize,
     prefix: &AnnotationPrefix,
 ) -> Option<String> {
-    let first = members.first()?.config;
+    let first = members.first()?.settings;
     let group = first.group.as_ref()?;
     if count > Group::MAX_MEMBERS {
         return Some(format!("the group {group} has more than {} members", Group::MAX_MEMBERS));
@@ -134,7 +134,7 @@ fn describe_mismatch(
     }
     Some(format!(
         "in the group {group} only the CronJob {} has {}; put it on a Deployment or StatefulSet",
-        runner.config.target,
+        runner.settings.target,
         prefix.key(AnnotationKey::Before)
     ))
 }
@@ -147,8 +147,8 @@ struct Disagreement<'a> {
 }
 
 fn find_disagreement<'a>(members: &[ValidMember<'a>]) -> Option<Disagreement<'a>> {
-    let first = members.first()?.config;
-    for ValidMember { config: other, .. } in members {
+    let first = members.first()?.settings;
+    for ValidMember { settings: other, .. } in members {
         // These annotations decide which version a member chooses.
         let agreement = [
             (AnnotationKey::Repo, other.repo == first.repo),
@@ -166,7 +166,7 @@ fn find_disagreement<'a>(members: &[ValidMember<'a>]) -> Option<Disagreement<'a>
 
     // A member need not have `before`, but those that have it must name the same template.
     let migrating = migrating_members(members);
-    let runner = migrating.first()?.config;
-    let other = migrating.iter().find(|other| other.config.before != runner.before)?;
-    Some(Disagreement { left: runner, right: other.config, key: AnnotationKey::Before })
+    let runner = migrating.first()?.settings;
+    let other = migrating.iter().find(|other| other.settings.before != runner.before)?;
+    Some(Disagreement { left: runner, right: other.settings, key: AnnotationKey::Before })
 }

@@ -127,7 +127,7 @@ impl History<'_> {
     }
 
     /// Whether Belay began the run by itself: with an update, a first pin, a restore or a repair.
-    pub(crate) fn is_applied(&self, release: &Release, run: &Activation) -> bool {
+    pub(crate) fn is_begun_by_belay(&self, release: &Release, run: &Activation) -> bool {
         matches!(
             self.began(release, run),
             Began::Update | Began::FirstPin | Began::Restore | Began::Repair

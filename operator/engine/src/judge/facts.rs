@@ -20,7 +20,7 @@ pub struct RolloutFacts {
     pub paused: bool,
     /// `spec.replicas`.
     #[serde(rename = "wanted")]
-    pub wanted: i32,
+    pub desired_replicas: i32,
     /// `status.replicas`, which includes old pods.
     pub replicas: i32,
     /// `status.updatedReplicas`.
@@ -54,7 +54,7 @@ impl RolloutFacts {
 
     /// Whether the controller has seen the last change, and all pods are new and available.
     pub fn is_settled(&self) -> bool {
-        self.is_observed() && !self.is_unfinished() && self.available >= self.wanted
+        self.is_observed() && !self.is_unfinished() && self.available >= self.desired_replicas
     }
 
     /// Whether pods of an earlier template are left, or the current one has not come up. A
@@ -75,7 +75,8 @@ impl RolloutFacts {
 
     /// Whether a rollout stops every old pod before a new one serves.
     pub(crate) fn rolls_with_downtime(&self) -> bool {
-        let all_may_be_unavailable = self.wanted > 0 && self.max_unavailable >= self.wanted;
+        let all_may_be_unavailable =
+            self.desired_replicas > 0 && self.max_unavailable >= self.desired_replicas;
         self.recreates || all_may_be_unavailable
     }
 
@@ -93,7 +94,7 @@ impl RolloutFacts {
         let KindFacts::StatefulSet(set) = &self.kind else { return SignedDuration::ZERO };
         let per_pod =
             SignedDuration::from_secs(set.min_ready_seconds.saturating_add(set.grace_seconds));
-        per_pod.saturating_mul(self.wanted)
+        per_pod.saturating_mul(self.desired_replicas)
     }
 }
 
@@ -123,7 +124,7 @@ pub struct StatefulSetFacts {
     pub grace_seconds: i64,
     /// The field, and its value, that keeps a new template from reaching all pods.
     #[serde(rename = "unsupported")]
-    pub unsupported: Option<String>,
+    pub unsupported_strategy: Option<String>,
 }
 
 /// Whether a workload has at least one available pod, and as many as its strategy promises. A

@@ -13,7 +13,7 @@ pub(crate) const REPEATED_RESTARTS: i32 = 2;
 /// How soon the kubelet restarts a container, unless that has crashed shortly before.
 const IMMEDIATE_RESTART: SignedDuration = SignedDuration::from_secs(5);
 /// The kubelet forgets a container's crashes once it has run for this long.
-const LONGEST_RUN: SignedDuration = SignedDuration::from_mins(10);
+const UPTIME_THAT_RESETS_BACK_OFF: SignedDuration = SignedDuration::from_mins(10);
 
 /// The pods of the current template that are in a crash loop.
 #[derive(Debug, Default)]
@@ -73,7 +73,7 @@ fn is_looping(
 
     // A container that has just exited may be restarted at once.
     let exited = container.exit.as_ref().and_then(|exit| exit.finished);
-    let restart_due = exited.map(|exited| time::plus(exited, IMMEDIATE_RESTART));
+    let restart_due = exited.map(|exited| time::after_signed(exited, IMMEDIATE_RESTART));
     !wake_if_ahead(restart_due, now, wake)
 }
 
@@ -93,10 +93,12 @@ fn stable_at(container: &ContainerFacts, min_uptime: Duration) -> Option<Timesta
     let started = container.started?;
     // The kubelet has forgotten the crashes before a longer uptime, so that one does not count.
     let twice_last_uptime = match last_uptime(container) {
-        Some(uptime) if uptime < LONGEST_RUN => uptime.saturating_mul(2).min(LONGEST_RUN),
+        Some(uptime) if uptime < UPTIME_THAT_RESETS_BACK_OFF => {
+            uptime.saturating_mul(2).min(UPTIME_THAT_RESETS_BACK_OFF)
+        }
         _ => SignedDuration::ZERO,
     };
-    Some(time::plus(started, twice_last_uptime.max(time::signed(min_uptime))))
+    Some(time::after_signed(started, twice_last_uptime.max(time::signed(min_uptime))))
 }
 
 /// How long the container ran before its last exit.

@@ -39,7 +39,7 @@ use crate::annotations::ContainerName;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RolloutLimits {
     /// When the API server accepted the image, by the server's clock if that is known.
-    pub applied: Timestamp,
+    pub applied_at: Timestamp,
     /// The longest time that the rollout may go without progress.
     pub deadline: Duration,
     /// How long the pods must stay available after the rollout has succeeded.
@@ -50,13 +50,13 @@ pub struct RolloutLimits {
     /// promises.
     pub fail_fast: bool,
     /// The containers whose image Belay sets.
-    pub followed: Vec<ContainerName>,
+    pub followed_containers: Vec<ContainerName>,
     /// Whether a Rollback began this rollout.
     pub is_rollback: bool,
     /// Whether the bake must wait because autoscaling has not resumed yet.
-    pub awaits_resume: bool,
+    pub awaits_autoscaling: bool,
     /// The longest time that the bake waits for autoscaling.
-    pub resume_timeout: Duration,
+    pub autoscaling_timeout: Duration,
 }
 
 /// The result of judging a rollout at one moment.

@@ -91,8 +91,8 @@ fn container_failure(
 /// When a container's problem will have lasted long enough. The time that its pod spent waiting for
 /// a node does not count.
 fn due_time(pod: &PodFacts, container: &ContainerFacts, limits: &RolloutLimits) -> Timestamp {
-    let since = pod.started.unwrap_or(pod.created).max(limits.applied);
-    time::plus(since, container.grace_period(time::signed(limits.early_failure_after)))
+    let since = pod.started.unwrap_or(pod.created).max(limits.applied_at);
+    time::after_signed(since, container.grace_period(time::signed(limits.early_failure_after)))
 }
 
 /// Finds a container that has restarted three times without becoming ready, whether or not it runs
@@ -101,7 +101,7 @@ pub(crate) fn find_crash_loop(pods: &[PodFacts], limits: &RolloutLimits) -> Opti
     let (pod, container) = new_containers(pods).find(|(pod, container)| {
         container.problem() == Some(Problem::Crash)
             && container.restarts >= CRASH_LOOP_RESTARTS
-            && pod.created >= limits.applied
+            && pod.created >= limits.applied_at
     })?;
     let failure =
         RolloutFailure::new(HealthyReason::CrashLoopBackOff, describe_problem(pod, container)?);
@@ -116,7 +116,7 @@ fn is_in_crash_loop(pod: &PodFacts, container: &ContainerFacts, limits: &Rollout
         if container.running { CRASH_LOOP_RESTARTS + 1 } else { CRASH_LOOP_RESTARTS };
     container.problem() == Some(Problem::Crash)
         && container.restarts >= restarts_needed
-        && pod.created >= limits.applied
+        && pod.created >= limits.applied_at
 }
 
 /// Whether a container of the pod cannot start, or crashes again and again.
@@ -211,7 +211,7 @@ pub(super) fn explain_unready(pods: &[PodFacts], limits: &RolloutLimits) -> Opti
 /// have run are init containers, and they have all succeeded.
 fn has_release_started(pod: &PodFacts, limits: &RolloutLimits) -> bool {
     let mut started = pod.containers.iter().filter(|container| container.has_run());
-    started.clone().any(|container| limits.followed.contains(&container.name))
+    started.clone().any(|container| limits.followed_containers.contains(&container.name))
         && started.any(|container| !container.has_completed())
 }
 
@@ -260,7 +260,8 @@ pub(super) fn evidence_against(
 
 fn has_followed_crash_loop(pod: &PodFacts, limits: &RolloutLimits) -> bool {
     pod.containers.iter().any(|container| {
-        limits.followed.contains(&container.name) && is_in_crash_loop(pod, container, limits)
+        limits.followed_containers.contains(&container.name)
+            && is_in_crash_loop(pod, container, limits)
     })
 }
 
@@ -332,10 +333,11 @@ pub(super) fn describe_restarting_pod(
     let restarting = new_containers(pods).filter(|(pod, container)| {
         let stopped = container.exit.as_ref().and_then(|exit| exit.finished).or(container.started);
         pod.ready
-            && pod.created >= limits.applied
+            && pod.created >= limits.applied_at
             && container.restarts >= CRASH_LOOP_RESTARTS
             && stopped.is_some_and(|stopped| stopped > succeeded)
-            && (limits.followed.contains(&container.name) || existed_before(pod, succeeded))
+            && (limits.followed_containers.contains(&container.name)
+                || existed_before(pod, succeeded))
     });
 
     // Prefer a container whose message can name an exit code.

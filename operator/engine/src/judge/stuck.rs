@@ -23,7 +23,7 @@ pub fn stuck_pods<'f>(
     now: Timestamp,
 ) -> Vec<&'f PodFacts> {
     let observed = facts.pods.as_deref().unwrap_or_default();
-    let has_begun = observed.iter().any(|pod| pod.is_new && pod.created >= limits.applied);
+    let has_begun = observed.iter().any(|pod| pod.is_new && pod.created >= limits.applied_at);
     let mut stuck: Vec<_> = unready_old_pods(facts, limits, now)
         .filter(|pod| limits.is_rollback || (!has_begun && pods::is_broken(pod)))
         .collect();
@@ -34,7 +34,11 @@ pub fn stuck_pods<'f>(
 }
 
 /// Whether the rollout waits only for stuck pods, which says nothing about the new image.
-pub(super) fn is_blocked(facts: &RolloutFacts, limits: &RolloutLimits, now: Timestamp) -> bool {
+pub(super) fn waits_only_for_stuck_pods(
+    facts: &RolloutFacts,
+    limits: &RolloutLimits,
+    now: Timestamp,
+) -> bool {
     facts.pods.iter().flatten().all(|pod| !pod.is_new || pod.ready)
         && !stuck_pods(facts, limits, now).is_empty()
 }
@@ -54,8 +58,11 @@ pub(super) fn parallel_stuck_time(
     }
 
     let created = observed.iter().filter(|pod| pod.is_new).map(|pod| pod.created);
-    let last_change = created.fold(limits.applied, Ord::max);
-    Some(time::plus(time::after(last_change, limits.early_failure_after), facts.min_ready()))
+    let last_change = created.fold(limits.applied_at, Ord::max);
+    Some(time::after_signed(
+        time::after(last_change, limits.early_failure_after),
+        facts.min_ready(),
+    ))
 }
 
 /// The unready pods of an earlier template that the StatefulSet's controller is waiting for.

@@ -42,7 +42,7 @@ pub struct MigrationFacts {
     pub answer: Option<(MigrationQuery, Fact<MigrationObjects>)>,
     /// The latest write to a Job, if it was refused. It is lost with the process.
     #[serde(rename = "refused")]
-    pub refused: Option<RefusedJob>,
+    pub refused_write: Option<RefusedJob>,
 }
 
 /// The objects that a [`MigrationQuery`] has found.

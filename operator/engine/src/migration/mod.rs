@@ -310,7 +310,7 @@ impl Migration<'_> {
             MigrationStep::CannotStart(_) | MigrationStep::Overdue(_) => {
                 time::after(answer.read_time(), self.settings.timings.attempt_delay)
             }
-            _ => time::plus(answer.read_time(), POLL_INTERVAL),
+            _ => time::after_signed(answer.read_time(), POLL_INTERVAL),
         };
         let read_at = if self.now < due { Some(due) } else { None };
         MigrationDecision { next, query, read_at }
@@ -352,7 +352,7 @@ impl Migration<'_> {
 
     /// Asks for a write, unless the API server has refused it a moment ago.
     fn write_unless_refused(&self, write: JobWrite) -> MigrationStep {
-        if let Some(RefusedJob { job, message, at }) = &self.facts.refused
+        if let Some(RefusedJob { job, message, at }) = &self.facts.refused_write
             && job == write.job()
             && self.now < time::after(*at, self.settings.timings.attempt_delay)
         {

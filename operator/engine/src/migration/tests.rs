@@ -59,7 +59,7 @@ fn facts_with_answer(job: &str, template: Option<&str>, found: MigrationObjects)
     let query = MigrationQuery { job: job.to_owned(), template: template.map(str::to_owned) };
     MigrationFacts {
         answer: Some((query, Fact::known(found, Timestamp::UNIX_EPOCH))),
-        refused: None,
+        refused_write: None,
     }
 }
 

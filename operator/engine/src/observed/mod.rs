@@ -56,7 +56,7 @@ pub struct Observed {
     pub images: BTreeMap<String, Fact<ImageAnswer>>,
     /// The registry's responses to checks that ask only for the digest, by image reference.
     #[serde(rename = "heads", default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub heads: BTreeMap<String, Fact<ImageAnswer>>,
+    pub digest_checks: BTreeMap<String, Fact<ImageAnswer>>,
     /// The workload's pods. Needed only during a rollout.
     pub pods: Fact<Vec<PodFacts>>,
     /// A fresh read of the target's ScaledObject and HPA. Absent unless a plan requested it
@@ -71,7 +71,7 @@ pub struct Observed {
     pub neighbours: Fact<Neighbours>,
     /// Set if this process's last apply was refused. After a restart the apply is simply retried.
     #[serde(rename = "refused", default)]
-    pub refused: Option<RefusedApply>,
+    pub refused_apply: Option<RefusedApply>,
     /// Set if this process's last pause write was refused or had no effect. After a restart the
     /// write is simply retried.
     #[serde(default)]
@@ -98,7 +98,7 @@ pub struct Automation {
     pub dry_runs: BTreeMap<String, Arc<DryRun>>,
     /// The updates that admission has denied since the last accepted apply, latest first.
     #[serde(rename = "denied", default, skip_serializing_if = "Vec::is_empty")]
-    pub denied: Vec<RefusedApply>,
+    pub denied_updates: Vec<RefusedApply>,
 }
 
 /// An apply that the API server has accepted as a dry run.

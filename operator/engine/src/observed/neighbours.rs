@@ -14,7 +14,7 @@ pub struct Neighbours {
     pub duplicate_of: Option<String>,
     /// An older workload that uses the same ScaledObject, as `Kind/name`.
     #[serde(rename = "scaledObjectOf")]
-    pub scaled_object_of: Option<String>,
+    pub scaled_object_used_by: Option<String>,
     /// The Leases that other operators currently hold, as `NAMESPACE/NAME`.
     pub held_leases: Vec<String>,
     /// The number of other targets' rollouts in progress.
@@ -24,11 +24,11 @@ pub struct Neighbours {
     pub failed_elsewhere: Vec<String>,
     /// How accurate `rollouts_elsewhere` and `failed_elsewhere` are.
     #[serde(rename = "accuracy")]
-    pub accuracy: Accuracy,
+    pub other_targets_accuracy: Accuracy,
     /// For each release tag of the same repository, one other target in the namespace that was
     /// rolled back from that tag.
     #[serde(rename = "rolledBack", skip_serializing_if = "BTreeMap::is_empty")]
-    pub rolled_back: BTreeMap<String, String>,
+    pub rolled_back_elsewhere: BTreeMap<String, String>,
     #[serde(rename = "peers", skip_serializing_if = "Group::is_empty")]
     pub group: Arc<Group>,
     /// Whether the namespace has the annotation `hold`.
@@ -84,6 +84,6 @@ pub enum Registries {
     Listed {
         /// The images of the target's Releases that the list forbids, as Belay applied them.
         #[serde(rename = "refused")]
-        refused: Vec<String>,
+        forbidden_images: Vec<String>,
     },
 }

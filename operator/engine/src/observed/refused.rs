@@ -67,7 +67,7 @@ impl RefusedApply {
     pub(crate) fn retry_time(&self) -> Timestamp {
         let doublings = self.times.saturating_sub(1).min(MAX_DOUBLINGS);
         let delay = FIRST_DELAY * 2_i32.pow(doublings);
-        time::plus(self.at, delay.min(LONGEST_DELAY))
+        time::after_signed(self.at, delay.min(LONGEST_DELAY))
     }
 }
 

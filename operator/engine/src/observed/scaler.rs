@@ -58,7 +58,7 @@ pub struct PauseKey {
     pub is_ours: bool,
     /// Whether another manager owns or co-owns it, or it has no owner.
     #[serde(rename = "isOthers", default)]
-    pub is_others: bool,
+    pub is_owned_by_others: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -90,7 +90,7 @@ pub enum ImageAnswer {
         until: Timestamp,
         /// Whether the request had no credential.
         #[serde(rename = "anonymous", default)]
-        anonymous: bool,
+        is_anonymous: bool,
     },
 }
 
@@ -118,10 +118,10 @@ pub struct ImageDetails {
     pub revision: Option<String>,
     /// The digests of an index's images. Some runtimes report one of these for a pod.
     #[serde(rename = "members")]
-    pub members: Vec<String>,
+    pub index_manifests: Vec<String>,
     /// The manifests that the nodes would pull: some of the index's, or the image's own digest.
     #[serde(rename = "for_nodes")]
-    pub for_nodes: Vec<String>,
+    pub manifests_for_nodes: Vec<String>,
 }
 
 impl ImageDetails {

@@ -121,7 +121,7 @@ impl Admission<'_> {
             if plan.status.as_deref() != Some(stored) {
                 // The next reconcile makes the correction. The watch event for the status usually
                 // starts it sooner than this.
-                let wake = time::plus(self.now, SignedDuration::from_secs(1));
+                let wake = time::after_signed(self.now, SignedDuration::from_secs(1));
                 return Some(Plan { wake: Some(wake), ..plan });
             }
         }
@@ -194,7 +194,7 @@ impl Admission<'_> {
 fn opt_in_message(target: &Target<'_>) -> Option<Message> {
     let (_, message) = target.stored_conditions.stalled_by(&[Stall::InvalidConfig])?;
     let was_refused = message.contains(ONE_REPOSITORY);
-    if !was_refused || target.has_one_image() || target.config.hold.is_some() {
+    if !was_refused || target.has_one_image() || target.settings.hold.is_some() {
         return None;
     }
 
@@ -209,14 +209,14 @@ fn opt_in_message(target: &Target<'_>) -> Option<Message> {
 /// Continues if the ReleaseTarget names this operator. Otherwise the plan claims the ReleaseTarget,
 /// or says who has it.
 fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
-    let Target { config, settings, neighbours, .. } = target;
-    let name = &config.target;
+    let Target { settings, operator, neighbours, .. } = target;
+    let name = &settings.target;
     let instance = target.stored_status.and_then(|stored| stored.instance.as_deref());
 
-    if let Some(other) = other_operator(instance, neighbours, settings)
-        && !matches!(&config.adopt, Some(Adopt::Instance { lease }) if lease == other)
+    if let Some(other) = other_operator(instance, neighbours, operator)
+        && !matches!(&settings.adopt, Some(Adopt::Instance { lease }) if lease == other)
     {
-        let key = settings.prefix.key(AnnotationKey::Adopt);
+        let key = operator.prefix.key(AnnotationKey::Adopt);
         let message = format!(
             "the operator {other} follows the target {name}; to take it over: {key}: \
              instance={other}"
@@ -225,14 +225,14 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
     }
 
     if let Some(older) = &neighbours.duplicate_of {
-        let key = settings.prefix.key(AnnotationKey::Target);
+        let key = operator.prefix.key(AnnotationKey::Target);
         let message = format!(
             "{older} has the target {name} and is older; to follow this one too: use another {key}"
         );
         return Break(report_as_event(StalledReason::DuplicateTarget, message));
     }
 
-    if instance == Some(&settings.instance) {
+    if instance == Some(&operator.instance) {
         return Continue(());
     }
 
@@ -264,9 +264,9 @@ fn other_operator<'a>(
 /// The message of a stall if an older target has the same ScaledObject. If both paused it, each
 /// would resume it during the other's rollout.
 pub(super) fn describe_shared_scaled_object(target: &Target<'_>) -> Option<String> {
-    let older = target.neighbours.scaled_object_of.as_ref()?;
-    let name = target.config.scaled_object.as_ref()?;
-    let key = target.settings.prefix.key(AnnotationKey::ScaledObject);
+    let older = target.neighbours.scaled_object_used_by.as_ref()?;
+    let name = target.settings.scaled_object.as_ref()?;
+    let key = target.operator.prefix.key(AnnotationKey::ScaledObject);
     Some(format!(
         "{older} has the ScaledObject {name} and is older; to follow this one too: use another \
          {key}"
@@ -299,7 +299,9 @@ pub fn unfollow(
     }
 
     let key = AnnotationKey::Copies;
-    if workload.lacks_copies && !workload.annotations.contains_key(&settings.prefix.key(key)) {
+    if workload.lacks_copied_settings
+        && !workload.annotations.contains_key(&settings.prefix.key(key))
+    {
         return Some(Step::annotate(workload, settings, &[(key, Some(COPIES_LOST.to_owned()))]));
     }
     Some(Step::DeleteTarget { uid: record.uid.clone() })
@@ -309,10 +311,10 @@ pub fn unfollow(
 /// own again.
 pub(super) fn forget_lost_copies(target: &Target<'_>) -> Option<Step> {
     let key = AnnotationKey::Copies;
-    let is_stale = target.config.mode == Mode::Apply
-        && !target.workload.lacks_copies
+    let is_stale = target.settings.mode == Mode::Apply
+        && !target.workload.lacks_copied_settings
         && target.annotation(key).is_some();
-    is_stale.then(|| Step::annotate(target.workload, target.settings, &[(key, None)]))
+    is_stale.then(|| Step::annotate(target.workload, target.operator, &[(key, None)]))
 }
 
 /// A ReleaseTarget whose status names no workload yet counts as belonging to any workload.

@@ -25,9 +25,9 @@ use crate::{
 pub(super) fn states(target: &Target<'_>) -> BTreeMap<String, ApprovalState> {
     let mut by_version = BTreeMap::<String, ApprovalState>::new();
     // Only the gates for an approval, a window and a freeze read these states.
-    if target.config.has_waiting_releases() || target.config.is_frozen {
+    if target.settings.may_have_waiting_releases() || target.settings.is_frozen {
         let approved_in_group = target.group.approvals.keys().map(String::as_str);
-        let pinned = target.pinned_version().map(|(version, _)| version.tag.as_str());
+        let pinned = target.fixed_tag_version().map(|(version, _)| version.tag.as_str());
         for version in approved_in_group.chain(pinned) {
             by_version.insert(version.to_owned(), version_state(target, version, None));
         }
@@ -48,7 +48,7 @@ pub(super) fn states(target: &Target<'_>) -> BTreeMap<String, ApprovalState> {
 }
 
 fn version_state(target: &Target<'_>, version: &str, release: Option<&Release>) -> ApprovalState {
-    let prefix = &target.settings.prefix;
+    let prefix = &target.operator.prefix;
     let approved = release
         .and_then(|release| Approved::from_release_if_valid(release, prefix))
         .or_else(|| group_approval(target, version, release));
@@ -69,16 +69,16 @@ fn group_approval(
     version: &str,
     release: Option<&Release>,
 ) -> Option<Approved> {
-    let member = target.config.target.as_str();
-    let prefix = &target.settings.prefix;
+    let member = target.settings.target.as_str();
+    let prefix = &target.operator.prefix;
     let approvals = target.group.approvals.get(version)?;
     approvals.iter().find(|approved| approved.covers(member, release, prefix)).cloned()
 }
 
 /// Why an approval that somebody has given does not count for a version. `None` if there was none.
 fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Option<String> {
-    let prefix = &target.settings.prefix;
-    if target.version(version).is_some()
+    let prefix = &target.operator.prefix;
+    if target.listed_version(version).is_some()
         && let Some((earlier, Approved { by, .. })) = overtaken_approval(target)
     {
         return Some(format!(
@@ -102,7 +102,7 @@ fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Op
 /// The newest approved Release of a fixed tag that never started, because a later push moved the
 /// tag to another digest first. Returns that Release and its approval.
 fn overtaken_approval<'a>(target: &Target<'a>) -> Option<(&'a Release, Approved)> {
-    let (current, _) = target.pinned_version()?;
+    let (current, _) = target.fixed_tag_version()?;
     let active_since = open_activation(target.active?)?.start_time.0;
 
     target
@@ -113,7 +113,7 @@ fn overtaken_approval<'a>(target: &Target<'a>) -> Option<(&'a Release, Approved)
                 && created(&release.metadata) >= Some(active_since)
         })
         .filter_map(|release| {
-            Some((release, Approved::from_release_if_valid(release, &target.settings.prefix)?))
+            Some((release, Approved::from_release_if_valid(release, &target.operator.prefix)?))
         })
         .filter(|(release, _)| !has_begun(target, release))
         .max_by_key(|(release, _)| created(&release.metadata))
@@ -142,7 +142,7 @@ fn update_began(target: &Target<'_>, release: &Release) -> Option<Timestamp> {
     if let Some(began) = target.group.update_starts.get(tag(release)) {
         return Some(*began);
     }
-    if target.config.group.is_some() {
+    if target.settings.group.is_some() {
         return None;
     }
 
@@ -152,7 +152,7 @@ fn update_began(target: &Target<'_>, release: &Release) -> Option<Timestamp> {
 
 /// Whether a Release holds a request, an approval or a rejection that may still decide something.
 pub(super) fn is_needed(target: &Target<'_>, release: &Release) -> bool {
-    let prefix = &target.settings.prefix;
+    let prefix = &target.operator.prefix;
     let is_waiting = target.stored_candidates().iter().any(|candidate| {
         candidate.tag == tag(release)
             && !matches!(
@@ -160,7 +160,7 @@ pub(super) fn is_needed(target: &Target<'_>, release: &Release) -> bool {
                 Some(Gate::Lower | Gate::Outranked | Gate::Blocked)
             )
     });
-    if is_waiting && target.config.has_waiting_releases() {
+    if is_waiting && target.settings.may_have_waiting_releases() {
         return true;
     }
 

@@ -18,7 +18,7 @@ pub(super) fn next_write(target: &Target<'_>) -> Option<Step> {
     // While the namespace cannot be read, nobody knows whether its freeze has ended.
     let is_namespace_unread =
         matches!(target.neighbours.release_limit, ReleaseLimit::Unknown { .. });
-    if target.config.mode == Mode::Observe || is_namespace_unread {
+    if target.settings.mode == Mode::Observe || is_namespace_unread {
         return None;
     }
 
@@ -26,7 +26,7 @@ pub(super) fn next_write(target: &Target<'_>) -> Option<Step> {
     let mut unlogged = holds_in_force(target);
 
     for release in target.releases() {
-        let mut entries = LoggedHold::all_from_release(release, &target.settings.prefix);
+        let mut entries = LoggedHold::all_from_release(release, &target.operator.prefix);
         let mut has_changed = false;
         for entry in entries.iter_mut().filter(|entry| entry.end.is_none()) {
             if let Some(position) = unlogged.iter().position(|hold| is_same(hold, entry)) {
@@ -43,7 +43,7 @@ pub(super) fn next_write(target: &Target<'_>) -> Option<Step> {
 
     let hold = unlogged.pop()?;
     let release = target.active_or_last()?;
-    let mut entries = LoggedHold::all_from_release(release, &target.settings.prefix);
+    let mut entries = LoggedHold::all_from_release(release, &target.operator.prefix);
     entries.push(hold);
     while entries.len() > MAX_LOGGED_HOLDS {
         // Drop the oldest entry that has ended, or the oldest of all if none has.
@@ -56,10 +56,10 @@ pub(super) fn next_write(target: &Target<'_>) -> Option<Step> {
 /// The workload's hold and its namespace's freeze, as entries that have not ended.
 fn holds_in_force(target: &Target<'_>) -> Vec<LoggedHold> {
     let mut holds = Vec::new();
-    if target.config.hold.is_some() {
+    if target.settings.hold.is_some() {
         holds.push(open_entry(target.hold_record(), target.now));
     }
-    if target.config.is_frozen {
+    if target.settings.is_frozen {
         let entry = open_entry(target.neighbours.frozen_by.clone(), target.now);
         holds.push(LoggedHold { is_freeze: true, ..entry });
     }

@@ -118,7 +118,7 @@ fn run_stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, StageOu
         findings.stall(Stall::ScaledObjectShared, message);
         return (Rollout::default(), StageOutcome::Idle);
     }
-    if target.config.mode == Mode::Observe {
+    if target.settings.mode == Mode::Observe {
         decide::preview(target, findings);
         return (Rollout::default(), StageOutcome::Idle);
     }

@@ -55,11 +55,11 @@ fn build_config(
     remark: Option<String>,
 ) -> ReleaseConfig {
     let (source, kind) = match origin {
-        Origin::Source => (target.config.repo.to_string(), target.config.repo.revision_type()),
+        Origin::Source => (target.settings.repo.to_string(), target.settings.repo.revision_type()),
         Origin::Image(repository) => (repository.to_owned(), FROM_IMAGE),
     };
 
-    let version = target.version(tag);
+    let version = target.listed_version(tag);
     let author = version.and_then(|version| version.author.as_deref());
     let metadata = RevisionMetadata {
         author: author.map(|text| limits::clip(text, limits::PRINCIPAL)),
@@ -70,7 +70,7 @@ fn build_config(
     };
 
     ReleaseConfig {
-        target_name: target.config.target.as_str().to_owned(),
+        target_name: target.settings.target.as_str().to_owned(),
         revisions: vec![Revision {
             name: APPLICATION_REVISION.to_owned(),
             id: limits::clip(tag, limits::REVISION_ID),
@@ -81,14 +81,14 @@ fn build_config(
         workload_ref: Some(WorkloadRef {
             kind: target.workload.kind.clone(),
             name: target.workload.name.clone(),
-            container: target.config.containers.first().map(ToString::to_string),
+            container: target.settings.containers.first().map(ToString::to_string),
         }),
     }
 }
 
 /// The annotations that a new Release starts with, each of which saves a later write.
 fn initial_annotations(target: &Target<'_>, tag: &str) -> BTreeMap<String, String> {
-    let prefix = &target.settings.prefix;
+    let prefix = &target.operator.prefix;
     let mut annotations = BTreeMap::new();
 
     let digests = Digests {
@@ -106,7 +106,7 @@ fn initial_annotations(target: &Target<'_>, tag: &str) -> BTreeMap<String, Strin
 
     // Guess why the first activation will begin. The guess is right for an update and a baseline.
     let cause = if target.has_history() {
-        Cause::update(target.config.group.as_deref())
+        Cause::update(target.settings.group.as_deref())
     } else {
         Cause::new(Began::Other)
     };

@@ -106,14 +106,14 @@ fn rollback_destinations<'a>(
 fn is_in_use(target: &Target<'_>, release: &Release) -> bool {
     guards_its_version(target, release)
         // The fixed tag points to its digest.
-        || target.version(tag(release)).is_some_and(|version| version.pin.is_some())
-        || target.peers.iter().any(|peer| peer.may_be_followed_to(tag(release)))
+        || target.listed_version(tag(release)).is_some_and(|version| version.pin.is_some())
+        || target.peers.iter().any(|peer| peer.runs_or_returns_to(tag(release)))
         || approval::is_needed(target, release)
         || target
             .migration_record(release)
             .is_some_and(|record| record.outcome == MigrationOutcome::Running)
         // Another field manager has replaced its image, and Belay may put it back.
-        || target.replaced().is_some_and(|replaced| is_same(replaced.release, release))
+        || target.replaced_by_other().is_some_and(|replaced| is_same(replaced.release, release))
 }
 
 /// Whether a Release must stay because of its block or its migration record. That holds until a

@@ -8,7 +8,7 @@ pub(super) struct Rollout {
     /// `None` without an active Release, and until its activation is stored.
     pub(super) state: Option<RolloutState>,
     /// Whether the bake waits until KEDA has resumed.
-    pub(super) awaits_resume: bool,
+    pub(super) awaits_autoscaling: bool,
     pub(super) pod_health: PodHealth,
 }
 

@@ -447,7 +447,7 @@ impl<'a> SavedSettings<'a> {
     /// Serializes a copy that is newer than every existing one, even within the same second.
     fn new_copy(&self, settings: SettingValues, placement: Placement) -> String {
         let previous = self.newest.as_ref().and_then(|saved| saved.time);
-        let earliest = previous.map(|time| time::plus(time, SignedDuration::from_secs(1)));
+        let earliest = previous.map(|time| time::after_signed(time, SignedDuration::from_secs(1)));
         let saved = SettingsCopy {
             settings,
             uid: self.workload.uid.clone(),

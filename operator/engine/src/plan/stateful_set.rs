@@ -27,7 +27,7 @@ pub(super) fn check(
     findings: &mut Findings,
 ) -> Option<Step> {
     let KindFacts::StatefulSet(stateful_set) = &target.workload.rollout.kind else { return None };
-    if let Some(field) = &stateful_set.unsupported {
+    if let Some(field) = &stateful_set.unsupported_strategy {
         let message = format!("{field}, so a new image would not reach every pod");
         findings.stall(Stall::UnsupportedStrategy, message);
     }
@@ -54,11 +54,12 @@ pub(super) fn check(
         && target.annotated_release().is_some_and(|annotated| is_same(annotated, active));
     // Delete only a pod from before the apply. A newer one was recreated from the old template, so
     // deleting it could repeat forever.
-    let may_delete =
-        target.settings.delete_stuck_pods && is_applied_by_belay && first.created <= limits.applied;
+    let may_delete = target.operator.delete_stuck_pods
+        && is_applied_by_belay
+        && first.created <= limits.applied_at;
 
     // A deletion that keeps failing must not go unnoticed.
-    let overdue = time::after(limits.applied, limits.early_failure_after);
+    let overdue = time::after(limits.applied_at, limits.early_failure_after);
     if may_delete && target.now < overdue {
         findings.wake(overdue);
     } else {

@@ -47,7 +47,8 @@ fn record_digests(
     let pods = target.pods()?;
     // A fixed tag's Releases have their digest already. With `image-check: skip`, a Rollback never
     // checks whether the tag has moved.
-    if target.config.repo.fixed_tag().is_some() || target.config.image_check == ImageCheck::Skip {
+    if target.settings.repo.fixed_tag().is_some() || target.settings.image_check == ImageCheck::Skip
+    {
         return None;
     }
     let lacks_digest = |container: &&ContainerName| {
@@ -55,9 +56,9 @@ fn record_digests(
         image.is_some_and(|image| image.digest.is_none() && !image.asked.contains('@'))
     };
 
-    let stored = Digests::from_release(active, &target.settings.prefix);
+    let stored = Digests::from_release(active, &target.operator.prefix);
     let mut digests = stored.clone();
-    for container in target.config.containers.iter().filter(lacks_digest) {
+    for container in target.settings.containers.iter().filter(lacks_digest) {
         let serving = pods.iter().filter(|pod| pod.is_new && pod.ready && !pod.deleting);
         // Each pod's creation time, and the digest that it runs.
         let running: Vec<_> = serving

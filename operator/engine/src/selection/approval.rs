@@ -106,7 +106,11 @@ impl Gates<'_> {
     /// highest version of the next major version, and the highest of any later one. Below a version
     /// that waits only for a window, it keeps only the highest patch, which a person may want to
     /// start at once.
-    pub(super) fn thin_out(&self, candidates: &[Ranked<'_>], refusals: &mut [Option<GateRefusal>]) {
+    pub(super) fn limit_waiting_candidates(
+        &self,
+        candidates: &[Ranked<'_>],
+        refusals: &mut [Option<GateRefusal>],
+    ) {
         let next_major = candidates
             .iter()
             .zip(&*refusals)

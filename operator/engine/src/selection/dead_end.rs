@@ -30,11 +30,11 @@ impl Gates<'_> {
         // An image without a tag means `latest`.
         let tag = limits::clip(self.context.running.image_tag.unwrap_or("latest"), MAX_IMAGE_TAG);
         let Some(version) = &self.running.rank.version else {
-            return Some(Obstacle::Form(self.describe_missing_version(&tag)));
+            return Some(Obstacle::NoNextTag(self.describe_missing_version(&tag)));
         };
 
         if self.is_range_within_tag(version, shape, tags) {
-            return Some(Obstacle::Form(format!(
+            return Some(Obstacle::NoNextTag(format!(
                 "no other tag like {tag} can be in the range, so its new images are never \
                  deployed; to follow them, {}",
                 self.how_to_follow(&tag)
@@ -49,7 +49,7 @@ impl Gates<'_> {
         }
 
         let key = self.key(AnnotationKey::TagPattern);
-        Some(Obstacle::Suspected(format!(
+        Some(Obstacle::ProbablyNoNextTag(format!(
             "the repository has no tag that can follow {tag}; check its name and {key}"
         )))
     }
@@ -95,7 +95,7 @@ impl Gates<'_> {
         // Some projects give their releases only two numbers.
         let has_longer_tags =
             tags.iter().any(|listed| listed.mismatch == Some(Mismatch::Shape(Difference::Length)));
-        let (short_tag, next) = match shape.count() {
+        let (short_tag, next) = match shape.number_count() {
             1 => (format!("{major}"), format!("{}.0.0", major.saturating_add(1))),
             2 if has_longer_tags => {
                 (format!("{major}.{minor}"), format!("{major}.{}.0", minor.saturating_add(1)))
@@ -142,7 +142,11 @@ impl Gates<'_> {
         let versions: BTreeSet<_> =
             newer.iter().map(|variant| variant.version.to_semver()).collect();
         let is_certain = versions.len() > 1 || closest.difference == Difference::VariantNumber;
-        if is_certain { Some(Obstacle::Form(message)) } else { Some(Obstacle::Suspected(message)) }
+        if is_certain {
+            Some(Obstacle::NoNextTag(message))
+        } else {
+            Some(Obstacle::ProbablyNoNextTag(message))
+        }
     }
 
     fn newer_variant<'a>(

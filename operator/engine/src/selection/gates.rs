@@ -71,7 +71,7 @@ impl<'a> Ranked<'a> {
     /// that their tags do not say which is newer.
     pub(super) fn differs_by_commit(&self, tag: &str, rank: &Rank, pattern: &TagPattern) -> bool {
         self.rank.comparable_versions(rank).is_some_and(|(own, other)| {
-            (own == other && pattern.are_other_commits(&self.release.tag, tag))
+            (own == other && pattern.names_different_commits(&self.release.tag, tag))
                 || (self.rank.published.is_none() && own.differs_by_commit(other, pattern))
         })
     }
@@ -92,9 +92,9 @@ pub(super) struct GateRefusal {
 #[derive(Clone, Copy)]
 pub(super) enum Concern {
     /// It cannot be compared with the running version.
-    Order,
+    Incomparable,
     /// Its image tag cannot be derived from the running one.
-    Form,
+    NoNextTag,
     /// It may be newer than the running version, although its tag does not prove that.
     MayBeNewer,
     /// The tag looks like an update, but does not name an image that can run.
@@ -231,7 +231,7 @@ impl Gates<'_> {
         {
             return None;
         }
-        if candidate.rank.contradicts(running) {
+        if candidate.rank.contradicts_publication_order(running) {
             return self.check_contradiction(candidate);
         }
 
@@ -256,11 +256,11 @@ impl Gates<'_> {
             None if self.runs_commit() && self.settings.tag_template.is_none() => {
                 let refusal =
                     GateRefusal::new(Gate::InvalidTag, self.describe_ambiguity(&Ambiguity::Commit));
-                Some(refusal.with_concern(Concern::Form))
+                Some(refusal.with_concern(Concern::NoNextTag))
             }
-            None => {
-                Some(lower("it cannot be compared with what runs").with_concern(Concern::Order))
-            }
+            None => Some(
+                lower("it cannot be compared with what runs").with_concern(Concern::Incomparable),
+            ),
         }
     }
 
@@ -324,7 +324,9 @@ impl Gates<'_> {
         }
         let Some(template) = self.running.form.template() else {
             let message = self.describe_ambiguity(self.running.form.ambiguity()?);
-            return Some(GateRefusal::new(Gate::InvalidTag, message).with_concern(Concern::Form));
+            return Some(
+                GateRefusal::new(Gate::InvalidTag, message).with_concern(Concern::NoNextTag),
+            );
         };
 
         let message = if template.needs_commit() && candidate.release.commit.is_none() {
@@ -431,7 +433,7 @@ impl Gates<'_> {
     fn check_missing_image(&self, candidate: &Ranked<'_>) -> Option<String> {
         let missing = self.context.missing_images.get(candidate.release.tag.as_str())?;
         if self.settings.range.is_some()
-            && self.context.now >= time::plus(missing.since, MAX_WAIT_FOR_IMAGE)
+            && self.context.now >= time::after_signed(missing.since, MAX_WAIT_FOR_IMAGE)
         {
             return Some("the registry has not had its image for 1h".to_owned());
         }

@@ -113,7 +113,7 @@ impl Gates<'_> {
             // A short tag such as `1.6` is only another name for `1.6.3`. So compare only as many
             // numbers as the running tag has.
             Difference::Length => {
-                let count = self.running.shape.as_ref().map_or(0, Shape::count);
+                let count = self.running.shape.as_ref().map_or(0, Shape::number_count);
                 version.is_above_in_first_numbers(running, count)
             }
             Difference::Variant | Difference::VariantNumber => {

@@ -168,13 +168,13 @@ impl Selected {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Obstacle {
     /// This candidate cannot be compared with the running version.
-    Order(Box<Candidate>),
+    Incomparable(Box<Candidate>),
     /// The next image tag cannot be derived from the running one, or no tag can follow that. The
     /// message names the annotation to set.
-    Form(String),
+    NoNextTag(String),
     /// No tag can follow the running one, unless the publisher is still pushing them. The message
     /// names the annotation to set.
-    Suspected(String),
+    ProbablyNoNextTag(String),
 }
 
 impl Selection {
@@ -193,7 +193,7 @@ impl Selection {
     }
 
     /// The candidates that a person can approve, so that each needs a Release.
-    pub fn offers(&self) -> impl Iterator<Item = &Candidate> {
+    pub fn approvable(&self) -> impl Iterator<Item = &Candidate> {
         let held = self.candidates.iter().filter(|candidate| candidate.gate == Some(Gate::Hold));
         self.waiting().chain(held.filter(|candidate| self.behind_hold.contains(&candidate.tag)))
     }

@@ -165,7 +165,7 @@ impl SourceQuery {
                 Self::Releases(ReleaseQuery { repo: repo.clone(), wanted })
             }
             Source::Registry(repository) => {
-                let image = asked_image(releases, live_image).parse::<ImageRef>().ok();
+                let image = applied_image(releases, live_image).parse::<ImageRef>().ok();
                 let tag = image.as_ref().and_then(ImageRef::tag).unwrap_or_default();
                 Self::Tags(TagQuery {
                     repository: repository.clone(),
@@ -235,7 +235,7 @@ fn unexplained_tag(running: RunningImage<'_>) -> Option<&str> {
 }
 
 /// `live_image` as Belay wrote it. Admission may have replaced its tag with a digest.
-fn asked_image<'i, 'r: 'i>(
+fn applied_image<'i, 'r: 'i>(
     releases: impl IntoIterator<Item = &'r Release>,
     live_image: &'i str,
 ) -> &'i str {

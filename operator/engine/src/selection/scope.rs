@@ -51,7 +51,7 @@ impl Scope {
             Self::Recent
         } else if is_backport(latest, &releases.items) {
             Self::BeforeLatest
-        } else if is_new && (is_young || settings.has_waiting_releases()) {
+        } else if is_new && (is_young || settings.may_have_waiting_releases()) {
             Self::UpToLatest
         } else {
             Self::Latest

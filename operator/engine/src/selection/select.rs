@@ -80,7 +80,7 @@ pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Sele
     refuse_ties(ranked, &mut refusals, &gates);
     selection.choice = choose(ranked, &mut refusals);
     selection.fallbacks = find_fallbacks(ranked, &refusals, selection.choice);
-    gates.thin_out(ranked, &mut refusals);
+    gates.limit_waiting_candidates(ranked, &mut refusals);
 
     // Without any release of the running product, "up to date" would be a guess.
     let fits_no_release = running.tag.is_none()
@@ -92,7 +92,9 @@ pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Sele
     if selection.updates.is_empty() && selection.obstacle.is_none() {
         selection.obstacle = gates.find_dead_end(ranked);
         // The mode `observe` reports no stall, but it does report this note.
-        if let Some(Obstacle::Form(message) | Obstacle::Suspected(message)) = &selection.obstacle {
+        if let Some(Obstacle::NoNextTag(message) | Obstacle::ProbablyNoNextTag(message)) =
+            &selection.obstacle
+        {
             selection.unclear_note.get_or_insert_with(|| message.clone());
         }
     }
@@ -100,7 +102,7 @@ pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Sele
 
     // A person may approve a version during a hold, but the gate `Hold` comes first and hides which
     // versions would wait. A second selection without the hold shows them.
-    if settings.is_held() && settings.has_waiting_releases() {
+    if settings.is_held() && settings.may_have_waiting_releases() {
         let without_hold = TargetSettings { hold: None, is_frozen: false, ..settings.clone() };
         let unheld = select(&without_hold, context);
         selection.behind_hold = unheld.waiting().map(|waiting| waiting.tag.clone()).collect();
@@ -208,7 +210,7 @@ fn overtakes(other: &Ranked<'_>, release: &Ranked<'_>) -> bool {
     let is_prerelease = release.rank.version.as_ref().is_some_and(Version::is_prerelease);
     !is_prerelease
         && other.rank.published > release.rank.published
-        && release.rank.contradicts(&other.rank)
+        && release.rank.contradicts_publication_order(&other.rank)
 }
 
 /// The next best releases that pass every gate, in case admission denies the chosen one.
@@ -258,13 +260,19 @@ fn add_candidates(
             // While there is an update to deploy, the skipped releases need no attention.
             _ if selection.choice.is_some() => {}
             _ if fits_no_release && release.mismatch == Some(Mismatch::Product) => {
-                selection.obstacle.get_or_insert_with(|| Obstacle::Form(why_skipped(&candidate)));
+                selection
+                    .obstacle
+                    .get_or_insert_with(|| Obstacle::NoNextTag(why_skipped(&candidate)));
             }
-            Some(Concern::Order) => {
-                selection.obstacle.get_or_insert_with(|| Obstacle::Order(candidate.clone().into()));
+            Some(Concern::Incomparable) => {
+                selection
+                    .obstacle
+                    .get_or_insert_with(|| Obstacle::Incomparable(candidate.clone().into()));
             }
-            Some(Concern::Form) => {
-                selection.obstacle.get_or_insert_with(|| Obstacle::Form(why_skipped(&candidate)));
+            Some(Concern::NoNextTag) => {
+                selection
+                    .obstacle
+                    .get_or_insert_with(|| Obstacle::NoNextTag(why_skipped(&candidate)));
             }
             Some(Concern::MayBeNewer) => unclear.push(why_skipped(&candidate)),
             Some(Concern::Similar) | None => {}

@@ -15,7 +15,7 @@ pub(super) struct Shape {
     has_v: Option<bool>,
     product: String,
     /// How many numbers the version has; `None` for any two or more.
-    count: Option<usize>,
+    number_count: Option<usize>,
     /// The kinds of those numbers, and then of the build numbers.
     kinds: Vec<NumberKind>,
     /// The suffix without a prerelease, with `#` for each build number and `@` for a commit.
@@ -57,7 +57,7 @@ impl Shape {
         let count = parts.numbers.split(['.', '-']).count();
         let Numbering { kinds, suffix } = version.without_build(pattern).numbering(count);
         let product = version.product().to_owned();
-        Some((Self { has_v: None, product, count: Some(count), kinds, suffix }, version))
+        Some((Self { has_v: None, product, number_count: Some(count), kinds, suffix }, version))
     }
 
     /// Returns the shape that a tag needs to follow the running `image_tag`, and the running
@@ -88,8 +88,8 @@ impl Shape {
     }
 
     /// How many numbers the version has.
-    pub(super) fn count(&self) -> usize {
-        self.count.unwrap_or_default()
+    pub(super) fn number_count(&self) -> usize {
+        self.number_count.unwrap_or_default()
     }
 
     /// How `tag` differs from this shape. Returns `None` if it can follow a tag of this shape.
@@ -122,7 +122,7 @@ impl Shape {
     }
 
     fn has_length_of(&self, tag: &Self) -> bool {
-        self.count.is_none() || self.count == tag.count
+        self.number_count.is_none() || self.number_count == tag.number_count
     }
 
     /// Whether the numbers of both tags are of the same kinds, such as dates.
@@ -131,7 +131,7 @@ impl Shape {
         let comparable = if self.has_length_of(tag) && self.suffix == tag.suffix {
             self.kinds.len()
         } else {
-            self.count().min(tag.count())
+            self.number_count().min(tag.number_count())
         };
 
         let mut pairs = self.kinds.iter().zip(&tag.kinds).take(comparable).enumerate();
@@ -143,7 +143,7 @@ impl Shape {
 
     /// Whether the version has more than one number.
     fn is_dotted(&self) -> bool {
-        self.count.is_none_or(|count| count > 1)
+        self.number_count.is_none_or(|count| count > 1)
     }
 
     fn has_commit(&self) -> bool {

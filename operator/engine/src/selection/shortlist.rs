@@ -70,7 +70,7 @@ impl TagFilter {
     /// higher tags that turn out to be charts could push every real image off the shortlist. The
     /// number grows in steps, because each change of the filter lists the repository again.
     #[must_use]
-    pub fn after_checks(self, checked: usize) -> Self {
+    pub fn with_spare_tags_for(self, checked: usize) -> Self {
         // Each time that half a shortlist has been checked, a whole one is added.
         let steps = checked / (MAX_ELIGIBLE / 2);
         Self { spare_tags: (steps * MAX_ELIGIBLE).min(MAX_SPARE), ..self }

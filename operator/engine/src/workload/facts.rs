@@ -46,7 +46,7 @@ pub struct WorkloadFacts {
     /// from there to the workload's own annotations, and an upgrade without it removes the copies.
     /// If the annotation `copies` is `lost`, `annotations` includes the pod template's settings.
     #[serde(rename = "lacksCopies", default)]
-    pub lacks_copies: bool,
+    pub lacks_copied_settings: bool,
     /// The managers that own its `release` annotation.
     #[serde(rename = "annotationHeldBy", default)]
     pub annotation_owners: Vec<FieldOwner>,
@@ -150,7 +150,7 @@ impl WorkloadFacts {
             .collect();
         // The key without its name is the prefix of Belay's annotations, with its slash.
         let prefix = release_key.trim_end_matches(AnnotationKey::Release.as_str());
-        let lacks_copies = recover_pod_settings(object, prefix, &mut annotations);
+        let lacks_copied_settings = recover_pod_settings(object, prefix, &mut annotations);
         let release_path = FieldPath::of_fields(["metadata", "annotations", release_key]);
 
         let live_containers = object.containers();
@@ -174,7 +174,7 @@ impl WorkloadFacts {
             created: metadata.creation_timestamp.as_ref().map_or(Timestamp::MIN, |time| time.0),
             deleting: metadata.deletion_timestamp.is_some(),
             annotations,
-            lacks_copies,
+            lacks_copied_settings,
             annotation_owners: field_owners(&ownership, &release_path),
             undo: Undo::find(object, &ownership, prefix).map(Box::new),
             applied,
@@ -201,7 +201,7 @@ impl WorkloadFacts {
         };
 
         let mut parsed = parse_annotations(&settings.prefix, workload, features);
-        if self.lacks_copies
+        if self.lacks_copied_settings
             && let ParsedAnnotations::Followed { settings: target, .. } = &mut parsed
         {
             let problem = "only the pod template has it, as after a Helm upgrade without the \
@@ -223,7 +223,7 @@ impl WorkloadFacts {
 
     /// Whether it should have pods that Belay can judge.
     pub(crate) fn has_pods(&self) -> bool {
-        !self.is_cron_job() && self.rollout.wanted != 0
+        !self.is_cron_job() && self.rollout.desired_replicas != 0
     }
 
     /// The precondition of a write that was decided from these facts.

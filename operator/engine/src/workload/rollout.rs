@@ -19,7 +19,7 @@ impl WorkloadObject {
             generation,
             observed_generation: self.status.observed_generation,
             // The API server's default.
-            wanted: self.spec.replicas.unwrap_or(1),
+            desired_replicas: self.spec.replicas.unwrap_or(1),
             replicas: self.status.replicas,
             updated: self.status.updated_replicas,
             available: self.status.available_replicas,
@@ -66,12 +66,12 @@ impl WorkloadObject {
         max_unavailable: i32,
     ) -> Option<Availability> {
         let condition = self.condition("Available")?;
-        if counts.wanted == 0 {
+        if counts.desired_replicas == 0 {
             return Some(Availability { available: true, since: None });
         }
 
         let changed = condition.last_transition_time.as_ref().map(|time| time.0);
-        if max_unavailable < counts.wanted {
+        if max_unavailable < counts.desired_replicas {
             return Some(Availability { available: condition.status == "True", since: changed });
         }
 
@@ -94,7 +94,7 @@ impl WorkloadObject {
     fn stateful_set_facts(&self, counts: RolloutFacts) -> RolloutFacts {
         let strategy = &self.spec.update_strategy;
         let is_recreated = strategy.type_.as_deref() == Some("Recreate");
-        let unsupported = self.unsupported_strategy();
+        let unsupported_strategy = self.unsupported_strategy();
 
         // The API server drops `maxUnavailable` if its feature gate is off, so a value that is
         // present is in effect.
@@ -105,13 +105,14 @@ impl WorkloadObject {
             self.hundredths_of_a_pod(configured).map_or(1, |hundredths| (hundredths / 100).max(1));
 
         // Pods that a scale-out has not created yet do not count as unavailable.
-        let needed = counts.wanted.min(counts.replicas).saturating_sub(max_unavailable).max(1);
-        let available = counts.wanted == 0 || counts.available >= needed;
+        let needed =
+            counts.desired_replicas.min(counts.replicas).saturating_sub(max_unavailable).max(1);
+        let available = counts.desired_replicas == 0 || counts.available >= needed;
         let grace = self.spec.pod().and_then(|pod| pod.termination_grace_period_seconds);
 
         RolloutFacts {
             // Such a strategy holds a rollout as `spec.paused` does, so no deadline may run.
-            paused: unsupported.is_some(),
+            paused: unsupported_strategy.is_some(),
             max_unavailable: if is_recreated { 0 } else { max_unavailable },
             recreates: is_recreated,
             availability: Some(Availability { available, since: self.status_written() }),
@@ -122,7 +123,7 @@ impl WorkloadObject {
                     && self.spec.pod_management_policy.as_deref() != Some("Parallel"),
                 min_ready_seconds: self.spec.min_ready_seconds.max(0).into(),
                 grace_seconds: grace.unwrap_or_default().max(0),
-                unsupported,
+                unsupported_strategy,
             }),
             ..counts
         }

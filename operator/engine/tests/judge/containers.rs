@@ -221,7 +221,7 @@ fn restarts_of_a_ready_pod_count(#[case] samples: &[(i64, RolloutFacts, &str)]) 
 
 #[test]
 fn a_pod_from_before_the_activation_that_keeps_restarting_is_never_healthy() {
-    let terms = RolloutLimits { applied: at(5), ..terms() };
+    let terms = RolloutLimits { applied_at: at(5), ..terms() };
     let mut samples: Vec<_> = (1..=16).map(|n| (n * 50, restarted(40, n * 50))).collect();
     samples.push((830, restarted(40, 800)));
     let (words, last) = replay(&terms, &samples);

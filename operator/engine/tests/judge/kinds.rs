@@ -57,7 +57,7 @@ fn a_strategy_that_holds_the_rollout_stops_the_deadline(
 ) {
     let facts = stateful_set(&json!({ "updateStrategy": strategy }), [3, 1, 3]);
     let KindFacts::StatefulSet(set) = &facts.kind else { panic!("{facts:?}") };
-    assert_eq!(set.unsupported.as_deref(), expected);
+    assert_eq!(set.unsupported_strategy.as_deref(), expected);
     let (words, _) = replay(&terms(), &[(1, facts.clone()), (900, facts)]);
     assert_eq!(words[1], expected.map_or("failed DeadlineExceeded", |_| "paused"));
 }

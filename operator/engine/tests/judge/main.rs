@@ -424,15 +424,15 @@ fn absurd_numbers_cause_no_panic() {
                 for now in times {
                     let facts = numbers(wanted, replicas, updated, replicas);
                     let terms = RolloutLimits {
-                        applied: now,
+                        applied_at: now,
                         deadline: Duration::from_secs(u64::MAX),
                         bake: Duration::from_secs(u64::MAX),
                         early_failure_after: Duration::from_secs(u64::MAX),
-                        followed: Vec::new(),
+                        followed_containers: Vec::new(),
                         fail_fast: true,
                         is_rollback: false,
-                        awaits_resume: false,
-                        resume_timeout: Duration::from_secs(u64::MAX),
+                        awaits_autoscaling: false,
+                        autoscaling_timeout: Duration::from_secs(u64::MAX),
                     };
                     let first = judge(&facts, &terms, &Progress::default(), now);
                     judge(&facts, &terms, &first.progress, Timestamp::MAX);

@@ -20,25 +20,30 @@ pub(crate) fn at(second: i64) -> Timestamp {
 
 pub(crate) fn terms() -> RolloutLimits {
     RolloutLimits {
-        awaits_resume: false,
-        resume_timeout: Duration::from_secs(0),
-        applied: at(0),
+        awaits_autoscaling: false,
+        autoscaling_timeout: Duration::from_secs(0),
+        applied_at: at(0),
         deadline: Duration::from_secs(600),
         bake: Duration::from_secs(60),
         early_failure_after: Duration::from_secs(30),
         fail_fast: false,
         is_rollback: false,
-        followed: vec!["app".parse().unwrap()],
+        followed_containers: vec!["app".parse().unwrap()],
     }
 }
 
 /// Builds a Deployment whose controller has observed the current generation.
-pub(crate) fn numbers(wanted: i32, replicas: i32, updated: i32, available: i32) -> RolloutFacts {
+pub(crate) fn numbers(
+    desired_replicas: i32,
+    replicas: i32,
+    updated: i32,
+    available: i32,
+) -> RolloutFacts {
     RolloutFacts {
         generation: 7,
         observed_generation: 7,
         images_are_stored: true,
-        wanted,
+        desired_replicas,
         replicas,
         updated,
         available,

@@ -109,14 +109,14 @@ fn cut_in(world: &mut World, cut: Cut) {
         Cut::Shared | Cut::Paused => {
             if let Some(object) = object {
                 for key in &mut object.keys {
-                    key.is_others = true;
+                    key.is_owned_by_others = true;
                 }
                 if cut == Cut::Paused {
                     object.keys.push(belay_engine::observed::PauseKey {
                         kind: belay_engine::observed::PauseKind::Replicas,
                         value: "2".to_owned(),
                         is_ours: false,
-                        is_others: true,
+                        is_owned_by_others: true,
                     });
                 }
                 object.changed(version);
@@ -206,7 +206,7 @@ fn check_outcome(world: &World, story: Story) -> Result<(), String> {
     world.check_rest()?;
     for object in &world.keda.objects {
         let is_held = object.keys.iter().any(|key| key.is_ours) || object.claim.is_some();
-        let is_theirs = object.keys.iter().any(|key| key.is_others);
+        let is_theirs = object.keys.iter().any(|key| key.is_owned_by_others);
         let is_free = object.hpa.is_some_and(|hpa| !hpa.is_disabled) && object.loop_runs;
         if is_held || !(is_free || is_theirs) {
             return Err(format!("autoscaling does not go on: {object:?}"));

@@ -168,7 +168,7 @@ impl Deployment {
             created: at(self.created),
             deleting: false,
             annotations,
-            lacks_copies: self.lacks_copies,
+            lacks_copied_settings: self.lacks_copies,
             annotation_owners: self
                 .release_by
                 .iter()
@@ -185,7 +185,7 @@ impl Deployment {
                 observed_generation: self.observed_generation,
                 images_are_stored: false,
                 paused: self.paused,
-                wanted: self.wanted,
+                desired_replicas: self.wanted,
                 replicas: self.replicas,
                 updated: self.updated,
                 available: self.available,

@@ -115,8 +115,8 @@ impl World {
         }
 
         let details = ImageDetails {
-            members: vec![manifest.clone()],
-            for_nodes: vec![manifest],
+            index_manifests: vec![manifest.clone()],
+            manifests_for_nodes: vec![manifest],
             ..ImageDetails::default()
         };
         Some(ImageAnswer::Present {

@@ -180,7 +180,7 @@ impl Namespace {
         let effects = member.carry_out(&plan, crash);
         std::mem::swap(&mut self.jobs, &mut member.jobs);
         let effects = effects?;
-        if self.is_crashing && effects.wrote && member.observed.refused.is_none() {
+        if self.is_crashing && effects.wrote && member.observed.refused_apply.is_none() {
             member.forget_memory();
         }
 

@@ -106,7 +106,7 @@ impl World {
                 }
                 Lookup::Head(image) => {
                     let answer = self.answer(image, true);
-                    self.observed.heads.insert(image.clone(), answer);
+                    self.observed.digest_checks.insert(image.clone(), answer);
                     true
                 }
                 Lookup::Migration(query) => {
@@ -187,13 +187,13 @@ impl World {
     /// Drops the in-memory state, as a crash does.
     pub(crate) fn forget_memory(&mut self) {
         self.observed.images.clear();
-        self.observed.heads.clear();
-        self.observed.refused = None;
+        self.observed.digest_checks.clear();
+        self.observed.refused_apply = None;
         self.observed.pause_refused = None;
         self.observed.scaler = None;
         self.observed.automation.migration.answer = None;
         self.observed.automation.dry_runs.clear();
-        self.observed.automation.denied.clear();
+        self.observed.automation.denied_updates.clear();
         self.watches_pods = false;
     }
 
@@ -317,9 +317,9 @@ impl World {
             return true;
         };
 
-        let last = self.observed.refused.as_ref();
-        let denied = &mut self.observed.automation.denied;
-        self.observed.refused =
+        let last = self.observed.refused_apply.as_ref();
+        let denied = &mut self.observed.automation.denied_updates;
+        self.observed.refused_apply =
             Some(RefusedApply::record(last, denied, intent, cause, at(self.now)));
         false
     }
@@ -327,9 +327,12 @@ impl World {
     pub(crate) fn dry_run(&mut self, intent: &Intent) {
         if self.is_accepted(intent) {
             self.observed
-                .refused
+                .refused_apply
                 .take_if(|refused| !matches!(refused.cause, RefusalCause::Conflict { .. }));
-            self.observed.automation.denied.retain(|denied| denied.release != intent.release);
+            self.observed
+                .automation
+                .denied_updates
+                .retain(|denied| denied.release != intent.release);
             let dry_run = DryRun { intent: intent.clone(), at: at(self.now) };
             self.observed.automation.dry_runs.insert(self.name().to_owned(), dry_run.into());
         }
@@ -366,8 +369,8 @@ impl World {
         self.deployment.release = Some(intent.release.clone());
         self.deployment.release_by = [US.to_owned()].into();
         self.deployment.released_at = self.now;
-        self.observed.refused = None;
-        self.observed.automation.denied.clear();
+        self.observed.refused_apply = None;
+        self.observed.automation.denied_updates.clear();
         self.by_person = None;
         self.touch(true);
         true

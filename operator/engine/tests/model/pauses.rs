@@ -57,7 +57,7 @@ impl World {
         release_keys(object, Some(kind));
         if !object.keys.iter().any(|key| key.kind == kind) {
             let value = "true".to_owned();
-            object.keys.push(PauseKey { kind, value, is_ours: true, is_others: false });
+            object.keys.push(PauseKey { kind, value, is_ours: true, is_owned_by_others: false });
         }
         object.claim = Some((intent.claim.clone(), intent.expires.as_second()));
         object.changed(version);
@@ -163,7 +163,7 @@ impl World {
             kind,
             value: value.to_owned(),
             is_ours: false,
-            is_others: true,
+            is_owned_by_others: true,
         };
         let set = |object: &mut ScaledObject, kind, value: &str| {
             // On a real API server, an update that writes the existing value gains no ownership.
@@ -197,7 +197,7 @@ impl World {
             }
             _ => {
                 for key in &mut object.keys {
-                    key.is_others = true;
+                    key.is_owned_by_others = true;
                 }
                 "applies the pauses of"
             }
@@ -262,8 +262,12 @@ impl World {
         };
 
         let value = "true".to_owned();
-        object.keys =
-            vec![PauseKey { kind: PauseKind::ScaleIn, value, is_ours: true, is_others: false }];
+        object.keys = vec![PauseKey {
+            kind: PauseKind::ScaleIn,
+            value,
+            is_ours: true,
+            is_owned_by_others: false,
+        }];
         let claim = PauseClaim {
             instance: "ops/other".to_owned(),
             target: target.to_owned(),
@@ -414,7 +418,7 @@ impl World {
         });
         let has_failed = self
             .observed
-            .refused
+            .refused_apply
             .as_ref()
             .is_some_and(|refused| matches!(refused.cause, RefusalCause::Failed { .. }));
         let is_young =
@@ -436,7 +440,7 @@ impl World {
 
 /// Removes the keys that only Belay owns, except `kept`, as server-side apply does.
 fn release_keys(object: &mut ScaledObject, kept: Option<PauseKind>) {
-    object.keys.retain(|key| key.is_others || !key.is_ours || Some(key.kind) == kept);
+    object.keys.retain(|key| key.is_owned_by_others || !key.is_ours || Some(key.kind) == kept);
     for key in &mut object.keys {
         key.is_ours &= Some(key.kind) == kept;
     }

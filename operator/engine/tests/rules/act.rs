@@ -58,11 +58,14 @@ impl Case {
         match lookup {
             Lookup::DryRun { target, intent } => {
                 if self.is_accepted(intent) {
-                    self.observed.automation.denied.retain(|old| old.release != intent.release);
+                    self.observed
+                        .automation
+                        .denied_updates
+                        .retain(|old| old.release != intent.release);
                     let dry_run = DryRun { intent: *intent.clone(), at: at(self.now) };
                     self.observed.automation.dry_runs.insert(target.clone(), dry_run.into());
                     self.observed
-                        .refused
+                        .refused_apply
                         .take_if(|refused| !matches!(refused.cause, RefusalCause::Conflict { .. }));
                 }
                 true
@@ -72,8 +75,11 @@ impl Case {
                 let fact = Fact::known(answer, at(self.now));
 
                 let is_head = matches!(lookup, Lookup::Head(_));
-                let cache =
-                    if is_head { &mut self.observed.heads } else { &mut self.observed.images };
+                let cache = if is_head {
+                    &mut self.observed.digest_checks
+                } else {
+                    &mut self.observed.images
+                };
                 cache.insert(image.clone(), fact.clone()) != Some(fact)
             }
             _ => self.ask_outside(lookup) || self.poll_scaler(),
@@ -302,9 +308,9 @@ impl Case {
             return true;
         };
 
-        let last = self.observed.refused.as_ref();
-        let denied = &mut self.observed.automation.denied;
-        self.observed.refused =
+        let last = self.observed.refused_apply.as_ref();
+        let denied = &mut self.observed.automation.denied_updates;
+        self.observed.refused_apply =
             Some(RefusedApply::record(last, denied, intent, cause, at(self.now)));
         false
     }
@@ -317,8 +323,8 @@ impl Case {
             return;
         }
 
-        self.observed.refused = None;
-        self.observed.automation.denied.clear();
+        self.observed.refused_apply = None;
+        self.observed.automation.denied_updates.clear();
         for intended in &intent.images {
             let containers = &mut self.workload().containers;
             let container = containers.iter_mut().find(|live| live.live.name == intended.container);

@@ -286,7 +286,7 @@ fn a_release_that_was_replaced_before_its_analysis_is_healthy_if_no_template_app
         case.record(id, "active", "true");
     }
     assert_eq!(way_back(&mut case), Some(name_of(to)));
-    assert!(case.analysis().runs.iter().all(|run| run.release == "c"));
+    assert!(case.analysis().runs.iter().all(|run| run.release_uid == "c"));
 }
 
 #[test]

@@ -110,7 +110,7 @@ impl Case {
         let text = |value: &Value| value.as_str().unwrap().to_owned();
         self.analysis().runs.push(AnalysisRunFacts {
             name: text(&metadata["name"]),
-            release: text(&metadata["ownerReferences"][0]["uid"]),
+            release_uid: text(&metadata["ownerReferences"][0]["uid"]),
             ordinal: text(&metadata["labels"]["belay.dev/activation"]).parse().unwrap(),
             affects_health: metadata["labels"]["health"] == "true",
             affects_rollback: metadata["labels"]["rollback"] == "true",
@@ -149,7 +149,7 @@ impl Case {
                     }
                 } else {
                     let journal = Journal {
-                        rollback: request.rollback.clone(),
+                        rollback_uid: request.rollback_uid.clone(),
                         left_behind: "it may go on".to_owned(),
                         ..Journal::default()
                     };

@@ -11,7 +11,7 @@ impl Case {
     fn set_available(&mut self, available: bool) {
         let since = Some(at(self.now));
         let rollout = &mut self.workload().rollout;
-        rollout.available = if available { rollout.wanted } else { 0 };
+        rollout.available = if available { rollout.desired_replicas } else { 0 };
         rollout.availability = Some(Availability { available, since });
     }
 

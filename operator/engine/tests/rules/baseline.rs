@@ -11,7 +11,7 @@ use crate::case::{Case, DAY, Fate, HOUR, image};
 #[case::past_another_that_never_ran(&["v1.1.0", "v1.2.0"])]
 fn a_baseline_first_seen_without_replicas_is_the_way_back(#[case] published: &[&str]) {
     let mut case = Case::bare("1.0.0");
-    case.workload().rollout.wanted = 0;
+    case.workload().rollout.desired_replicas = 0;
     case.complete();
     case.work(HOUR);
     for tag in published {
@@ -19,7 +19,7 @@ fn a_baseline_first_seen_without_replicas_is_the_way_back(#[case] published: &[&
         case.work(HOUR);
         assert_eq!(case.live(), image(&tag[1..]));
     }
-    case.workload().rollout.wanted = 2;
+    case.workload().rollout.desired_replicas = 2;
     case.hang();
     case.work(HOUR);
     assert_eq!((case.live(), case.stalled()), (image("1.0.0"), None));

@@ -135,7 +135,7 @@ impl Case {
             created: at(now - 30 * DAY),
             deleting: false,
             annotations,
-            lacks_copies: false,
+            lacks_copied_settings: false,
             annotation_owners: Vec::new(),
             undo: None,
             applied: AppliedContainers::default(),
@@ -146,7 +146,7 @@ impl Case {
             rollout: RolloutFacts {
                 generation: 1,
                 observed_generation: 1,
-                wanted: 2,
+                desired_replicas: 2,
                 replicas: 2,
                 updated: 2,
                 available: 2,
@@ -178,9 +178,9 @@ impl Case {
             images: BTreeMap::new(),
             pods: Fact::known(Vec::new(), read),
             neighbours: Fact::known(Neighbours::default(), read),
-            refused: None,
+            refused_apply: None,
             pause_refused: None,
-            heads: BTreeMap::new(),
+            digest_checks: BTreeMap::new(),
             scaler: None,
             claims: Vec::new(),
             limitations: Limitations::default(),
@@ -347,7 +347,7 @@ impl Case {
         }
         let now = self.now;
         let rollout = &mut self.workload().rollout;
-        let wanted = rollout.wanted;
+        let wanted = rollout.desired_replicas;
         (rollout.replicas, rollout.updated, rollout.available) = (wanted, wanted, wanted);
         rollout.progressing = Some(ProgressingFacts {
             reason: "NewReplicaSetAvailable".to_owned(),

@@ -101,7 +101,7 @@ fn a_change_during_a_driver_rollback_gives_the_expected_outcome(
     change(&mut case);
     case.reconcile_until_idle();
     assert_eq!(case.outcome("back"), outcome);
-    assert!(case.outside.requests.iter().all(|request| request.rollback == "uid-back"));
+    assert!(case.outside.requests.iter().all(|request| request.rollback_uid == "uid-back"));
 }
 
 #[rstest]

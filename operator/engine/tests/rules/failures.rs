@@ -448,7 +448,7 @@ fn a_release_that_failed_on_another_target_is_not_started(
 fn at_zero_replicas_a_release_is_active_and_the_next_one_may_come() {
     let mut case = Case::new();
     let rollout = &mut case.workload().rollout;
-    (rollout.wanted, rollout.replicas, rollout.updated, rollout.available) = (0, 0, 0, 0);
+    (rollout.desired_replicas, rollout.replicas, rollout.updated, rollout.available) = (0, 0, 0, 0);
     case.publish("v1.1.0");
     case.work(100);
     assert_eq!(case.live(), image("1.1.0"));
@@ -461,7 +461,7 @@ fn at_zero_replicas_a_release_is_active_and_the_next_one_may_come() {
     case.work(100);
     assert_eq!(case.live(), image("1.2.0"));
     // A Rollback does not go to a Release that never ran.
-    case.workload().rollout.wanted = 2;
+    case.workload().rollout.desired_replicas = 2;
     case.hang();
     case.work(700);
     case.fate = Fate::Succeeds;
@@ -478,7 +478,7 @@ fn scaling_to_zero_during_the_bake_is_reported_at_once() {
     // The controller has not observed the change yet, and the pods still exist.
     case.changed();
     let rollout = &mut case.workload().rollout;
-    rollout.wanted = 0;
+    rollout.desired_replicas = 0;
     rollout.observed_generation -= 1;
     case.reconcile_until_idle();
     let conditions = case.release_mut("v1.1.0").status.clone().unwrap().conditions;

@@ -104,7 +104,7 @@ impl Case {
     /// Drops what the operator holds only in memory.
     pub(crate) fn forget_registry(&mut self) {
         self.observed.images.clear();
-        self.observed.heads.clear();
+        self.observed.digest_checks.clear();
     }
 
     pub(crate) fn moves(&mut self, seconds: i64) -> Vec<String> {
@@ -136,7 +136,10 @@ fn observing_says_what_the_pin_costs() {
 #[test]
 fn a_pod_that_reports_one_platform_runs_the_index() {
     let mut case = Case::on_bare_main();
-    case.push_with('a', ImageDetails { members: vec![digest('1')], ..ImageDetails::default() });
+    case.push_with(
+        'a',
+        ImageDetails { index_manifests: vec![digest('1')], ..ImageDetails::default() },
+    );
     case.pods_run(&[Some('1'), Some('a')]);
     case.work(HOUR);
     assert_eq!((case.live(), case.releases().len()), (pinned('a'), 1));

@@ -97,7 +97,7 @@ fn while_the_controller_has_not_seen_a_change_nothing_starts_and_nothing_is_writ
 fn scaling_is_no_rollout(#[case] numbers: (i32, i32, i32, i32)) {
     let mut case = Case::new();
     let rollout = &mut case.workload().rollout;
-    (rollout.wanted, rollout.replicas, rollout.updated, rollout.available) = numbers;
+    (rollout.desired_replicas, rollout.replicas, rollout.updated, rollout.available) = numbers;
     assert_eq!(case.work(HOUR), []);
     assert_eq!(case.reason("Progressing").as_deref(), Some("Idle"));
     case.publish("v1.1.0");

@@ -383,7 +383,7 @@ fn an_estimate_of_other_targets_can_hold_an_update_but_is_never_reported(
     let before = case.status().clone();
     case.publish("v1.1.0");
     let neighbours = case.neighbours();
-    (neighbours.accuracy, neighbours.rollouts_elsewhere) = (accuracy, rollouts);
+    (neighbours.other_targets_accuracy, neighbours.rollouts_elsewhere) = (accuracy, rollouts);
     neighbours.failed_elsewhere.extend(has_failed.then(|| "v1.1.0".to_owned()));
     assert_eq!(writes_workload(&case.work(100)), moves);
     assert_eq!(*case.status() != before, moves);

@@ -80,7 +80,7 @@ impl Case {
         object.resource_version = version;
         object.pauses.retain(|key| key.kind != kind);
         let value = value.to_owned();
-        object.pauses.push(PauseKey { kind, value, is_ours: false, is_others: true });
+        object.pauses.push(PauseKey { kind, value, is_ours: false, is_owned_by_others: true });
         self.show_claims();
     }
 
@@ -115,7 +115,7 @@ impl Case {
             kind: PauseKind::ScaleIn,
             value: "true".to_owned(),
             is_ours: true,
-            is_others: false,
+            is_owned_by_others: false,
         }];
         object.claim = Some(facts_of(object, Some(claim), Some(expires)));
         self.show_claims();
@@ -177,7 +177,7 @@ impl Case {
                 kind,
                 value: "true".to_owned(),
                 is_ours: true,
-                is_others: false,
+                is_owned_by_others: false,
             }),
         }
 
@@ -241,13 +241,13 @@ impl Case {
     /// Each pause on the first ScaledObject, with whether Belay owns it and whether others do.
     pub(crate) fn pauses(&self) -> Vec<(PauseKind, bool, bool)> {
         let pauses = self.keda.objects.iter().flat_map(|object| &object.pauses);
-        pauses.map(|key| (key.kind, key.is_ours, key.is_others)).collect()
+        pauses.map(|key| (key.kind, key.is_ours, key.is_owned_by_others)).collect()
     }
 }
 
 /// Removes the keys that only Belay owns, except `kept`, as server-side apply does.
 fn release_keys(object: &mut ScalerFacts, kept: Option<PauseKind>) {
-    object.pauses.retain(|key| key.is_others || !key.is_ours || Some(key.kind) == kept);
+    object.pauses.retain(|key| key.is_owned_by_others || !key.is_ours || Some(key.kind) == kept);
     for key in &mut object.pauses {
         key.is_ours &= Some(key.kind) == kept;
     }

@@ -34,8 +34,12 @@ impl Case {
     }
 
     fn push_index(&mut self, index: char, manifest: char) {
-        let (members, for_nodes) = (vec![digest(manifest), digest('9')], vec![digest(manifest)]);
-        self.push_with(index, ImageDetails { members, for_nodes, ..ImageDetails::default() });
+        let (index_manifests, manifests_for_nodes) =
+            (vec![digest(manifest), digest('9')], vec![digest(manifest)]);
+        self.push_with(
+            index,
+            ImageDetails { index_manifests, manifests_for_nodes, ..ImageDetails::default() },
+        );
     }
 
     fn drop_digest(&mut self, letter: char) {

@@ -53,7 +53,7 @@ fn denied(secret: Option<&str>) -> ImageAnswer {
     None
 )]
 #[case::throttled(
-    ImageAnswer::Throttled { until: at(1_800_000_500), anonymous: true },
+    ImageAnswer::Throttled { until: at(1_800_000_500), is_anonymous: true },
     Gate::RegistryUnavailable,
     "rate-limiting anonymous requests; see the chart's registry.credentials",
     None,
@@ -129,7 +129,7 @@ fn a_host_is_not_asked_before_the_time_it_named() {
     case.publish("v1.1.0");
     let until = case.now + 500;
     case.registry
-        .insert(image("1.1.0"), ImageAnswer::Throttled { until: at(until), anonymous: false });
+        .insert(image("1.1.0"), ImageAnswer::Throttled { until: at(until), is_anonymous: false });
     case.reconcile_until_idle();
     assert_eq!(case.plan().wake, Some(at(until)));
     case.now = until - 1;

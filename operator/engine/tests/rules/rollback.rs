@@ -159,14 +159,14 @@ fn after_a_move_to_another_registry_a_rollback_goes_to_the_copy(
 )]
 #[case::listed(
     |case: &mut Case| {
-        case.neighbours().registries = Registries::Listed { refused: Vec::new() };
+        case.neighbours().registries = Registries::Listed { forbidden_images: Vec::new() };
     },
     false
 )]
 #[case::not_listed(
     |case: &mut Case| {
         let refused = vec!["evil.example/acme/web:1.2.0".to_owned()];
-        case.neighbours().registries = Registries::Listed { refused };
+        case.neighbours().registries = Registries::Listed { forbidden_images: refused };
     },
     true
 )]
@@ -442,7 +442,7 @@ fn an_apply_whose_answer_was_lost_is_found_again() {
         case.reconcile();
     }
     case.observed.images.clear();
-    case.observed.refused = None;
+    case.observed.refused_apply = None;
     let steps = case.work(200);
     assert!(!writes_workload(&steps));
     assert_eq!(case.outcome(OWN), "DeploymentSucceeded");

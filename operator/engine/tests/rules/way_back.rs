@@ -43,7 +43,7 @@ fn set_pods(case: &mut Case, container: &ContainerFacts) {
 fn set_available(case: &mut Case, available: bool) {
     let since = Some(at(case.now));
     let rollout = &mut case.workload().rollout;
-    rollout.available = if available { rollout.wanted } else { 0 };
+    rollout.available = if available { rollout.desired_replicas } else { 0 };
     rollout.availability = Some(Availability { available, since });
 }
 

@@ -164,7 +164,7 @@ fn what_runs_becomes_the_baseline_once_it_is_complete(
 ) {
     let mut case = Case::bare("1.0.0");
     let rollout = &mut case.workload().rollout;
-    rollout.wanted = wanted;
+    rollout.desired_replicas = wanted;
     (rollout.replicas, rollout.updated, rollout.available) = (replicas, updated, available);
     let steps = case.work(300);
     assert!(!writes_workload(&steps));

@@ -95,7 +95,7 @@ fn a_withdrawn_release_is_announced_once_and_nothing_moves(
 #[case::never_a_release(Case::bare("7.0.0"), |_: &mut Case| {})]
 #[case::throttled(from_tags(), |case: &mut Case| {
     let until = at(case.now + 9 * DAY);
-    case.registry.values_mut().for_each(|answer| *answer = ImageAnswer::Throttled { until, anonymous: false });
+    case.registry.values_mut().for_each(|answer| *answer = ImageAnswer::Throttled { until, is_anonymous: false });
 })]
 #[case::denied_with_404(from_tags(), |case: &mut Case| {
     case.registry.clear();

@@ -46,7 +46,7 @@ impl DeploymentTools<'_> {
     }
 
     /// Whether an update may take over an image that the manager owns but has not changed.
-    pub fn may_lose_image(self, manager: &str, uses_server_side_apply: bool) -> bool {
+    pub fn may_take_image_from(self, manager: &str, uses_server_side_apply: bool) -> bool {
         // `kubectl apply --server-side` co-owns every image that it leaves unchanged.
         self.contains(manager, uses_server_side_apply)
             || (manager == "kubectl" && uses_server_side_apply)

@@ -80,12 +80,12 @@ impl UpgradeMark {
     }
 
     /// Whether the upgrade or its rollback may write this image although nobody has asked for it.
-    pub fn lists(&self, image: &str) -> bool {
+    pub fn may_write_unrequested(&self, image: &str) -> bool {
         contains_image(&self.images, image)
     }
 
     /// Whether this image ran when the upgrade began.
-    pub fn keeps(&self, image: &str) -> bool {
+    pub fn ran_at_start(&self, image: &str) -> bool {
         self.start.as_ref().is_some_and(|start| contains_image(&start.keeps, image))
     }
 

@@ -216,7 +216,7 @@ impl ChainInputs<'_> {
 
     /// Describes a pod's problem, unless the cause names that pod.
     fn pod_suffix(&self) -> String {
-        let Some(pod) = &self.diagnosis.pod else { return String::new() };
+        let Some(pod) = &self.diagnosis.troubled_pod else { return String::new() };
         let cause = self.diagnosis.cause.as_ref();
         if cause.is_some_and(|cause| cause.message.contains(&pod.line.name)) {
             return String::new();

@@ -51,7 +51,7 @@ pub fn collect_placeholders<'a>(
     let status = snapshot.status();
     let summary = TargetSummary::from_status(status);
     let workload = status.and_then(|status| status.workload.as_ref());
-    let job = snapshot.job.as_ref().map(|job| JobName {
+    let job = snapshot.migration_job.as_ref().map(|job| JobName {
         namespace: &job.namespace,
         name: &job.name,
         has_pod: job.has_pod,

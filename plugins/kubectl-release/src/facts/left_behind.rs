@@ -21,7 +21,7 @@ use kube::{ResourceExt as _, api::DynamicObject};
 #[derive(Debug, Clone)]
 pub struct Neighbour {
     /// Its kind and name, as kubectl writes them: `cronjob/report`.
-    name: String,
+    kind_and_name: String,
     /// The name of its target, or `None` if it is not followed.
     target: Option<String>,
     repo: Option<String>,
@@ -67,7 +67,7 @@ impl Neighbour {
             WorkloadObject::from_parts(kind, object.metadata, &object.data).containers();
         let images = containers.iter().filter_map(|container| container.image.parse().ok());
         Some(Self {
-            name: format!("{}/{name}", kind.as_str().to_lowercase()),
+            kind_and_name: format!("{}/{name}", kind.as_str().to_lowercase()),
             target: target.map(|target| target.to_string()),
             repo,
             range,
@@ -139,21 +139,27 @@ pub fn find(
     let mut reported: HashSet<(&str, &str)> = HashSet::new();
     for behind in workloads {
         let mut ahead = moved_on_from(behind, &past_images);
-        ahead.retain(|moved| !reported.contains(&(&moved.workload.name, &behind.name)));
+        ahead.retain(|moved| {
+            !reported.contains(&(&moved.workload.kind_and_name, &behind.kind_and_name))
+        });
         for moved in &ahead {
-            reported.insert((&behind.name, &moved.workload.name));
+            reported.insert((&behind.kind_and_name, &moved.workload.kind_and_name));
         }
         let Some(first) = ahead.first() else { continue };
 
         let involved = ahead.iter().map(|moved| moved.workload).chain([behind]);
         notes.push(LeftBehind {
             targets: involved.filter_map(|workload| workload.target.clone()).collect(),
-            name: behind.name.split_once('/').map(|(_, name)| name.to_owned()).unwrap_or_default(),
+            name: behind
+                .kind_and_name
+                .split_once('/')
+                .map(|(_, name)| name.to_owned())
+                .unwrap_or_default(),
             text: format!(
                 "{} runs {}, but {} runs {}; {}",
-                behind.name,
+                behind.kind_and_name,
                 first.old_tag,
-                first.workload.name,
+                first.workload.kind_and_name,
                 first.new_tag,
                 advice(first.workload, behind, prefix)
             ),
@@ -209,7 +215,7 @@ fn moved_on_from<'a>(
 /// because the group reports on them. A target with another range differs on purpose.
 fn should_agree(target: &Neighbour, other: &Neighbour) -> bool {
     let is_member = other.target.is_some() && other.group.is_some() && other.group == target.group;
-    target.name != other.name
+    target.kind_and_name != other.kind_and_name
         && !is_member
         && (other.target.is_none() || other.range == target.range)
 }
@@ -226,7 +232,7 @@ fn advice(target: &Neighbour, other: &Neighbour, prefix: &AnnotationPrefix) -> S
     {
         let repo_key = prefix.key(AnnotationKey::Repo);
         let range = if target.range.is_some() { " and the same range" } else { "" };
-        return format!("{advice}, and {} {repo_key}: {repo}{range}", other.name);
+        return format!("{advice}, and {} {repo_key}: {repo}{range}", other.kind_and_name);
     }
     advice
 }

@@ -38,7 +38,7 @@ pub struct LiveWorkload {
     /// The containers of its pod template, init containers first.
     pub containers: Vec<LiveContainer>,
     /// The containers to which the operator last applied an image.
-    pub applied: AppliedContainers,
+    pub applied_containers: AppliedContainers,
     pub has_managed_fields: bool,
     /// The operator's field manager: the one that applied the `release` annotation, or else
     /// [`IMAGE_FIELD_MANAGER`].
@@ -85,7 +85,7 @@ impl LiveWorkload {
         let release_key = prefix.key(AnnotationKey::Release);
 
         let pod_containers = workload.containers();
-        let applied = AppliedContainers::from_ownership(
+        let applied_containers = AppliedContainers::from_ownership(
             workload.kind,
             &pod_containers,
             &ownership,
@@ -108,11 +108,11 @@ impl LiveWorkload {
             kind,
             annotations: object.annotations().clone(),
             containers,
-            applied,
+            applied_containers,
             has_managed_fields: ownership.has_entries(),
             operator_manager: operator_manager(&ownership, &release_key),
             replicas: Replicas {
-                wanted: rollout.wanted.into(),
+                wanted: rollout.desired_replicas.into(),
                 updated: rollout.updated.into(),
                 available: rollout.available.into(),
                 are_up_to_date: rollout.observed_generation >= rollout.generation,
@@ -168,7 +168,7 @@ impl LiveWorkload {
             let containers: Vec<_> =
                 self.containers.iter().map(LiveContainer::without_owners).collect();
             let choice = ContainerChoice::from_annotations(|key| self.annotation(prefix, key));
-            choice.followed(&containers, &self.applied).unwrap_or_default()
+            choice.followed(&containers, &self.applied_containers).unwrap_or_default()
         } else {
             names.iter().filter_map(|name| name.parse().ok()).collect()
         };

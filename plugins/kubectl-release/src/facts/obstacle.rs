@@ -235,7 +235,7 @@ pub fn is_owned_by_replica_set(pod: &Pod, set: &ReplicaSet) -> bool {
 }
 
 /// Whether the operator reports a problem that holds up the current rollout.
-pub fn is_held_up(summary: &TargetSummary) -> bool {
+pub fn has_rollout_problem(summary: &TargetSummary) -> bool {
     matches!(
         summary.progressing.as_ref().and_then(|progressing| progressing.reason),
         Some(

@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde::Serialize;
 
-use super::history::{HistoryEntry, find_by_name, given_reason, rollback_to};
+use super::history::{HistoryEntry, find_activating_rollback, find_by_name, given_reason};
 use crate::print::Paint;
 
 /// One row. Scripts read these fields.
@@ -221,7 +221,7 @@ fn activation_rows(
     };
 
     let mut rows = Vec::new();
-    if rollback_to(release, activation, rollbacks.iter().copied()).is_none() {
+    if find_activating_rollback(release, activation, rollbacks.iter().copied()).is_none() {
         rows.push(start.clone());
     }
     if history::verdict(activation) == Some(Verdict::Failed) {

@@ -153,7 +153,7 @@ impl Cluster {
             Ok(resource) => {
                 let workload = self.get(&resource, Some(namespace), &workload_ref.name).await;
                 snapshot.workload = workload.into();
-                snapshot.resource = Some(resource);
+                snapshot.workload_resource = Some(resource);
             }
             Err(error) => snapshot.workload = Fact::Unknown(error.into()),
         }

@@ -40,7 +40,7 @@ pub struct ListedTarget {
     /// The workload, or `None` if it does not exist.
     pub live: Fact<Option<LiveWorkload>>,
     /// The image in the workload's chart. It is set at [`Depth::Chart`], if Helm installed it.
-    pub chart: Option<DeclaredImage>,
+    pub declared_image: Option<DeclaredImage>,
 }
 
 impl ListedTarget {
@@ -118,7 +118,11 @@ impl Cluster {
             let name = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
             match Object::<ReleaseTarget>::parse(object) {
                 Ok(target) => {
-                    fleet.targets.push(ListedTarget { target, live: Fact::default(), chart: None });
+                    fleet.targets.push(ListedTarget {
+                        target,
+                        live: Fact::default(),
+                        declared_image: None,
+                    });
                 }
                 Err(error) => {
                     fleet.parse_errors.push(format!("releasetarget {name}: {}", error.message));
@@ -249,7 +253,7 @@ impl Cluster {
                     Fact::from(self.read_helm_records(&release.namespace, &release.name).await);
                 for listed in targets {
                     let prefix = prefix_of(&listed.target.value, prefix);
-                    listed.chart = declared_image(listed, &records, &prefix);
+                    listed.declared_image = declared_image(listed, &records, &prefix);
                 }
             });
         }

@@ -207,7 +207,7 @@ async fn forecast_drift(
     comparison: &mut Comparison,
     settings: &Settings,
 ) -> kube::Result<Result<Vec<Drift>, UnknownReason>> {
-    let mut result = dry_run(api, name, &comparison.body, &settings.helm_manager).await;
+    let mut result = dry_run(api, name, &comparison.rendered, &settings.helm_manager).await;
 
     let mut rejected_drift = Vec::new();
     if let Err(kube::Error::Api(status)) = &result {
@@ -216,7 +216,7 @@ async fn forecast_drift(
         rejected_drift = comparison.exclude_rejected(&fields, settings);
     }
     if !rejected_drift.is_empty() {
-        result = dry_run(api, name, &comparison.body, &settings.helm_manager).await;
+        result = dry_run(api, name, &comparison.rendered, &settings.helm_manager).await;
     }
 
     let DryRunResult { conflicts, applied } = result?;

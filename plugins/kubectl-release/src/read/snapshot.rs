@@ -54,7 +54,7 @@ pub struct Snapshot {
     /// The workload with its `managedFields`, or `None` if it does not exist.
     pub workload: Fact<Option<DynamicObject>>,
     /// The workload's API resource, if it could be determined.
-    pub resource: Option<ApiResource>,
+    pub workload_resource: Option<ApiResource>,
     /// The Releases, newest first.
     pub releases: Fact<Vec<Object<Release>>>,
     /// The Rollbacks, newest first.
@@ -77,9 +77,9 @@ pub struct Snapshot {
     /// Itself, and then the other members of its group, if they were asked for.
     pub members: Vec<Self>,
     /// The migration's Job that the status names, if that exists.
-    pub job: Option<MigrationJob>,
+    pub migration_job: Option<MigrationJob>,
     /// Its autoscaler, if that is known to want more replicas than it may have.
-    pub at_maximum: Option<AtMaximum>,
+    pub autoscaler_at_maximum: Option<AtMaximum>,
     /// The notes about workloads that ran the same image as this one, and now run another version.
     pub left_behind: Vec<LeftBehind>,
     /// An error for each listed object that this version cannot parse.

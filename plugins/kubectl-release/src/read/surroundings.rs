@@ -41,8 +41,8 @@ impl Cluster {
         left_behind.retain(|workload| workload.concerns(&snapshot.name));
         left_behind.truncate(MAX_LEFT_BEHIND);
 
-        snapshot.job = job;
-        snapshot.at_maximum = at_maximum;
+        snapshot.migration_job = job;
+        snapshot.autoscaler_at_maximum = at_maximum;
         snapshot.left_behind = left_behind;
         snapshot.is_frozen = is_frozen == Some(true);
     }

@@ -66,7 +66,7 @@ pub(super) async fn list_selected_targets(
 
 /// Handles the result for one of several targets. An error is only printed, so that it does not
 /// stop the rest. `exit` keeps the code of the last target that did not succeed.
-pub(super) fn record_result(
+pub(super) fn handle_target_result(
     result: Result<Exit, Error>,
     exit: &mut Exit,
     session: &mut Session<'_>,

@@ -4,7 +4,7 @@ use belay_api::{annotations::AnnotationKey, shell::quote};
 use clap::Args;
 
 use super::{
-    change::{list_selected_targets, print_result, record_result},
+    change::{handle_target_result, list_selected_targets, print_result},
     freeze::{self, FreezeAction},
     plan::{preview_plan, row},
     target::Target,
@@ -60,7 +60,7 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
     let mut exit = Exit::Done;
     for name in list_selected_targets(args.selector.as_deref(), session).await? {
         let result = hold_target(&name, args, session).await;
-        record_result(result, &mut exit, session)?;
+        handle_target_result(result, &mut exit, session)?;
     }
     Ok(exit)
 }

@@ -9,7 +9,7 @@ use crate::{Cluster, Session};
 
 /// Returns the user's name from a SelfSubjectReview. If that fails, it returns the local login,
 /// marked as not verified.
-pub(super) async fn look_up_principal(cluster: &Cluster, session: &Session<'_>) -> String {
+pub(super) async fn look_up_user(cluster: &Cluster, session: &Session<'_>) -> String {
     let api: Api<SelfSubjectReview> = Api::all(cluster.client.clone());
     let review = SelfSubjectReview::default();
     let params = PostParams::default();
@@ -39,7 +39,7 @@ pub(super) async fn build_hold_record(
     let now = session.out.now();
     let record = HoldRecord {
         hold: hold.to_owned(),
-        by: look_up_principal(cluster, session).await,
+        by: look_up_user(cluster, session).await,
         time: now.round(jiff::Unit::Second).unwrap_or(now),
         reason: reason.map(str::to_owned),
     };

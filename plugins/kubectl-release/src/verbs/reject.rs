@@ -48,7 +48,7 @@ pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, E
         return Ok(Exit::Done);
     }
 
-    let rejecter = identity::look_up_principal(&target.cluster, session).await;
+    let rejecter = identity::look_up_user(&target.cluster, session).await;
     let target_args = target.command_args();
     let quoted = quote(version);
     for release in releases {

@@ -19,7 +19,7 @@ use kube::{
 
 use super::{
     adopt::{Adoption, find_adoption},
-    change::{OPERATOR_TIMEOUT, list_selected_targets, print_result, record_result},
+    change::{OPERATOR_TIMEOUT, handle_target_result, list_selected_targets, print_result},
     freeze::{self, FreezeAction},
     plan::{Prompt, confirm_plan, row},
     target::{Target, is_no_update},
@@ -72,7 +72,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     let mut exit = Exit::Done;
     for name in list_selected_targets(args.selector.as_deref(), session).await? {
         let result = Box::pin(resume_target(&name, args, session)).await;
-        record_result(result, &mut exit, session)?;
+        handle_target_result(result, &mut exit, session)?;
     }
     Ok(exit)
 }

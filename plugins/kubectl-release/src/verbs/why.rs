@@ -45,7 +45,7 @@ struct WhyReport {
     rows: Vec<ReportRow>,
     cause: Option<String>,
     /// What Belay will do by itself, and when.
-    wait: Option<String>,
+    upcoming_action: Option<String>,
     next_steps: Vec<String>,
     retry: Option<Retry>,
 }
@@ -115,7 +115,7 @@ impl WhyReport {
             report.cause = Some(OUTAGE_CAUSE.to_owned());
         } else if let Some(cause) = &diagnosis.cause {
             report.cause = Some(cause.text());
-            report.wait.clone_from(&cause.upcoming_action);
+            report.upcoming_action.clone_from(&cause.upcoming_action);
         }
 
         for link in chain.links {
@@ -199,7 +199,7 @@ impl WhyReport {
         {
             out.print_line(advice_line("Cause:", cause))?;
         }
-        if let Some(wait) = &self.wait {
+        if let Some(wait) = &self.upcoming_action {
             out.print_line(Line::from(wait.as_str()).with_hanging_indent(ADVICE_COLUMN))?;
         }
         for (index, step) in self.next_steps.iter().enumerate() {
@@ -228,7 +228,7 @@ impl WhyReport {
     }
 
     fn to_json(&self, snapshot: &Snapshot) -> Value {
-        let cause = match (&self.cause, &self.wait) {
+        let cause = match (&self.cause, &self.upcoming_action) {
             (Some(cause), Some(wait)) => Some(format!("{cause}. {wait}")),
             (cause, _) => cause.clone(),
         };

@@ -47,7 +47,7 @@ impl Chart<'_> {
                 *warning =
                     format!("{warning}. That also covers {} in its group", others.join(", "));
             }
-            if settings.hides_hooks && image.is_behind_chart() {
+            if settings.helm_hides_hooks && image.is_behind_chart() {
                 let hooks = self.describe_hooks(image, kept);
                 *warning = format!(
                     "{warning}. Helm 3 hides hooks from post-renderers, so the chart's version \
@@ -139,7 +139,8 @@ mod tests {
         "in its group. Deployment shop/api: it runs 4.2, but an argument of Deployment web gets 4.5"
     )]
     fn one_warning_has_the_step_that_runs_the_migration(#[case] chart: &str, #[case] words: &str) {
-        let settings = Settings { hides_hooks: chart.contains("hidden"), ..Settings::default() };
+        let settings =
+            Settings { helm_hides_hooks: chart.contains("hidden"), ..Settings::default() };
         let workloads = workloads(chart);
         let long_running = workloads.iter().filter(|workload| workload.runs == Runs::Always);
         let kept = long_running.map(|workload| KeptImage {

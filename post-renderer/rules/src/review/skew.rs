@@ -10,7 +10,8 @@ use crate::{
     chart::ChartWorkload,
     history::ChartChange,
     kept::{
-        ACCEPT_ADVICE, KeptImage, find_leader, is_higher, is_same_version, without_needless_digest,
+        ACCEPT_ADVICE, KeptImage, find_image_to_copy, is_higher, is_same_version,
+        without_needless_digest,
     },
     parse_image,
 };
@@ -58,8 +59,11 @@ pub(super) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Opt
         .collect();
     let main_image = followed.iter().find(|image| application.main_workload.has_kept_image(image));
     let chart_image = &main_image.or(followed.first())?.chart;
-    let running =
-        find_leader(chart_image, &application.main_workload.namespace, followed.iter().copied())?;
+    let running = find_image_to_copy(
+        chart_image,
+        &application.main_workload.namespace,
+        followed.iter().copied(),
+    )?;
     // All other parts are compared with the workload that runs this image.
     let reference = application.workload_of(running)?;
     let may_have_changed = running.change != ChartChange::No;

@@ -26,7 +26,7 @@ pub(super) fn find_warnings(Run { context, manifest, observed, .. }: &Run<'_>) -
         return Vec::new();
     }
 
-    let names: Vec<_> = objects.iter().map(|object| observed.reference(object).name).collect();
+    let names: Vec<_> = objects.iter().map(|object| observed.object_ref(object).name).collect();
     let history =
         observed.parse_history(|document| names.iter().any(|name| document.contains(name)));
     let helm_cuts = LazyCell::new(|| {
@@ -48,7 +48,7 @@ pub(super) fn find_warnings(Run { context, manifest, observed, .. }: &Run<'_>) -
             _ => continue,
         };
 
-        let ObjectRef { kind, namespace, name, .. } = observed.reference(object);
+        let ObjectRef { kind, namespace, name, .. } = observed.object_ref(object);
         let object_name = ObjectName { kind, namespace, name };
         warnings.push(format!(
             "{path} of {object_name} {verb} its last newline. Unless the chart says `|-`, Helm \

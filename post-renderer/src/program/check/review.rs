@@ -43,7 +43,7 @@ pub(super) fn review_chart(
     let mut workloads = rendered_workloads(run);
     // Helm 3 shows a post-renderer no hooks, but those of the deployed revision are in its record.
     let mut advice = Vec::new();
-    if settings.hides_hooks
+    if settings.helm_hides_hooks
         && is_followed
         && let Some(record) = observed.deployed_record()
     {
@@ -51,7 +51,7 @@ pub(super) fn review_chart(
             let hooks = parse_hooks(run, manifest);
             // A hook that gets its image from the library chart `belay-image` needs no warning,
             // because that chart looks up the live image itself.
-            if record.hooks.contains(manifest) {
+            if record.hooks_with_chart_image.contains(manifest) {
                 advice
                     .extend(hooks.iter().filter_map(|hook| skew::describe_hidden_hook(hook, kept)));
             }
@@ -191,7 +191,7 @@ fn deployed_workloads(run: &Run<'_>, next: &[ChartWorkload]) -> Vec<ChartWorkloa
     }
 
     // At a first install, Helm 3 had no record to find the hooks in.
-    if !settings.hides_hooks || record.revision > 1 {
+    if !settings.helm_hides_hooks || record.revision > 1 {
         workloads
             .extend(record.upgrade_hooks.iter().flat_map(|manifest| parse_hooks(run, manifest)));
     }
@@ -204,7 +204,8 @@ fn describe_acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'
     for pod in &decisions.pods {
         for (container, _) in pod.containers().filter(|(_, verdict)| verdict.is_accepted) {
             let question = pod.workload.question(container);
-            let running = question.live_image().or_else(|| pod.workload.predecessor(container));
+            let running =
+                question.live_image().or_else(|| pod.workload.image_before_rename(container));
             let Some(running) = running else { continue };
 
             let workload = chart

@@ -55,7 +55,7 @@ impl RollbackCheck<'_> {
         }
 
         let rolls_back_on_failure = self.rolls_back_on_failure();
-        let history = match (&revisions.restored, &revisions.history) {
+        let history = match (&revisions.restored_on_failure, &revisions.history) {
             (Some(restored), _) if rolls_back_on_failure => restored,
             (_, Ok(history)) => history,
             (_, Err(why)) => {
@@ -64,7 +64,7 @@ impl RollbackCheck<'_> {
                 // back to.
                 let may_break = settings.apply == ApplyMode::ServerSide
                     || (rolls_back_on_failure && (*is_helm_4 || !self.decisions.kept.is_empty()));
-                if may_break && !observed.is_new() {
+                if may_break && !observed.is_new_release() {
                     report.warn([format!(
                         "whether a rollback of this upgrade would work is unknown: {why}"
                     )]);
@@ -188,7 +188,7 @@ impl RollbackCheck<'_> {
 
     /// Whether admission refuses a dry run of the image that the revision has in place of a kept
     /// one.
-    fn is_refused(&self, previous: PreviousObject<'_>, kept: &KeptImage) -> bool {
+    fn is_refused_by_admission(&self, previous: PreviousObject<'_>, kept: &KeptImage) -> bool {
         let reference = ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
         let live = self.reader.read_objects(self.run.observed, &[reference]).pop();
         let Some(Ok(Some(FetchedObject { path: Some(path), .. }))) = live else { return false };
@@ -234,7 +234,7 @@ impl RollbackCheck<'_> {
         } else if conflicts {
             "conflict and leave the new values live. Add --force-conflicts: the rollback then \
              works, and the operator puts the image right"
-        } else if self.is_refused(previous, outdated) {
+        } else if self.is_refused_by_admission(previous, outdated) {
             "be refused by an admission policy, such as helmGuard=deny, and leave the new values \
              live. Install Belay's chart with helmGuard=keep, or make this upgrade without \
              --rollback-on-failure (--atomic)"

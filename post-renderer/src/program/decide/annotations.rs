@@ -17,7 +17,9 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
         let scanned = workload.scanned;
         let mut annotations = Map::new();
 
-        for setting in AnnotationKey::of_workloads().filter_map(|key| workload.setting(key)) {
+        for setting in
+            AnnotationKey::of_workloads().filter_map(|key| workload.differing_setting(key))
+        {
             let name = prefix.key(setting.key);
             // Server-side apply deletes nothing that a person owns.
             let survives = setting.effect() == Some(Effect::Removes)
@@ -60,7 +62,7 @@ fn mark_for_manifest(
         return previous.stored(&path).as_str().map(Value::from);
     }
     if let Some(image) = decisions.pods.iter().find_map(|pod| pod.ran_before(workload)) {
-        let mark = mark::for_recreated(image, run.observed.time?);
+        let mark = mark::for_recreated(image, run.observed.read_at?);
         return Some(mark.to_annotation().into());
     }
     if !run.settings.force_replace {

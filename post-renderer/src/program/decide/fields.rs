@@ -174,8 +174,9 @@ fn fields_with_own_rule(run: &Run<'_>, related: &RelatedObjects<'_>) -> Vec<Fiel
     }
 
     for workload in run.non_hook_workloads() {
-        let settings = AnnotationKey::of_workloads()
-            .filter(|key| workload.setting(*key).is_some_and(|setting| setting.effect().is_some()));
+        let settings = AnnotationKey::of_workloads().filter(|key| {
+            workload.differing_setting(*key).is_some_and(|setting| setting.effect().is_some())
+        });
         for key in settings.chain([AnnotationKey::HelmUpgrade]) {
             let path = workload.annotation_path(key);
             locations.push(FieldLocation::in_workload(workload.scanned, &path));
@@ -203,7 +204,7 @@ fn decide_jobs(
 
     let mut decided = Vec::new();
     for object in objects.iter().filter(|object| jobs::takes_image_from_workload(&object.value)) {
-        let reference = run.observed.reference(object);
+        let reference = run.observed.object_ref(object);
         // Helm stores hooks apart from a revision's manifest, so a hook has no earlier state.
         let revisions =
             if is_hook(&object.value) { Vec::new() } else { run.revisions.find_all(&object.value) };

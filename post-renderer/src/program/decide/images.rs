@@ -170,7 +170,9 @@ fn align_containers(pod: &mut PodVerdicts<'_>) {
         }
         let same = kept.iter().find(|(chart, _)| container.image.as_deref() == Some(chart));
         let same = same.map(|(_, live)| live.as_str());
-        let Some(pod_image) = same.or_else(|| workload.predecessor(container)) else { continue };
+        let Some(pod_image) = same.or_else(|| workload.image_before_rename(container)) else {
+            continue;
+        };
 
         let question = workload.question(container);
         let following = workload.following(container);
@@ -232,7 +234,7 @@ fn find_image_of_group<'k>(
             && member.namespace == workload.namespace
             && member.group.as_deref() == Some(group)
     });
-    kept::find_leader(container.image.as_deref()?, workload.namespace, members)
+    kept::find_image_to_copy(container.image.as_deref()?, workload.namespace, members)
 }
 
 /// Collects the live images that the verdicts keep.

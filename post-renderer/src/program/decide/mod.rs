@@ -84,7 +84,7 @@ impl<'a> Decisions<'a> {
         // Helm prints the manifests of a dry run, so they must not get the live values of Secrets.
         if run.context.parent.helm().is_some_and(Invocation::is_dry_run) {
             for field in self.fields.iter_mut().filter(|field| field.keeps_a_secret()) {
-                field.change(FieldVerdict::into_concealed);
+                field.change(FieldVerdict::without_live_value);
             }
         }
         report.warn(self.fields.iter().flat_map(|field| field.warnings(&run.settings)));

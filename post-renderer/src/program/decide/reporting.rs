@@ -51,7 +51,7 @@ impl Decisions<'_> {
         for pod in &self.pods {
             let workload = pod.workload;
             for (container, verdict) in pod.containers() {
-                report.warn(verdict.notes.iter().map(|note| format!("{workload}: {note}")));
+                report.warn(verdict.warnings.iter().map(|note| format!("{workload}: {note}")));
                 let is_warned =
                     matches!(verdict.decision, ImageDecision::Pass { warning: Some(_) });
                 // There is no warning for an accepted image, because the user has asked for it and

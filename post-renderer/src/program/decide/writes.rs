@@ -75,7 +75,9 @@ fn build_mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Opti
         }
         let owners = live.image_owners(&container.full_name());
         containers.push(FollowedImage {
-            live: workload.live_image(container).or_else(|| workload.predecessor(container)),
+            live: workload
+                .live_image(container)
+                .or_else(|| workload.image_before_rename(container)),
             is_owned_by_helm: !owners.is_empty()
                 && owners.iter().all(|owner| run.settings.is_helm_manager(&owner.manager)),
             output: match &verdict.decision {
@@ -108,7 +110,7 @@ fn build_mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Opti
         is_atomic: helm.is_none_or(|helm| helm.rollback_on_failure),
         last_helm_write: last_write_by_helm(&live.ownership),
         helm_timeout: helm.and_then(|helm| helm.timeout),
-        now: run.observed.time?,
+        now: run.observed.read_at?,
     };
     upgrade.build_mark()
 }
@@ -122,7 +124,7 @@ fn restorable_images<'a>(workload: &Workload<'a>) -> Vec<&'a str> {
     workload
         .revisions
         .iter()
-        .chain(&workload.restored)
+        .chain(&workload.restored_on_failure)
         .flat_map(|revision| jobs::images(revision.object()))
         .filter(|image| {
             followed
@@ -143,7 +145,7 @@ fn parts_for_helm(
 ) -> Vec<HandedPart> {
     let Run { context, settings, .. } = run;
     let workload = pod.workload;
-    let is_operator = |owner: &Owner| settings.owners.contains(&owner.manager);
+    let is_operator = |owner: &Owner| settings.image_owners.contains(&owner.manager);
     let mut parts = Vec::new();
 
     // Server-side apply keeps a container as long as anybody owns one of its fields.
@@ -174,7 +176,10 @@ fn parts_for_helm(
         }
     }
     for key in AnnotationKey::of_workloads() {
-        if workload.setting(key).is_some_and(|setting| setting.effect() == Some(Effect::Replaces)) {
+        if workload
+            .differing_setting(key)
+            .is_some_and(|setting| setting.effect() == Some(Effect::Replaces))
+        {
             parts.push(HandedPart::Setting(context.cli.annotation_prefix.key(key)));
         }
     }

@@ -50,6 +50,6 @@ impl Hooks {
 }
 
 fn describe(hook: &Object, observed: &Observed) -> String {
-    let reference = observed.reference(hook);
+    let reference = observed.object_ref(hook);
     format!("the hook {} {}", reference.kind, reference.name)
 }

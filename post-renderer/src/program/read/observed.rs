@@ -61,9 +61,9 @@ pub(crate) struct Observed {
     pub(crate) namespace: String,
     pub(crate) release: Option<String>,
     /// What `kubectl` needs to reach the same cluster.
-    pub(crate) cluster_flags: String,
+    pub(crate) kubectl_flags: String,
     /// When the cluster was read, if it was.
-    pub(crate) time: Option<Timestamp>,
+    pub(crate) read_at: Option<Timestamp>,
     /// Absent if no workload was asked for.
     pub(crate) apply: Option<DetectedApply>,
     pub(crate) workloads: BTreeMap<WorkloadKey, WorkloadRead>,
@@ -78,8 +78,8 @@ impl Default for Observed {
         Self {
             namespace: String::new(),
             release: None,
-            cluster_flags: String::new(),
-            time: None,
+            kubectl_flags: String::new(),
+            read_at: None,
             apply: None,
             workloads: BTreeMap::new(),
             all_objects: Vec::new(),
@@ -94,12 +94,12 @@ impl Observed {
     }
 
     /// Returns `None` if the manifest gives the workload no name.
-    pub(crate) fn key(&self, workload: &ScannedWorkload) -> Option<WorkloadKey> {
+    pub(crate) fn workload_key(&self, workload: &ScannedWorkload) -> Option<WorkloadKey> {
         let name = workload.name.as_deref()?;
         Some(WorkloadKey::new(workload.kind, self.namespace_of(workload), name))
     }
 
-    pub(crate) fn reference<'a>(&'a self, object: &'a Object) -> ObjectRef<'a> {
+    pub(crate) fn object_ref<'a>(&'a self, object: &'a Object) -> ObjectRef<'a> {
         ObjectRef::from_object(&object.value, &self.namespace)
     }
 
@@ -122,18 +122,19 @@ impl Observed {
     }
 
     /// Whether the release is known to have no record, as before its first install.
-    pub(crate) fn is_new(&self) -> bool {
-        self.records.as_ref().is_ok_and(|records| records.current.is_empty())
+    pub(crate) fn is_new_release(&self) -> bool {
+        self.records.as_ref().is_ok_and(|records| records.newest_and_deployed.is_empty())
     }
 
     pub(crate) fn newest_record(&self) -> Result<&NamedRecord, RecordsError> {
-        let newest = self.records.as_ref().map_err(RecordsError::clone)?.current.first();
+        let newest =
+            self.records.as_ref().map_err(RecordsError::clone)?.newest_and_deployed.first();
         newest.ok_or_else(|| RecordsError::NoRecord(self.release.clone().unwrap_or_default()))
     }
 
     /// Returns the record that Helm diffs against.
     pub(crate) fn deployed_record(&self) -> Option<&Record> {
-        let deployed = self.records.as_ref().ok()?.current.last()?;
+        let deployed = self.records.as_ref().ok()?.newest_and_deployed.last()?;
         Some(&deployed.record)
     }
 
@@ -145,7 +146,8 @@ impl Observed {
     ) -> Result<History, RecordsError> {
         // A release without any record has no history.
         self.newest_record()?;
-        let records = self.records.iter().flat_map(|records| records.current.iter().rev());
+        let records =
+            self.records.iter().flat_map(|records| records.newest_and_deployed.iter().rev());
         Ok(self.parse_records(records.map(|named| &named.record), wanted))
     }
 

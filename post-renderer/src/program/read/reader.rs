@@ -87,7 +87,7 @@ impl Reader {
 
 fn already_read(observed: &Observed, wanted: ObjectRef<'_>) -> Option<ObjectRead> {
     let mut all = observed.all_objects.iter();
-    if let Some(pair) = all.find(|pair| observed.reference(&pair.rendered) == wanted) {
+    if let Some(pair) = all.find(|pair| observed.object_ref(&pair.rendered) == wanted) {
         return Some(Ok(pair.live.clone()));
     }
     let kind = WorkloadKind::from_type_meta(wanted.api_version, wanted.kind)?;
@@ -119,7 +119,8 @@ pub(crate) fn observe(
     observed.release = release.map(|release| release.value);
     if let Some(connection) = &reader.connection {
         observed.records = read_records(context, connection, &observed);
-        observed.time = Some(connection.cluster.time_of_reading().unwrap_or_else(Timestamp::now));
+        observed.read_at =
+            Some(connection.cluster.time_of_reading().unwrap_or_else(Timestamp::now));
     }
     Ok((reader, observed))
 }
@@ -148,7 +149,7 @@ fn read_workloads(
 ) {
     let mut read_new = |observed: &mut Observed, scanned: &[&ScannedWorkload]| {
         let keys: BTreeSet<_> =
-            scanned.iter().filter_map(|workload| observed.key(workload)).collect();
+            scanned.iter().filter_map(|workload| observed.workload_key(workload)).collect();
         let keys: Vec<_> =
             keys.into_iter().filter(|key| !observed.workloads.contains_key(key)).collect();
         observed.workloads.extend(keys.iter().cloned().zip(read(&keys)));
@@ -173,7 +174,7 @@ fn read_all(
     }
     objects.retain(|object| !hooks::is_hook(&object.value));
 
-    let references: Vec<_> = objects.iter().map(|object| observed.reference(object)).collect();
+    let references: Vec<_> = objects.iter().map(|object| observed.object_ref(object)).collect();
     let mut live = Vec::new();
     for (read, wanted) in reader.read_objects(observed, &references).into_iter().zip(references) {
         live.push(read.map_err(|error| RunError::UnreadableObject {
@@ -225,7 +226,7 @@ fn observe_cluster(
 
     let mut observed = Observed {
         namespace: destination.namespace.value,
-        cluster_flags: kubectl_flags(location.access),
+        kubectl_flags: kubectl_flags(location.access),
         ..Observed::default()
     };
     read_workloads(&mut observed, scanned, |keys| {

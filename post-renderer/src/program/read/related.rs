@@ -171,7 +171,7 @@ impl<'a> RelatedObjects<'a> {
         });
 
         let references: Vec<_> =
-            objects.iter().map(|object| run.observed.reference(object)).collect();
+            objects.iter().map(|object| run.observed.object_ref(object)).collect();
         let live = reader.read_objects(run.observed, &references);
         let pairs = objects.into_iter().zip(live);
         self.jobs = pairs.map(|(rendered, live)| RenderedJob { rendered, live }).collect();
@@ -210,7 +210,7 @@ impl<'a> RelatedObjects<'a> {
         let Run { observed, settings, .. } = run;
         for ObjectPair { rendered: object, live } in &observed.all_objects {
             let Some(live) = live else { continue };
-            let ObjectRef { kind, name, .. } = observed.reference(object);
+            let ObjectRef { kind, name, .. } = observed.object_ref(object);
             let comparison =
                 Comparison::new(&object.value, live.value.clone()).map_err(|error| {
                     let why = error.to_string();
@@ -233,11 +233,11 @@ impl<'a> RelatedObjects<'a> {
         let dry_runs =
             self.shared.iter().map(async |SharedObject { dry_run_path, comparison, .. }| {
                 let manager = comparison.helm_manager(settings);
-                Some(cluster.dry_run((*dry_run_path)?, &comparison.body, manager).await)
+                Some(cluster.dry_run((*dry_run_path)?, &comparison.rendered, manager).await)
             });
         let results = runtime.block_on(concurrently(dry_runs));
         for (result, shared) in results.into_iter().zip(&mut self.shared) {
-            let ObjectRef { kind, name, .. } = observed.reference(shared.object);
+            let ObjectRef { kind, name, .. } = observed.object_ref(shared.object);
             match result {
                 None => {}
                 Some(Ok(conflicts)) => shared.conflicts = Some(conflicts),
@@ -292,7 +292,7 @@ fn search_autoscalers<'a>(
     let name = workload.name();
     let rendered: Vec<_> = rendered
         .iter()
-        .filter(|object| run.observed.reference(object).namespace == namespace)
+        .filter(|object| run.observed.object_ref(object).namespace == namespace)
         .map(|object| &object.value)
         .collect();
     let history = || run.revisions.history.as_ref().ok();
@@ -309,7 +309,7 @@ fn search_autoscalers<'a>(
         let listed = list.as_ref().map_err(FetchError::clone).map(|list| {
             let staying = list.iter().filter(|live| {
                 replicas::find_autoscaler([*live], kind, name).is_some()
-                    && !replicas::is_outgoing(live, &rendered, history, &run.settings)
+                    && !replicas::is_removed_by_upgrade(live, &rendered, history, &run.settings)
             });
             replicas::find_autoscaler(staying, kind, name)
         });

@@ -21,16 +21,17 @@ pub(crate) struct Revisions {
     /// The revision that Helm diffs against, and then a failed one after it.
     pub(crate) history: Result<History, RecordsError>,
     /// The revision that an automatic rollback restores, if that is another one.
-    pub(crate) restored: Option<History>,
+    pub(crate) restored_on_failure: Option<History>,
 }
 
 impl Revisions {
     pub(crate) fn parse(context: &Context, observed: &Observed) -> Self {
         let is_needed = |document: &str| context.cli.keeps(Fields::All) || may_matter(document);
-        let restored = observed.records.as_ref().ok().and_then(|records| records.restored.as_ref());
+        let restored =
+            observed.records.as_ref().ok().and_then(|records| records.restored_on_failure.as_ref());
         Self {
             history: observed.parse_history(is_needed),
-            restored: restored.map(|record| observed.parse_records([record], is_needed)),
+            restored_on_failure: restored.map(|record| observed.parse_records([record], is_needed)),
         }
     }
 
@@ -106,8 +107,8 @@ impl<'a> Run<'a> {
             apply,
             force_replace: helm.is_some_and(|helm| helm.force_replace),
             force_conflicts: helm.is_some_and(|helm| helm.force_conflicts),
-            may_vanish: hooks.before_apply.is_some() || observed.is_any_being_deleted(),
-            owners: cli.owner.clone(),
+            objects_may_be_deleted: hooks.before_apply.is_some() || observed.is_any_being_deleted(),
+            image_owners: cli.owner.clone(),
             keep_owners: cli.keep_owner.clone(),
             keep_fields: cli.keep_field.clone(),
             helm_manager: match &context.parent {
@@ -120,12 +121,12 @@ impl<'a> Run<'a> {
             accept_repository: cli.accept_repository,
             accept_image: cli.accept_image(),
             has_several_images: images.len() > 1,
-            hides_hooks: !is_helm_4
+            helm_hides_hooks: !is_helm_4
                 && context.is_deploying()
                 && !helm.is_some_and(|helm| helm.no_hooks),
             take_ownership: helm.is_some_and(|helm| helm.take_ownership),
             offline: cli.offline,
-            cluster_flags: observed.cluster_flags.clone(),
+            kubectl_flags: observed.kubectl_flags.clone(),
         };
         Self { context, manifest, observed, revisions, workloads, hooks, settings, is_helm_4 }
     }

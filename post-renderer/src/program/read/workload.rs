@@ -39,7 +39,7 @@ pub(crate) struct Workload<'a> {
     /// The workload in the deployed revision, and then in a failed one after it.
     pub(crate) revisions: Vec<PreviousObject<'a>>,
     /// The workload in the revision that an automatic rollback restores, if that is another one.
-    pub(crate) restored: Option<PreviousObject<'a>>,
+    pub(crate) restored_on_failure: Option<PreviousObject<'a>>,
     /// The containers that Belay follows now, by the live images and annotations.
     pub(crate) followed_now: Vec<ContainerName>,
     /// Those that it follows after the upgrade.
@@ -54,7 +54,7 @@ impl<'a> Workload<'a> {
         scanned: &'a ScannedWorkload,
     ) -> Self {
         let namespace = observed.namespace_of(scanned);
-        let key = observed.key(scanned);
+        let key = observed.workload_key(scanned);
         let object = json!({
             "apiVersion": scanned.kind.api_version(),
             "kind": scanned.kind.as_str(),
@@ -69,7 +69,10 @@ impl<'a> Workload<'a> {
             key,
             previous: revisions.find(&object),
             revisions: revisions.find_all(&object),
-            restored: revisions.restored.as_ref().and_then(|history| history.find(&object).ok()),
+            restored_on_failure: revisions
+                .restored_on_failure
+                .as_ref()
+                .and_then(|history| history.find(&object).ok()),
             followed_now: Vec::new(),
             followed_next: Vec::new(),
         };
@@ -146,7 +149,7 @@ impl<'a> Workload<'a> {
     }
 
     /// Compares one of Belay's annotations in the chart with the live one, if the two differ.
-    pub(crate) fn setting(&self, key: AnnotationKey) -> Option<Setting<'a>> {
+    pub(crate) fn differing_setting(&self, key: AnnotationKey) -> Option<Setting<'a>> {
         let workload = self.live()?;
         let chart = self.chart_annotation(key);
         let live = workload.annotation(key);
@@ -179,7 +182,7 @@ impl<'a> Workload<'a> {
     /// Returns one of Belay's annotations as it is after this upgrade.
     pub(crate) fn upcoming_annotation(&self, key: AnnotationKey) -> Option<&'a str> {
         let chart = self.chart_annotation(key);
-        let Some(setting) = self.setting(key) else { return chart };
+        let Some(setting) = self.differing_setting(key) else { return chart };
         if setting.effect() == Some(Effect::Keeps) {
             return setting.live;
         }
@@ -231,7 +234,7 @@ impl<'a> Workload<'a> {
 
     /// If the chart has renamed a followed container to this one, returns that container's live
     /// image. A dropped container counts if it has the same repository and variant.
-    pub(crate) fn predecessor(&self, container: &Container) -> Option<&'a str> {
+    pub(crate) fn image_before_rename(&self, container: &Container) -> Option<&'a str> {
         let is_updated = self.live()?.annotation(AnnotationKey::Release).is_some();
         if !is_updated {
             return None;
@@ -283,7 +286,7 @@ impl<'a> Workload<'a> {
         } else if self.upcoming_annotation(AnnotationKey::Repo).is_some() {
             AfterUpgrade::LeftOut
         } else {
-            AfterUpgrade::NoRepo
+            AfterUpgrade::WorkloadNotFollowed
         };
         let path = self.scanned.kind.image_path(&name);
         workload.to_live_state(&name, after_upgrade, |image| {

@@ -84,8 +84,9 @@ impl Naive {
     pub fn holds(self, rollout: &Rollout, sample: &Sample) -> bool {
         let facts = &sample.facts;
         let is_observed = facts.observed_generation >= facts.generation;
-        let has = |number: i32| number >= facts.wanted;
-        let updated = facts.updated == facts.wanted && facts.available == facts.wanted;
+        let has = |number: i32| number >= facts.desired_replicas;
+        let updated =
+            facts.updated == facts.desired_replicas && facts.available == facts.desired_replicas;
         match self {
             Self::GaveUp => is_progressing_with(facts, "ProgressDeadlineExceeded"),
             Self::GaveUpObserved => is_observed && Self::GaveUp.holds(rollout, sample),

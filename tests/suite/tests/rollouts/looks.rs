@@ -38,14 +38,14 @@ impl Deadline {
         let (deadline, fast) = self.seconds();
         RolloutLimits {
             is_rollback: false,
-            applied: rollout.applied.time,
+            applied_at: rollout.applied.time,
             deadline: Duration::from_secs(deadline),
             bake: Duration::from_secs(60),
             early_failure_after: Duration::from_secs(fast),
-            followed: vec![ContainerName { is_init: false, name: "app".to_owned() }],
+            followed_containers: vec![ContainerName { is_init: false, name: "app".to_owned() }],
             fail_fast: self == Self::Long,
-            awaits_resume: false,
-            resume_timeout: Duration::from_secs(0),
+            awaits_autoscaling: false,
+            autoscaling_timeout: Duration::from_secs(0),
         }
     }
 

@@ -176,7 +176,7 @@ impl PauseKeys {
                 value: belay_api::limits::clip(value, MAX_VALUE),
                 is_ours,
                 // An annotation without any owner counts as someone else's too.
-                is_others: !is_ours || has_other_owner || has_unknown_owners,
+                is_owned_by_others: !is_ours || has_other_owner || has_unknown_owners,
             });
         }
         pauses

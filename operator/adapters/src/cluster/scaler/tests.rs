@@ -120,8 +120,8 @@ fn annotations_are_a_claim_only_if_our_manager_applied_them(
     assert_eq!(facts.and_then(|facts| facts.claim), None);
 }
 
-fn key(kind: PauseKind, is_ours: bool, is_others: bool) -> PauseKey {
-    PauseKey { kind, value: "true".to_owned(), is_ours, is_others }
+fn key(kind: PauseKind, is_ours: bool, is_owned_by_others: bool) -> PauseKey {
+    PauseKey { kind, value: "true".to_owned(), is_ours, is_owned_by_others }
 }
 
 #[rstest]

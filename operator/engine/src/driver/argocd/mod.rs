@@ -116,7 +116,7 @@ impl ApplicationSync {
             && let Some(baseline) = &journal.application
             && (request.withdraw || baseline.attempt == request.attempt)
         {
-            let attempt_id = format!("{}/{}", request.rollback, request.attempt);
+            let attempt_id = format!("{}/{}", request.rollback_uid, request.attempt);
             let mark = json!({ "name": SYNC_MARK, "value": attempt_id });
             let syncs = Syncs { application, wanted: &wanted, baseline, mark: &mark };
             let attempt = Attempt { application_sync: self, request, journal, syncs };
@@ -193,7 +193,7 @@ impl ApplicationSync {
             last_history: list(&status["history"]).last().map(history_id),
             ..of_first_attempt
         };
-        let journal = Journal { rollback: request.rollback.clone(), ..journal };
+        let journal = Journal { rollback_uid: request.rollback_uid.clone(), ..journal };
         self.propose_journal(journal, baseline, wanted, "it can be rolled back")
     }
 

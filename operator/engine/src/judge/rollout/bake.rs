@@ -41,7 +41,7 @@ impl Judge<'_> {
         succeeded: Timestamp,
     ) -> Judgement {
         let mut progress = progress.clone();
-        if !self.is_current() {
+        if !self.is_status_current() {
             // Somebody scaled or annotated the workload, so its status is out of date for a moment.
             return self.judge_bake(progress, succeeded);
         }
@@ -65,7 +65,7 @@ impl Judge<'_> {
             return failed(progress, RolloutFailure::new(HealthyReason::BakeFailed, message));
         }
 
-        if self.is_success(&progress) {
+        if self.is_rolled_out(&progress) {
             progress.broken_since = None;
             self.start_bake(&mut progress);
             return self.judge_bake(progress, succeeded);
@@ -93,7 +93,7 @@ impl Judge<'_> {
 
     /// Starts the bake, and restarts it whenever a container restarts.
     pub(super) fn start_bake(&self, progress: &mut Progress) {
-        if self.limits.awaits_resume {
+        if self.limits.awaits_autoscaling {
             return;
         }
         if self.old_pods_deadline(progress).is_some() {
@@ -123,14 +123,15 @@ impl Judge<'_> {
     }
 
     fn last_restart_after(&self, since: Timestamp) -> Option<Restart> {
-        let restart = pods::last_restart(self.known_pods(), time::plus(self.now, CLOCK_SKEW))?;
+        let restart =
+            pods::last_restart(self.known_pods(), time::after_signed(self.now, CLOCK_SKEW))?;
         if restart.time > since { Some(restart) } else { None }
     }
 
     /// Decides whether the rollout is still baking, is healthy, or has been unstable for too long.
     pub(super) fn judge_bake(&self, progress: Progress, succeeded: Timestamp) -> Judgement {
         let until = self.bake_end(&progress);
-        if self.is_success(&progress) && until.is_some_and(|until| self.now >= until) {
+        if self.is_rolled_out(&progress) && until.is_some_and(|until| self.now >= until) {
             // Only pods show restarts, and an operator that has just started has not listed them
             // yet.
             let awaits_pods = self.facts.pods_pending && self.limits.bake.as_secs() > 0;
@@ -145,7 +146,7 @@ impl Judge<'_> {
         let began_late = progress.bake_since.as_ref().is_some_and(|since| since.0 >= unstable_at);
         // A status that the controller has not updated yet does not count against the workload. And
         // only the pods show whether the release or the cluster is at fault.
-        let has_evidence = self.is_current() && !self.facts.pods_pending;
+        let has_evidence = self.is_status_current() && !self.facts.pods_pending;
         if self.now >= unstable_at && has_evidence && !began_late {
             let failure = self.instability_failure(&progress, succeeded);
             return failed(progress, failure);
@@ -177,8 +178,8 @@ impl Judge<'_> {
             .saturating_mul(BAKE_TRIES)
             .saturating_add(time::signed(self.limits.deadline))
             .saturating_add(self.facts.min_ready())
-            .saturating_add(time::signed(self.limits.resume_timeout));
-        let limit = time::plus(succeeded, allowed);
+            .saturating_add(time::signed(self.limits.autoscaling_timeout));
+        let limit = time::after_signed(succeeded, allowed);
 
         // A replacement pod that started late gets time to become ready and to bake. That adds at
         // most one deadline and one bake, however many pods are replaced.
@@ -217,7 +218,7 @@ impl Judge<'_> {
         let known_pods = self.known_pods();
         // The cluster is not the cause if no pod is missing, or if one shows that the release is
         // broken.
-        if self.is_success(progress)
+        if self.is_rolled_out(progress)
             || pods::evidence_against(known_pods, succeeded, self.limits).is_some()
         {
             return None;

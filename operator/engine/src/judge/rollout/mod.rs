@@ -45,7 +45,7 @@ pub fn judge(
     }
 
     let judge = Judge { facts, limits, now };
-    if facts.wanted == 0 {
+    if facts.desired_replicas == 0 {
         return judge.judge_scaled_to_zero(progress);
     }
     match progress.succeeded_time.clone() {
@@ -71,15 +71,15 @@ impl Judge<'_> {
     ///
     /// This compares with the current generation, which is never below that of Belay's apply. If
     /// somebody else changes the workload, the evidence is only missing for a moment.
-    fn is_current(&self) -> bool {
+    fn is_status_current(&self) -> bool {
         self.facts.is_observed() && self.facts.images_are_stored
     }
 
     /// How many new pods must be available: the replicas at the start, or fewer if the workload was
     /// scaled in since. A scale-out must not delay the verdict.
     fn needed_pods(&self, progress: &Progress) -> i32 {
-        let at_start = progress.wanted.unwrap_or(self.facts.wanted);
-        self.facts.wanted.min(at_start).max(1)
+        let at_start = progress.wanted.unwrap_or(self.facts.desired_replicas);
+        self.facts.desired_replicas.min(at_start).max(1)
     }
 
     /// Whether fewer pods are available than the workload's strategy promises.
@@ -89,12 +89,12 @@ impl Judge<'_> {
     }
 
     /// Whether all pods are new, and enough of them are available.
-    fn is_success(&self, progress: &Progress) -> bool {
+    fn is_rolled_out(&self, progress: &Progress) -> bool {
         let facts = self.facts;
         let needed = self.needed_pods(progress);
         // `availableReplicas` includes old pods, so it means something only once all pods are new.
-        self.is_current()
-            && facts.wanted > 0
+        self.is_status_current()
+            && facts.desired_replicas > 0
             && facts.replicas == facts.updated
             && facts.updated >= needed
             && facts.available >= needed
@@ -111,8 +111,8 @@ impl Judge<'_> {
 
     fn judge_before_success(&self, progress: &Progress) -> Judgement {
         let mut progress = progress.clone();
-        progress.wanted.get_or_insert(self.facts.wanted);
-        if self.is_success(&progress) {
+        progress.wanted.get_or_insert(self.facts.desired_replicas);
+        if self.is_rolled_out(&progress) {
             progress.succeeded_time = Some(Time(self.now));
             self.start_bake(&mut progress);
             self.record_progress(&mut progress);
@@ -120,7 +120,7 @@ impl Judge<'_> {
         }
 
         self.record_progress(&mut progress);
-        if stuck::is_blocked(self.facts, self.limits, self.now) {
+        if stuck::waits_only_for_stuck_pods(self.facts, self.limits, self.now) {
             // The deadline starts over once the pods are gone.
             progress.last_progress_time = None;
             let state = RolloutState::Rolling { trouble: None, deadline: None };
@@ -139,7 +139,7 @@ impl Judge<'_> {
         if let Some(end) = self.old_pods_end() {
             *since = end.max(*since);
         }
-        time::plus(time::after(*since, self.limits.deadline), self.facts.min_ready())
+        time::after_signed(time::after(*since, self.limits.deadline), self.facts.min_ready())
     }
 
     /// Decides whether a rollout whose new pods are not all available may go on.
@@ -177,7 +177,7 @@ impl Judge<'_> {
 
     fn early_failure(&self, is_degraded: bool) -> Option<EarlyFailure> {
         // Until the controller has seen Belay's image, the pods may be those of another rollout.
-        if !self.is_current() {
+        if !self.is_status_current() {
             return None;
         }
         pods::find_early_failure(self.known_pods(), self.limits, is_degraded)
@@ -202,9 +202,11 @@ impl Judge<'_> {
         };
 
         let progress_deadline = Duration::from_secs(seconds);
-        let earliest =
-            time::plus(time::after(self.limits.applied, progress_deadline), -TIMESTAMP_RESOLUTION);
-        self.is_current()
+        let earliest = time::after_signed(
+            time::after(self.limits.applied_at, progress_deadline),
+            -TIMESTAMP_RESOLUTION,
+        );
+        self.is_status_current()
             && condition.reason == "ProgressDeadlineExceeded"
             && last_update >= earliest
             && self.limits.deadline <= progress_deadline
@@ -240,8 +242,8 @@ impl Judge<'_> {
         } else if never_started {
             "no new pod was created; old pods may still be ending".to_owned()
         } else {
-            let RolloutFacts { updated, wanted, available, .. } = self.facts;
-            format!("{updated} of {wanted} pods are new, {available} available in all")
+            let RolloutFacts { updated, desired_replicas, available, .. } = self.facts;
+            format!("{updated} of {desired_replicas} pods are new, {available} available in all")
         };
         Unready { cause, never_started }
     }
@@ -249,7 +251,7 @@ impl Judge<'_> {
     /// Records progress: more new pods, more available new pods, or fewer old pods. The counts of
     /// another generation are ignored.
     fn record_progress(&self, progress: &mut Progress) {
-        if !self.is_current() {
+        if !self.is_status_current() {
             return;
         }
 

@@ -73,7 +73,12 @@ impl NotifiedTarget<'_> {
     }
 
     /// An event that concerns only the `running` version, so that it has no `to`.
-    fn event_at(&self, kind: EventKind, running: Option<&str>, condition: &Condition) -> Event {
+    fn event_about_running(
+        &self,
+        kind: EventKind,
+        running: Option<&str>,
+        condition: &Condition,
+    ) -> Event {
         self.event(kind, running, None, condition)
     }
 

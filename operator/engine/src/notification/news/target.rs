@@ -46,7 +46,7 @@ impl NotifiedTarget<'_> {
         let old = before.status.as_ref().map(|status| status.conditions.as_slice());
         let new = &after.status.as_ref()?.conditions;
         let (kind, blocked) = stall_change("RollbackBlocked", old.unwrap_or_default(), new)?;
-        let event = self.event_at(kind, self.active_version(), blocked);
+        let event = self.event_about_running(kind, self.active_version(), blocked);
         if kind == EventKind::Resumed {
             return Some(event);
         }
@@ -90,7 +90,7 @@ impl NotifiedTarget<'_> {
     ) -> Option<Event> {
         let note = new_note(Note::Withdrawn, before, after)?;
         let running = self.active_version().or(running_tag(after));
-        let event = self.event_at(EventKind::Withdrawn, running, note);
+        let event = self.event_about_running(EventKind::Withdrawn, running, note);
 
         let Some(message) = &messages.withdrawn else { return Some(event) };
         let event = Event { cause: clip_cause(&message.cause), ..event };
@@ -117,10 +117,10 @@ impl NotifiedTarget<'_> {
         let running = running_tag(after);
         match (find(&before.conditions, "Held"), find(&after.conditions, "Held")) {
             (None, Some(held)) => {
-                let event = self.event_at(EventKind::Held, running, held);
+                let event = self.event_about_running(EventKind::Held, running, held);
                 Some(Event { cause: clip_cause(&held.message), ..event })
             }
-            (Some(held), None) => Some(self.event_at(EventKind::Unheld, running, held)),
+            (Some(held), None) => Some(self.event_about_running(EventKind::Unheld, running, held)),
             _ => None,
         }
     }

@@ -170,7 +170,10 @@ impl History<'_> {
     /// The time that is `count` poll intervals after `since`. The interval is the one that the
     /// drivers use.
     pub(crate) fn after_polls(&self, since: Timestamp, count: i32) -> Timestamp {
-        time::plus(since, time::signed(self.settings.timings.attempt_delay).saturating_mul(count))
+        time::after_signed(
+            since,
+            time::signed(self.settings.timings.attempt_delay).saturating_mul(count),
+        )
     }
 
     /// Why analysis cannot start now, if it cannot.

@@ -146,7 +146,7 @@ pub(crate) fn counts_towards_breaker_until(
         return None;
     }
 
-    let until = time::plus(status.start_time.as_ref()?.0, BREAKER_WINDOW);
+    let until = time::after_signed(status.start_time.as_ref()?.0, BREAKER_WINDOW);
     (now < until).then_some(until)
 }
 

@@ -71,7 +71,7 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
 
     let own_rollout = why_in_flight(target, rollout);
     let waiting =
-        if own_rollout.is_none() { selection.offers().cloned().collect() } else { Vec::new() };
+        if own_rollout.is_none() { selection.approvable().cloned().collect() } else { Vec::new() };
 
     // Whoever approves a version must know if it has failed on another target, and only the
     // operator sees those.
@@ -104,9 +104,9 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
 fn report_obstacle(target: &Target<'_>, selection: &Selection, findings: &mut Findings) {
     // `since` is set for an obstacle that may only be a push that is still going on.
     let (message, since) = match &selection.obstacle {
-        Some(Obstacle::Order(candidate)) => (how_to_order(target, candidate), None),
-        Some(Obstacle::Form(message)) => (message.into(), None),
-        Some(Obstacle::Suspected(message)) => {
+        Some(Obstacle::Incomparable(candidate)) => (how_to_order(target, candidate), None),
+        Some(Obstacle::NoNextTag(message)) => (message.into(), None),
+        Some(Obstacle::ProbablyNoNextTag(message)) => {
             (message.into(), Some(target.noted_since(Note::NextReleaseUnclear)))
         }
         None => {
@@ -115,15 +115,16 @@ fn report_obstacle(target: &Target<'_>, selection: &Selection, findings: &mut Fi
         }
     };
 
-    let may_still_be_pushing = since
-        .is_some_and(|since| !findings.is_due_or_wake(time::plus(since, LONGEST_PUSH), target.now));
+    let may_still_be_pushing = since.is_some_and(|since| {
+        !findings.is_due_or_wake(time::after_signed(since, LONGEST_PUSH), target.now)
+    });
     if !may_still_be_pushing {
         findings.stall(Stall::CannotCompare, message);
     }
 }
 
 fn missing_variant(target: &Target<'_>, selection: &Selection) -> Option<MissingVariant> {
-    if target.config.repo.is_registry() {
+    if target.settings.repo.is_registry() {
         return None;
     }
 
@@ -136,7 +137,7 @@ fn missing_variant(target: &Target<'_>, selection: &Selection) -> Option<Missing
         return None;
     }
 
-    let key = target.settings.prefix.key(AnnotationKey::TagTemplate);
+    let key = target.operator.prefix.key(AnnotationKey::TagTemplate);
     let message = format!(
         "the registry has no image of {best} in the form {template}; if the publisher has retired \
          that form, set {key} to its successor"
@@ -204,7 +205,7 @@ pub(super) fn check_gates(
 ) -> Option<ClosedGate> {
     // A release that was published before the backup may be blocked by a Release that has not been
     // restored yet.
-    if let Some(until) = target.restore_ends()
+    if let Some(until) = target.backup_restore_ends()
         && candidate.rank.published.is_none_or(|published| published <= target.workload.created)
     {
         findings.wake(until);
@@ -221,7 +222,7 @@ pub(super) fn check_gates(
             report_open_breaker(target, candidate, until, findings),
         ));
     }
-    if !is_allowed && let Some(message) = target.retry_obstacle(&candidate.tag) {
+    if !is_allowed && let Some(message) = target.why_retry_waits(&candidate.tag) {
         return Some(ClosedGate::new(Gate::Blocked, message));
     }
     if let Some(message) = fixed_tag::why_unsteady(target, candidate, findings)
@@ -233,7 +234,7 @@ pub(super) fn check_gates(
         return Some(gate);
     }
 
-    if target.config.group.is_some() {
+    if target.settings.group.is_some() {
         // For a member of a group, `prepare` checks the concurrency limit instead. The image check
         // must come first, because it tells the other members that this one is ready.
         let obstacle = group::why_cannot_take(target, candidate);
@@ -252,7 +253,7 @@ fn report_open_breaker(
     let cause = "two updates were rolled back within 24 hours";
     let tag = &candidate.tag;
     let resume = target.plugin_command("resume");
-    let key = target.settings.prefix.key(AnnotationKey::Allow);
+    let key = target.operator.prefix.key(AnnotationKey::Allow);
     let advice =
         format!("to try {tag} anyway: {resume} --allow {} (it writes {key}: {tag})", quote(tag));
 
@@ -267,8 +268,8 @@ pub(crate) fn check_concurrency(
     findings: &mut Findings,
 ) -> Option<ClosedGate> {
     let running = target.neighbours.rollouts_elsewhere;
-    let is_unknown = target.neighbours.accuracy == Accuracy::Unknown;
-    if !is_unknown && running < target.settings.max_concurrent_rollouts {
+    let is_unknown = target.neighbours.other_targets_accuracy == Accuracy::Unknown;
+    if !is_unknown && running < target.operator.max_concurrent_rollouts {
         return None;
     }
 
@@ -285,9 +286,9 @@ fn how_to_order(target: &Target<'_>, candidate: &Candidate) -> Message {
     // A range is suggested only for a plain version number, and not for one such as `cli-v3.0.0`.
     let version = candidate.rank.version.as_ref().filter(|version| version.product().is_empty());
     let advice = if let Some(version) = version {
-        let key = target.settings.prefix.key(AnnotationKey::Range);
+        let key = target.operator.prefix.key(AnnotationKey::Range);
         format!("to follow versions: kubectl annotate {workload} {key}='>={}'", version.to_semver())
-    } else if let Some(container) = target.config.containers.first()
+    } else if let Some(container) = target.settings.containers.first()
         && let Ok(image) = live.parse::<ImageRef>()
         && !candidate.image_tag.is_empty()
     {

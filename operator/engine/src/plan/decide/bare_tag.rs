@@ -28,7 +28,7 @@ use crate::{
 /// Replaces the bare tag with the best Release whose image can still be pulled.
 pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'a> {
     // If Belay itself owns the bare tag, a forced Rollback wrote it on purpose.
-    if !target.is_unpinned()
+    if !target.runs_bare_tag()
         || target.owns_images()
         || target.gitops_owner().is_some()
         || target.workload.rollout.paused
@@ -37,7 +37,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     {
         return Continue(());
     }
-    if let Some(until) = target.restore_ends() {
+    if let Some(until) = target.backup_restore_ends() {
         // The Release that the workload should run may not have been restored from the backup yet.
         findings.wake(until);
         return Continue(());
@@ -53,7 +53,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         // Ask the registry first: the bare tag is better than a digest that can no longer be
         // pulled.
         if registry::look_up(target, copy.image(), findings).is_none() {
-            return Break(Decision::Undecided);
+            return Break(Decision::AwaitLookup);
         }
         // A deleted digest can still be used if the tag now points to a rebuild of the same image.
         if target.is_gone(copy.image())
@@ -63,7 +63,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         }
 
         let own = copy.store(target, findings).map_break(Decision::Write)?;
-        findings.want_release(own);
+        findings.set_wanted_release(own);
         findings.show_progress(Progress::Restoring, format!("to {}", tag(own)));
         // It is a repair if this workload has just lost that very Release.
         let was_replaced = target.has_run_here(own) && target.is_last_active(own);
@@ -82,7 +82,7 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
     let of_peers = target
         .peers
         .iter()
-        .filter(|peer| peer.follows(&target.config.repo))
+        .filter(|peer| peer.follows(&target.settings.repo))
         .filter_map(Member::active_or_replaced)
         .filter(|release| may_follow(target, release));
     let running: Vec<_> = last_own.into_iter().chain(of_peers).collect();
@@ -99,7 +99,7 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
 
     // Fall back to the previous Release only with `on-failure: rollback`. A user who chose `stop`
     // may know that the previous version can no longer run.
-    if target.config.on_failure == OnFailure::Rollback
+    if target.settings.on_failure == OnFailure::Rollback
         && let Some(last_own) = last_own
     {
         best.extend(target.first_destination(last_own));
@@ -148,21 +148,21 @@ fn may_keep_its_pods(target: &Target<'_>, findings: &mut Findings) -> bool {
     let unreported = &mut Findings::default();
     let selection = select::run_selection(target, unreported).unwrap_or_default();
     let Some(chosen) = selection.chosen() else { return false };
-    let Some((_, pin)) = target.pinned_version() else { return false };
+    let Some((_, pin)) = target.fixed_tag_version() else { return false };
 
     let is_migrated = group::is_schema_ready(target, &chosen.tag);
     // Nothing shows yet that a member which runs another version can follow.
     let is_ahead_of_group =
         target.peers.iter().any(|peer| peer.active.is_some() && !peer.runs(&chosen.tag));
-    let may_start = target.version(&chosen.tag).is_some()
+    let may_start = target.listed_version(&chosen.tag).is_some()
         && !is_ahead_of_group
         && is_migrated
-        && target.config.gate_problems.is_empty()
+        && target.settings.gate_problems.is_empty()
         && advance::check_gates(target, chosen, unreported).is_none();
     if !may_start || !target.has_pods() {
         return false;
     }
 
     findings.watch_pods();
-    pin::digests_in(target, target.known_pods()).all(|digest| digest == Some(&pin.digest))
+    pin::digests_in(target, target.last_seen_pods()).all(|digest| digest == Some(&pin.digest))
 }

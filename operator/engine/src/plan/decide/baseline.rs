@@ -13,9 +13,8 @@ use belay_api::{
 use jiff::Timestamp;
 
 use super::{
-    Rule,
+    Rule, decide_to_write,
     pin::{self, NoPin},
-    write,
 };
 use crate::{
     annotations::ContainerName,
@@ -60,7 +59,7 @@ pub(super) fn record<'a>(
     // If Belay created the Release now, the restore from backup would find the name taken and skip
     // the original.
     if target.annotated_release().is_none()
-        && let Some(until) = target.restore_ends()
+        && let Some(until) = target.backup_restore_ends()
     {
         let message = format!("it comes from a backup; Belay waits for its Releases until {until}");
         findings.show_progress(Progress::FirstSight, message);
@@ -80,7 +79,7 @@ pub(super) fn record<'a>(
     }
 
     let mut remark = None;
-    if target.is_unpinned() && !is_outdated && target.versions().is_some() {
+    if target.runs_bare_tag() && !is_outdated && target.versions().is_some() {
         match pin::pin_running_digest(target, findings)? {
             NoPin::NotYet => return Continue(ImageChanges::MustWait),
             // Record the tag without a digest instead, and say why.
@@ -93,7 +92,7 @@ pub(super) fn record<'a>(
     }
     // Without the published versions, the Release would be named after the image tag.
     if target.versions().is_some() {
-        write(store_live_release(target, &target.live_version().tag, remark, findings))?;
+        decide_to_write(store_live_release(target, &target.live_version().tag, remark, findings))?;
     }
     Continue(ImageChanges::MayStart)
 }
@@ -107,8 +106,8 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> ImageCha
         return ImageChanges::MustWait;
     }
 
-    let deadline = time::after(first_seen(target), target.config.deadline);
-    let deadline = time::plus(deadline, target.workload.rollout.planned_waits());
+    let deadline = time::after(first_seen(target), target.settings.deadline);
+    let deadline = time::after_signed(deadline, target.workload.rollout.planned_waits());
     if target.now >= deadline {
         let message = "its rollout makes no progress; a newer release may start";
         // The condition stays, because the deadline counts from its transition time.
@@ -117,7 +116,7 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> ImageCha
         return ImageChanges::MayStart;
     }
 
-    if target.workload.rollout.wanted != 0 {
+    if target.workload.rollout.desired_replicas != 0 {
         findings.watch_pods();
     }
     let message = "the workload is new to Belay, which waits for its rollout to finish";
@@ -153,7 +152,7 @@ fn store_live_release(
         return None;
     }
 
-    let is_published = target.version(tag).is_some();
+    let is_published = target.listed_version(tag).is_some();
     let Some(release) = target.release_of(tag) else {
         let repository = live.parse::<ImageRef>().map(|image| image.repository().to_string());
         let origin = if is_published {
@@ -165,7 +164,7 @@ fn store_live_release(
     };
 
     let live_images: Vec<_> =
-        target.config.containers.iter().map(|container| live_image(target, container)).collect();
+        target.settings.containers.iter().map(|container| live_image(target, container)).collect();
     if images(release) == live_images {
         return None;
     }
@@ -182,7 +181,7 @@ fn store_live_release(
 /// A container's live image, as a Release records it.
 fn live_image(target: &Target<'_>, container: &ContainerName) -> ContainerImage {
     let live = target.live_image_of(container);
-    let digest = if target.config.repo.fixed_tag().is_some() {
+    let digest = if target.settings.repo.fixed_tag().is_some() {
         live.parse::<ImageRef>().ok().and_then(|image| image.digest().map(str::to_owned))
     } else {
         None
@@ -202,24 +201,25 @@ pub(super) fn record_foreign(
     replaced: &Release,
     findings: &mut Findings,
 ) -> Option<Step> {
-    if target.active.is_some() || target.versions().is_none() || target.is_unpinned() {
+    if target.active.is_some() || target.versions().is_none() || target.runs_bare_tag() {
         return None;
     }
     let version = foreign_version(target, replaced)?;
 
     // Members compare their versions by name. Until the source lists a GitHub release, its name is
     // unknown, because it may differ from the image's tag.
-    let is_named = target.config.repo.is_registry() || target.version(&version).is_some();
-    if target.config.group.is_some() && (!is_named || version.ends_with(MIXED_SUFFIX)) {
+    let is_named = target.settings.repo.is_registry() || target.listed_version(&version).is_some();
+    if target.settings.group.is_some() && (!is_named || version.ends_with(MIXED_SUFFIX)) {
         return None;
     }
 
     // An accepted image may be the running version in another repository.
-    let has_same_repositories = target.config.containers.iter().all(|container| {
+    let has_same_repositories = target.settings.containers.iter().all(|container| {
         let before = target.image_in(replaced, container);
         before.is_none_or(|before| target.is_of_repository(container, &before.asked))
     });
-    let has_wanted_repositories = || has_same_repositories || target.acceptance().is_some();
+    let has_wanted_repositories =
+        || has_same_repositories || target.why_helm_image_is_wanted().is_some();
 
     // A Release of another target may have taken the name.
     let name = target.release_name(&version);
@@ -237,7 +237,7 @@ pub(super) fn record_foreign(
 fn foreign_version(target: &Target<'_>, replaced: &Release) -> Option<String> {
     let version = target.live_version().tag;
     let mut is_mixed = false;
-    for container in &target.config.containers {
+    for container in &target.settings.containers {
         let RankedTag { tag: container_version, rank } =
             target.version_of_image(target.live_image_of(container));
         let has_version =
@@ -252,12 +252,13 @@ fn foreign_version(target: &Target<'_>, replaced: &Release) -> Option<String> {
         let was_mixed = images(replaced)
             .iter()
             .any(|image| target.version_of_image(&image.asked).tag != version);
-        let is_new = version != tag(replaced) || was_mixed || target.acceptance().is_some();
+        let is_new =
+            version != tag(replaced) || was_mixed || target.why_helm_image_is_wanted().is_some();
         return is_new.then_some(version);
     }
 
     // Until a person resumes the target, they may be about to change the next container.
-    if target.adopted_managers().is_empty() || target.config.repo.fixed_tag().is_some() {
+    if target.adopted_managers().is_empty() || target.settings.repo.fixed_tag().is_some() {
         return None;
     }
     let release = target.release_of(&version);

@@ -12,9 +12,8 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Decision, Reapply, Rule, baseline,
+    Decision, Reapply, Rule, baseline, decide_to_write,
     meaning::{ForeignChange, Meaning, Method},
-    write,
 };
 use crate::{
     annotations::is_helm,
@@ -58,14 +57,14 @@ pub(super) fn respond<'a>(
     meaning: Option<&Meaning<'a>>,
     findings: &mut Findings,
 ) -> Rule<'a, ChangeOutcome<'a>> {
-    let Some((meaning, replaced)) = meaning.zip(target.replaced()) else {
+    let Some((meaning, replaced)) = meaning.zip(target.replaced_by_other()) else {
         return Continue(ChangeOutcome::Accepted);
     };
 
     // Somebody may have changed the image after the rollout failed, but before Belay wrote the
     // block.
     if has_failed(replaced.release) {
-        write(target.block_failure(replaced.release, replaced.activation.ordinal))?;
+        decide_to_write(target.block_failure(replaced.release, replaced.activation.ordinal))?;
     }
     if let Some(manager) = target.gitops_owner() {
         findings.stall(Stall::GitOpsPreventsMove, gitops_message(manager));
@@ -74,7 +73,7 @@ pub(super) fn respond<'a>(
 
     match meaning {
         Meaning::Accident { change, is_certain } => repair(target, change, *is_certain, findings),
-        Meaning::Rollback(change) => block(target, change, findings),
+        Meaning::Rollback(change) => block_and_accept(target, change, findings),
         Meaning::Choice(change) => accept(target, change, findings),
         Meaning::NewWorkload => Continue(ChangeOutcome::Accepted),
         Meaning::Unknown => Continue(ChangeOutcome::Contested),
@@ -92,7 +91,7 @@ fn repair<'a>(
 ) -> Rule<'a, ChangeOutcome<'a>> {
     let ForeignChange { replaced, manager, .. } = change;
     let release = replaced.release;
-    if target.is_unpinned() {
+    if target.runs_bare_tag() {
         // The tool has written the fixed tag without a digest. Accepting that lets the rule in
         // `bare_tag` run, which chooses the digest to write.
         let is_due = is_certain
@@ -104,13 +103,13 @@ fn repair<'a>(
     // choose the image.
     if is_known_to_fail(release)
         || target.is_blocked(release)
-        || group::has_left(target, release)
+        || group::has_gone_back_from(target, release)
         || target.has_bare_tag(release)
     {
         return accept(target, change, findings);
     }
 
-    findings.want_release(release);
+    findings.set_wanted_release(release);
     if is_certain {
         let image = target.live_image();
         let message = format!(
@@ -133,7 +132,7 @@ fn repair<'a>(
 }
 
 /// Blocks the version that somebody has rolled back from, and accepts the new image.
-fn block<'a>(
+fn block_and_accept<'a>(
     target: &Target<'a>,
     change: &ForeignChange<'a>,
     findings: &mut Findings,
@@ -142,8 +141,11 @@ fn block<'a>(
     let to = target.live_version().tag;
 
     // The post-renderer's mark may still arrive, and show that this was an accident.
-    let mark_due = time::plus(ended, MARK_DELAY);
-    if is_helm(change.manager) && target.acceptance().is_none() && target.now < mark_due {
+    let mark_due = time::after_signed(ended, MARK_DELAY);
+    if is_helm(change.manager)
+        && target.why_helm_image_is_wanted().is_none()
+        && target.now < mark_due
+    {
         findings
             .show_progress(Progress::ImageReverted, format!("{} put {to} back", change.manager));
         findings.wake(mark_due);
@@ -154,7 +156,7 @@ fn block<'a>(
         Method::Tool => BlockedReason::RolledBackByHelm,
         Method::Undo | Method::Edit => BlockedReason::RolledBackByPerson,
     };
-    write(target.block_down_to(release, activation.ordinal, &to, reason))?;
+    decide_to_write(target.block_down_to(release, activation.ordinal, &to, reason))?;
     accept(target, change, findings)
 }
 
@@ -173,12 +175,13 @@ fn record_revert(
         return Some(recorded);
     }
 
-    let recent: Vec<_> =
-        reverts(target).filter(|reverted| time::plus(*reverted, period) > target.now).collect();
+    let recent: Vec<_> = reverts(target)
+        .filter(|reverted| time::after_signed(*reverted, period) > target.now)
+        .collect();
     if recent.len() >= MAX_REVERTS
         && let Some(oldest) = recent.iter().min()
     {
-        findings.wake(time::plus(*oldest, period));
+        findings.wake(time::after_signed(*oldest, period));
         let within = if period == DAY { "a day".to_owned() } else { format!("{period:#}") };
         let message = format!("{manager} put its image back {MAX_REVERTS} times in {within}");
         findings.stall(Stall::TugOfWar, message);
@@ -213,9 +216,10 @@ fn is_repair_due(
     };
     findings.show_progress(Progress::ImageReverted, describe_revert(target, manager));
 
-    let today = reverts(target).filter(|reverted| time::plus(*reverted, DAY) > target.now).count();
+    let today =
+        reverts(target).filter(|reverted| time::after_signed(*reverted, DAY) > target.now).count();
     let doublings = today.saturating_sub(1).min(MAX_DOUBLINGS);
-    let delay = target.settings.timings.reapply_delay.as_secs().saturating_mul(1 << doublings);
+    let delay = target.operator.timings.reapply_delay.as_secs().saturating_mul(1 << doublings);
     let due = time::after(recorded, Duration::from_secs(delay));
     if target.now < due {
         findings.wait_until(WaitReason::ReassertBackoff, due);
@@ -230,7 +234,7 @@ fn accept<'a>(
     findings: &mut Findings,
 ) -> Rule<'a, ChangeOutcome<'a>> {
     let ForeignChange { manager, method, .. } = *change;
-    write(baseline::record_foreign(target, change.replaced.release, findings))?;
+    decide_to_write(baseline::record_foreign(target, change.replaced.release, findings))?;
     if method == Method::Undo {
         return Continue(ChangeOutcome::Undo { manager });
     }
@@ -239,7 +243,7 @@ fn accept<'a>(
     }
 
     // Name the image that the person has changed, which need not be the first container's.
-    let mut containers = target.config.containers.iter();
+    let mut containers = target.settings.containers.iter();
     let changed = containers
         .find(|container| target.owners(container).iter().any(|owner| owner.manager == manager));
     let image = match changed {
@@ -249,7 +253,7 @@ fn accept<'a>(
     let advice = format!(
         "to follow again: {} (it writes {}: {manager}={image})",
         target.plugin_command("resume"),
-        target.settings.prefix.key(AnnotationKey::Adopt),
+        target.operator.prefix.key(AnnotationKey::Adopt),
     );
     let cause = format!("{manager} changed the image to {image}");
     findings.stall(Stall::ChangedByPerson, Message::with_advice(cause, advice));

@@ -19,9 +19,9 @@ use crate::{
 /// first Release with a migration, because earlier ones never ran on its schema. While the
 /// annotation `before` is set, every Release counts as having one.
 pub(super) fn put_crashing_last(target: &Target<'_>, destinations: &mut [&Release]) {
-    let first_migrated = destinations
-        .iter()
-        .position(|release| group::migrates(target) || target.migration_record(release).is_some());
+    let first_migrated = destinations.iter().position(|release| {
+        group::has_migration(target) || target.migration_record(release).is_some()
+    });
     let reachable = first_migrated.map_or(destinations.len(), |position| position + 1);
     if let Some(reachable) = destinations.get_mut(..reachable) {
         // The sort is stable, so within each of the two kinds the nearest Release stays first.

@@ -20,7 +20,7 @@ pub(super) fn pass_over(
     best: Selected,
     findings: &mut Findings,
 ) -> Selected {
-    if target.peers.is_empty() && target.observed.automation.denied.is_empty() {
+    if target.peers.is_empty() && target.observed.automation.denied_updates.is_empty() {
         return best;
     }
 
@@ -76,6 +76,7 @@ pub(super) fn keep_refusal(target: &Target<'_>, candidate: &Candidate, findings:
 /// When a candidate is tried again, if admission has denied it.
 fn retry_time(target: &Target<'_>, candidate: &Candidate) -> Option<Timestamp> {
     let name = target.release_name(&candidate.tag);
-    let denied = target.observed.automation.denied.iter().find(|denied| denied.release == name)?;
+    let denied =
+        target.observed.automation.denied_updates.iter().find(|denied| denied.release == name)?;
     Some(denied.retry_time())
 }

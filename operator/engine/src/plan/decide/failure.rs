@@ -16,7 +16,7 @@ use belay_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Rule, write};
+use super::{Rule, decide_to_write};
 use crate::{
     history::{
         analysis_failure, condition, has_ended, has_failed, is_written_by_other, last_activation,
@@ -68,7 +68,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     let tag = tag(active);
     // The rollout that has failed is itself a rollback, and Belay does not try another one.
     if target.history.rollback_to(active).is_some() {
-        write(recover(target, active, findings))?;
+        decide_to_write(end_run_if_recovered(target, active, findings))?;
         findings.stall(Stall::RollbackFailed, format!("the Rollback to {tag} failed: {cause}"));
         return Continue(());
     }
@@ -77,23 +77,23 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     // Rollback has failed.
     if let Some(rollback) = target.history.system_rollback(active) {
         if has_ended(rollback) {
-            write(recover(target, active, findings))?;
+            decide_to_write(end_run_if_recovered(target, active, findings))?;
             findings.stall(Stall::RollbackFailed, format!("{cause}; {}", message_of(rollback)));
         }
         return Continue(());
     }
 
     // Belay does not undo a rollout that another tool has started.
-    let wants_rollback = target.config.on_failure == OnFailure::Rollback
+    let wants_rollback = target.settings.on_failure == OnFailure::Rollback
         && !is_written_by_other(active)
         && must_roll_back(active);
     if wants_rollback && !target.destinations(active).is_empty() {
         let reason = format!("{tag} failed: {cause}");
         let rollback = target.history.new_rollback(active, open.ordinal, &reason);
-        return write(Step::CreateRollback(Box::new(rollback)));
+        return decide_to_write(Step::CreateRollback(Box::new(rollback)));
     }
 
-    write(recover(target, active, findings))?;
+    decide_to_write(end_run_if_recovered(target, active, findings))?;
     let state = if wants_rollback { "there is no Release to go back to" } else { "stays in place" };
     findings.stall(Stall::RolloutFailed, format!("{tag} failed and {state}: {cause}"));
     Continue(())
@@ -101,7 +101,11 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
 
 /// If a failed rollout has completed after all, ends its activation, so that the next reconcile
 /// begins a new one and judges it again.
-fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Option<Step> {
+fn end_run_if_recovered(
+    target: &Target<'_>,
+    active: &Release,
+    findings: &mut Findings,
+) -> Option<Step> {
     let failed = condition(active, "Healthy").filter(|healthy| healthy.status == "False")?;
     // Pods that serve do not disprove a failed analysis, and a workload without pods shows nothing.
     if analysis_failure(active).is_some() || !target.has_pods() {
@@ -119,7 +123,7 @@ fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Op
 
     // A pod without a readiness probe is Ready between its crashes, so it must have run for a
     // while.
-    let min_uptime = Some(target.settings.timings.early_failure_after);
+    let min_uptime = Some(target.operator.timings.early_failure_after);
     let crash_loops = health::find_crash_loops(target.pods().unwrap_or_default(), min_uptime, now);
     if !crash_loops.pods.is_empty() {
         findings.wake_if_set(crash_loops.wake);
@@ -128,7 +132,7 @@ fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Op
 
     // Flapping pods are often all ready at the moment of the verdict, so that shows no recovery
     // until a whole deadline has passed.
-    let retry = time::after(failed.last_transition_time.0, target.config.deadline);
+    let retry = time::after(failed.last_transition_time.0, target.settings.deadline);
     if failed.reason.parse().ok() == Some(HealthyReason::BakeUnstable) && now < retry {
         findings.wake(retry);
         return None;

@@ -45,8 +45,8 @@ pub(super) fn check(
 
     // The condition stays after the deadline, which counts from its transition time.
     findings.show_progress(Progress::ForeignRollout, FOREIGN_ROLLOUT);
-    let deadline = time::after(last_progress(target), target.config.deadline);
-    let deadline = time::plus(deadline, facts.planned_waits());
+    let deadline = time::after(last_progress(target), target.settings.deadline);
+    let deadline = time::after_signed(deadline, facts.planned_waits());
     if !findings.is_due_or_wake(deadline, target.now) {
         findings.watch_pods();
         return target.failing_pod().is_none().then_some(FOREIGN_ROLLOUT);
@@ -54,7 +54,7 @@ pub(super) fn check(
 
     let message = format!(
         "a rollout that Belay did not begin makes no progress for {}; a newer release may start",
-        target.config.deadline
+        target.settings.deadline
     );
     findings.stall(Stall::ForeignRolloutStuck, message);
     None
@@ -78,7 +78,7 @@ fn last_progress(target: &Target<'_>) -> Timestamp {
         // progress.
         "ProgressDeadlineExceeded" => {
             let seconds = facts.progress_deadline.unwrap_or_default().max(0);
-            time::plus(updated, -SignedDuration::from_secs(i64::from(seconds)))
+            time::after_signed(updated, -SignedDuration::from_secs(i64::from(seconds)))
         }
         _ => updated,
     };

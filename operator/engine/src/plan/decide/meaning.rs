@@ -59,14 +59,14 @@ pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     if target.history.has_pending_rollback() {
         return None;
     }
-    let Some(replaced) = target.replaced() else {
+    let Some(replaced) = target.replaced_by_other() else {
         return came_with_workload(target).then_some(Meaning::NewWorkload);
     };
 
     let owners = target.other_owners();
     // A manifest that names the bare tag says nothing about which digest anybody wants.
     let is_tool = |owner: &FieldOwner| {
-        target.is_tool(owner) || (target.is_unpinned() && owner.is_kubectl_apply())
+        target.is_tool(owner) || (target.runs_bare_tag() && owner.is_kubectl_apply())
     };
 
     // If a person and a tool both own an image, the person's write counts. An image without an
@@ -106,7 +106,7 @@ fn interpret_tool<'a>(
         return Meaning::Choice(change);
     }
 
-    if let Some(acceptance) = target.acceptance() {
+    if let Some(acceptance) = target.why_helm_image_is_wanted() {
         // A chart that moves to another repository brings its old tag along unasked, so a lower
         // version there is no rollback.
         let is_lower =
@@ -131,8 +131,8 @@ fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, replaced_rank: &Ran
     // The post-renderer copies Belay's settings from the pod template to the workload's
     // annotations, and a Helm rollback would have brought those copies back. So if they are
     // missing, this was an upgrade without the post-renderer.
-    let is_certain = target.workload.lacks_copies;
-    if target.is_unpinned() {
+    let is_certain = target.workload.lacks_copied_settings;
+    if target.runs_bare_tag() {
         return Meaning::Accident { change, is_certain };
     }
 
@@ -181,7 +181,7 @@ fn repeats_a_persons_choice(target: &Target<'_>, replaced: &Replaced<'_>) -> boo
 
     let mut runs = target.active.into_iter().flat_map(activations);
     !is_tool
-        && !target.is_unpinned()
+        && !target.runs_bare_tag()
         && runs.any(|run| {
             run.start_time.0 >= replaced.ended && run.initiator.as_ref() == Some(&manager)
         })
@@ -221,7 +221,7 @@ fn ran_before(target: &Target<'_>) -> bool {
 /// nothing else to go by, a later revert counts as an accident.
 fn was_replaced_early(target: &Target<'_>, replaced: &Replaced<'_>) -> bool {
     first_healthy(target, replaced.release)
-        .is_none_or(|since| replaced.ended < time::after(since, target.settings.revert_window))
+        .is_none_or(|since| replaced.ended < time::after(since, target.operator.revert_window))
 }
 
 /// When a Release first became healthy after its update. A return to it does not restart the clock.
@@ -235,7 +235,7 @@ fn first_healthy(target: &Target<'_>, release: &Release) -> Option<Timestamp> {
     match condition(release, "Healthy") {
         Some(healthy) if runs.last() == Some(first) => Some(healthy.last_transition_time.0),
         // An earlier run keeps no time of its verdict.
-        _ => Some(time::after(first.start_time.0, target.config.bake)),
+        _ => Some(time::after(first.start_time.0, target.settings.bake)),
     }
 }
 
@@ -251,19 +251,19 @@ fn interpret_person<'a>(
     // An image without a version counts as a step back only if it ran before.
     let is_back = live_rank.is_below(&replaced_rank)
         || (ran_before(target)
-            && !target.is_unpinned()
+            && !target.runs_bare_tag()
             && live_rank.is_downgrade_from(&replaced_rank));
 
     // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. A ReplicaSet from
     // before Belay's first update has no `release` annotation, so such an undo removes it. That
     // proves an undo only if Belay wrote the replaced image, because only then was there one.
     let may_have_lost_annotation =
-        is_back && target.history.is_applied(replaced.release, replaced.activation);
+        is_back && target.history.is_begun_by_belay(replaced.release, replaced.activation);
     let is_undo = target.active.is_some_and(|active| {
         // The last run is the one that this write has begun.
         let earlier_run = activations(active).iter().nth_back(1);
         let ran_before_belay = may_have_lost_annotation
-            && earlier_run.is_some_and(|run| !target.history.is_applied(active, run));
+            && earlier_run.is_some_and(|run| !target.history.is_begun_by_belay(active, run));
         match target.release_annotation() {
             Some(annotated) => annotated == name(active),
             None => ran_before_belay,

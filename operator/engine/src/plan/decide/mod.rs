@@ -46,7 +46,7 @@ pub(super) enum Decision<'a> {
     /// One of Belay's own objects must change first.
     Write(Step),
     /// A read in the background, such as one of the registry, must answer first.
-    Undecided,
+    AwaitLookup,
     RollBack {
         rollback: &'a Rollback,
         to: &'a Release,
@@ -88,7 +88,7 @@ pub(super) fn decide<'a>(
 /// Applies the rules until one of them decides. The most urgent rule comes first.
 fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) -> Rule<'a> {
     // First come the changes that others have made or asked for.
-    write(upgrade_mark::follow(target, findings))?;
+    decide_to_write(upgrade_mark::maintain(target, findings))?;
     let meaning = meaning::interpret(target);
     let change = changed_image::respond(target, meaning.as_ref(), findings)?;
     rollback::carry_out(target, rollout, findings)?;
@@ -99,10 +99,10 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
 
     // Then come failures, of this target or of another member of its group.
     failure::respond(target, findings)?;
-    write(policy_steps(target).rollback)?;
+    decide_to_write(policy_steps(target).rollback)?;
     failure::report_failed_rollback(target, rollout, findings);
-    write(group::follow_rollback(target, findings))?;
-    write(group::take_over_block(target))?;
+    decide_to_write(group::follow_rollback(target, findings))?;
+    decide_to_write(group::take_over_block(target))?;
 
     // A new workload gets a Release for its own version, and then the version that it should run.
     let to_restore = match meaning {
@@ -115,16 +115,16 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
         restore::respond(target, release, findings)?;
     }
     if matches!(meaning, Some(Meaning::NewWorkload))
-        && let Some(active) = upgrade_mark::release_to_claim(target)
+        && let Some(active) = upgrade_mark::release_to_take_ownership_of(target)
     {
         return Break(Decision::Apply(Reapply::Restore, active));
     }
 
     // A new digest of the fixed tag may only be a rebuild of a known image, and so no update.
     if rebuild::awaits_manifests(target, findings) {
-        return Break(Decision::Undecided);
+        return Break(Decision::AwaitLookup);
     }
-    write(rebuild::record(target).or_else(|| rebuild::store_rejected(target, findings)))?;
+    decide_to_write(rebuild::record(target).or_else(|| rebuild::store_rejected(target, findings)))?;
 
     let gitops = target.gitops_owner();
     if let Some(manager) = gitops {
@@ -138,7 +138,7 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     }
     // An invalid `approval` or `window` stops only updates, so it is checked after the rollbacks
     // and repairs.
-    if !may_move || !target.config.gate_problems.is_empty() {
+    if !may_move || !target.settings.gate_problems.is_empty() {
         select::list_candidates(target, findings);
         return Continue(());
     }
@@ -151,7 +151,7 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
 }
 
 /// Ends the stage with the step, if there is one.
-fn write<'a>(step: impl Into<Option<Step>>) -> Rule<'a> {
+fn decide_to_write<'a>(step: impl Into<Option<Step>>) -> Rule<'a> {
     match step.into() {
         Some(step) => Break(Decision::Write(step)),
         None => Continue(()),
@@ -162,7 +162,7 @@ impl Decision<'_> {
     /// The names of the Releases to move to or to offer, which may not exist yet.
     pub(super) fn release_names(&self, target: &Target<'_>) -> Vec<String> {
         match self {
-            Self::Stay | Self::Write(_) | Self::Undecided => Vec::new(),
+            Self::Stay | Self::Write(_) | Self::AwaitLookup => Vec::new(),
             Self::RollBack { to, .. } | Self::Apply(_, to) => vec![name(to).to_owned()],
             Self::Advance { updates, .. } => {
                 let cleared = updates.cleared.as_deref().map(Cleared::candidate);

@@ -11,7 +11,7 @@ use std::{
 use belay_api::Release;
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Reapply, Rule, advance::check_concurrency, write};
+use super::{Decision, Reapply, Rule, advance::check_concurrency, decide_to_write};
 use crate::{
     history::{activations, created, images, tag, version},
     judge::PodFacts,
@@ -65,7 +65,7 @@ pub(super) fn pin_running_digest<'a>(
     // Other rules report each of these cases.
     if target.gitops_owner().is_some()
         || target.workload.rollout.paused
-        || !target.config.gate_problems.is_empty()
+        || !target.settings.gate_problems.is_empty()
         || fixed_tag::describe_unrelated_images(target).is_some()
     {
         return Continue(NoPin::NotYet);
@@ -73,7 +73,7 @@ pub(super) fn pin_running_digest<'a>(
 
     let release = match release_to_pin(target, findings) {
         Ok(rule) => rule?,
-        Err(PinObstacle::Pending) => return Break(Decision::Undecided),
+        Err(PinObstacle::Pending) => return Break(Decision::AwaitLookup),
         Err(PinObstacle::Unknowable(why)) => return Continue(NoPin::DigestUnknowable(why)),
         Err(PinObstacle::NotYetKnown(why)) => {
             let message = format!("the digest that runs is not known yet: {why}");
@@ -82,7 +82,7 @@ pub(super) fn pin_running_digest<'a>(
         }
     };
 
-    findings.want_release(release);
+    findings.set_wanted_release(release);
     if let Some(closed) = check_concurrency(target, findings) {
         findings.show_progress(Progress::FirstSight, format!("the pin waits: {}", closed.message));
         findings.stop_at_gate(tag(release), closed);
@@ -112,7 +112,7 @@ fn stored_baseline<'a>(target: &Target<'a>) -> Option<StoredBaseline<'a>> {
         // A Release that is older than the workload says nothing about this workload's pods.
         let created_at = created(&release.metadata)
             .filter(|created_at| *created_at >= target.workload.created)?;
-        let trusted_until = time::plus(created_at, BASELINE_LIFETIME);
+        let trusted_until = time::after_signed(created_at, BASELINE_LIFETIME);
         let is_baseline = version(release).is_digest()
             && !target.is_from_source(release)
             && activations(release).is_empty()
@@ -133,7 +133,7 @@ fn is_deleted(
     if check_concurrency(target, unreported).is_some() {
         return Ok(false);
     }
-    let Some(first) = target.images_of(release).into_iter().next() else { return Ok(false) };
+    let Some(first) = target.images_to_apply(release).into_iter().next() else { return Ok(false) };
 
     match registry::look_up(target, &first.image, findings) {
         Some(_) => Ok(target.is_gone(&first.image)),
@@ -148,7 +148,7 @@ fn store_running_digest<'a>(
 ) -> Result<Rule<'a, &'a Release>, PinObstacle> {
     let repository =
         target.repository().map_err(|error| PinObstacle::NotYetKnown(error.to_string()))?;
-    let fixed_tag = target.config.repo.fixed_tag().unwrap_or_default();
+    let fixed_tag = target.settings.repo.fixed_tag().unwrap_or_default();
     let image_of = |digest: &str| repository.with_tag(&format!("{fixed_tag}@{digest}"));
 
     let digest = common_digest(target, image_of, findings)?;
@@ -185,12 +185,12 @@ fn store_running_digest<'a>(
 
     let step =
         update_release(release, |status| status.images = target.pinned_images(&image, digest));
-    Ok(write(step).map_continue(|()| release))
+    Ok(decide_to_write(step).map_continue(|()| release))
 }
 
 /// The digest of the version that the fixed tag points to.
 fn fixed_tag_digest<'a>(target: &Target<'a>) -> Option<&'a str> {
-    target.pinned_version().map(|(_, pin)| pin.digest.as_str())
+    target.fixed_tag_version().map(|(_, pin)| pin.digest.as_str())
 }
 
 /// The one digest that all pods run. Other names for the tag's current image count as its digest.
@@ -215,7 +215,7 @@ fn common_digest<'a>(
                 ask_registry(target, &image_of(current), findings)?
         {
             let is_platform_manifest =
-                |digest| details.members.iter().any(|member| member == digest);
+                |digest| details.index_manifests.iter().any(|member| member == digest);
             digests = digests
                 .into_iter()
                 .map(|digest| if is_platform_manifest(digest) { current } else { digest })
@@ -259,8 +259,9 @@ pub(super) fn digests_in<'p>(
 ) -> impl Iterator<Item = Option<&'p str>> {
     let staying = pods.iter().filter(|pod| !pod.deleting && !pod.disrupted);
     let containers = staying.flat_map(|pod| &pod.containers);
-    let started = containers
-        .filter(|container| container.pulled && target.config.containers.contains(&container.name));
+    let started = containers.filter(|container| {
+        container.pulled && target.settings.containers.contains(&container.name)
+    });
     started.map(|container| container.digest.as_deref())
 }
 

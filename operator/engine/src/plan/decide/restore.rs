@@ -84,7 +84,7 @@ fn was_good(target: &Target<'_>, release: &Release, is_newest: bool) -> bool {
         Evidence::Proven if was_healthy => true,
         // The workload was deleted during the bake, or had no replicas.
         Evidence::Proven | Evidence::Unjudged => {
-            is_newest && target.history.is_applied(release, last)
+            is_newest && target.history.is_begun_by_belay(release, last)
         }
         Evidence::Excused | Evidence::Faulty => false,
     }
@@ -96,7 +96,7 @@ fn release_of_member<'a>(target: &Target<'a>, peer: &Member<'a>) -> Option<&'a R
     let version = tag(release);
     // A workload that was there before the member's update must pass the gates like any other.
     let was_updated_before_creation = activations(release).iter().any(|run| {
-        target.history.is_applied(release, run) && run.start_time.0 < target.workload.created
+        target.history.is_begun_by_belay(release, run) && run.start_time.0 < target.workload.created
     });
 
     // A restore passes no gate, so the other member must have finished its update to the version,
@@ -104,8 +104,8 @@ fn release_of_member<'a>(target: &Target<'a>, peer: &Member<'a>) -> Option<&'a R
     let is_good = was_updated_before_creation
         && !is_first_pin(release)
         && target.group.mismatch.is_none()
-        && peer.follows(&target.config.repo)
-        && peer.is_done(version)
+        && peer.follows(&target.settings.repo)
+        && peer.has_finished_rollout_of(version)
         && !peer.is_rolling_back()
         && !is_known_to_fail(release)
         && !target.release_of(version).is_some_and(is_known_to_fail)
@@ -119,7 +119,7 @@ fn release_of_member<'a>(target: &Target<'a>, peer: &Member<'a>) -> Option<&'a R
 fn is_wanted(target: &Target<'_>, release: &Release) -> bool {
     !target.is_blocked(release)
         && !target.is_rejected(tag(release))
-        && !group::has_left(target, release)
+        && !group::has_gone_back_from(target, release)
 }
 
 /// Applies `to_restore`, once the target has its own Release of that version.
@@ -128,7 +128,7 @@ pub(super) fn respond<'a>(
     to_restore: &'a Release,
     findings: &mut Findings,
 ) -> Rule<'a> {
-    if let Some(until) = target.restore_ends() {
+    if let Some(until) = target.backup_restore_ends() {
         // A Release whose block covers this one may not have been restored from the backup yet.
         findings.wake(until);
         return Continue(());
@@ -136,7 +136,7 @@ pub(super) fn respond<'a>(
     // A hold that names the workload's own version says that somebody wants this version, so the
     // image is not just left over in the chart.
     let is_held_at_its_image =
-        matches!(target.config.hold, Some(Hold::Tag(_))) && !target.is_held_elsewhere();
+        matches!(target.settings.hold, Some(Hold::Tag(_))) && !target.is_held_at_other_version();
     if target.active.is_none() || target.workload.rollout.paused || is_held_at_its_image {
         return Continue(());
     }
@@ -148,10 +148,10 @@ pub(super) fn respond<'a>(
     // A member may have images of its own, which Belay has not checked if the version never ran
     // here. If one is missing, Belay restores nothing, and the gates of an update say why.
     let has_run_on_target = target.release_of(tag(to_restore)).and_then(last_activation).is_some();
-    if !has_run_on_target && target.config.image_check == ImageCheck::Required {
+    if !has_run_on_target && target.settings.image_check == ImageCheck::Required {
         for image in copy.images() {
             let Some(answer) = registry::look_up(target, image, findings) else {
-                return Break(Decision::Undecided);
+                return Break(Decision::AwaitLookup);
             };
             let is_usable = matches!(
                 answer.value(),
@@ -165,6 +165,6 @@ pub(super) fn respond<'a>(
 
     let release = copy.store(target, findings).map_break(Decision::Write)?;
     findings.show_progress(Progress::Restoring, format!("to {}", tag(release)));
-    findings.want_release(release);
+    findings.set_wanted_release(release);
     Break(Decision::Apply(Reapply::Restore, release))
 }

@@ -14,7 +14,7 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Rule, advance, crashing, select, write};
+use super::{Decision, Rule, advance, crashing, decide_to_write, select};
 use crate::{
     history::{
         attempts, from_release_name, has_started, is_group_rollback, is_proven, is_system,
@@ -48,7 +48,7 @@ pub(super) fn carry_out<'a>(
         && let Some(system) = history.pending_rollbacks().find(|rollback| is_system(rollback))
     {
         let end = RollbackEnd::superseded(format!("pre-empted by {}", rollback_name(user)));
-        return write(history.end_rollback(system, &end, findings));
+        return decide_to_write(history.end_rollback(system, &end, findings));
     }
 
     // A Rollback that has started is finished before another begins.
@@ -56,7 +56,7 @@ pub(super) fn carry_out<'a>(
     let Some(rollback) = started.or_else(|| history.pending_rollbacks().next()) else {
         return Continue(());
     };
-    if target.workload.rollout.wanted != 0 {
+    if target.workload.rollout.desired_replicas != 0 {
         findings.watch_pods();
     }
 
@@ -64,7 +64,7 @@ pub(super) fn carry_out<'a>(
         Some(started) => follow(target, rollout, rollback, started.0, findings),
         None => start(target, rollback, findings),
     };
-    next.unwrap_or_else(|end| write(history.end_rollback(rollback, &end, findings)))
+    next.unwrap_or_else(|end| decide_to_write(history.end_rollback(rollback, &end, findings)))
 }
 
 /// Chooses the destination and stores it. The error says how the Rollback ends instead.
@@ -90,7 +90,7 @@ fn start<'a>(
         let to = target
             .resolve_destination(from, named, rollback.spec.force)
             .map_err(RollbackEnd::rejected)?;
-        return Ok(write(target.history.begin_rollback(rollback, from, to, findings)));
+        return Ok(decide_to_write(target.history.begin_rollback(rollback, from, to, findings)));
     }
 
     // Go to the nearest Release whose images the registry still has.
@@ -130,7 +130,7 @@ fn go_to<'a>(
         Recheck::Gone => None,
         Recheck::Ask(image) => {
             findings.look_up(Lookup::Image(image));
-            Some(Decision::Undecided)
+            Some(Decision::AwaitLookup)
         }
         Recheck::Deployable(_) => {
             Some(Decision::Write(target.history.begin_rollback(rollback, from, to, findings)))
@@ -161,7 +161,7 @@ fn follow<'a>(
     // The user did not choose the default timeout, so it must not fail a StatefulSet that rolls
     // slowly on purpose.
     if rollback.spec.timeout == DEFAULT_TIMEOUT {
-        timeout = time::plus(timeout, target.workload.rollout.planned_waits());
+        timeout = time::after_signed(timeout, target.workload.rollout.planned_waits());
     }
     if is_at_destination
         && let Some(end) = end_before_verdict(target, rollout, to, timeout, findings)
@@ -172,9 +172,9 @@ fn follow<'a>(
         return Err(RollbackEnd::timed_out(rollback));
     }
 
-    let in_progress = |reason| Ok(write(history.report_progress(rollback, reason)));
-    findings.want_release(to);
-    if is_at_destination && rollout.awaits_resume {
+    let in_progress = |reason| Ok(decide_to_write(history.report_progress(rollback, reason)));
+    findings.set_wanted_release(to);
+    if is_at_destination && rollout.awaits_autoscaling {
         // `Progressing` must stay `Resuming`: it tells the next reconcile that KEDA was paused.
         findings.wake(timeout);
         return in_progress(InProgressReason::DeploymentTriggered);
@@ -243,12 +243,12 @@ fn end_before_verdict(
     let served = succeeded_time(to)?;
     // The bake gets an end only once the pods serve. While it waits for KEDA, it has none.
     let is_serving =
-        until.is_some() || (rollout.awaits_resume && target.workload.rollout.is_settled());
+        until.is_some() || (rollout.awaits_autoscaling && target.workload.rollout.is_settled());
 
     // A version that is known to work need not wait long for KEDA. Otherwise, pods that serve at
     // the timeout count as a success, although their bake is not over.
     let waits_for_keda = target.requested_pause().is_some() && is_proven(to);
-    let due = if waits_for_keda { time::plus(served, MAX_WAIT_FOR_KEDA) } else { timeout };
+    let due = if waits_for_keda { time::after_signed(served, MAX_WAIT_FOR_KEDA) } else { timeout };
     if !is_serving || !findings.is_due_or_wake(due.min(timeout), target.now) {
         return None;
     }

@@ -28,14 +28,14 @@ pub(crate) fn preview(target: &Target<'_>, findings: &mut Findings) {
             && stored.release.is_none()
             && let Some(image) = stored.image.clone()
         {
-            findings.want(image, None);
+            findings.set_wanted_image(image, None);
         }
         return;
     };
 
     let next = selection.waiting().next().or(selection.chosen());
     if let (Some(chosen), Ok(repository)) = (next, target.repository()) {
-        findings.want(repository.with_tag(&chosen.image_tag), None);
+        findings.set_wanted_image(repository.with_tag(&chosen.image_tag), None);
     }
     report(&selection, findings);
     report_wait(target, &selection, findings);
@@ -65,7 +65,7 @@ pub(super) fn run_selection(target: &Target<'_>, findings: &mut Findings) -> Opt
     if is_anonymous {
         findings.note(Note::Unauthenticated, "the operator has no GitHub token");
     }
-    if listed.truncated && target.config.needs_release_list() {
+    if listed.truncated && target.settings.needs_release_list() {
         findings.note(Note::ListTruncated, "the repository has more releases than are read");
     }
     if let Some(message) = describe_replaced_repository(target) {
@@ -85,7 +85,7 @@ pub(super) fn run_selection(target: &Target<'_>, findings: &mut Findings) -> Opt
 }
 
 fn describe_not_allowed(target: &Target<'_>) -> String {
-    let repo = &target.config.repo;
+    let repo = &target.settings.repo;
     let values = if repo.is_registry() { "registry.allow and allowHosts" } else { "allowRepos" };
     format!("{repo} is not permitted, or does not exist; see the chart's {values}")
 }
@@ -93,7 +93,7 @@ fn describe_not_allowed(target: &Target<'_>) -> String {
 /// Schedules a reconcile for when the latest release reaches `min-age`. Earlier releases are
 /// candidates only until then.
 fn wake_when_latest_is_old_enough(target: &Target<'_>, listed: &Versions, findings: &mut Findings) {
-    let min_age = target.config.min_age;
+    let min_age = target.settings.min_age;
     let Some(published) = listed.latest.as_deref().and_then(|tag| listed.get(tag)?.published)
     else {
         return;
@@ -108,14 +108,14 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
     let image = target.asked_image();
     let mut running = target.running_image(image.as_ref());
     // For a fixed tag, the running version is the live digest, even if that has no Release.
-    let live_digest = target.config.repo.fixed_tag().is_some().then(|| target.live_version().tag);
+    let live_digest = target.settings.repo.fixed_tag().is_some().then(|| target.live_version().tag);
     running.release_tag = live_digest.as_deref().or(running.release_tag);
 
     let sightings = Sightings::load(target);
     let blocks: Vec<_> = target.blocks().map(|(_, block)| block.clone()).collect();
     let context = SelectionContext {
-        releases: &sightings.complete(target, versions),
-        prefix: &target.settings.prefix,
+        releases: &sightings.with_waiting_tags(target, versions),
+        prefix: &target.operator.prefix,
         namespace: Some(&target.observed.namespace),
         running,
         blocks: &blocks,
@@ -134,7 +134,7 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
 
 /// Selects a version, if possible one that the whole group can take.
 fn choose(target: &Target<'_>, context: &SelectionContext<'_>) -> Selection {
-    select_for_group(target, context).unwrap_or_else(|| select(&target.config, context))
+    select_for_group(target, context).unwrap_or_else(|| select(&target.settings, context))
 }
 
 /// Chooses the digest of an update that has begun, although the fixed tag has moved on since.
@@ -171,7 +171,7 @@ fn select_for_group(target: &Target<'_>, context: &SelectionContext<'_>) -> Opti
     // blocks, which gives a better message: which member refuses the version, and why.
     let choose_among = |releases: &Versions| {
         let selection =
-            select(&target.config, &SelectionContext { releases, blocks: &blocks, ..*context });
+            select(&target.settings, &SelectionContext { releases, blocks: &blocks, ..*context });
         selection.chosen().is_some().then_some(selection)
     };
 
@@ -179,7 +179,7 @@ fn select_for_group(target: &Target<'_>, context: &SelectionContext<'_>) -> Opti
     // version that the others run.
     let catch_up = || {
         // With a range or a tag pattern, selection has already considered every listed version.
-        if target.config.needs_release_list() {
+        if target.settings.needs_release_list() {
             return None;
         }
         let running = target.live_version().rank;
@@ -208,7 +208,7 @@ fn describe_replaced_repository(target: &Target<'_>) -> Option<String> {
 
     Some(format!(
         "{} is another repository now (id {current_id}, was {known_id})",
-        target.config.repo
+        target.settings.repo
     ))
 }
 
@@ -250,7 +250,7 @@ pub(super) fn report(selection: &Selection, findings: &mut Findings) {
 pub(super) fn report_wait(target: &Target<'_>, selection: &Selection, findings: &mut Findings) {
     if let Some((reason, until)) = selection.next_opening
         && selection.chosen().is_none()
-        && !target.config.is_held()
+        && !target.settings.is_held()
     {
         findings.show_wait(reason, Some(until));
     }
@@ -269,7 +269,7 @@ pub(super) fn poll_overdue_images(
             continue;
         }
         let tag = image.rsplit(':').next().unwrap_or_default();
-        if target.version(tag).is_some()
+        if target.listed_version(tag).is_some()
             || selection.candidates.iter().any(|candidate| candidate.image_tag == tag)
         {
             registry::look_up(target, image, findings);

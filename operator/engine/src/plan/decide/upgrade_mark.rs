@@ -26,7 +26,7 @@ const MAX_SAVED_BYTES: usize = 32 * 1024;
 
 /// Keeps the mark up to date. Returns a write that must be made before the later rules run, because
 /// they rely on it.
-pub(super) fn follow(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+pub(super) fn maintain(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let mark = target.upgrade_mark()?;
     close_guard(target, mark, findings);
     save(target, mark).or_else(|| end_block_of_undone_upgrade(target))
@@ -72,25 +72,25 @@ fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings)
         }
         if target.now <= last.until {
             // The upgrade may still run at `until` itself, so it is over one second later.
-            findings.wake(time::plus(last.until, SignedDuration::from_secs(1)));
+            findings.wake(time::after_signed(last.until, SignedDuration::from_secs(1)));
             return;
         }
     }
 
     let closed = UpgradeMark { unguarded: BTreeSet::new(), ..mark.clone() };
     let change = [(AnnotationKey::HelmUpgrade, Some(closed.to_annotation()))];
-    findings.write_when_idle(Step::annotate(target.workload, target.settings, &change));
+    findings.write_when_idle(Step::annotate(target.workload, target.operator, &change));
 }
 
 /// Whether a followed container runs an image that a person has accepted for this upgrade.
 fn runs_accepted(target: &Target<'_>, mark: &UpgradeMark) -> bool {
-    target.config.containers.iter().any(|container| mark.accepts(target.live_image_of(container)))
+    target.settings.containers.iter().any(|container| mark.accepts(target.live_image_of(container)))
 }
 
 /// Ends the block of an upgrade that was undone. Accepting a lower version had blocked the one that
 /// ran.
 fn end_block_of_undone_upgrade(target: &Target<'_>) -> Option<Step> {
-    let accepted = target.replaced()?.release;
+    let accepted = target.replaced_by_other()?.release;
     let kept = target.kept_by_upgrade(accepted).filter(|kept| !is_same(kept, accepted))?;
     let block = target.block(kept)?;
 
@@ -103,13 +103,13 @@ fn end_block_of_undone_upgrade(target: &Target<'_>) -> Option<Step> {
 /// The Release on which the post-renderer has started a recreated workload, in place of the chart's
 /// image. Belay applies it all the same, because the guard protects only an image that Belay has
 /// written. No pod restarts.
-pub(super) fn release_to_claim<'a>(target: &Target<'a>) -> Option<&'a Release> {
+pub(super) fn release_to_take_ownership_of<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let active = target.active?;
     let mark = target.mark_on_workload()?;
 
-    let mut containers = target.config.containers.iter();
+    let mut containers = target.settings.containers.iter();
     let came_with_workload = mark.time() <= target.workload.created
-        && containers.any(|container| mark.keeps(target.live_image_of(container)))
+        && containers.any(|container| mark.ran_at_start(target.live_image_of(container)))
         && activations(active).iter().any(|run| !target.is_of_this_workload(run));
     let is_unclaimed = target.release_annotation().is_none() && !target.owns_images();
     (came_with_workload && is_unclaimed && !target.workload.rollout.paused).then_some(active)

@@ -173,7 +173,7 @@ impl Findings {
     /// Schedules a reconcile after a plan that only writes a status which the next decision depends
     /// on. This is a fallback, because the watch event for that write usually comes sooner.
     pub(crate) fn wake_soon(&mut self, now: Timestamp) {
-        self.wake(time::plus(now, SignedDuration::from_secs(1)));
+        self.wake(time::after_signed(now, SignedDuration::from_secs(1)));
     }
 
     pub(crate) fn look_up(&mut self, lookup: Lookup) {
@@ -248,12 +248,12 @@ impl Findings {
     }
 
     /// Sets the status's `wanted` to an image. `release` is the name of its Release, if it has one.
-    pub(crate) fn want(&mut self, image: String, release: Option<String>) {
+    pub(crate) fn set_wanted_image(&mut self, image: String, release: Option<String>) {
         self.conclusions.wanted = Some(WantedImage { image, release });
     }
 
     /// Sets the status's `wanted` to the first image of a Release.
-    pub(crate) fn want_release(&mut self, release: &Release) {
+    pub(crate) fn set_wanted_release(&mut self, release: &Release) {
         self.conclusions.wanted = WantedImage::from_release(release);
     }
 

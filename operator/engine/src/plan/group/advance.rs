@@ -23,7 +23,7 @@ use crate::{
 pub(crate) fn blocks<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t Block> {
     target.peers.iter().flat_map(|peer| {
         let blocks = peer.blocks.iter().map(|(_, block)| *block);
-        blocks.filter(|block| !peer.overrides(block, &block.from.tag))
+        blocks.filter(|block| !peer.allow_overrides(block, &block.from.tag))
     })
 }
 
@@ -46,19 +46,19 @@ fn why_member_cannot_take(
     peer: &Member<'_>,
     candidate: &Candidate,
 ) -> Option<String> {
-    let Some(config) = peer.config.filter(|config| config.gate_problems.is_empty()) else {
+    let Some(settings) = peer.settings.filter(|settings| settings.gate_problems.is_empty()) else {
         return Some("has invalid annotations".to_owned());
     };
 
     if let Some(refusal) = describe_refusal(target, peer, candidate) {
         Some(refusal)
-    } else if let Some(other) = peer.other_operator(&target.settings.instance) {
+    } else if let Some(other) = peer.other_operator(&target.operator.instance) {
         Some(format!("is followed by the operator {other}"))
     } else if peer.is_rolling_back() {
         Some("is rolling back".to_owned())
-    } else if config.hold.is_some() {
+    } else if settings.hold.is_some() {
         Some("is held".to_owned())
-    } else if config.mode == Mode::Observe {
+    } else if settings.mode == Mode::Observe {
         Some("is only observed".to_owned())
     } else {
         None
@@ -80,7 +80,8 @@ fn describe_refusal(
     let is_blocked = peer.blocks.iter().any(|(_, block)| {
         // A block can cover a range of versions. If the member runs one from that range, other
         // than the one that it was rolled back from, then it was allowed to run that version.
-        let is_allowed = peer.overrides(block, tag) || (peer.runs(tag) && block.from.tag != *tag);
+        let is_allowed =
+            peer.allow_overrides(block, tag) || (peer.runs(tag) && block.from.tag != *tag);
         target.covers(block, tag, &candidate.rank) && !is_allowed
     });
     let is_failing = peer.runs(tag) && peer.active.is_some_and(must_roll_back);
@@ -133,7 +134,10 @@ pub(crate) fn describe_unready_member(target: &Target<'_>, tag: &str) -> Option<
     if !target.is_cron_job() || runner_name.is_some() {
         return None;
     }
-    let peer = target.peers.iter().find(|peer| !peer.is_cron_job() && !peer.is_done(tag))?;
+    let peer = target
+        .peers
+        .iter()
+        .find(|peer| !peer.is_cron_job() && !peer.has_finished_rollout_of(tag))?;
     Some(format!("a CronJob moves last, and {} is not healthy on {tag} yet", peer.name))
 }
 
@@ -141,7 +145,7 @@ pub(crate) fn describe_unready_member(target: &Target<'_>, tag: &str) -> Option<
 pub(crate) fn is_rolling_out(target: &Target<'_>, candidate: &Candidate) -> bool {
     let tag = candidate.tag.as_str();
     target.group.update_starts.contains_key(tag)
-        && target.peers.iter().any(|peer| peer.runs(tag) && !peer.is_done(tag))
+        && target.peers.iter().any(|peer| peer.runs(tag) && !peer.has_finished_rollout_of(tag))
         && why_cannot_take(target, candidate).is_none()
 }
 
@@ -157,8 +161,8 @@ pub(crate) fn has_fallen_back_to(target: &Target<'_>, candidate: &Candidate) -> 
 
 /// Whether any member is on hold.
 pub(crate) fn is_held(target: &Target<'_>) -> bool {
-    let mut others = target.peers.iter().filter_map(|peer| peer.config);
-    target.config.hold.is_some() || others.any(|config| config.hold.is_some())
+    let mut others = target.peers.iter().filter_map(|peer| peer.settings);
+    target.settings.hold.is_some() || others.any(|settings| settings.hold.is_some())
 }
 
 /// The versions that the other members run.

@@ -41,7 +41,7 @@ impl<'r> ReleaseCopy<'r> {
             return None;
         }
 
-        let image_tag = match target.config.repo.fixed_tag() {
+        let image_tag = match target.settings.repo.fixed_tag() {
             Some(fixed) if version(original).is_digest() => {
                 format!("{fixed}@{}", images(original).first()?.digest.as_ref()?)
             }
@@ -52,9 +52,9 @@ impl<'r> ReleaseCopy<'r> {
         let next_images = target.next_images(tag(original), &image_tag).ok()?;
 
         let mut images = Vec::new();
-        for container in &target.config.containers {
+        for container in &target.settings.containers {
             // Of the containers that get the same image, `next_images` lists only the first.
-            let listed = target.leader(container);
+            let listed = target.first_with_same_image(container);
             let intended = next_images.iter().find(|intended| intended.container == *listed)?;
             images.push(copy_image(original, container, &intended.image));
         }

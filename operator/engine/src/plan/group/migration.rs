@@ -19,11 +19,11 @@ pub(super) struct MigrationRunner<'t> {
 
 /// The template of the migration, if the target or any member has `before`.
 fn template<'t>(target: &'t Target<'_>) -> Option<&'t str> {
-    target.group.migration_template.as_deref().or(target.config.before.as_deref())
+    target.group.migration_template.as_deref().or(target.settings.before.as_deref())
 }
 
 /// Whether the target's updates run a migration first.
-pub(crate) fn migrates(target: &Target<'_>) -> bool {
+pub(crate) fn has_migration(target: &Target<'_>) -> bool {
     template(target).is_some()
 }
 
@@ -45,13 +45,13 @@ pub(crate) fn successful_migration(target: &Target<'_>, tag: &str) -> Option<Mig
 
 /// Whether `tag` needs no migration, or its migration has succeeded.
 pub(crate) fn is_schema_ready(target: &Target<'_>, tag: &str) -> bool {
-    !migrates(target) || successful_migration(target, tag).is_some()
+    !has_migration(target) || successful_migration(target, tag).is_some()
 }
 
 /// The template of the migration, if this target must run it for `tag`.
 pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Option<&'t str> {
     let MigrationRunner { member, template } = choose_runner(target, tag)?;
-    (member == target.config.target.as_str()).then_some(template)
+    (member == target.settings.target.as_str()).then_some(template)
 }
 
 /// Chooses who must run the migration for `tag`. Of the members that have yet to move, it prefers
@@ -64,11 +64,11 @@ pub(super) fn choose_runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<Mig
 
     let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
     let members = behind
-        .filter_map(|peer| Some((peer.config?, peer.is_cron_job())))
-        .chain([(&*target.config, target.is_cron_job())]);
+        .filter_map(|peer| Some((peer.settings?, peer.is_cron_job())))
+        .chain([(&*target.settings, target.is_cron_job())]);
     // `false` sorts before `true`.
-    let (first, _) = members.min_by_key(|(config, is_cron_job)| {
-        (*is_cron_job, config.before.is_none(), config.target.as_str())
+    let (first, _) = members.min_by_key(|(settings, is_cron_job)| {
+        (*is_cron_job, settings.before.is_none(), settings.target.as_str())
     })?;
     Some(MigrationRunner { member: first.target.as_str(), template })
 }

@@ -18,8 +18,10 @@ pub(super) use self::{
         is_rolling_out, running_versions, why_cannot_take,
     },
     copy::ReleaseCopy,
-    migration::{is_schema_ready, migrates, migration_template, releases, successful_migration},
-    rollback::{follow_rollback, has_left, take_over_block},
+    migration::{
+        has_migration, is_schema_ready, migration_template, releases, successful_migration,
+    },
+    rollback::{follow_rollback, has_gone_back_from, take_over_block},
 };
 use super::{
     findings::{Findings, Progress, Stall},
@@ -33,7 +35,7 @@ const MISMATCH_GRACE: SignedDuration = SignedDuration::from_mins(1);
 
 fn report_mismatch(target: &Target<'_>, message: &str, findings: &mut Findings) {
     findings.note(Note::GroupDiffers, message);
-    let due = time::plus(target.noted_since(Note::GroupDiffers), MISMATCH_GRACE);
+    let due = time::after_signed(target.noted_since(Note::GroupDiffers), MISMATCH_GRACE);
     // A stall that is stored already stays, whenever the note began.
     let is_stalled = target.stored_conditions.stalled_by(&[Stall::GroupMismatch]).is_some();
     if target.now >= due || is_stalled {
@@ -50,7 +52,7 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
     }
 
     let Some(running) = target.active.map(tag) else { return };
-    match &target.config.group {
+    match &target.settings.group {
         Some(group) => report_split(target, group, running, findings),
         None => suggest_group(target, running, findings),
     }
@@ -74,11 +76,11 @@ fn report_split(target: &Target<'_>, group: &str, running: &str, findings: &mut 
 /// If another target was rolled back from the version that this one runs, the two may belong in a
 /// group.
 fn suggest_group(target: &Target<'_>, running: &str, findings: &mut Findings) {
-    let Some(other) = target.neighbours.rolled_back.get(running) else { return };
+    let Some(other) = target.neighbours.rolled_back_elsewhere.get(running) else { return };
     let message = format!(
         "{other} follows the same repository and was rolled back from {running}; if they must run \
          one version, give both the same {}",
-        target.settings.prefix.key(AnnotationKey::Group)
+        target.operator.prefix.key(AnnotationKey::Group)
     );
     findings.note(Note::NeighbourRolledBack, message);
 }

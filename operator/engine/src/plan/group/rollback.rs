@@ -58,7 +58,7 @@ impl<'t> MemberRollback<'t> {
         let active = member.active?;
         let to = if is_same(active, left) { destination.tag.as_str() } else { tag(active) };
 
-        let has_users_rollback = member.peer.rollback.as_ref().is_some_and(|rollback| {
+        let has_users_rollback = member.observed.rollback.as_ref().is_some_and(|rollback| {
             !is_system(rollback) && from_release_name(rollback) == Some(name(left))
         });
         let is_by_person = has_users_rollback
@@ -76,12 +76,13 @@ impl<'t> MemberRollback<'t> {
         // member must not be mistaken for one.
         let has_updated = version(left).is_digest()
             && !is_same(active, left)
-            && open_activation(active).is_some_and(|open| target.history.is_applied(active, open));
+            && open_activation(active)
+                .is_some_and(|open| target.history.is_begun_by_belay(active, open));
         let has_gone_back = to != tag(own)
             && !has_updated
             && target.rank_of_tag(to).is_downgrade_from(&target.rank(own));
 
-        if !concerns_own || !has_gone_back || member.overrides(block, tag(own)) {
+        if !concerns_own || !has_gone_back || member.allow_overrides(block, tag(own)) {
             return None;
         }
         Some(Self { member, to, left_at: block.abandoned_at, is_by_person, has_skipped })
@@ -93,7 +94,7 @@ fn member_rollbacks<'t>(
     target: &'t Target<'_>,
     own: &'t Release,
 ) -> impl Iterator<Item = MemberRollback<'t>> {
-    let peers = target.peers.iter().filter(|peer| peer.follows(&target.config.repo));
+    let peers = target.peers.iter().filter(|peer| peer.follows(&target.settings.repo));
     peers.flat_map(move |peer| {
         peer.blocks.iter().filter_map(move |(left, block)| {
             MemberRollback::from_block(target, own, peer, left, block)
@@ -102,13 +103,13 @@ fn member_rollbacks<'t>(
 }
 
 /// Whether another member has gone back from this Release's version.
-pub(crate) fn has_left(target: &Target<'_>, release: &Release) -> bool {
+pub(crate) fn has_gone_back_from(target: &Target<'_>, release: &Release) -> bool {
     member_rollbacks(target, release).next().is_some()
 }
 
 /// Creates the Rollback that follows another member's, or stalls if there is nowhere to go.
 pub(crate) fn follow_rollback(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
-    let group = target.config.group.as_ref()?;
+    let group = target.settings.group.as_ref()?;
     let active = target.active?;
     let open = open_activation(active)?;
     // There is only one automatic Rollback for each run, and a pending one is finished first.
@@ -118,7 +119,7 @@ pub(crate) fn follow_rollback(target: &Target<'_>, findings: &mut Findings) -> O
 
     // A version that a person chose after the other member's rollback stays.
     let followed = member_rollbacks(target, active).find(|followed| {
-        target.history.is_applied(active, open)
+        target.history.is_begun_by_belay(active, open)
             || followed.left_at.is_none_or(|left_at| open.start_time.0 <= left_at)
     })?;
     let reason = format!(
@@ -187,7 +188,7 @@ pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
         // that.
         let mut blocks = peer.summary.blocks.iter().map(|(_, block)| block);
         peer.runs(tag(left))
-            || blocks.any(|block| block.covers(tag(left), &rank, &target.config.tag_pattern))
+            || blocks.any(|block| block.covers(tag(left), &rank, &target.settings.tag_pattern))
     };
     // If the version has run here again since the Rollback, that Rollback no longer speaks against
     // it.

@@ -47,7 +47,7 @@ pub(super) fn check_gate(
         return Break(carry_out(target, migrating, decision, findings));
     }
 
-    let own_record = MigrationRecord::from_release(release, &target.settings.prefix);
+    let own_record = MigrationRecord::from_release(release, &target.operator.prefix);
     if let Some(success) = group::successful_migration(target, tag(release)) {
         // Each member copies the record of success, so that it survives if the member that ran the
         // Job leaves.
@@ -150,7 +150,7 @@ fn next_attempt(record: &MigrationRecord) -> u32 {
 fn earlier_tags(target: &Target<'_>, release: &Release) -> Vec<TagChange> {
     // A fixed tag is the same in every version, and an unrelated image may have the same tag, such
     // as `latest`.
-    if target.config.repo.fixed_tag().is_some() {
+    if target.settings.repo.fixed_tag().is_some() {
         return Vec::new();
     }
 
@@ -248,11 +248,11 @@ fn running_migration<'a>(target: &Target<'a>) -> Option<(&'a Release, MigrationR
 fn migration_of<'t>(target: &'t Target<'_>, release: &'t Release) -> Migration<'t> {
     Migration {
         namespace: &target.observed.namespace,
-        target: &target.config,
+        target: &target.settings,
         release,
         tag: tag(release),
         facts: &target.observed.automation.migration,
-        settings: target.settings,
+        settings: target.operator,
         now: target.now,
     }
 }
@@ -277,7 +277,7 @@ fn carry_out(
     findings: &mut Findings,
 ) -> StageOutcome {
     // If migrations are not enabled, the operator may not read Jobs either.
-    if target.settings.migrations {
+    if target.operator.migrations {
         match decision.read_at {
             Some(time) => findings.wake(time),
             None => findings.look_up(Lookup::Migration(decision.query)),

@@ -160,7 +160,7 @@ fn needs_attention(target: &Target<'_>, migration: &RecordedMigration<'_>) -> bo
         None => target.active,
     };
     let is_allowed = match migration.member {
-        Some(peer) => peer.allows(tag(migration.release)),
+        Some(peer) => peer.may_retry(tag(migration.release)),
         None => {
             target.unused_allow().is_some_and(|allowed| target.has_tag(migration.release, allowed))
         }
@@ -170,5 +170,5 @@ fn needs_attention(target: &Target<'_>, migration: &RecordedMigration<'_>) -> bo
     let has_moved = activation
         .is_some_and(|activation| activation.start_time.0 > migration.record.since)
         || !is_ahead(target, migration);
-    !has_moved && !is_allowed && group::migrates(target) && !group::is_held(target)
+    !has_moved && !is_allowed && group::has_migration(target) && !group::is_held(target)
 }

@@ -110,7 +110,7 @@ fn is_required(request: PauseRequest<'_>, intent: &Intent) -> bool {
 
 /// When Belay stops waiting for a pause that it has claimed at the time `since`.
 fn timeout(target: &Target<'_>, since: Timestamp) -> Timestamp {
-    time::after(since, target.settings.timings.pause_proof_timeout)
+    time::after(since, target.operator.timings.pause_proof_timeout)
 }
 
 /// The message does not say which confirmation is still missing. That changes within milliseconds,
@@ -192,13 +192,13 @@ fn pause_state(
         return PauseState::MustClaim { precondition, since: claim.since, event: None };
     }
 
-    let replicas = target.workload.rollout.wanted;
+    let replicas = target.workload.rollout.desired_replicas;
     match facts.check_paused(request.mode, replicas, claim.since, read.read_time()) {
         Ok(()) => PauseState::Confirmed,
         Err(_) if now < until => PauseState::Pending { until, message: pausing_message(request) },
         Err(missing) => PauseState::Impossible(format!(
             "the pause of the ScaledObject {name} was not proven within {}: {missing}",
-            target.settings.timings.pause_proof_timeout
+            target.operator.timings.pause_proof_timeout
         )),
     }
 }
@@ -229,7 +229,7 @@ fn wait_for_user(
     read_time: Timestamp,
     findings: &mut Findings,
 ) -> StageOutcome {
-    let key = target.settings.prefix.key(AnnotationKey::Pause);
+    let key = target.operator.prefix.key(AnnotationKey::Pause);
     let message = format!(
         "{cause}; the rollout waits, because {key} is set; to go on without a pause: kubectl \
          annotate {} {key}-",
@@ -240,8 +240,8 @@ fn wait_for_user(
     // A stored wait without an end tells later reconciles that the time for the pause is up.
     findings.show_wait(WaitReason::PauseProof, None);
 
-    let next_poll = time::plus(read_time, POLL_INTERVAL);
-    let earliest = time::plus(target.now, SignedDuration::from_secs(1));
+    let next_poll = time::after_signed(read_time, POLL_INTERVAL);
+    let earliest = time::after_signed(target.now, SignedDuration::from_secs(1));
     findings.wake(next_poll.max(earliest));
     StageOutcome::Preparing
 }

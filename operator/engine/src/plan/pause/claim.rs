@@ -123,8 +123,8 @@ fn is_this_operator(
 /// Whether the claim is for this target, and is this operator's.
 pub(super) fn is_ours(target: &Target<'_>, facts: &ClaimFacts) -> bool {
     facts.claim.as_ref().is_some_and(|claim| {
-        claim.target == target.config.target.as_str()
-            && is_this_operator(claim, target.stored_status, target.settings)
+        claim.target == target.settings.target.as_str()
+            && is_this_operator(claim, target.stored_status, target.operator)
     })
 }
 
@@ -141,7 +141,7 @@ pub(super) fn find_ours<'a>(target: &Target<'a>) -> Option<&'a ClaimFacts> {
 }
 
 fn lifetime(target: &Target<'_>) -> SignedDuration {
-    time::signed(target.config.deadline).saturating_mul(2).saturating_add(EXPIRY_MARGIN)
+    time::signed(target.settings.deadline).saturating_mul(2).saturating_add(EXPIRY_MARGIN)
 }
 
 /// Claims the pause for the rollout of `release`, with a new expiry. `since` is when the claim was
@@ -158,12 +158,12 @@ pub(super) fn write(
         precondition,
         mode: request.mode,
         claim: PauseClaim {
-            instance: target.settings.instance.clone(),
-            target: target.config.target.as_str().to_owned(),
+            instance: target.operator.instance.clone(),
+            target: target.settings.target.as_str().to_owned(),
             release: release.to_owned(),
             since,
         },
-        expires: time::plus(target.now, lifetime(target)),
+        expires: time::after_signed(target.now, lifetime(target)),
     })
 }
 
@@ -176,7 +176,7 @@ pub(super) fn check_renewal(
 ) -> Option<Precondition> {
     if let Some(expires) = facts.expires {
         let half_lifetime = SignedDuration::from_secs(lifetime(target).as_secs() / 2);
-        let due = time::plus(expires, -half_lifetime);
+        let due = time::after_signed(expires, -half_lifetime);
         if !findings.is_due_or_wake(due, target.now) {
             return None;
         }
@@ -210,7 +210,7 @@ pub(super) fn backoff<'a>(
         let seconds = 2_u64.saturating_pow(doublings).min(MAX_RETRY_SECONDS);
         time::after(refusal.at, Duration::from_secs(seconds))
     } else {
-        time::plus(refusal.at, DELAY_AFTER_DENIAL)
+        time::after_signed(refusal.at, DELAY_AFTER_DENIAL)
     };
     if now >= retry {
         return None;

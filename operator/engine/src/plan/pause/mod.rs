@@ -23,7 +23,7 @@ pub use self::claim::end_unfollowed_claim;
 pub(super) use self::{
     before_apply::claim_before_apply,
     claim::drop_any,
-    resume::{awaits_resume, report_resume_wait},
+    resume::{awaits_autoscaling, report_resume_wait},
     status::{report_overdue, status},
     sync::{drop_unused, sync},
 };
@@ -49,26 +49,26 @@ struct PauseRequest<'a> {
 
 fn request<'t>(target: &'t Target<'_>) -> Option<PauseRequest<'t>> {
     let (scaled_object, mode) = target.requested_pause()?;
-    Some(PauseRequest { scaled_object, mode, is_required: target.config.pause.is_some() })
+    Some(PauseRequest { scaled_object, mode, is_required: target.settings.pause.is_some() })
 }
 
 /// Whether a rollout that begins now gets a pause. Without running pods there is nothing to scale
 /// in.
 pub(super) fn will_pause(target: &Target<'_>) -> bool {
     let rollout = &target.workload.rollout;
-    request(target).is_some() && rollout.wanted > 0 && !rollout.paused
+    request(target).is_some() && rollout.desired_replicas > 0 && !rollout.paused
 }
 
 /// The last read, if it is new enough to confirm a pause.
 fn fresh_read<'a>(target: &Target<'a>) -> Option<&'a Fact<Scaler>> {
-    let oldest = time::plus(target.now, -MAX_READ_AGE);
+    let oldest = time::after_signed(target.now, -MAX_READ_AGE);
     target.observed.scaler.as_ref().filter(|scaler| scaler.read_time() >= oldest)
 }
 
 /// The last read, unless the next poll is due.
 fn last_poll<'a>(target: &Target<'a>) -> Option<&'a Fact<Scaler>> {
     let scaler = target.observed.scaler.as_ref();
-    scaler.filter(|scaler| time::plus(scaler.read_time(), POLL_INTERVAL) > target.now)
+    scaler.filter(|scaler| time::after_signed(scaler.read_time(), POLL_INTERVAL) > target.now)
 }
 
 /// Adds a note, with an event if the stored status does not have the note yet.

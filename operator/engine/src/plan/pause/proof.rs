@@ -96,7 +96,7 @@ impl ScalerFacts {
                 Some(true) => Ok(()),
                 // A sync that is still running cannot scale in below the minimum.
                 None if hpa.min_replicas.is_some_and(|min| i64::from(replicas) <= min) => Ok(()),
-                None if read_time >= time::plus(claim_time, HPA_SYNC_GRACE) => Ok(()),
+                None if read_time >= time::after_signed(claim_time, HPA_SYNC_GRACE) => Ok(()),
                 Some(false) | None => Err(Unconfirmed::NotObserved),
             },
             (PauseMode::Full, _) if !self.is_paused => Err(Unconfirmed::NotPaused),

@@ -30,11 +30,11 @@ use crate::{
 
 /// When the bake stops waiting for KEDA, after a rollout that `succeeded` at this time.
 fn deadline(target: &Target<'_>, succeeded: Timestamp) -> Timestamp {
-    time::after(succeeded, target.settings.timings.pause_proof_timeout)
+    time::after(succeeded, target.operator.timings.pause_proof_timeout)
 }
 
 /// Whether the bake of a rollout that `succeeded` at this time still waits for KEDA.
-pub(crate) fn awaits_resume(target: &Target<'_>, succeeded: Timestamp) -> bool {
+pub(crate) fn awaits_autoscaling(target: &Target<'_>, succeeded: Timestamp) -> bool {
     target.now < deadline(target, succeeded)
         && was_paused(target)
         && !has_resumed(target, succeeded)
@@ -56,7 +56,7 @@ pub(crate) fn report_resume_wait(
 /// Whether this rollout had a pause: the claim still exists, or the stored status mentions it.
 fn was_paused(target: &Target<'_>) -> bool {
     request(target).is_some()
-        && target.workload.rollout.wanted != 0
+        && target.workload.rollout.desired_replicas != 0
         && (claim::find_ours(target).is_some()
             || target.stored_status.is_some_and(|stored| stored.pause.is_some())
             || target.stored_conditions.progress_reason() == Some(ProgressingReason::Resuming)
@@ -100,7 +100,7 @@ pub(super) fn report_unconfirmed(target: &Target<'_>, rollout: &Rollout, finding
     note_with_event(target, Note::ResumeUnproven, EventReason::ResumeUnproven, &message, findings);
 
     match last_poll(target) {
-        Some(last) => findings.wake(time::plus(last.read_time(), POLL_INTERVAL)),
+        Some(last) => findings.wake(time::after_signed(last.read_time(), POLL_INTERVAL)),
         None => findings.look_up(Lookup::Scaler),
     }
 }

@@ -13,7 +13,7 @@ use crate::plan::{findings::Findings, target::Target};
 /// ScaledObject. If there is none, `keep_stored` keeps the stored field.
 pub(crate) fn status(target: &Target<'_>, keep_stored: bool) -> Option<PauseStatus> {
     let mut ours = target.observed.claims.iter().filter(|facts| claim::is_ours(target, facts));
-    let requested = target.config.scaled_object.as_ref();
+    let requested = target.settings.scaled_object.as_ref();
     let on_requested = ours.clone().find(|facts| Some(&facts.scaled_object) == requested);
     let Some(facts) = on_requested.or_else(|| ours.next()) else {
         return if keep_stored { target.stored_status?.pause.clone() } else { None };

@@ -97,7 +97,7 @@ fn awaits_source(target: &Target<'_>, facts: &ClaimFacts, findings: &mut Finding
     let Some(claim) = &facts.claim else { return false };
     awaits_apply(target, facts)
         && target.observed.source.value().is_none()
-        && !findings.is_due_or_wake(time::plus(claim.since, SOURCE_TIMEOUT), target.now)
+        && !findings.is_due_or_wake(time::after_signed(claim.since, SOURCE_TIMEOUT), target.now)
 }
 
 /// Adds the event for a step that drops a claim. Removing an earlier operator's pause has none.
@@ -116,16 +116,16 @@ fn next_drop(
     keep: impl Fn(&ClaimFacts, &mut Findings) -> bool,
     findings: &mut Findings,
 ) -> Option<Step> {
-    let Target { observed, config, .. } = target;
+    let Target { observed, settings, .. } = target;
     for facts in &observed.claims {
-        let is_requested = Some(&facts.scaled_object) == config.scaled_object.as_ref();
+        let is_requested = Some(&facts.scaled_object) == settings.scaled_object.as_ref();
         if is_requested && claim::is_ours(target, facts) && keep(facts, findings) {
             continue;
         }
 
-        let mut step = claim::drop_claim(facts, target.stored_status, target.settings, target.now);
+        let mut step = claim::drop_claim(facts, target.stored_status, target.operator, target.now);
         // In the mode `observe`, an earlier operator's pause is left alone.
-        if step.is_none() && config.mode == Mode::Apply {
+        if step.is_none() && settings.mode == Mode::Apply {
             step = claim::remove_marks(facts);
         }
         let Some(step) = step else { continue };
@@ -142,8 +142,8 @@ fn next_drop(
 /// that target, or else each would resume it during the other's rollout.
 fn may_pause(target: &Target<'_>) -> bool {
     will_pause(target)
-        && target.config.mode == Mode::Apply
-        && target.neighbours.scaled_object_of.is_none()
+        && target.settings.mode == Mode::Apply
+        && target.neighbours.scaled_object_used_by.is_none()
 }
 
 /// Whether the pause is needed. It lasts through Belay's rollout and through the Rollback that
@@ -192,7 +192,7 @@ fn will_roll_back(target: &Target<'_>) -> bool {
 
     // These are the conditions under which `decide` creates the automatic Rollback.
     !history.system_rollback(active).is_some_and(is_system)
-        && target.config.on_failure == OnFailure::Rollback
+        && target.settings.on_failure == OnFailure::Rollback
         && !is_written_by_other(active)
         && !target.destinations(active).is_empty()
 }
@@ -234,7 +234,7 @@ fn reclaim(
     let facts = match claimable::check(target, request, read) {
         Ok(facts) => facts,
         Err(obstacle) => {
-            findings.wake(time::plus(read.read_time(), POLL_INTERVAL));
+            findings.wake(time::after_signed(read.read_time(), POLL_INTERVAL));
             if let PauseObstacle::Permanent(cause) = obstacle {
                 let event = EventReason::RolledUnpaused;
                 note_with_event(target, Note::RolledUnpaused, event, &cause, findings);
@@ -275,7 +275,7 @@ fn poll(target: &Target<'_>, request: PauseRequest<'_>, findings: &mut Findings)
     if let Some(last) = last_poll(target)
         && claimable::check(target, request, last).is_err()
     {
-        findings.wake(time::plus(last.read_time(), POLL_INTERVAL));
+        findings.wake(time::after_signed(last.read_time(), POLL_INTERVAL));
     } else {
         findings.look_up(Lookup::Scaler);
         findings.keep_pause_status();

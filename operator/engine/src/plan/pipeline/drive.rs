@@ -156,7 +156,7 @@ impl Pipeline<'_> {
         let uid = rollback.metadata.uid.clone().unwrap_or_default();
         if let Some(text) = text
             && let Ok(journal) = serde_json::from_str::<Journal>(text)
-            && journal.rollback == uid
+            && journal.rollback_uid == uid
         {
             return Some(journal);
         }
@@ -164,7 +164,7 @@ impl Pipeline<'_> {
         // Earlier versions of Belay kept no journal.
         let id = rollback.status.as_ref()?.deployment_id.as_ref()?;
         let left_behind = format!("the deployment {id} may go on");
-        Some(Journal { rollback: uid, left_behind, ..Journal::default() })
+        Some(Journal { rollback_uid: uid, left_behind, ..Journal::default() })
     }
 
     /// Takes the next step of a Rollback that has started.
@@ -217,7 +217,8 @@ impl Pipeline<'_> {
     ) -> NextStep {
         let request = &running.request;
         let last_call = self.facts.deployment.as_ref().filter(|call| {
-            call.request.rollback == request.rollback && call.request.attempt == request.attempt
+            call.request.rollback_uid == request.rollback_uid
+                && call.request.attempt == request.attempt
         });
         // Even an answer to an outdated request has the deployment's ID and URL, so store those.
         if let Some(call) = last_call

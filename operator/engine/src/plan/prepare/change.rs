@@ -63,7 +63,7 @@ impl<'a> ImageChange<'a> {
     }
 
     fn new(target: &Target<'_>, reason: ApplyReason, release: &'a Release) -> Self {
-        let images = target.images_of(release);
+        let images = target.images_to_apply(release);
         Self { reason, release, images, rollback: None, force_against: Vec::new() }
     }
 

@@ -20,7 +20,7 @@ const MAX_AGE: SignedDuration = SignedDuration::from_secs(30);
 
 /// The last dry run of this target's own apply that the API server has accepted.
 fn own_dry_run<'a>(target: &Target<'a>) -> Option<&'a DryRun> {
-    target.observed.automation.dry_runs.get(target.config.target.as_str()).map(AsRef::as_ref)
+    target.observed.automation.dry_runs.get(target.settings.target.as_str()).map(AsRef::as_ref)
 }
 
 /// Continues once a dry run of the target's own apply has been accepted, however long ago.
@@ -47,14 +47,14 @@ pub(super) fn check_own(
         return Continue(());
     }
 
-    findings.look_up(dry_run_lookup(target.config.target.as_str(), intent));
+    findings.look_up(dry_run_lookup(target.settings.target.as_str(), intent));
     Break(StageOutcome::Undecided)
 }
 
 /// Continues once every member that has yet to move to `tag` has had a dry run accepted within
 /// `MAX_AGE`.
 pub(super) fn check_all_recent(target: &Target<'_>, tag: &str, findings: &mut Findings) -> Check {
-    let own_name = target.config.target.as_str();
+    let own_name = target.settings.target.as_str();
     let own = ownership::needs_dry_run(target).then(|| (own_name, own_dry_run(target)));
     let others = target
         .peers
@@ -66,7 +66,7 @@ pub(super) fn check_all_recent(target: &Target<'_>, tag: &str, findings: &mut Fi
     let mut outcome = Continue(());
     for (name, dry_run) in own.into_iter().chain(others) {
         match dry_run {
-            Some(fresh) if target.now < time::plus(fresh.at, MAX_AGE) => continue,
+            Some(fresh) if target.now < time::after_signed(fresh.at, MAX_AGE) => continue,
             Some(old) => findings.look_up(dry_run_lookup(name, old.intent.clone())),
             // That member is about to send its dry run, or to report that it was refused. Both wake
             // this target.

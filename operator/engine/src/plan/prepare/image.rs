@@ -49,7 +49,7 @@ pub(super) fn check(
     findings: &mut Findings,
 ) -> Check<CheckedImage> {
     let IntendedImage { container, image } = intended;
-    let digest = match target.config.image_check {
+    let digest = match target.settings.image_check {
         ImageCheck::Required => match target.rebuilt_image(&candidate.tag, &image) {
             // The registry is asked for the rebuilt index, but the Release keeps its original
             // digest, so that its approval stays valid.
@@ -68,7 +68,7 @@ pub(super) fn check(
     }
 
     let Some(pin) = &digest else {
-        let key = target.settings.prefix.key(AnnotationKey::Digest);
+        let key = target.operator.prefix.key(AnnotationKey::Digest);
         let message = format!(
             "the image is to be pinned, but the registry was not asked or gives no digest; to do \
              without, set {key} to \"false\""
@@ -104,7 +104,7 @@ fn ask_registry(
             }
             findings.wake(time::after(
                 answer.read_time(),
-                target.settings.timings.image_answer_lifetime,
+                target.operator.timings.image_answer_lifetime,
             ));
             (Gate::PlatformMissing, format!("{image} lacks {}", lost.join(", ")))
         }
@@ -142,9 +142,9 @@ fn ask_registry(
             findings.stall(Stall::NotAllowed, &message);
             (Gate::RegistryDenied, message)
         }
-        Ok(ImageAnswer::Throttled { until, anonymous }) => {
+        Ok(ImageAnswer::Throttled { until, is_anonymous }) => {
             findings.wait_until(WaitReason::RegistryThrottled, *until);
-            (Gate::RegistryUnavailable, describe_throttling(*anonymous).to_owned())
+            (Gate::RegistryUnavailable, describe_throttling(*is_anonymous).to_owned())
         }
         Err(why) => (Gate::RegistryUnavailable, why.to_owned()),
     };
@@ -177,8 +177,8 @@ fn check_age(
 
     let (gate, message) = match running.get() {
         Err(why) => (Gate::RegistryUnavailable, describe_unknown_date(why)),
-        Ok(ImageAnswer::Throttled { anonymous, .. }) => {
-            (Gate::RegistryUnavailable, describe_unknown_date(describe_throttling(*anonymous)))
+        Ok(ImageAnswer::Throttled { is_anonymous, .. }) => {
+            (Gate::RegistryUnavailable, describe_unknown_date(describe_throttling(*is_anonymous)))
         }
         Ok(_) => match passed_over::flaw(target, container, &candidate.tag, answer) {
             // The next selection skips the tag with the same gate.
@@ -229,7 +229,7 @@ fn lost_platforms(
         Some(answer) if answer.is_gone() => target
             .active
             .and_then(|active| {
-                Digests::from_release(active, &target.settings.prefix).missing_platforms
+                Digests::from_release(active, &target.operator.prefix).missing_platforms
             })
             .unwrap_or_else(|| missing.to_vec()),
         // Without a clear answer, assume that the running image has every platform.
@@ -241,10 +241,10 @@ fn lost_platforms(
 /// Suggests a `tag-template` that may find a missing image.
 fn template_hint(target: &Target<'_>, candidate: &Candidate) -> String {
     // A registry has listed the image's tag itself, so no template could have got it wrong.
-    if target.config.repo.is_registry() {
+    if target.settings.repo.is_registry() {
         return String::new();
     }
-    let key = target.settings.prefix.key(AnnotationKey::TagTemplate);
+    let key = target.operator.prefix.key(AnnotationKey::TagTemplate);
     // An image's tag cannot contain `+`, so Belay has put `_` in its place.
     if candidate.tag.contains('+') && candidate.image_tag.contains('_') {
         return format!(
@@ -253,7 +253,7 @@ fn template_hint(target: &Target<'_>, candidate: &Candidate) -> String {
         );
     }
 
-    if target.config.tag_template.is_some() {
+    if target.settings.tag_template.is_some() {
         return String::new();
     }
 

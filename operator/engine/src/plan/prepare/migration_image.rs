@@ -59,7 +59,7 @@ pub(super) fn record_before_approval(
     findings: &mut Findings,
 ) -> Check {
     // Only with a fixed tag does a Release record the digests of the migration's images.
-    if target.config.repo.fixed_tag().is_none() {
+    if target.settings.repo.fixed_tag().is_none() {
         return Continue(());
     }
     match migration::planned_images(target, release, release_images, findings)? {
@@ -98,14 +98,14 @@ impl JobImages<'_, '_> {
     fn check(&self, containers: &mut [LiveContainer], findings: &mut Findings) -> Check {
         let Self { target, release, .. } = *self;
         let checked = self.checked_images();
-        let digests = Digests::from_release(release, &target.settings.prefix);
+        let digests = Digests::from_release(release, &target.operator.prefix);
 
         let mut pinned = Vec::new();
         for container in containers {
             if is_among(&container.image, &checked) {
                 continue;
             }
-            if target.config.repo.fixed_tag().is_some() {
+            if target.settings.repo.fixed_tag().is_some() {
                 container.image = self.pin(&container.image, &digests.migration, findings)?;
                 pinned.push(container.image.clone());
             } else {
@@ -130,7 +130,7 @@ impl JobImages<'_, '_> {
 
     /// Checks one of the Job's images as if the workload's first followed container were to run it.
     fn check_image(&self, image: &str, findings: &mut Findings) -> Check<image::CheckedImage> {
-        let Some(container) = self.target.config.containers.first().cloned() else {
+        let Some(container) = self.target.settings.containers.first().cloned() else {
             return Break(StageOutcome::Idle);
         };
         let image = IntendedImage { container, image: image.to_owned() };
@@ -150,7 +150,7 @@ impl JobImages<'_, '_> {
             return false;
         }
 
-        let earlier_images = Digests::from_release(active, &self.target.settings.prefix).migration;
+        let earlier_images = Digests::from_release(active, &self.target.operator.prefix).migration;
         let prefix = format!("{image}@");
         let earlier = earlier_images.iter().find(|earlier| earlier.starts_with(&prefix));
         earlier.is_none_or(|earlier| earlier == pinned)
@@ -159,7 +159,7 @@ impl JobImages<'_, '_> {
     /// Whether a person approves these digests before they run.
     fn has_approver(&self) -> bool {
         self.candidate.gate == Some(Gate::Approval)
-            || Approved::from_release_if_valid(self.release, &self.target.settings.prefix).is_some()
+            || Approved::from_release_if_valid(self.release, &self.target.operator.prefix).is_some()
     }
 
     /// Pins `image` to the build that matches the candidate: to the recorded digest while the
@@ -185,7 +185,7 @@ impl JobImages<'_, '_> {
         };
 
         // The matching image may be pushed soon after the application's, so keep asking for it.
-        let pin = target.version(&candidate.tag).and_then(|version| version.pin.as_ref());
+        let pin = target.listed_version(&candidate.tag).and_then(|version| version.pin.as_ref());
         let pushed = pin.map(|pin| pin.since);
         registry::poll(target, image, pushed, findings);
         findings.stop_at_gate(&candidate.tag, ClosedGate::new(Gate::WaitingForImage, message));
@@ -217,7 +217,7 @@ impl JobImages<'_, '_> {
                  may be an earlier migration; build both images with their own label \
                  {REVISION_LABEL}, or set {} to all and approve it",
                 revision.shown,
-                self.target.settings.prefix.key(AnnotationKey::Approval)
+                self.target.operator.prefix.key(AnnotationKey::Approval)
             ));
         }
         None

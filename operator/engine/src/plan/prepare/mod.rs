@@ -26,7 +26,7 @@ pub(super) fn prepare<'a>(
     let change = match decision {
         Decision::Stay => return StageOutcome::Idle,
         Decision::Write(step) => return StageOutcome::Write(step),
-        Decision::Undecided => return StageOutcome::Undecided,
+        Decision::AwaitLookup => return StageOutcome::Undecided,
         Decision::RollBack { rollback, to } => {
             rollback::prepare_attempt(target, rollback, to, findings)
         }

@@ -51,7 +51,7 @@ pub(super) enum Retry {
 /// Whether an apply needs a dry run. It does only if something depends on it before it is made:
 /// other members, a migration or a KEDA pause. Otherwise the apply itself is the test.
 pub(super) fn needs_dry_run(target: &Target<'_>) -> bool {
-    !target.peers.is_empty() || target.config.before.is_some() || pause::will_pause(target)
+    !target.peers.is_empty() || target.settings.before.is_some() || pause::will_pause(target)
 }
 
 /// Builds the apply for a change of images.
@@ -171,7 +171,7 @@ fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
     let tools = target.deployment_tools();
     let mut entries = image_entries.into_iter().chain(annotation_entries).peekable();
     entries.peek().is_some()
-        && entries.all(|owner| tools.may_lose_image(&owner.manager, owner.applies))
+        && entries.all(|owner| tools.may_take_image_from(&owner.manager, owner.applies))
 }
 
 /// Reports why a change that is not a Rollback waits.
@@ -199,7 +199,7 @@ pub(super) fn report(
         }
         ApplyObstacle::Denied { message, retry } => {
             findings.wake(retry);
-            let message = denial::describe(&message, &target.settings.instance);
+            let message = denial::describe(&message, &target.operator.instance);
             findings.stall(Stall::ApplyRefused, message);
         }
         ApplyObstacle::Failed { message, retry } => {

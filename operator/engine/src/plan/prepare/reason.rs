@@ -40,7 +40,7 @@ pub(super) fn check(
         {
             "it is not the Release that was replaced"
         }
-        ApplyReason::FirstPin if !target.is_unpinned() => "the workload is pinned already",
+        ApplyReason::FirstPin if !target.runs_bare_tag() => "the workload is pinned already",
         // An update needs no check, because `ImageChange::update` demands that the gates have
         // cleared it.
         ApplyReason::Update

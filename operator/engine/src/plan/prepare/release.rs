@@ -55,7 +55,7 @@ pub(super) fn prepare_update<'a>(
         && let Err(obstacle) = ownership::decide_retry(target, refused, &force_against)
     {
         let first_image = images.first().map(|first| first.image.clone()).unwrap_or_default();
-        findings.want(first_image, Some(name));
+        findings.set_wanted_image(first_image, Some(name));
         return Break(ownership::report(target, obstacle, findings));
     }
 
@@ -132,7 +132,7 @@ fn approval_request(
     match candidate.gate? {
         Gate::Approval => Some(why_void().unwrap_or_default()),
         Gate::Hold if approval::is_requested(release) => Some(why_void().unwrap_or_default()),
-        Gate::Hold if target.config.approval.is_some() => why_void(),
+        Gate::Hold if target.settings.approval.is_some() => why_void(),
         _ => None,
     }
 }
@@ -214,7 +214,7 @@ fn store<'a>(
 /// gate.
 fn report_wanted(candidate: &Candidate, image: &str, release: &str, findings: &mut Findings) {
     if candidate.gate.is_none() {
-        findings.want(image.to_owned(), Some(release.to_owned()));
+        findings.set_wanted_image(image.to_owned(), Some(release.to_owned()));
     }
 }
 
@@ -225,7 +225,7 @@ fn is_of_same_source(target: &Target<'_>, release: &Release) -> bool {
     let is_renamed = id.is_some() && id == target.repository_id();
 
     // A registry's tag names the image itself, whichever source the Release was first made from.
-    target.is_from_source(release) || is_renamed || target.config.repo.is_registry()
+    target.is_from_source(release) || is_renamed || target.settings.repo.is_registry()
 }
 
 fn stall<T>(stall: Stall, message: String, findings: &mut Findings) -> Check<T> {
@@ -242,7 +242,7 @@ fn describe_moved_tag(
 ) -> Option<String> {
     // A Release that has only been waiting has never used its digest, so the tag may move. The new
     // digest then needs its own approval.
-    if target.config.has_waiting_releases()
+    if target.settings.may_have_waiting_releases()
         && last_activation(release).is_none()
         && !approval::has_begun(target, release)
     {
@@ -299,9 +299,9 @@ fn store_images(
     status.repository_id = target.repository_id().or(status.repository_id);
 
     status.images.clear();
-    for container in &target.config.containers {
+    for container in &target.settings.containers {
         // Of the containers that get the same image, only the first was checked.
-        let listed = target.leader(container);
+        let listed = target.first_with_same_image(container);
         if let Some(image) = checked.iter().find(|image| image.container == *listed) {
             status.images.push(container_image(release, container, image));
         }

@@ -224,7 +224,7 @@ fn explain_start(target: &Target<'_>, release: &Release) -> Start {
     if !target.has_applied(release) {
         let is_first = target.releases().all(|other| activations(other).is_empty());
         let reason = if is_first { ActiveReason::Baseline } else { ActiveReason::WrittenByOther };
-        let began = target.acceptance().unwrap_or(Began::Other);
+        let began = target.why_helm_image_is_wanted().unwrap_or(Began::Other);
         let initiator = match began {
             Began::Accepted => ACCEPTED,
             Began::AcceptedRepository => ACCEPTED_REPOSITORY,
@@ -249,12 +249,12 @@ fn explain_start(target: &Target<'_>, release: &Release) -> Start {
         Some(reason @ ActiveReason::Restored) => Start::new(Began::Restore, reason, RESTORE),
         Some(reason) => Start::new(Began::Repair, reason, REPAIR),
         None => {
-            let initiator = if target.config.repo.is_registry() {
+            let initiator = if target.settings.repo.is_registry() {
                 registry_initiator(tag(release))
             } else {
                 github_initiator(tag(release))
             };
-            let cause = Cause::update(target.config.group.as_deref());
+            let cause = Cause::update(target.settings.group.as_deref());
             Start { cause, reason: ActiveReason::Applied, initiator }
         }
     }
@@ -262,7 +262,7 @@ fn explain_start(target: &Target<'_>, release: &Release) -> Start {
 
 /// Records the images as the API server stored them, which admission may have rewritten.
 fn store_images(target: &Target<'_>, status: &mut ReleaseStatus) {
-    for container in &target.config.containers {
+    for container in &target.settings.containers {
         let name = container.to_string();
         let live = target.live_image_of(container);
         // The Release's schema limits the length of an image, so a longer one cannot be stored.

@@ -62,7 +62,7 @@ pub(super) fn record(
 
     let facts = &target.workload.rollout;
     let crash_loop = find_crash_loop(target, findings);
-    let lacks_pods = facts.available < facts.wanted || facts.is_unfinished();
+    let lacks_pods = facts.available < facts.desired_replicas || facts.is_unfinished();
     if target.has_pods() && (lacks_pods || crash_loop.is_some()) {
         findings.watch_pods();
     }
@@ -109,7 +109,7 @@ fn find_crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<Crash
     let crash_loop = if let Some(pods) = target.pods() {
         // A loop that is already noted ends only when its container has run for some time.
         let min_uptime =
-            if noted.is_some() { Some(target.settings.timings.early_failure_after) } else { None };
+            if noted.is_some() { Some(target.operator.timings.early_failure_after) } else { None };
         let crash_loops = health::find_crash_loops(pods, min_uptime, target.now);
         findings.wake_if_set(crash_loops.wake);
 
@@ -130,7 +130,7 @@ fn find_crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<Crash
 /// How many pods may be down without an outage: as many as the strategy allows, but never all.
 fn spare_pods(target: &Target<'_>) -> usize {
     let facts = &target.workload.rollout;
-    let all_but_one = facts.wanted.saturating_sub(1);
+    let all_but_one = facts.desired_replicas.saturating_sub(1);
     facts.max_unavailable.min(all_but_one).try_into().unwrap_or_default()
 }
 
@@ -142,7 +142,7 @@ fn health_before_loss(
     findings: &mut Findings,
 ) -> PodHealth {
     if let Some(CrashLoop { message, since, impact: Impact::Outage }) = crash_loop
-        && findings.is_due_or_wake(time::plus(*since, LOST_AFTER), target.now)
+        && findings.is_due_or_wake(time::after_signed(*since, LOST_AFTER), target.now)
     {
         return PodHealth::Failing(message.clone());
     }
@@ -154,13 +154,13 @@ fn health_before_loss(
     let bake_end = condition(active, "Healthy")
         .map_or(Timestamp::MIN, |healthy| healthy.last_transition_time.0);
     let lost_at = unavailable_since.max(bake_end);
-    if !findings.is_due_or_wake(time::plus(lost_at, LOST_AFTER), target.now) {
+    if !findings.is_due_or_wake(time::after_signed(lost_at, LOST_AFTER), target.now) {
         return PodHealth::Serving;
     }
 
     // New pods, as after a scale-up, get the whole deadline to start. Until the pods have been
     // listed, they may be such pods.
-    let deadline = target.config.deadline;
+    let deadline = target.settings.deadline;
     let starting_until = if target.observed.limitations.pods_pending {
         Some(time::after(lost_at, deadline))
     } else {
@@ -182,7 +182,7 @@ fn health_after_loss(
     // only if enough other pods are known to be left.
     if crash_loop.is_none_or(|crash_loop| crash_loop.impact == Impact::EnoughPodsLeft)
         && let Some(back) = availability_since(target, True)
-        && findings.is_due_or_wake(time::plus(back, BACK_AFTER), target.now)
+        && findings.is_due_or_wake(time::after_signed(back, BACK_AFTER), target.now)
     {
         return PodHealth::Serving;
     }

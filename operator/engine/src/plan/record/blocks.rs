@@ -38,7 +38,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
 fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step> {
     // Once `allow` has another value, the used one may be given again.
     if let Some(used) = &block.allowed
-        && target.config.allow.as_ref() != Some(&used.value)
+        && target.settings.allow.as_ref() != Some(&used.value)
     {
         return Some(write_block(release, &Block { allowed: None, ..block.clone() }));
     }
@@ -53,7 +53,7 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
     // Likewise for a registry outage. A registry's tags have no publication times, so the block
     // uses `last_patch` instead.
     if let (None, Some(to), Some(versions)) = (&block.last_patch, &block.to, target.versions()) {
-        new.last_patch = Block::find_last_patch(&to.tag, versions, &target.config.tag_pattern);
+        new.last_patch = Block::find_last_patch(&to.tag, versions, &target.settings.tag_pattern);
     }
 
     let has_recovered = is_healthy(release)

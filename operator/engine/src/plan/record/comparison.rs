@@ -71,7 +71,7 @@ pub(super) fn write_if_new(
     release: &Release,
     new: &Comparison,
 ) -> Option<Step> {
-    let is_stored = Comparison::from_release(release, &target.settings.prefix)
+    let is_stored = Comparison::from_release(release, &target.operator.prefix)
         .is_some_and(|old| old.ordinal == new.ordinal && old.finding == new.finding);
     (!is_stored).then(|| write(release, new))
 }
@@ -101,7 +101,7 @@ fn crashes_beside_old_pods(
     };
     let Some(crash_loop) = pods::find_crash_loop(observed, run.limits) else { return false };
 
-    let started = run.limits.applied;
+    let started = run.limits.applied_at;
     let old_pods_serve =
         PodSample::from_pods(pods::old_pods(observed, started), |pod| pod.is_failing(started))
             .serves();
@@ -114,7 +114,7 @@ fn crashes_beside_old_pods(
 /// A stored comparison that still holds, so that the pods need not be compared again. Only the
 /// release itself can overturn one, by working after all.
 fn earlier_proof(target: &Target<'_>, run: &JudgedRun<'_>) -> Option<Comparison> {
-    let stored = Comparison::from_release(run.release, &target.settings.prefix)?;
+    let stored = Comparison::from_release(run.release, &target.operator.prefix)?;
     let still_holds = if stored.ordinal == run.activation.ordinal {
         // It is from this run, and holds unless the rollout has succeeded after all. If the old
         // pods served but there is no finding, `second_look` completes it after the rollback.
@@ -137,8 +137,8 @@ fn compare_pods(
     run: &JudgedRun<'_>,
     failure: Option<&RolloutFailure>,
 ) -> Comparison {
-    let all_pods = target.known_pods();
-    let started = run.limits.applied;
+    let all_pods = target.last_seen_pods();
+    let started = run.limits.applied_at;
     // Once the rollout has succeeded, only later restarts count against its pods.
     let served = run.progress.succeeded_time.as_ref().map_or(started, |time| time.0);
 
@@ -151,8 +151,9 @@ fn compare_pods(
     let previous =
         PodSample::from_pods(pods::old_pods(all_pods, started), |pod| pod.is_failing(started));
 
-    let is_followed =
-        |name: &String| run.limits.followed.iter().any(|followed| followed.to_string() == *name);
+    let is_followed = |name: &String| {
+        run.limits.followed_containers.iter().any(|followed| followed.to_string() == *name)
+    };
     let only_others_failed =
         !release.containers.is_empty() && !release.containers.iter().any(is_followed);
     let finding = if only_others_failed {

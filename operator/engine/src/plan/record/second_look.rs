@@ -47,7 +47,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
     let rolled_back = end_time(run)?;
     let look = SecondLook { target, release, previous, started, rolled_back };
 
-    let stored = Comparison::from_release(release, &target.settings.prefix);
+    let stored = Comparison::from_release(release, &target.operator.prefix);
     let Some(stored) = stored.filter(|stored| stored.ordinal == run.ordinal) else {
         if excuse(release).is_some() || target.evidence(release) == Evidence::Excused {
             return None;
@@ -56,7 +56,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
         // has caused the Rollback. The release is blamed already, so only an excuse is worth
         // storing.
         let uncounted = Comparison { ordinal: run.ordinal, ..Comparison::default() };
-        let new = look.update(&uncounted, findings).filter(|new| !new.did_worse())?;
+        let new = look.revise(&uncounted, findings).filter(|new| !new.did_worse())?;
         return Some(comparison::write(release, &new));
     };
 
@@ -66,7 +66,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
         comparison::copy_finding(Some(&stored), tag(previous), status, target.now);
     })
     .or_else(|| adjust_block(target, release, block))
-    .or_else(|| Some(comparison::write(release, &look.update(&stored, findings)?)))
+    .or_else(|| Some(comparison::write(release, &look.revise(&stored, findings)?)))
 }
 
 /// Gives the block the length that follows from the finding.
@@ -104,7 +104,7 @@ struct SecondLook<'l> {
 impl SecondLook<'_> {
     /// Revises the stored comparison by the pods as they are now. Returns `None` if there is
     /// nothing new to store.
-    fn update(&self, stored: &Comparison, findings: &mut Findings) -> Option<Comparison> {
+    fn revise(&self, stored: &Comparison, findings: &mut Findings) -> Option<Comparison> {
         if stored.is_final() {
             return None;
         }
@@ -116,7 +116,7 @@ impl SecondLook<'_> {
             PodSample::from_pods(pods::new_pods(all_pods), |pod| pod.is_failing(self.rolled_back));
 
         if let Some(healthy) = healthy_since(self.previous)
-            && findings.is_due_or_wake(time::after(healthy, target.config.bake), target.now)
+            && findings.is_due_or_wake(time::after(healthy, target.settings.bake), target.now)
         {
             // Old pods that recover only after the release's pods have gone count against it.
             return Some(if stored.provisional && stored.release_gone.is_none() {
@@ -220,7 +220,7 @@ impl SecondLook<'_> {
                 (None, _) => true,
                 (Some(gone), Some(started)) => started > gone,
                 (Some(gone), None) => {
-                    findings.is_due_or_wake(time::plus(gone, self.unready_tolerance()), now)
+                    findings.is_due_or_wake(time::after_signed(gone, self.unready_tolerance()), now)
                 }
             };
         }
@@ -248,7 +248,7 @@ impl SecondLook<'_> {
         let is_old = pod.created < self.rolled_back;
         let has_lost_readiness = unready_since > running_since && self.has_rolled_out();
         if is_old || has_lost_readiness {
-            return Some(time::plus(since, self.unready_tolerance()));
+            return Some(time::after_signed(since, self.unready_tolerance()));
         }
 
         // A new pod is more than slow if it takes longer than the release's whole rollout did. If
@@ -256,16 +256,16 @@ impl SecondLook<'_> {
         // small margin is enough.
         let rollout_duration = match succeeded_time(self.release) {
             Some(succeeded) => time::between(self.started, succeeded),
-            None => time::signed(self.target.config.deadline),
+            None => time::signed(self.target.settings.deadline),
         };
         let margin =
             if stored.release.crashed { self.unready_tolerance() } else { PROBE_PERIOD / 2 };
-        Some(time::plus(time::plus(since, rollout_duration), margin))
+        Some(time::after_signed(time::after_signed(since, rollout_duration), margin))
     }
 
     /// How long a pod of the release may be unready during its bake.
     fn unready_tolerance(&self) -> SignedDuration {
-        time::signed(self.target.settings.timings.early_failure_after)
+        time::signed(self.target.operator.timings.early_failure_after)
     }
 
     /// Whether the Rollback's rollout has completed, although its bake may not have.
@@ -279,7 +279,7 @@ impl SecondLook<'_> {
         let was_only_unready = !at_verdict.crashed
             && reason(self.release, "Healthy") == Some(HealthyReason::BakeFailed);
         let previous_recovered_first = pods::new_pods(all_pods).any(|pod| {
-            let is_long_ago = |changed| time::plus(changed, PROBE_PERIOD) < self.target.now;
+            let is_long_ago = |changed| time::after_signed(changed, PROBE_PERIOD) < self.target.now;
             pod.ready && pod.ready_changed.is_some_and(is_long_ago)
         });
         let ready_now = self.pods_of_release(all_pods).filter(|pod| pod.ready).count();

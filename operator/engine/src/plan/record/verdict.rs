@@ -60,8 +60,8 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     let progress =
         active.status.as_ref().and_then(|status| status.progress.clone()).unwrap_or_default();
     let succeeded = progress.succeeded_time.as_ref().map_or(target.now, |time| time.0);
-    let awaits_resume = pause::awaits_resume(target, succeeded);
-    let limits = RolloutLimits { awaits_resume, ..target.rollout_limits(open.start_time.0) };
+    let awaits_autoscaling = pause::awaits_autoscaling(target, succeeded);
+    let limits = RolloutLimits { awaits_autoscaling, ..target.rollout_limits(open.start_time.0) };
     let judgement = judge(&target.rollout_facts(), &limits, &progress, target.now);
     findings.wake_if_set(judgement.wake);
     let state = judgement.state;
@@ -75,8 +75,8 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     }
 
     let message = report_state(target, active, &state, findings);
-    let awaits_resume = awaits_resume && matches!(state, RolloutState::Baking { .. });
-    if awaits_resume {
+    let awaits_autoscaling = awaits_autoscaling && matches!(state, RolloutState::Baking { .. });
+    if awaits_autoscaling {
         pause::report_resume_wait(target, succeeded, findings);
     }
 
@@ -89,7 +89,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
         let at_verdict = if has_failed { comparison.as_ref() } else { None };
         comparison::copy_finding(at_verdict, "the previous version", status, target.now);
     });
-    (Rollout { state: Some(state), awaits_resume, ..Rollout::default() }, step)
+    (Rollout { state: Some(state), awaits_autoscaling, ..Rollout::default() }, step)
 }
 
 /// Reports the state on the ReleaseTarget, and returns the message for the Release's conditions.
@@ -123,7 +123,7 @@ fn report_state(
             WORKLOAD_PAUSED.to_owned()
         }
         RolloutState::Baking { until } => {
-            let pods = target.known_pods();
+            let pods = target.last_seen_pods();
             let message = match until {
                 None if has_other_template(pods) => {
                     "somebody has changed the pod template; the bake waits for those pods"

@@ -200,7 +200,7 @@ pub(super) fn assess_health(
     } else {
         ReadyCondition::new(Unknown, TargetReadyReason::Progressing, "")
     };
-    TargetHealth { ready, held, is_in_observe_mode: target.config.mode == Mode::Observe }
+    TargetHealth { ready, held, is_in_observe_mode: target.settings.mode == Mode::Observe }
 }
 
 /// `Ready` of a target with nothing under way.
@@ -246,8 +246,8 @@ fn replaced_a_failure(target: &Target<'_>, active: &Release) -> bool {
 
 /// The condition `Held`, if the target is held or its namespace is frozen.
 fn held_condition(target: &Target<'_>) -> Option<HeldCondition> {
-    let Some(hold) = &target.config.hold else {
-        if !target.config.is_frozen {
+    let Some(hold) = &target.settings.hold else {
+        if !target.settings.is_frozen {
             return None;
         }
         let frozen = format!("the namespace {} is frozen", target.observed.namespace);
@@ -257,7 +257,7 @@ fn held_condition(target: &Target<'_>) -> Option<HeldCondition> {
     let record = target.hold_record();
     Some(match hold {
         Hold::Running => HeldCondition::on_hold("updates are held".to_owned(), record.as_ref()),
-        Hold::Tag(tag) if !target.is_held_elsewhere() => {
+        Hold::Tag(tag) if !target.is_held_at_other_version() => {
             HeldCondition::on_hold(format!("held at {tag}"), record.as_ref())
         }
         Hold::Tag(tag) => {

@@ -68,7 +68,7 @@ fn is_judging(target: &Target<'_>, rollout: &Rollout, outcome: &StageOutcome) ->
         None => {
             let Some(active) = target.active else { return false };
             outcome.is_write()
-                && target.workload.rollout.wanted != 0
+                && target.workload.rollout.desired_replicas != 0
                 && open_activation(active).is_none_or(|run| run.verdict.is_none())
         }
     }

@@ -36,7 +36,7 @@ pub(super) fn report(
 
     // The number of other targets' rollouts and their failures may be only an estimate. That is
     // enough to hold an update back, but the status must not state it as a fact.
-    let is_guess = target.neighbours.accuracy != Accuracy::Exact
+    let is_guess = target.neighbours.other_targets_accuracy != Accuracy::Exact
         && (conclusions.waits_at(Gate::FailedElsewhere)
             || conclusions.waits_at(Gate::ConcurrencyLimit));
     let status = if is_guess || matches!(outcome, StageOutcome::Undecided) {
@@ -56,7 +56,7 @@ pub(super) fn report(
         None
     } else if let Some(idle_step) = conclusions.plan.idle_step {
         Some(idle_step)
-    } else if target.config.mode == Mode::Apply && is_status_stored {
+    } else if target.settings.mode == Mode::Apply && is_status_stored {
         // Saving a copy for backups is the least urgent write, so it waits until the
         // ReleaseTarget's status is up to date.
         target.history.save_status()
@@ -73,7 +73,7 @@ pub(super) fn claim(target: &Target<'_>, findings: Findings) -> Plan {
         return report(target, &Rollout::default(), StageOutcome::Idle, findings);
     }
 
-    let status = status::with_identity(target.stored_status, target.workload, target.settings);
+    let status = status::with_identity(target.stored_status, target.workload, target.operator);
     Plan { status: Some(Box::new(status)), ..findings.conclude().plan }
 }
 

@@ -29,15 +29,15 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     sightings::report(target, findings);
     withdrawn::report(target, findings);
 
-    if !target.config.gate_problems.is_empty() {
+    if !target.settings.gate_problems.is_empty() {
         let problems: Vec<_> =
-            target.config.gate_problems.iter().map(ToString::to_string).collect();
+            target.settings.gate_problems.iter().map(ToString::to_string).collect();
         findings.stall(Stall::InvalidConfig, problems.join("; "));
     }
     if !target.unknown_annotations.is_empty() {
         findings.note(Note::UnknownAnnotation, describe_unknown_annotations(target));
     }
-    if !target.config.left_out.is_empty() {
+    if !target.settings.left_out.is_empty() {
         findings.note(Note::ContainerLeftOut, describe_left_out(target));
     }
 
@@ -45,7 +45,7 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     if let Some(why) = &limitations.pod_polling_reason {
         findings.note(Note::PodsListed, why);
     }
-    if limitations.cannot_read_nodes && target.config.image_check == ImageCheck::Required {
+    if limitations.cannot_read_nodes && target.settings.image_check == ImageCheck::Required {
         let message = "nodes cannot be listed, so image platforms are not checked";
         findings.note(Note::PlatformsNotChecked, message);
     }
@@ -62,7 +62,7 @@ fn note_change_by_admission(target: &Target<'_>, findings: &mut Findings) {
     }
 
     for image in images(active) {
-        let written = target.written_image(active, image);
+        let written = target.last_written_image(active, image);
         if let Some(stored) = &image.stored
             && written != *stored
         {
@@ -77,7 +77,7 @@ fn note_change_by_admission(target: &Target<'_>, findings: &mut Findings) {
 fn describe_left_out(target: &Target<'_>) -> String {
     let joining = target.joining_containers();
     let unfollowed: Vec<_> =
-        target.config.left_out.iter().filter(|name| !joining.contains(name)).collect();
+        target.settings.left_out.iter().filter(|name| !joining.contains(name)).collect();
 
     let mut clauses = Vec::new();
     for (state, names) in [("not followed", &unfollowed), ("joins the next update", &joining)] {
@@ -90,7 +90,7 @@ fn describe_left_out(target: &Target<'_>) -> String {
 }
 
 fn describe_unknown_annotations(target: &Target<'_>) -> String {
-    let prefix = &target.settings.prefix;
+    let prefix = &target.operator.prefix;
     let mut clauses = Vec::new();
     for name in &target.unknown_annotations {
         let hint = match nearest_annotation(name) {
@@ -129,14 +129,14 @@ pub(super) fn about_selection(target: &Target<'_>, conclusions: &Conclusions) ->
 /// say about a `tag-template` that the user wrote, or about the plain `{version}`, which most
 /// targets have and `kubectl release why` assumes.
 fn describe_derived_form(target: &Target<'_>) -> Option<String> {
-    if target.config.repo.fixed_tag().is_some() {
+    if target.settings.repo.fixed_tag().is_some() {
         return None;
     }
 
     let form = target.tag_form();
     let Some(template) = form.template() else { return Some("unclear".to_owned()) };
-    let is_derived = target.config.tag_template.is_none() && *template != TagTemplate::default();
-    let text = if is_derived && target.config.repo.is_registry() {
+    let is_derived = target.settings.tag_template.is_none() && *template != TagTemplate::default();
+    let text = if is_derived && target.settings.repo.is_registry() {
         let running = target.asked_image()?;
         format!("like {}", running.tag()?)
     } else {
@@ -144,7 +144,7 @@ fn describe_derived_form(target: &Target<'_>) -> Option<String> {
     };
 
     // Pinning that the annotation `digest` has not asked for was derived too.
-    if target.config.digest.is_none() && target.pins_digest(target.config.containers.first()?) {
+    if target.settings.digest.is_none() && target.pins_digest(target.settings.containers.first()?) {
         return Some(format!("{text}, pinned by digest"));
     }
     if is_derived { Some(text) } else { None }

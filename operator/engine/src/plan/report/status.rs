@@ -38,12 +38,12 @@ pub(super) fn build(
     conditions.extend(notes::about_selection(target, conclusions));
 
     TargetStatus {
-        containers: target.config.containers.iter().map(ToString::to_string).collect(),
+        containers: target.settings.containers.iter().map(ToString::to_string).collect(),
         current: current(target),
         wanted: wanted(target, conclusions),
         candidates: candidates(target, outcome, conclusions),
         active: target.active.map(|active| name(active).to_owned()),
-        hold: target.config.hold.as_ref().map(|hold| hold.as_str().to_owned()),
+        hold: target.settings.hold.as_ref().map(|hold| hold.as_str().to_owned()),
         blocked: blocked(target),
         reverts: reverts(target, conclusions),
         pause: pause::status(target, conclusions.keeps_pause_status),
@@ -52,7 +52,7 @@ pub(super) fn build(
             .map(|wait| Waiting { reason: wait.reason.into(), until: wait.until.map(Time) }),
         forge: forge(target),
         conditions,
-        ..with_identity(None, target.workload, target.settings)
+        ..with_identity(None, target.workload, target.operator)
     }
 }
 
@@ -98,7 +98,7 @@ fn live_digest(target: &Target<'_>) -> Option<String> {
         return Some(digest.to_owned());
     }
 
-    let container = target.config.containers.first()?;
+    let container = target.settings.containers.first()?;
     let recorded = target.image_in(target.active?, container)?;
     recorded.digest.clone()
 }
@@ -106,7 +106,7 @@ fn live_digest(target: &Target<'_>) -> Option<String> {
 /// The image's tag, or its version if it is a digest of the fixed tag.
 fn shown_tag(target: &Target<'_>, image: &str) -> Option<String> {
     let image = image.parse::<ImageRef>().ok()?;
-    target.config.repo.pinned_version(&image).or_else(|| image.tag().map(str::to_owned))
+    target.settings.repo.pinned_version(&image).or_else(|| image.tag().map(str::to_owned))
 }
 
 /// The image that a stage wants, or else that of the active Release, and since when it is wanted.
@@ -192,7 +192,7 @@ fn blocked(target: &Target<'_>) -> Vec<BlockStatus> {
     let mut blocks: Vec<_> = target.blocks().map(|(_, block)| block).collect();
     blocks.retain(|block| block.is_in_effect_at(target.now));
 
-    let pattern = &target.config.tag_pattern;
+    let pattern = &target.settings.tag_pattern;
     blocks.sort_by(|first, second| {
         let first_left_at = first.abandoned_at.unwrap_or(target.now);
         let second_left_at = second.abandoned_at.unwrap_or(target.now);
@@ -229,7 +229,7 @@ fn reverts(target: &Target<'_>, conclusions: &Conclusions) -> Vec<Revert> {
 
 /// The status's field `forge`, which is the state of GitHub's rate limit.
 fn forge(target: &Target<'_>) -> Option<ForgeStatus> {
-    if target.config.repo.is_registry() {
+    if target.settings.repo.is_registry() {
         return None;
     }
 

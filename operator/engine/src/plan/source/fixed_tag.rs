@@ -33,18 +33,18 @@ const ANSWER_CHECK_INTERVAL: SignedDuration = SignedDuration::from_secs(15);
 /// The message of a stall if a followed container runs another repository or tag. All followed
 /// containers get the same digest, which would not apply to that one.
 pub(crate) fn describe_unrelated_images(target: &Target<'_>) -> Option<String> {
-    let Source::FixedTag(repository, _) = &target.config.repo else { return None };
+    let Source::FixedTag(repository, _) = &target.settings.repo else { return None };
     let first = target.asked_image()?;
-    let unrelated = target.config.containers.iter().find(|container| {
+    let unrelated = target.settings.containers.iter().find(|container| {
         let Ok(image) = target.asked_image_of(container).parse::<ImageRef>() else { return false };
         !image.repository().is_mirror_ignoring_prefix(repository) || image.tag() != first.tag()
     })?;
 
-    let prefix = &target.settings.prefix;
+    let prefix = &target.operator.prefix;
     Some(format!(
         "{unrelated} runs {}, whose digests have nothing to do with those of {}; correct {} or {}",
         target.live_image_of(unrelated),
-        target.config.repo,
+        target.settings.repo,
         prefix.key(AnnotationKey::Repo),
         prefix.key(AnnotationKey::Container),
     ))
@@ -57,21 +57,21 @@ pub(crate) fn why_unsteady(
     candidate: &Candidate,
     findings: &mut Findings,
 ) -> Option<String> {
-    let pin = target.version(&candidate.tag)?.pin.as_ref()?;
+    let pin = target.listed_version(&candidate.tag)?.pin.as_ref()?;
     let release = target.release_of(&candidate.tag)?;
     let has_run_before = last_activation(release).is_some();
     if !has_run_before {
         return None;
     }
 
-    let due = time::plus(pin.since, MIN_STEADY_TIME);
+    let due = time::after_signed(pin.since, MIN_STEADY_TIME);
     // It is the time of the last poll that counts, because only a poll shows that the tag stays.
     if target.observed.source.read_time() >= due {
         return None;
     }
 
     findings.show_wait(WaitReason::MinAge, Some(due));
-    findings.wake(due.max(time::plus(target.now, ANSWER_CHECK_INTERVAL)));
+    findings.wake(due.max(time::after_signed(target.now, ANSWER_CHECK_INTERVAL)));
     Some(
         "the tag is back on a digest that ran before; in case mirrors disagree, Belay waits for \
          five minutes of identical answers"
@@ -83,7 +83,7 @@ pub(crate) fn why_unsteady(
 /// first, because its migration has started or another member already runs it. `selection` is about
 /// the newer digest.
 pub(crate) fn unfinished_update(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
-    let (current, _) = target.pinned_version()?;
+    let (current, _) = target.fixed_tag_version()?;
     let active_since = open_activation(target.active?)?.start_time.0;
     let migrated = last_migration(target, active_since);
     let updates = migrated.into_iter().chain(moved_by_peer(target, active_since));
@@ -109,7 +109,7 @@ pub(crate) fn unfinished_update(target: &Target<'_>, selection: &Selection) -> O
         return None;
     }
 
-    let fixed_tag = target.config.repo.fixed_tag()?;
+    let fixed_tag = target.settings.repo.fixed_tag()?;
     let digest = image.digest.clone()?;
     Some(Versions::from_fixed_tag(fixed_tag, Pin { digest, since: active_since }))
 }
@@ -120,7 +120,7 @@ fn moved_by_peer<'a>(
     target: &Target<'a>,
     active_since: Timestamp,
 ) -> Option<(&'a Release, Timestamp)> {
-    let group = target.config.group.as_ref()?;
+    let group = target.settings.group.as_ref()?;
     target.peers.iter().filter_map(|peer| peer.active).find_map(|peer_release| {
         let moved = group_update(peer_release, group)?.start_time.0;
         let release = target.release_of(tag(peer_release))?;
@@ -153,10 +153,10 @@ fn last_migration<'a>(
 
 /// Adds notes if new pods could pull any image, or if a rollback would have no digest to go to.
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
-    if target.config.repo.fixed_tag().is_none() {
+    if target.settings.repo.fixed_tag().is_none() {
         return;
     }
-    if target.is_unpinned() {
+    if target.runs_bare_tag() {
         let message = format!(
             "a new pod may pull any image of {}, until Belay writes a digest; that costs one \
              rollout",
@@ -190,12 +190,12 @@ fn report_deleted_destination(
     destinations: &[&Release],
     findings: &mut Findings,
 ) {
-    let Some(interval) = target.settings.timings.image_recheck_interval else { return };
+    let Some(interval) = target.operator.timings.image_recheck_interval else { return };
     let Some(previous) = destinations.first() else { return };
     let Some(run) = open_activation(active) else { return };
     let Some(image) = images(previous).first() else { return };
 
-    let image = target.written_image(previous, image);
+    let image = target.last_written_image(previous, image);
     let answer =
         registry::look_up_digest_after_push(target, &image, run.start_time.0, interval, findings);
     match answer.map(registry::definite_answer) {

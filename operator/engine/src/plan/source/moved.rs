@@ -22,7 +22,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// been healthy, because until then a rollback must be able to reach the old registry.
 pub(crate) fn switch_to_copies(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let active = target.active?;
-    if !is_proven(active) || target.config.image_check == ImageCheck::Skip {
+    if !is_proven(active) || target.settings.image_check == ImageCheck::Skip {
         return None;
     }
 
@@ -101,7 +101,7 @@ fn is_copied(
     // compare. The same path on the new host is then enough, and so is the digest that the pods
     // ran. A pod may report the digest of its own platform only, so another digest proves nothing.
     let pod_digest =
-        Digests::from_release(release, &target.settings.prefix).from_pods.remove(&image.container);
+        Digests::from_release(release, &target.operator.prefix).from_pods.remove(&image.container);
     let has_same_path = match (image.asked.parse::<ImageRef>(), copy.asked.parse::<ImageRef>()) {
         (Ok(old), Ok(new)) => old.repository().is_mirror_ignoring_prefix(new.repository()),
         _ => false,

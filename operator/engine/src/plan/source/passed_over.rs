@@ -42,13 +42,13 @@ fn keyed_flaw(
 
     let parsed = image.parse::<ImageRef>().ok()?;
     let container = target
-        .config
+        .settings
         .containers
         .iter()
         .find(|container| target.is_of_repository(container, image))?;
     let tag = parsed.tag()?;
     let key = match parsed.digest() {
-        Some(digest) if target.config.repo.fixed_tag().is_some() => format!("{tag}@{digest}"),
+        Some(digest) if target.settings.repo.fixed_tag().is_some() => format!("{tag}@{digest}"),
         _ => tag.to_owned(),
     };
     let flaw = flaw(target, container, tag, answer)?;
@@ -91,7 +91,7 @@ pub(crate) fn flaw(
 /// This applies only to a registry's tags: GitHub's releases have publication dates, and a fixed
 /// tag has only one candidate.
 pub(crate) fn old_build_date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
-    if !matches!(target.config.repo, Source::Registry(_)) {
+    if !matches!(target.settings.repo, Source::Registry(_)) {
         return None;
     }
     let built = build_date(target, answer)?;
@@ -101,6 +101,6 @@ pub(crate) fn old_build_date(target: &Target<'_>, answer: &ImageAnswer) -> Optio
 /// When an image was built, if its date is plausible.
 fn build_date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
     let ImageAnswer::Present { built, .. } = answer else { return None };
-    let tomorrow = time::plus(target.now, SignedDuration::from_hours(24));
+    let tomorrow = time::after_signed(target.now, SignedDuration::from_hours(24));
     built.filter(|built| built.as_second() >= FIRST_REAL_DATE && *built <= tomorrow)
 }

@@ -37,7 +37,7 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
 /// Says why selection cannot run.
 pub(crate) fn explain_wait(target: &Target<'_>, findings: &mut Findings) {
     if let Some(SourceAnswer::Throttled { until }) = target.observed.source.value() {
-        let reason = if target.config.repo.is_registry() {
+        let reason = if target.settings.repo.is_registry() {
             WaitReason::RegistryThrottled
         } else {
             WaitReason::GitHubThrottled
@@ -60,7 +60,7 @@ pub(crate) fn explain_wait(target: &Target<'_>, findings: &mut Findings) {
 }
 
 fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
-    let repo = &target.config.repo;
+    let repo = &target.settings.repo;
     let host = if repo.is_registry() { "the registry" } else { "GitHub" };
     let polled = target.observed.source.get();
     let is_refusal = matches!(polled, Ok(SourceAnswer::NotFound | SourceAnswer::Denied { .. }));
@@ -86,7 +86,7 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
     };
 
     let stalls_at =
-        time::after(target.noted_since(Note::SourceUnread), target.settings.timings.source_timeout);
+        time::after(target.noted_since(Note::SourceUnread), target.operator.timings.source_timeout);
     let was_stalled_by = |stall: Stall| target.stored_conditions.stalled_by(&[stall]).is_some();
     let is_lasting = target.now >= stalls_at || was_stalled_by(Stall::SourceUnavailable);
     // A refusal is not temporary, so it stalls at once. An outage that follows it keeps that
@@ -107,13 +107,13 @@ fn last_read(target: &Target<'_>) -> Option<String> {
     }
 
     let note = target.stored_conditions.note(Note::SourceUnread)?;
-    let clause = last_read_clause(&target.config.repo.to_string());
+    let clause = last_read_clause(&target.settings.repo.to_string());
     let (_, read) = note.message.rsplit_once(&clause)?;
     Some(read.to_owned())
 }
 
 fn describe_denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> String {
-    let repo = &target.config.repo;
+    let repo = &target.settings.repo;
     let verb = if repo.fixed_tag().is_some() { "show" } else { "list" };
     if repo.is_registry() && is_anonymous {
         format!(

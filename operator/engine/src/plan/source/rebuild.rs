@@ -35,7 +35,7 @@ pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
     // Release that was just created has no images yet, so it cannot give the digest.
     let recorded = target.releases().find(|release| {
         !images(release).is_empty()
-            && Digests::from_release(release, &target.settings.prefix).indexes.contains(&pin.digest)
+            && Digests::from_release(release, &target.operator.prefix).indexes.contains(&pin.digest)
     });
     let release = if let Some(recorded) = recorded {
         recorded
@@ -44,7 +44,7 @@ pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
         oldest_with_manifests(target, details)?
     };
 
-    let fixed_tag = target.config.repo.fixed_tag()?;
+    let fixed_tag = target.settings.repo.fixed_tag()?;
     let digest = images(release).first()?.digest.clone()?;
     let versions = Versions::from_fixed_tag(fixed_tag, Pin { digest, since: pin.since });
     Some(Rebuild { index: pin.digest.clone(), versions })
@@ -53,9 +53,9 @@ pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
 /// The digest that the fixed tag points to, if no member of the group has a Release of it. With
 /// `image-check: skip` Belay does not ask for its manifests, so it recognises no rebuild.
 fn new_pin<'a>(target: &Target<'a>) -> Option<&'a Pin> {
-    let (current, pin) = target.pinned_version()?;
+    let (current, pin) = target.fixed_tag_version()?;
     let is_new = group::releases(target, &current.tag).next().is_none();
-    (is_new && target.config.image_check == ImageCheck::Required).then_some(pin)
+    (is_new && target.settings.image_check == ImageCheck::Required).then_some(pin)
 }
 
 /// The oldest Release of any member that has all the manifests that the nodes would pull.
@@ -63,11 +63,11 @@ fn oldest_with_manifests<'t>(
     target: &'t Target<'_>,
     details: &ImageDetails,
 ) -> Option<&'t Release> {
-    let peers = target.peers.iter().filter(|peer| peer.follows(&target.config.repo));
+    let peers = target.peers.iter().filter(|peer| peer.follows(&target.settings.repo));
     target
         .releases()
         .chain(peers.flat_map(Member::releases))
-        .filter(|release| has_manifests(target, release, &details.for_nodes))
+        .filter(|release| has_manifests(target, release, &details.manifests_for_nodes))
         .min_by_key(|release| (created(&release.metadata), tag(release)))
 }
 
@@ -75,7 +75,7 @@ fn has_manifests(target: &Target<'_>, release: &Release, pulled: &[String]) -> b
     let Some(digest) = images(release).first().and_then(|image| image.digest.as_ref()) else {
         return false;
     };
-    let manifests = Digests::from_release(release, &target.settings.prefix).manifests;
+    let manifests = Digests::from_release(release, &target.operator.prefix).manifests;
     version(release).is_digest() && provides_all(digest, &manifests, pulled)
 }
 
@@ -108,20 +108,20 @@ pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Op
     if target.rebuild.is_some() {
         return None;
     }
-    let (_, pin) = target.pinned_version()?;
-    let pulled = &target.digest_details(&pin.digest)?.for_nodes;
+    let (_, pin) = target.fixed_tag_version()?;
+    let pulled = &target.digest_details(&pin.digest)?.manifests_for_nodes;
 
     // Among the registry's answers, look for the tag's digest, or one that the tag has rebuilt.
     target.observed.images.iter().find_map(|(image, answer)| {
         let (_, digest) = image.split_once('@')?;
-        let manifests = &answer.value()?.details()?.members;
+        let manifests = &answer.value()?.details()?.index_manifests;
         let is_rebuilt = new_pin(target).is_some() && provides_all(digest, manifests, pulled);
         if digest != pin.digest && !is_rebuilt {
             return None;
         }
 
         let parsed = image.parse().ok()?;
-        let version = target.config.repo.pinned_version(&parsed)?;
+        let version = target.settings.repo.pinned_version(&parsed)?;
         if !target.is_rejected(&version) {
             return None;
         }
@@ -145,7 +145,7 @@ pub(crate) fn record(target: &Target<'_>) -> Option<Step> {
     let Rebuild { index, versions } = target.rebuild?;
     let (version, _) = versions.pinned()?;
     let release = target.release_of(&version.tag)?;
-    let mut digests = Digests::from_release(release, &target.settings.prefix);
+    let mut digests = Digests::from_release(release, &target.operator.prefix);
     if digests.indexes.contains(index) {
         return None;
     }
@@ -178,7 +178,7 @@ pub(crate) fn release_to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> 
         return None;
     }
 
-    let image = target.written_image(active, images(active).first()?);
+    let image = target.last_written_image(active, images(active).first()?);
     let (_, digest) = image.split_once('@')?;
     // If admission has written another digest, a new apply would change nothing.
     if !target.live_image().ends_with(digest) {

@@ -61,7 +61,7 @@ enum NoSighting {
 }
 
 fn measures_age(target: &Target<'_>) -> bool {
-    target.config.repo.is_registry() && target.config.min_age.as_secs() > 0
+    target.settings.repo.is_registry() && target.settings.min_age.as_secs() > 0
 }
 
 fn read_stored(target: &Target<'_>) -> Sightings {
@@ -83,7 +83,7 @@ impl Sightings {
     pub(crate) fn load(target: &Target<'_>) -> Self {
         let Self { mut tags, mut early_moves } = read_stored(target);
         tags.retain_mut(|old| {
-            let is_old_enough = target.now >= time::after(old.since, target.config.min_age);
+            let is_old_enough = target.now >= time::after(old.since, target.settings.min_age);
             if is_old_enough {
                 early_moves = 0;
             }
@@ -92,7 +92,7 @@ impl Sightings {
                     *old = Sighting { since: new.since.max(old.since), ..new };
                 }
                 Err(NoSighting::Gone(_)) => {
-                    if !is_old_enough && target.config.repo.fixed_tag().is_some() {
+                    if !is_old_enough && target.settings.repo.fixed_tag().is_some() {
                         early_moves = early_moves.saturating_add(1);
                     }
                     return false;
@@ -107,7 +107,7 @@ impl Sightings {
     /// Adds back the tags that are still waiting for `min-age`, but that newer tags have pushed out
     /// of the shortlist, which keeps only the highest [`MAX_ELIGIBLE`]. Otherwise no tag of a busy
     /// repository would ever become old enough.
-    pub(crate) fn complete<'v>(
+    pub(crate) fn with_waiting_tags<'v>(
         &self,
         target: &Target<'_>,
         listed: &'v Versions,
@@ -161,7 +161,7 @@ impl Sightings {
         // that resets `early_moves`.
         if self.early_moves > 0 {
             for sighting in &self.tags {
-                findings.wake(time::after(sighting.since, target.config.min_age));
+                findings.wake(time::after(sighting.since, target.settings.min_age));
             }
         }
 
@@ -238,7 +238,7 @@ fn is_exempt(target: &Target<'_>, release: &Release) -> bool {
 /// The images whose digests must be looked up. There are none for a fixed tag, because polling the
 /// source already returns its digest.
 fn images_of(target: &Target<'_>, tag: &str) -> Vec<String> {
-    if target.config.repo.fixed_tag().is_some() {
+    if target.settings.repo.fixed_tag().is_some() {
         return Vec::new();
     }
     // A registry's versions are named by their image tags, so the two tags are the same.
@@ -249,10 +249,10 @@ fn images_of(target: &Target<'_>, tag: &str) -> Vec<String> {
 /// Keeps asking the registry for the digests of these images.
 fn poll_digests(target: &Target<'_>, images: &[String], findings: &mut Findings) {
     for image in images {
-        let answer = target.observed.heads.get(image).and_then(Fact::value);
+        let answer = target.observed.digest_checks.get(image).and_then(Fact::value);
         let is_present = matches!(answer, Some(ImageAnswer::Present { .. }));
         let interval = if is_present {
-            target.settings.timings.image_recheck_interval
+            target.operator.timings.image_recheck_interval
         } else {
             Some(RETRY_INTERVAL)
         };
@@ -264,8 +264,8 @@ fn poll_digests(target: &Target<'_>, images: &[String], findings: &mut Findings)
 /// counts from the latest of those answers.
 fn current_sighting(target: &Target<'_>, tag: &str) -> Result<Sighting, NoSighting> {
     let mut sighting = Sighting { tag: tag.to_owned(), digests: Vec::new(), since: Timestamp::MIN };
-    if target.config.repo.fixed_tag().is_some() {
-        let Some(pin) = target.version(tag).and_then(|version| version.pin.as_ref()) else {
+    if target.settings.repo.fixed_tag().is_some() {
+        let Some(pin) = target.listed_version(tag).and_then(|version| version.pin.as_ref()) else {
             // The fixed tag has moved on. No candidate has this digest, so it needs no message.
             return Err(NoSighting::Gone(String::new()));
         };
@@ -296,13 +296,13 @@ fn latest_answer<'a>(target: &Target<'a>, image: &str) -> Option<&'a Fact<ImageA
     if let Some(answer) = checked
         && matches!(answer.value(), Some(ImageAnswer::Present { .. }))
         && target.now
-            < time::after(answer.read_time(), target.settings.timings.image_answer_lifetime)
+            < time::after(answer.read_time(), target.operator.timings.image_answer_lifetime)
     {
         return checked;
     }
     target
         .observed
-        .heads
+        .digest_checks
         .get(image)
         .into_iter()
         .chain(checked)
@@ -328,7 +328,7 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
         let message = format!(
             "the tag moved {MAX_EARLY_MOVES} or more times in a row, each within {}; nothing will \
              deploy until it stays unchanged for that long",
-            target.config.min_age
+            target.settings.min_age
         );
         findings.note(Note::NeverOldEnough, message);
     }

@@ -55,7 +55,7 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
 
     let mut checks = vec![check_github(target, active)];
     // During a rollout, a missing image shows in the new pods, which cannot pull it.
-    if target.config.image_check == ImageCheck::Required && !is_rolling(active) {
+    if target.settings.image_check == ImageCheck::Required && !is_rolling(active) {
         for image in running_images(target, active) {
             checks.push(check_registry(target, &image, findings));
         }
@@ -91,7 +91,7 @@ fn report_gone(target: &Target<'_>, active: &Release, cause: &str, findings: &mu
 /// The version that the fixed tag has moved on to, and when it moved. After a rebuild, this can be
 /// the running version.
 fn successor<'a>(target: &Target<'a>, active: &Release) -> Option<(&'a str, Timestamp)> {
-    let (current, pin) = target.pinned_version()?;
+    let (current, pin) = target.fixed_tag_version()?;
     if current.tag == tag(active) && target.rebuild.is_none() {
         return None;
     }
@@ -113,7 +113,7 @@ fn report_deleted_digest(
     let GateAdvice { purpose, command } = if let Some(advice) = how_to_open(target, gate, next) {
         advice
     } else {
-        let due = time::plus(moved_at, STALL_DELAY);
+        let due = time::after_signed(moved_at, STALL_DELAY);
         if target.stored_conditions.stalled_by(&[Stall::Withdrawn]).is_none()
             && !findings.is_due_or_wake(due, target.now)
         {
@@ -139,16 +139,16 @@ fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<GateAdvice
             format!("{} {version} --now", target.plugin_command("approve"))
         }
         // The target has no hold of its own, so its namespace is frozen.
-        Gate::Hold if target.config.hold.is_none() => {
+        Gate::Hold if target.settings.hold.is_none() => {
             format!("kubectl release resume --all -n {namespace}")
         }
         Gate::Hold => resume,
         Gate::WaitingForGroup => {
-            let mut members = target.peers.iter().filter_map(|peer| peer.config);
-            let held = members.find(|config| config.hold.is_some())?;
+            let mut members = target.peers.iter().filter_map(|peer| peer.settings);
+            let held = members.find(|settings| settings.hold.is_some())?;
             format!("kubectl release resume {} -n {namespace}", held.target)
         }
-        Gate::Age if target.config.min_age.as_secs() > 0 => command_to_remove_min_age(target),
+        Gate::Age if target.settings.min_age.as_secs() > 0 => command_to_remove_min_age(target),
         // Without `min-age`, this is the wait of a digest that has run before.
         Gate::Age => format!("{resume} --allow {version}"),
         Gate::Blocked | Gate::FailedElsewhere => {
@@ -165,11 +165,11 @@ fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<GateAdvice
 fn command_to_remove_min_age(target: &Target<'_>) -> String {
     let mut workloads = vec![target.kubectl_args()];
     for member in &target.peers {
-        let workload = &member.peer.workload;
+        let workload = &member.observed.workload;
         workloads.push(format!("{}/{}", workload.kind.to_lowercase(), workload.name));
     }
 
-    let key = target.settings.prefix.key(AnnotationKey::MinAge);
+    let key = target.operator.prefix.key(AnnotationKey::MinAge);
     format!("kubectl annotate {} {key}-", workloads.join(" "))
 }
 
@@ -185,7 +185,7 @@ pub(crate) fn keep_note(target: &Target<'_>, note: Note, findings: &mut Findings
 }
 
 fn check_github(target: &Target<'_>, active: &Release) -> Presence {
-    let repo = &target.config.repo;
+    let repo = &target.settings.repo;
     if repo.is_registry() || !target.is_from_source(active) {
         return Presence::Present;
     }
@@ -208,15 +208,15 @@ fn check_github(target: &Target<'_>, active: &Release) -> Presence {
 /// The running tags and pinned digests that the registry is known to have had. If any other image
 /// is missing, it may never have been there.
 fn running_images(target: &Target<'_>, active: &Release) -> Vec<String> {
-    let was_listed = target.config.repo.is_registry() && target.is_from_source(active);
+    let was_listed = target.settings.repo.is_registry() && target.is_from_source(active);
     let mut running = Vec::new();
     for image in images(active).iter().filter(|image| was_listed || image.digest.is_some()) {
-        running.push(target.written_image(active, image));
+        running.push(target.last_written_image(active, image));
 
         // Check the tag without its digest too, unless it is the fixed tag, which the poll of the
         // source already checks.
         if let Ok(parsed) = image.asked.parse::<ImageRef>()
-            && target.config.repo.pinned_version(&parsed).is_none()
+            && target.settings.repo.pinned_version(&parsed).is_none()
             && let Some(tag) = parsed.tag()
         {
             running.push(parsed.repository().with_tag(tag));
@@ -229,10 +229,10 @@ fn running_images(target: &Target<'_>, active: &Release) -> Vec<String> {
 }
 
 fn check_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> Presence {
-    let Some(interval) = target.settings.timings.image_recheck_interval else {
+    let Some(interval) = target.operator.timings.image_recheck_interval else {
         return Presence::Present;
     };
-    let repo = &target.config.repo;
+    let repo = &target.settings.repo;
     if target.polled_digest().is_some_and(|digest| image.ends_with(digest)) {
         return Presence::Present;
     }
@@ -243,7 +243,7 @@ fn check_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> 
     let is_fixed_tag_gone = matches!(repo, Source::FixedTag(..))
         && target.observed.source.value() == Some(&SourceAnswer::NotFound);
 
-    let answer = match target.pinned_version() {
+    let answer = match target.fixed_tag_version() {
         Some((_, pin)) => {
             registry::look_up_digest_after_push(target, image, pin.since, interval, findings)
         }

@@ -63,7 +63,7 @@ impl<'a> Target<'a> {
     /// image is skipped, because Belay did not follow that container then.
     fn has_live_images(&self, release: &Release, matching: Matching) -> bool {
         let mut has_match = false;
-        for container in &self.config.containers {
+        for container in &self.settings.containers {
             let Some(image) = self.image_in(release, container) else { continue };
             let live = self.live_image_of(container);
             let is_live = image.stored.as_deref() == Some(live)
@@ -108,7 +108,7 @@ impl<'a> Target<'a> {
 
     /// The Release whose image another field manager has replaced, if that manager's image still
     /// runs.
-    pub(crate) fn replaced(&self) -> Option<Replaced<'a>> {
+    pub(crate) fn replaced_by_other(&self) -> Option<Replaced<'a>> {
         if self.owns_images() || self.active.is_some_and(|active| !is_written_by_other(active)) {
             return None;
         }
@@ -161,9 +161,9 @@ impl<'a> Target<'a> {
 
     /// Until when a restore from backup may create more Releases. A workload counts as restored if
     /// it already had Belay's `release` annotation when it was created.
-    pub(crate) fn restore_ends(&self) -> Option<Timestamp> {
+    pub(crate) fn backup_restore_ends(&self) -> Option<Timestamp> {
         let created = self.workload.created;
-        let end = time::plus(created, RESTORE_WINDOW);
+        let end = time::after_signed(created, RESTORE_WINDOW);
         if self.now >= end || self.release_annotation().is_none() {
             return None;
         }
@@ -191,7 +191,7 @@ impl<'a> Target<'a> {
             activations(release).iter().any(|run| {
                 (run.end_time.is_some() || is_unowned)
                     && self.is_of_this_workload(run)
-                    && self.history.is_applied(release, run)
+                    && self.history.is_begun_by_belay(release, run)
             })
         })
     }

@@ -42,7 +42,7 @@ impl<'a> Target<'a> {
 
     /// Whether a block is in force and refuses this version.
     pub(crate) fn covers(&self, block: &Block, tag: &str, rank: &Rank) -> bool {
-        block.is_in_effect_at(self.now) && block.covers(tag, rank, &self.config.tag_pattern)
+        block.is_in_effect_at(self.now) && block.covers(tag, rank, &self.settings.tag_pattern)
     }
 
     /// Whether any of the target's blocks is in force and refuses this Release.
@@ -85,7 +85,7 @@ impl<'a> Target<'a> {
     /// The rejections that are stored on the target's own Releases.
     pub(crate) fn rejections(&self) -> impl Iterator<Item = Rejected<'a>> {
         self.releases()
-            .flat_map(|release| Rejected::all_from_release(release, &self.settings.prefix))
+            .flat_map(|release| Rejected::all_from_release(release, &self.operator.prefix))
     }
 
     /// Whether any member of the group has blocked a Release's version.
@@ -125,7 +125,7 @@ impl<'a> Target<'a> {
 
     /// The value of the annotation `allow`, until the run that it permits has begun.
     pub(crate) fn unused_allow(&self) -> Option<&str> {
-        let allow = self.config.allow.as_deref()?;
+        let allow = self.settings.allow.as_deref()?;
         let mut uses = self.blocks().filter_map(|(_, block)| block.allowed.as_ref());
         let Some(used) = uses.find(|used| used.value == allow) else { return Some(allow) };
 
@@ -147,7 +147,7 @@ impl<'a> Target<'a> {
     }
 
     pub(crate) fn evidence(&self, release: &Release) -> Evidence {
-        Evidence::from_release(release, self.config.fail_fast)
+        Evidence::from_release(release, self.settings.fail_fast)
     }
 
     /// When a release that is not to blame gets another try, after this number of `failures`.
@@ -163,14 +163,14 @@ impl<'a> Target<'a> {
         }
 
         let doublings = u32::try_from(failures.saturating_sub(1)).unwrap_or_default();
-        let first_wait = time::signed(self.settings.timings.temporary_block);
+        let first_wait = time::signed(self.operator.timings.temporary_block);
         let wait = first_wait.saturating_mul(2_i32.saturating_pow(doublings));
-        Some(time::plus(self.now, wait.min(LONGEST_WAIT)))
+        Some(time::after_signed(self.now, wait.min(LONGEST_WAIT)))
     }
 
     /// Why the next try of a version must wait, if it was not to blame for its failure. While the
     /// running version fails too, whatever caused that failure may still be there.
-    pub(crate) fn retry_obstacle(&self, version: &str) -> Option<String> {
+    pub(crate) fn why_retry_waits(&self, version: &str) -> Option<String> {
         let is_excused = self.release_of(version).and_then(excuse).is_some();
         if !is_excused {
             return None;
@@ -223,14 +223,14 @@ impl<'a> Target<'a> {
 
     /// The readable record of a Release's migration.
     pub(crate) fn migration_record(&self, release: &Release) -> Option<MigrationRecord> {
-        MigrationRecord::from_release(release, &self.settings.prefix)?.ok()
+        MigrationRecord::from_release(release, &self.operator.prefix)?.ok()
     }
 
     /// Blocks a Release whose migration failed and marks `allow` as used, unless that is done. The
     /// versions between it and the running one are blocked too, because their migrations would meet
     /// a half-migrated database.
     pub(crate) fn block_failed_migration(&self, release: &Release, attempt: u32) -> Option<Step> {
-        let allow = self.config.allow.clone().filter(|allow| self.has_tag(release, allow));
+        let allow = self.settings.allow.clone().filter(|allow| self.has_tag(release, allow));
         let running = self.live_version().tag;
         let to = if running == tag(release) { None } else { Some(self.range_end(&running)) };
         let block = Block {
@@ -282,14 +282,14 @@ impl<'a> Target<'a> {
 
         let last_patch = match (to, self.versions()) {
             (Some(to), Some(versions)) => {
-                Block::find_last_patch(to, versions, &self.config.tag_pattern)
+                Block::find_last_patch(to, versions, &self.settings.tag_pattern)
             }
             _ => None,
         };
 
         // Mark `allow` as used. If it only let the update past the breaker, which stops updates
         // after repeated Rollbacks, no earlier block has recorded that.
-        let allow = self.config.allow.as_deref().filter(|allow| self.has_tag(from, allow));
+        let allow = self.settings.allow.as_deref().filter(|allow| self.has_tag(from, allow));
         let used = allow.map(|allow| Allowed { value: allow.to_owned(), ordinal });
         let block = Block {
             from: self.range_end(tag(from)),

@@ -86,7 +86,7 @@ impl<'a> Target<'a> {
     }
 
     fn images_by_helm(&self) -> impl Iterator<Item = HelmImage<'a>> {
-        self.config.containers.iter().filter_map(|container| {
+        self.settings.containers.iter().filter_map(|container| {
             let entries = self.owners(container).iter().filter(|owner| is_helm(&owner.manager));
             let written = entries.map(|owner| owner.time).max()?;
             Some(HelmImage { image: self.live_image_of(container), written })
@@ -114,13 +114,15 @@ impl<'a> Target<'a> {
         // from one of them.
         let may_be_restored =
             start.unknown_revisions && !self.live_version().rank.is_above(&self.rank(replaced));
-        let is_unasked = |image: &str| mark.lists(image) || mark.keeps(image) || may_be_restored;
+        let is_unasked = |image: &str| {
+            mark.may_write_unrequested(image) || mark.ran_at_start(image) || may_be_restored
+        };
         if !self.images_by_helm().any(|owned| is_unasked(owned.image)) {
             return None;
         }
 
         // This is the usual case: `replaced` ran when the upgrade began.
-        if has_image(replaced, |image| mark.keeps(image)) {
+        if has_image(replaced, |image| mark.ran_at_start(image)) {
             return Some(replaced);
         }
 
@@ -132,7 +134,8 @@ impl<'a> Target<'a> {
 
         let initiator = run.initiator.as_deref().unwrap_or_default();
         let came_with_upgrade = self.is_accepted(replaced, run)
-            || (is_helm(initiator) && !has_image(replaced, |image| mark.lists(image)));
+            || (is_helm(initiator)
+                && !has_image(replaced, |image| mark.may_write_unrequested(image)));
         if came_with_upgrade {
             // `replaced` may need the settings that the rollback has removed, so it must go too.
             return self.ran_before_upgrade(mark, start.time);
@@ -148,9 +151,9 @@ impl<'a> Target<'a> {
     fn ran_before_upgrade(&self, mark: &UpgradeMark, started: Timestamp) -> Option<&'a Release> {
         let candidates = self.releases().filter(|release| {
             let is_later_update = last_activation(release).is_some_and(|run| {
-                self.history.is_applied(release, run) && run.start_time.0 >= started
+                self.history.is_begun_by_belay(release, run) && run.start_time.0 >= started
             });
-            let is_kept = has_image(release, |image| mark.keeps(image));
+            let is_kept = has_image(release, |image| mark.ran_at_start(image));
             self.has_run_here(release) && (is_kept || is_later_update)
         });
         candidates.max_by(|left, right| self.by_age(left, right))
@@ -159,7 +162,7 @@ impl<'a> Target<'a> {
     /// Like [`Self::kept_by_upgrade`], for the post-renderer of version 0.1.1. Its mark does not
     /// say what ran, and counts only while Helm runs.
     fn kept_by_old_mark(&self, mark: &UpgradeMark, replaced: &'a Release) -> Option<&'a Release> {
-        if !self.has_written_during(mark, |image| mark.lists(image)) {
+        if !self.has_written_during(mark, |image| mark.may_write_unrequested(image)) {
             return None;
         }
         if !has_image(replaced, |image| mark.accepts(image)) {
@@ -174,7 +177,7 @@ impl<'a> Target<'a> {
     /// Why Helm was right to write the live image, if it was: a person has accepted it, or
     /// undoing an upgrade has brought it back. The activation remembers that, because the next
     /// upgrade replaces the mark.
-    pub(crate) fn acceptance(&self) -> Option<Began> {
+    pub(crate) fn why_helm_image_is_wanted(&self) -> Option<Began> {
         if let Some(active) = self.active
             && let Some(run) = open_activation(active)
         {
@@ -190,7 +193,8 @@ impl<'a> Target<'a> {
         // An acceptance counts only once, so it does not cover a second write of the same image
         // over a later version.
         let is_repeated = self.has_accepted_run_ended(mark)
-            && replaced.is_some_and(|replaced| !has_image(replaced, |image| mark.keeps(image)));
+            && replaced
+                .is_some_and(|replaced| !has_image(replaced, |image| mark.ran_at_start(image)));
         let is_accepted =
             !is_repeated && self.has_written_during(mark, |image| mark.accepts(image));
         if !is_accepted {

@@ -51,7 +51,7 @@ impl<'a> Target<'a> {
 
     /// The image of the first followed container.
     pub(crate) fn live_image(&self) -> &'a str {
-        self.config.containers.first().map(|first| self.live_image_of(first)).unwrap_or_default()
+        self.settings.containers.first().map(|first| self.live_image_of(first)).unwrap_or_default()
     }
 
     fn live_repository(&self, container: &ContainerName) -> Option<Repository> {
@@ -77,18 +77,21 @@ impl<'a> Target<'a> {
 
     /// The first followed container with the same repository and variant, which may be `container`
     /// itself. Both get the same image.
-    pub(crate) fn leader<'s>(&'s self, container: &'s ContainerName) -> &'s ContainerName {
+    pub(crate) fn first_with_same_image<'s>(
+        &'s self,
+        container: &'s ContainerName,
+    ) -> &'s ContainerName {
         // The usual case needs no parsing.
-        if self.config.containers.first() == Some(container) {
+        if self.settings.containers.first() == Some(container) {
             return container;
         }
 
         // An image that cannot be parsed has no repository to tell it from the first container's.
         let Some(repository) = self.live_repository(container) else {
-            return self.config.containers.first().unwrap_or(container);
+            return self.settings.containers.first().unwrap_or(container);
         };
 
-        for other in &self.config.containers {
+        for other in &self.settings.containers {
             if other == container {
                 return other;
             }
@@ -104,8 +107,10 @@ impl<'a> Target<'a> {
 
     /// Whether all followed containers get the same image.
     pub(crate) fn has_one_image(&self) -> bool {
-        let containers = &self.config.containers;
-        containers.iter().all(|container| Some(self.leader(container)) == containers.first())
+        let containers = &self.settings.containers;
+        containers
+            .iter()
+            .all(|container| Some(self.first_with_same_image(container)) == containers.first())
     }
 
     /// A container's image in a Release. If Belay did not follow the container when the Release was
@@ -140,13 +145,13 @@ impl<'a> Target<'a> {
 
     /// [`Self::asked_image_of`] for the first followed container.
     pub(crate) fn asked_image(&self) -> Option<ImageRef> {
-        self.asked_image_of(self.config.containers.first()?).parse().ok()
+        self.asked_image_of(self.settings.containers.first()?).parse().ok()
     }
 
     /// Whether new images get a digest. Without the annotation `digest`, they do if the running
     /// image has one.
     pub(crate) fn pins_digest(&self, container: &ContainerName) -> bool {
-        if let Some(is_requested) = self.config.digest {
+        if let Some(is_requested) = self.settings.digest {
             return is_requested;
         }
         self.asked_image_of(container)
@@ -162,7 +167,7 @@ impl<'a> Target<'a> {
         if self.annotation(AnnotationKey::Container).is_some() {
             return Vec::new();
         }
-        self.config.left_out.iter().filter(|container| self.joins(container)).collect()
+        self.settings.left_out.iter().filter(|container| self.joins(container)).collect()
     }
 
     /// Whether a container that Belay does not follow runs an earlier Release of a followed image.
@@ -175,7 +180,7 @@ impl<'a> Target<'a> {
             .filter_map(|earlier| earlier.asked.parse::<ImageRef>().ok())
             .any(|earlier| earlier.tag() == live.tag());
 
-        let shares_followed_image = || self.leader(container) != container;
+        let shares_followed_image = || self.first_with_same_image(container) != container;
         // An image that a person has set by hand stays.
         let may_replace = |owner: &FieldOwner| {
             self.is_belay(owner) || self.is_tool(owner) || owner.is_kubectl_apply()
@@ -186,11 +191,11 @@ impl<'a> Target<'a> {
     }
 
     /// The images that deploy a Release.
-    pub(crate) fn images_of(&self, release: &Release) -> Vec<IntendedImage> {
+    pub(crate) fn images_to_apply(&self, release: &Release) -> Vec<IntendedImage> {
         let mut intended = Vec::new();
-        for container in self.config.containers.iter().chain(self.joining_containers()) {
+        for container in self.settings.containers.iter().chain(self.joining_containers()) {
             let Some(recorded) = self.image_in(release, container) else { continue };
-            let written = self.written_image(release, recorded);
+            let written = self.last_written_image(release, recorded);
             let image = self.rebuilt_image(tag(release), &written).unwrap_or(written);
             intended.push(IntendedImage { container: container.clone(), image });
         }
@@ -200,7 +205,7 @@ impl<'a> Target<'a> {
     /// The images to record in the Release of a fixed tag's digest. All followed containers get the
     /// same one.
     pub(crate) fn pinned_images(&self, image: &str, digest: &str) -> Vec<ContainerImage> {
-        self.config
+        self.settings
             .containers
             .iter()
             .map(|container| ContainerImage {
@@ -223,8 +228,8 @@ impl<'a> Target<'a> {
         let first_tag = first.as_ref().and_then(ImageRef::tag);
 
         let mut images = Vec::new();
-        for container in &self.config.containers {
-            if self.leader(container) != container {
+        for container in &self.settings.containers {
+            if self.first_with_same_image(container) != container {
                 continue;
             }
 
@@ -235,7 +240,7 @@ impl<'a> Target<'a> {
             let running = self.asked_image_of(container).parse::<ImageRef>().ok();
             let running_tag = running.as_ref().and_then(ImageRef::tag);
             let gets_first_containers_tag =
-                self.config.repo.fixed_tag().is_some() || running_tag == first_tag;
+                self.settings.repo.fixed_tag().is_some() || running_tag == first_tag;
             let image = if gets_first_containers_tag {
                 repository.with_tag(image_tag)
             } else {
@@ -253,19 +258,19 @@ impl<'a> Target<'a> {
     }
 
     fn cannot_derive_tag(&self, container: &ContainerName) -> ImagesError {
-        let key = self.settings.prefix.key(AnnotationKey::Container);
+        let key = self.operator.prefix.key(AnnotationKey::Container);
         let message = format!(
             "{container} runs {}, from which Belay cannot derive a tag of {}; set it to the \
              running version once, or remove it from {key}",
             self.live_image_of(container),
-            self.config.repo
+            self.settings.repo
         );
         ImagesError { stall: Stall::CannotCompare, message }
     }
 
     /// The repository of the first container's next image.
     pub(crate) fn repository(&self) -> Result<Repository, RepositoryError> {
-        let first = self.config.containers.first().ok_or(RepositoryError::NoContainer)?;
+        let first = self.settings.containers.first().ok_or(RepositoryError::NoContainer)?;
         self.next_repository(first)
     }
 
@@ -298,24 +303,24 @@ impl<'a> Target<'a> {
 
     /// The annotation `image`, unless it is about another followed container's repository.
     fn annotated_repository(&self, container: &ContainerName) -> Option<&Repository> {
-        let annotated = self.config.image.as_ref()?;
+        let annotated = self.settings.image.as_ref()?;
         if self.runs_mirror_of(container, annotated) {
             return Some(annotated);
         }
 
         let is_about_another =
-            self.config.containers.iter().any(|other| self.runs_mirror_of(other, annotated));
+            self.settings.containers.iter().any(|other| self.runs_mirror_of(other, annotated));
         if is_about_another { None } else { Some(annotated) }
     }
 
     fn runs_mirror_of(&self, container: &ContainerName, repository: &Repository) -> bool {
-        let live = self.live_repository(self.leader(container));
+        let live = self.live_repository(self.first_with_same_image(container));
         live.is_some_and(|live| repository.is_mirror_of(&live))
     }
 
     /// Whether an image is from a container's repository or from a mirror of it.
     pub(crate) fn is_of_repository(&self, container: &ContainerName, image: &str) -> bool {
-        let live = self.live_repository(self.leader(container));
+        let live = self.live_repository(self.first_with_same_image(container));
         let Some(expected) = self.annotated_repository(container).or(live.as_ref()) else {
             return false;
         };
@@ -328,10 +333,10 @@ impl<'a> Target<'a> {
         let Ok(image) = image.parse::<ImageRef>() else { return false };
         let host = image.repository().host();
 
-        let containers = &self.config.containers;
+        let containers = &self.settings.containers;
         let applied = self.active.filter(|active| self.has_applied(active));
         containers.iter().any(|container| is_on_host(self.live_image_of(container), host))
-            || self.config.image.as_ref().is_some_and(|image| image.host() == host)
+            || self.settings.image.as_ref().is_some_and(|image| image.host() == host)
             || applied.into_iter().flat_map(images).any(|image| is_on_host(&image.asked, host))
     }
 

@@ -80,7 +80,7 @@ impl<'a> Target<'a> {
                 None if is_rollback && run.is_first() => {
                     lineage.retain(|earlier| self.rank(earlier).is_below(&self.rank(release)));
                 }
-                None if !is_rollback && !self.history.is_applied(release, activation) => {
+                None if !is_rollback && !self.history.is_begun_by_belay(release, activation) => {
                     added_by_other = Some(release);
                 }
                 None => {}
@@ -128,7 +128,7 @@ impl<'a> Target<'a> {
     /// Whether `run` began with a Rollback, or with another field manager's write that Belay
     /// treated as a rollback.
     fn is_rollback(&self, previous: ReleaseRun<'_>, run: ReleaseRun<'_>) -> bool {
-        if self.history.is_applied(run.release, run.activation) {
+        if self.history.is_begun_by_belay(run.release, run.activation) {
             return false;
         }
 

@@ -24,7 +24,7 @@ use crate::{
 pub(crate) struct Member<'a> {
     pub(crate) name: &'a str,
     /// Its settings, or `None` if its annotations are invalid.
-    pub(crate) config: Option<&'a TargetSettings>,
+    pub(crate) settings: Option<&'a TargetSettings>,
     pub(crate) active: Option<&'a Release>,
     /// The version of its live image, if it has no active Release.
     pub(crate) unrecorded_version: Option<String>,
@@ -32,7 +32,7 @@ pub(crate) struct Member<'a> {
     /// overridden on the active Release is left out.
     pub(crate) blocks: Vec<(&'a Release, &'a Block)>,
     /// Its objects, as the operator has read them.
-    pub(crate) peer: &'a Peer,
+    pub(crate) observed: &'a Peer,
     /// What has been worked out from those objects, once for the whole group.
     pub(crate) summary: &'a MemberSummary,
     /// The conditions of its ReleaseTarget.
@@ -41,8 +41,8 @@ pub(crate) struct Member<'a> {
 
 impl<'a> Member<'a> {
     pub(crate) fn new(target: &Target<'a>, observed: &'a Peer) -> Self {
-        let summary = observed.summary(target.settings);
-        let settings = summary.config.as_deref();
+        let summary = observed.summary(target.operator);
+        let settings = summary.settings.as_deref();
         let active = summary.active.as_deref();
 
         let mut blocks = Vec::new();
@@ -66,18 +66,18 @@ impl<'a> Member<'a> {
 
         Self {
             name: &summary.name,
-            config: settings,
+            settings,
             active,
             unrecorded_version,
             blocks,
-            peer: observed,
+            observed,
             summary,
             conditions: StoredConditions::new(observed.status.as_ref()),
         }
     }
 
     pub(crate) fn follows(&self, repo: &Source) -> bool {
-        self.config.is_some_and(|settings| settings.repo == *repo)
+        self.settings.is_some_and(|settings| settings.repo == *repo)
     }
 
     /// Its active Release. If its workload now names the fixed tag without a digest, this is the
@@ -87,8 +87,8 @@ impl<'a> Member<'a> {
             return self.active;
         }
 
-        let settings = self.config?;
-        let live = self.peer.workload.image(settings.containers.first()?)?;
+        let settings = self.settings?;
+        let live = self.observed.workload.image(settings.containers.first()?)?;
         if !settings.repo.is_unpinned(live) {
             return None;
         }
@@ -117,7 +117,8 @@ impl<'a> Member<'a> {
     pub(crate) fn has_history(&self) -> bool {
         let mut workloads =
             self.releases().filter_map(|release| last_activation(release)?.workload.as_ref());
-        self.active.is_some() || workloads.any(|workload| workload.uid == self.peer.workload.uid)
+        self.active.is_some()
+            || workloads.any(|workload| workload.uid == self.observed.workload.uid)
     }
 
     /// Its Releases that have a record of a migration, each with that record.
@@ -130,16 +131,16 @@ impl<'a> Member<'a> {
     /// The other operator that follows this member, if there is one. This operator cannot see that
     /// one's dry runs.
     pub(crate) fn other_operator(&self, this_instance: &str) -> Option<&'a str> {
-        let instance = self.peer.status.as_ref()?.instance.as_deref()?;
+        let instance = self.observed.status.as_ref()?.instance.as_deref()?;
         if instance == this_instance { None } else { Some(instance) }
     }
 
     pub(crate) fn is_cron_job(&self) -> bool {
-        self.peer.workload.is_cron_job()
+        self.observed.workload.is_cron_job()
     }
 
     pub(crate) fn has_pods(&self) -> bool {
-        self.peer.workload.has_pods()
+        self.observed.workload.has_pods()
     }
 
     pub(crate) fn runs(&self, version: &str) -> bool {
@@ -150,13 +151,13 @@ impl<'a> Member<'a> {
     /// for example because that image is gone.
     pub(crate) fn has_skipped(&self, left: &Release, block: &Block) -> bool {
         let Some(to) = &block.to else { return false };
-        let Some(settings) = self.config else { return false };
+        let Some(settings) = self.settings else { return false };
         let Some(previous) = previous_release(left) else { return false };
         block.ordinal != MIGRATION_ORDINAL && to.tag.release_name(&settings.target) != previous
     }
 
     /// Whether it runs `version`, or is going back to it.
-    pub(crate) fn may_be_followed_to(&self, version: &str) -> bool {
+    pub(crate) fn runs_or_returns_to(&self, version: &str) -> bool {
         self.runs(version) || self.blocks.iter().any(|(_, block)| block.went_back_to(version))
     }
 
@@ -168,9 +169,9 @@ impl<'a> Member<'a> {
 
     /// Whether it runs `tag` and is healthy. A version without a Release gets no verdict, so
     /// its finished rollout counts.
-    pub(crate) fn is_done(&self, tag: &str) -> bool {
+    pub(crate) fn has_finished_rollout_of(&self, tag: &str) -> bool {
         let Some(active) = self.active else {
-            return !self.is_behind(tag) && self.peer.workload.rollout.is_settled();
+            return !self.is_behind(tag) && self.observed.workload.rollout.is_settled();
         };
         self.runs(tag)
             && (is_healthy(active)
@@ -180,7 +181,7 @@ impl<'a> Member<'a> {
     /// The member's Releases for which [`Peer::is_release_needed`] holds, and the one that its
     /// status names as `wanted`.
     pub(crate) fn releases(&self) -> impl Iterator<Item = &'a Release> + use<'a> {
-        self.peer.releases.iter().map(|release| &**release)
+        self.observed.releases.iter().map(|release| &**release)
     }
 
     pub(crate) fn release(&self, version: &str) -> Option<&'a Release> {
@@ -192,27 +193,29 @@ impl<'a> Member<'a> {
         let release = self.release(tag)?;
         let dry_run = target.observed.automation.dry_runs.get(self.name)?;
         let is_current =
-            dry_run.is_for(&self.peer.workload) && dry_run.intent.release == name(release);
+            dry_run.is_for(&self.observed.workload) && dry_run.intent.release == name(release);
         is_current.then_some(dry_run)
     }
 
     /// Whether it has blocked `tag`, but its annotation `allow` lets it try that version once more.
-    pub(crate) fn allows(&self, tag: &str) -> bool {
-        self.blocks.iter().any(|(_, block)| block.from.tag == tag && self.overrides(block, tag))
+    pub(crate) fn may_retry(&self, tag: &str) -> bool {
+        self.blocks
+            .iter()
+            .any(|(_, block)| block.from.tag == tag && self.allow_overrides(block, tag))
     }
 
     pub(crate) fn waits_for_migration(&self) -> bool {
-        let mut candidates = self.peer.status.iter().flat_map(|status| &status.candidates);
+        let mut candidates = self.observed.status.iter().flat_map(|status| &status.candidates);
         candidates.any(|candidate| candidate.known_gate() == Some(Gate::WaitingForMigration))
     }
 
     pub(crate) fn is_rolling_back(&self) -> bool {
-        self.peer.rollback.as_ref().is_some_and(|rollback| !has_ended(rollback))
+        self.observed.rollback.as_ref().is_some_and(|rollback| !has_ended(rollback))
     }
 
     /// Whether its annotation `allow` lets it try `tag` in spite of this block.
-    pub(crate) fn overrides(&self, block: &Block, tag: &str) -> bool {
-        let Some(allow) = self.config.and_then(|settings| settings.allow.as_deref()) else {
+    pub(crate) fn allow_overrides(&self, block: &Block, tag: &str) -> bool {
+        let Some(allow) = self.settings.and_then(|settings| settings.allow.as_deref()) else {
             return false;
         };
 
@@ -229,7 +232,7 @@ impl<'a> Member<'a> {
     }
 
     fn wanted(&self) -> Option<&'a Wanted> {
-        self.peer.status.as_ref()?.wanted.as_ref()
+        self.observed.status.as_ref()?.wanted.as_ref()
     }
 
     /// Whether its status names the Release of `tag` as wanted, which it does only after it has
@@ -281,12 +284,12 @@ impl<'a> Member<'a> {
 
     /// The error of an apply that the member is waiting to retry.
     fn failed_write(&self) -> Option<&'a str> {
-        let waiting = self.peer.status.as_ref()?.waiting.as_ref()?;
+        let waiting = self.observed.status.as_ref()?.waiting.as_ref()?;
         let progress = self.conditions.progress?;
         (waiting.reason.known() == Some(WaitReason::ApiBackoff)).then_some(progress.message)
     }
 
     fn candidate(&self, tag: &str) -> Option<&'a CandidateStatus> {
-        self.peer.status.as_ref()?.candidates.iter().find(|candidate| candidate.tag == tag)
+        self.observed.status.as_ref()?.candidates.iter().find(|candidate| candidate.tag == tag)
     }
 }

@@ -52,11 +52,11 @@ const ROLLBACK_BAKE: Duration = Duration::from_secs(15);
 pub(super) struct Target<'a> {
     pub(super) observed: &'a Observed,
     /// The operator's configuration, which is the same for all targets.
-    pub(super) settings: &'a Settings,
+    pub(super) operator: &'a Settings,
     pub(super) now: Timestamp,
     pub(super) workload: &'a WorkloadFacts,
     /// What the workload's annotations ask for.
-    pub(super) config: Box<TargetSettings>,
+    pub(super) settings: Box<TargetSettings>,
     /// Annotations under Belay's prefix that Belay does not know.
     pub(super) unknown_annotations: Vec<String>,
     /// The ReleaseTarget's status, as the last reconcile left it.
@@ -146,10 +146,10 @@ impl<'a> Target<'a> {
 
         let mut target = Self {
             observed,
-            settings: operator,
+            operator,
             now,
             workload,
-            config: settings,
+            settings,
             unknown_annotations,
             stored_status,
             stored_conditions: StoredConditions::new(stored_status),
@@ -207,12 +207,12 @@ impl<'a> Target<'a> {
     }
 
     pub(super) fn annotation(&self, key: AnnotationKey) -> Option<&'a str> {
-        self.workload.annotation(&self.settings.prefix, key)
+        self.workload.annotation(&self.operator.prefix, key)
     }
 
     /// Who set the workload's hold, if that is recorded.
     pub(super) fn hold_record(&self) -> Option<HoldRecord> {
-        let hold = self.config.hold.as_ref()?;
+        let hold = self.settings.hold.as_ref()?;
         HoldRecord::parse(self.annotation(AnnotationKey::HeldBy)?, hold.as_str())
     }
 
@@ -223,8 +223,8 @@ impl<'a> Target<'a> {
 
     /// The ScaledObject that the annotations ask Belay to pause, and how.
     pub(super) fn requested_pause(&self) -> Option<(&str, PauseMode)> {
-        let scaled_object = self.config.scaled_object.as_deref()?;
-        match self.config.pause.unwrap_or_default() {
+        let scaled_object = self.settings.scaled_object.as_deref()?;
+        match self.settings.pause.unwrap_or_default() {
             PauseMode::None => None,
             mode => Some((scaled_object, mode)),
         }
@@ -240,7 +240,7 @@ impl<'a> Target<'a> {
 
     /// A command of the plugin for this target.
     pub(super) fn plugin_command(&self, verb: &str) -> String {
-        format!("kubectl release {verb} {} -n {}", self.config.target, self.observed.namespace)
+        format!("kubectl release {verb} {} -n {}", self.settings.target, self.observed.namespace)
     }
 
     /// The API server's last refusal to apply this Release. `attempt` is the number of a Rollback's
@@ -250,7 +250,8 @@ impl<'a> Target<'a> {
         release: &str,
         attempt: Option<i32>,
     ) -> Option<&'a RefusedApply> {
-        let mut refusals = self.observed.refused.iter().chain(&self.observed.automation.denied);
+        let mut refusals =
+            self.observed.refused_apply.iter().chain(&self.observed.automation.denied_updates);
         refusals.find(|refused| refused.release == release && refused.attempt == attempt)
     }
 
@@ -260,7 +261,7 @@ impl<'a> Target<'a> {
         let rollback_attempt = None;
         match &self.refused_apply(release, rollback_attempt)?.cause {
             RefusalCause::Denied { message } => {
-                Some((Stall::ApplyRefused, denial::describe(message, &self.settings.instance)))
+                Some((Stall::ApplyRefused, denial::describe(message, &self.operator.instance)))
             }
             // Most conflicts are with Helm, and the next apply forces them. So a conflict counts
             // only if the status already shows it as a stall.
@@ -290,7 +291,7 @@ impl<'a> Target<'a> {
 
     /// The pods, or an empty list if they are unknown. Unlike [`Self::pods`], this does not wait
     /// until the workload's controller has seen the current template.
-    pub(super) fn known_pods(&self) -> &'a [PodFacts] {
+    pub(super) fn last_seen_pods(&self) -> &'a [PodFacts] {
         match self.observed.pods.value() {
             Some(pods) => pods,
             None => &[],
@@ -316,16 +317,16 @@ impl<'a> Target<'a> {
     }
 
     /// The limits for a rollout that began at `applied`.
-    pub(super) fn rollout_limits(&self, applied: Timestamp) -> RolloutLimits {
+    pub(super) fn rollout_limits(&self, applied_at: Timestamp) -> RolloutLimits {
         let rolled_back_to =
             self.active.filter(|active| self.history.rollback_to(active).is_some());
         let bake = if rolled_back_to.is_some_and(is_proven) {
-            self.config.bake.min(ROLLBACK_BAKE)
+            self.settings.bake.min(ROLLBACK_BAKE)
         } else {
-            self.config.bake
+            self.settings.bake
         };
-        let resume_timeout = if self.requested_pause().is_some() {
-            self.settings.timings.pause_proof_timeout
+        let autoscaling_timeout = if self.requested_pause().is_some() {
+            self.operator.timings.pause_proof_timeout
         } else {
             Duration::default()
         };
@@ -333,14 +334,14 @@ impl<'a> Target<'a> {
         RolloutLimits {
             // The bake waits for KEDA only when `record` judges the active Release, which sets
             // this.
-            awaits_resume: false,
-            resume_timeout,
-            applied,
-            deadline: self.config.deadline,
+            awaits_autoscaling: false,
+            autoscaling_timeout,
+            applied_at,
+            deadline: self.settings.deadline,
             bake,
-            early_failure_after: self.settings.timings.early_failure_after,
-            fail_fast: self.config.fail_fast,
-            followed: self.config.containers.clone(),
+            early_failure_after: self.operator.timings.early_failure_after,
+            fail_fast: self.settings.fail_fast,
+            followed_containers: self.settings.containers.clone(),
             is_rollback: rolled_back_to.is_some(),
         }
     }

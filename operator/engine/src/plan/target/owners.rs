@@ -21,12 +21,12 @@ impl<'a> Target<'a> {
 
     /// Whether an entry of `managedFields` comes from a server-side apply by this operator.
     pub(crate) fn is_belay(&self, owner: &FieldOwner) -> bool {
-        owner.manager == self.settings.field_manager && owner.applies
+        owner.manager == self.operator.field_manager && owner.applies
     }
 
     /// Whether Belay owns every followed image, alone or with others.
     pub(crate) fn owns_images(&self) -> bool {
-        let containers = &self.config.containers;
+        let containers = &self.settings.containers;
         !containers.is_empty()
             && containers
                 .iter()
@@ -38,14 +38,14 @@ impl<'a> Target<'a> {
         if !self.owns_images() {
             return None;
         }
-        let first = self.config.containers.first()?;
+        let first = self.settings.containers.first()?;
         self.owners(first).iter().find(|owner| self.is_belay(owner))?.time
     }
 
     /// The other managers that own a followed image, each once.
     pub(crate) fn other_owners(&self) -> Vec<&'a FieldOwner> {
         let mut others: Vec<&FieldOwner> = Vec::new();
-        for owner in self.config.containers.iter().flat_map(|name| self.owners(name)) {
+        for owner in self.settings.containers.iter().flat_map(|name| self.owners(name)) {
             let is_listed = others
                 .iter()
                 .any(|listed| listed.manager == owner.manager && listed.applies == owner.applies);
@@ -59,7 +59,7 @@ impl<'a> Target<'a> {
     /// The manager to name in messages.
     pub(crate) fn owner_name(&self) -> &'a str {
         if self.owns_images() {
-            return &self.settings.field_manager;
+            return &self.operator.field_manager;
         }
         self.other_owners().first().map_or(UNKNOWN_MANAGER, |owner| &owner.manager)
     }
@@ -79,15 +79,15 @@ impl<'a> Target<'a> {
 
     pub(crate) fn deployment_tools(&self) -> DeploymentTools<'_> {
         DeploymentTools {
-            migrate_from: self.settings.migrate_from.as_deref(),
-            take_over: &self.config.take_over,
+            migrate_from: self.operator.migrate_from.as_deref(),
+            take_over: &self.settings.take_over,
         }
     }
 
     /// The field managers that the annotation `adopt` lets Belay force against. The annotation
     /// names a manager and an image, and counts only while that manager still owns that image.
     pub(crate) fn adopted_managers(&self) -> Vec<&str> {
-        let Some(Adopt::Image { manager, value }) = &self.config.adopt else { return Vec::new() };
+        let Some(Adopt::Image { manager, value }) = &self.settings.adopt else { return Vec::new() };
         if is_gitops(manager) || !self.still_owns(manager, value) {
             return Vec::new();
         }
@@ -95,7 +95,7 @@ impl<'a> Target<'a> {
         // Managers that share the adopted image, or that own the `release` annotation, would cause
         // a conflict in the same apply. So they are adopted too, unless they own another image.
         let (with_adopted_image, with_other_image): (Vec<_>, Vec<_>) = self
-            .config
+            .settings
             .containers
             .iter()
             .partition(|container| self.live_image_of(container) == value);
@@ -127,7 +127,7 @@ impl<'a> Target<'a> {
 
         // The annotation can name only one image, so containers of other repositories need not
         // match it.
-        let containers = &self.config.containers;
+        let containers = &self.settings.containers;
         let Some(named) =
             containers.iter().find(|container| self.live_image_of(container) == image)
         else {
@@ -138,7 +138,7 @@ impl<'a> Target<'a> {
             .iter()
             .filter(|container| {
                 let owners = self.owners(container);
-                self.leader(container) == self.leader(named)
+                self.first_with_same_image(container) == self.first_with_same_image(named)
                     && (owners.is_empty() || owners.iter().any(|owner| owner.manager == manager))
             })
             .peekable();

@@ -25,7 +25,7 @@ pub(crate) struct Rebuild {
 
 impl Target<'_> {
     /// The image as Belay last wrote it, which may be with a later index than the Release's own.
-    pub(crate) fn written_image(&self, release: &Release, image: &ContainerImage) -> String {
+    pub(crate) fn last_written_image(&self, release: &Release, image: &ContainerImage) -> String {
         match self.later_index(release, image) {
             Some(rebuilt) => rebuilt,
             None => image.asked.clone(),
@@ -40,7 +40,7 @@ impl Target<'_> {
             return None;
         }
 
-        let indexes = Digests::from_release(release, &self.settings.prefix).indexes;
+        let indexes = Digests::from_release(release, &self.operator.prefix).indexes;
         let is_known = indexes.iter().any(|index| index == stored_digest);
         is_known.then(|| format!("{name}@{stored_digest}"))
     }
@@ -48,14 +48,14 @@ impl Target<'_> {
     /// The digest that the fixed tag points to. After a rebuild, it is not the digest of the tag's
     /// version.
     pub(crate) fn polled_digest(&self) -> Option<&str> {
-        let (_, pin) = self.pinned_version()?;
+        let (_, pin) = self.fixed_tag_version()?;
         Some(self.rebuild.map_or(&pin.digest, |rebuild| &rebuild.index))
     }
 
     /// `image` with the digest that the fixed tag now points to, if that is another index of
     /// `version` and the registry has deleted `image`.
     pub(crate) fn rebuilt_image(&self, version: &str, image: &str) -> Option<String> {
-        let (current, _) = self.pinned_version()?;
+        let (current, _) = self.fixed_tag_version()?;
         let index = self.polled_digest()?;
         let (name, digest) = image.split_once('@')?;
         let is_replaced = current.tag == version && digest != index && self.is_gone(image);
@@ -64,7 +64,7 @@ impl Target<'_> {
 
     /// The fixed tag's image, pinned to this digest.
     pub(crate) fn fixed_tag_image(&self, digest: &str) -> Option<String> {
-        let fixed_tag = self.config.repo.fixed_tag()?;
+        let fixed_tag = self.settings.repo.fixed_tag()?;
         let repository = self.repository().ok()?;
         Some(repository.with_tag(&format!("{fixed_tag}@{digest}")))
     }
@@ -81,7 +81,7 @@ impl Target<'_> {
     fn answers_about<'s>(&'s self, version: &'s str) -> impl Iterator<Item = &'s ImageAnswer> {
         self.observed.images.iter().filter_map(move |(image, answer)| {
             let image = image.parse().ok()?;
-            let pinned = self.config.repo.pinned_version(&image)?;
+            let pinned = self.settings.repo.pinned_version(&image)?;
             if pinned == version { answer.value() } else { None }
         })
     }
@@ -104,12 +104,12 @@ impl Target<'_> {
         {
             details = self.digest_details(&rebuild.index);
         }
-        details.map(|details| details.members.clone()).unwrap_or_default()
+        details.map(|details| details.index_manifests.clone()).unwrap_or_default()
     }
 
     /// Whether the registry's answers show that no node can pull the image.
     pub(crate) fn is_gone(&self, image: &str) -> bool {
-        let lookups = [self.observed.heads.get(image), self.observed.images.get(image)];
+        let lookups = [self.observed.digest_checks.get(image), self.observed.images.get(image)];
         let answers: Vec<_> = lookups
             .into_iter()
             .flatten()

@@ -120,12 +120,12 @@ impl<'a> Target<'a> {
     /// Whether a Release has the fixed tag without a digest. Going there would deploy the newest
     /// push.
     pub(crate) fn has_bare_tag(&self, release: &Release) -> bool {
-        images(release).iter().any(|image| self.config.repo.is_unpinned(&image.asked))
+        images(release).iter().any(|image| self.settings.repo.is_unpinned(&image.asked))
     }
 
     /// Whether a Release has an image from the right repository for every followed container.
     fn has_followed_repositories(&self, release: &Release) -> bool {
-        self.config.containers.iter().all(|container| {
+        self.settings.containers.iter().all(|container| {
             let image = self.image_in(release, container);
             image.is_some_and(|image| self.is_of_repository(container, &image.asked))
         })
@@ -135,7 +135,7 @@ impl<'a> Target<'a> {
     /// Release can put any host into it, and the same path on another host need not be a mirror.
     fn has_permitted_registries(&self, release: &Release) -> bool {
         images(release).iter().all(|image| match &self.neighbours.registries {
-            Registries::Listed { refused } => !refused.contains(&image.asked),
+            Registries::Listed { forbidden_images } => !forbidden_images.contains(&image.asked),
             Registries::OfLiveImages => self.uses_registry_of(&image.asked),
         })
     }

@@ -34,7 +34,7 @@ impl<'a> Target<'a> {
     }
 
     /// The version that the fixed tag points to, with its digest.
-    pub(crate) fn pinned_version(&self) -> Option<(&'a ListedVersion, &'a Pin)> {
+    pub(crate) fn fixed_tag_version(&self) -> Option<(&'a ListedVersion, &'a Pin)> {
         self.versions()?.pinned()
     }
 
@@ -47,12 +47,12 @@ impl<'a> Target<'a> {
     }
 
     /// The version with this tag, if the source lists it.
-    pub(crate) fn version(&self, tag: &str) -> Option<&'a ListedVersion> {
+    pub(crate) fn listed_version(&self, tag: &str) -> Option<&'a ListedVersion> {
         self.versions()?.get(tag)
     }
 
     pub(super) fn published(&self, tag: &str) -> Option<Timestamp> {
-        self.version(tag)?.published
+        self.listed_version(tag)?.published
     }
 
     /// What the Release's version is compared by: its number, its publication time or its digest.
@@ -61,18 +61,18 @@ impl<'a> Target<'a> {
     }
 
     pub(crate) fn rank_of_tag(&self, tag: &str) -> Rank {
-        Rank::from_tag(tag, &self.config.tag_pattern, self.published(tag))
+        Rank::from_tag(tag, &self.settings.tag_pattern, self.published(tag))
     }
 
     pub(crate) fn release_name(&self, tag: &str) -> String {
-        VersionId::from(tag).release_name(&self.config.target)
+        VersionId::from(tag).release_name(&self.settings.target)
     }
 
     /// Whether a Release names the repository that the workload follows.
     pub(crate) fn is_from_source(&self, release: &Release) -> bool {
         let mut sources =
             release.config().revisions.iter().filter_map(|revision| revision.source.as_ref());
-        sources.any(|source| self.config.repo.is_named_by(source))
+        sources.any(|source| self.settings.repo.is_named_by(source))
     }
 
     /// The tags that selection starts from. `image` is [`Self::asked_image`].
@@ -85,24 +85,24 @@ impl<'a> Target<'a> {
         RunningImage { release_tag: release.map(tag), image_tag: image.and_then(ImageRef::tag) }
     }
 
-    fn version_of(&self, running: RunningImage<'_>) -> RunningVersion {
+    fn identify_version(&self, running: RunningImage<'_>) -> RunningVersion {
         let no_versions = Versions::default();
-        RunningVersion::identify(running, self.versions().unwrap_or(&no_versions), &self.config)
+        RunningVersion::identify(running, self.versions().unwrap_or(&no_versions), &self.settings)
     }
 
     /// How an image tag is derived from a release tag, such as `1.2.0-alpine` from `v1.2.0`.
     pub(crate) fn tag_form(&self) -> TagForm {
         let image = self.asked_image();
-        self.version_of(self.running_image(image.as_ref())).form
+        self.identify_version(self.running_image(image.as_ref())).form
     }
 
     /// The image tag that belongs to a release tag.
     pub(crate) fn image_tag(&self, form: &TagForm, tag: &str) -> Option<String> {
         if VersionId::from(tag).is_digest() {
-            return self.version(tag)?.pinned_tag();
+            return self.listed_version(tag)?.pinned_tag();
         }
-        let commit = self.version(tag).and_then(|version| version.commit.as_deref());
-        form.image_tag(tag, commit, &self.config.tag_pattern)
+        let commit = self.listed_version(tag).and_then(|version| version.commit.as_deref());
+        form.image_tag(tag, commit, &self.settings.tag_pattern)
     }
 
     /// The image tag of a release, in the same form as the image tag `running`. Returns `None`
@@ -113,8 +113,8 @@ impl<'a> Target<'a> {
         running: Option<&str>,
         release_tag: &str,
     ) -> Option<String> {
-        let version = self.version_of(RunningImage { release_tag: None, image_tag: running });
-        let is_published = version.tag.is_some_and(|tag| self.version(&tag).is_some());
+        let version = self.identify_version(RunningImage { release_tag: None, image_tag: running });
+        let is_published = version.tag.is_some_and(|tag| self.listed_version(&tag).is_some());
         let mut own_ranks =
             self.releases().map(|release| self.rank(release)).chain([self.live_version().rank]);
         if !is_published
@@ -138,23 +138,24 @@ impl<'a> Target<'a> {
     pub(crate) fn version_of_image(&self, image: &str) -> RankedTag {
         let parsed = image.parse::<ImageRef>().ok();
         let image_tag = parsed.as_ref().and_then(ImageRef::tag);
-        let pinned = parsed.as_ref().and_then(|image| self.config.repo.pinned_version(image));
-        let version = self.version_of(RunningImage { release_tag: pinned.as_deref(), image_tag });
+        let pinned = parsed.as_ref().and_then(|image| self.settings.repo.pinned_version(image));
+        let version =
+            self.identify_version(RunningImage { release_tag: pinned.as_deref(), image_tag });
         let tag = version.tag.unwrap_or_else(|| image_tag.unwrap_or(image).to_owned());
         RankedTag { tag, rank: version.rank }
     }
 
     /// Whether a followed container has the bare tag, which is the fixed tag without a digest.
-    pub(crate) fn is_unpinned(&self) -> bool {
-        self.config
+    pub(crate) fn runs_bare_tag(&self) -> bool {
+        self.settings
             .containers
             .iter()
-            .any(|container| self.config.repo.is_unpinned(self.live_image_of(container)))
+            .any(|container| self.settings.repo.is_unpinned(self.live_image_of(container)))
     }
 
     /// Whether the annotation `hold` names a tag that does not run.
-    pub(crate) fn is_held_elsewhere(&self) -> bool {
-        let Some(Hold::Tag(held)) = &self.config.hold else { return false };
+    pub(crate) fn is_held_at_other_version(&self) -> bool {
+        let Some(Hold::Tag(held)) = &self.settings.hold else { return false };
         let image = self.live_image().parse::<ImageRef>().ok();
         let is_live = image.as_ref().and_then(ImageRef::tag) == Some(held.as_str());
         !is_live && self.active.is_none_or(|active| tag(active) != held)

@@ -59,7 +59,7 @@ fn every_way_of_applying_an_image_is_paused(
 #[case::without_the_annotation(|case: &mut Case| case.strip(AnnotationKey::ScaledObject))]
 #[case::with_mode_none(|case: &mut Case| case.annotate(AnnotationKey::Pause, "none"))]
 #[case::without_replicas(|case: &mut Case| {
-    case.workload().rollout.wanted = 0;
+    case.workload().rollout.desired_replicas = 0;
     case.complete();
     case.changed();
 })]
@@ -176,7 +176,7 @@ fn an_annotation_that_does_not_stop_scale_in_is_no_pause(
 #[test]
 fn a_pause_that_somebody_shares_is_kept_by_the_other() {
     let mut case = super::rolling();
-    case.object().pauses[0].is_others = true;
+    case.object().pauses[0].is_owned_by_others = true;
     case.fate = Fate::Succeeds;
     case.complete();
     case.changed();

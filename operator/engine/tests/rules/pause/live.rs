@@ -123,11 +123,11 @@ fn the_pause_mode_may_change_in_mid_rollout() {
 })]
 #[case::scaled_to_zero(|case: &mut Case| {
     let rollout = &mut case.workload().rollout;
-    (rollout.wanted, rollout.replicas, rollout.updated, rollout.available) = (0, 0, 0, 0);
+    (rollout.desired_replicas, rollout.replicas, rollout.updated, rollout.available) = (0, 0, 0, 0);
     case.changed();
 })]
 #[case::another_target_has_it(|case: &mut Case|
-    case.neighbours().scaled_object_of = Some("Deployment/old".to_owned()))]
+    case.neighbours().scaled_object_used_by = Some("Deployment/old".to_owned()))]
 #[case::succeeded(|case: &mut Case| {
     case.complete();
     case.changed();
@@ -332,7 +332,7 @@ fn a_refused_drop_blocks_nothing_else() {
 #[test]
 fn two_targets_do_not_share_the_pause_of_one_scaled_object() {
     let mut case = Case::scaled();
-    case.neighbours().scaled_object_of = Some("Deployment/old".to_owned());
+    case.neighbours().scaled_object_used_by = Some("Deployment/old".to_owned());
     case.publish("v1.1.0");
     assert_eq!(brief(&case.work(300)), [] as [&str; 0]);
     assert_eq!(case.stalled().as_deref(), Some("DuplicateTarget"));

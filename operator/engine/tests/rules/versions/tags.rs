@@ -43,7 +43,7 @@ pub(crate) fn list_only(case: &mut Case, all: &[&str]) {
 /// The registry lists these tags from now on.
 pub(crate) fn show(case: &mut Case, all: &[&str]) {
     let Some(SourceQuery::Tags(query)) = query(case) else { panic!("no tags are asked for") };
-    let filter = query.filter.after_checks(case.observed.images.len());
+    let filter = query.filter.with_spare_tags_for(case.observed.images.len());
     let mut shortlist = Shortlist::new(&filter);
     for tag in all {
         shortlist.add(tag);
@@ -308,7 +308,7 @@ fn an_old_image_waits_while_the_running_ones_date_cannot_be_read() {
     let mut case = following("1.2.2", &[("range", "^1")]);
     let (built, until) = (case.now - 400 * DAY, at(case.now + DAY));
     serve_built(&mut case, "1.8.0", Some(built));
-    case.registry.insert(image("1.2.2"), ImageAnswer::Throttled { until, anonymous: false });
+    case.registry.insert(image("1.2.2"), ImageAnswer::Throttled { until, is_anonymous: false });
     list(&mut case, "1.2.2 1.8.0");
     assert_eq!(case.live(), image("1.2.2"));
     assert_eq!(case.gate("1.8.0"), Some(belay_api::target::Gate::RegistryUnavailable));

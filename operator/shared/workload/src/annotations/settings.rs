@@ -76,7 +76,7 @@ pub struct TargetSettings {
 impl TargetSettings {
     /// Whether an update may be stored as a Release long before it starts. That happens while it
     /// waits for an approval or a window.
-    pub fn has_waiting_releases(&self) -> bool {
+    pub fn may_have_waiting_releases(&self) -> bool {
         self.approval.is_some() || self.window.is_some()
     }
 

@@ -58,7 +58,7 @@ impl Rank {
 
     /// Whether two tags with the same version numbers were published in the opposite order to how
     /// they sort.
-    pub fn contradicts(&self, other: &Self) -> bool {
+    pub fn contradicts_publication_order(&self, other: &Self) -> bool {
         let Some((version, other_version)) = self.comparable_versions(other) else { return false };
         let Some(time) = self.published else { return false };
         let Some(other_time) = other.published else { return false };

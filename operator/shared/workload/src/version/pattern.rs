@@ -85,7 +85,7 @@ impl TagPattern {
 
     /// Whether two tags name different commits. An abbreviated hash names the same commit as the
     /// full hash.
-    pub fn are_other_commits(&self, left_tag: &str, right_tag: &str) -> bool {
+    pub fn names_different_commits(&self, left_tag: &str, right_tag: &str) -> bool {
         let mut pairs = commits_in(left_tag).zip(commits_in(right_tag)).peekable();
         if pairs.peek().is_none() {
             // `{commit}` also matches hashes that cannot be recognized without the pattern.

@@ -19,7 +19,7 @@ use belay_engine::{
 use super::evidence::Evidence;
 use crate::facts::{
     age,
-    obstacle::{TroubledPod, is_held_up, note_message, selected_candidate},
+    obstacle::{TroubledPod, has_rollout_problem, note_message, selected_candidate},
     summary::find_true,
 };
 
@@ -129,7 +129,7 @@ pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
         .or_else(|| from_rollback(evidence))
         .or_else(|| from_candidate(evidence))
         .or_else(|| from_selection(evidence))
-        .or_else(|| evidence.pod.map(from_pod))
+        .or_else(|| evidence.troubled_pod.map(from_pod))
         .or_else(|| from_observe_mode(evidence))?;
     Some(Cause { upcoming_action: describe_wait(evidence), ..cause })
 }
@@ -164,13 +164,14 @@ fn from_progress(evidence: &Evidence<'_>) -> Option<Cause> {
     let step = reason.step()?;
 
     // A pod's problem is more specific than these reasons, and does not change during a crash loop.
-    if let Some(pod) = evidence.pod
+    if let Some(pod) = evidence.troubled_pod
         && matches!(reason, FirstSight | Rolling | Baking | RollingBack | Restoring)
     {
         return Some(from_pod(pod));
     }
 
-    let severity = if is_held_up(evidence.state) { Severity::Broken } else { Severity::Busy };
+    let severity =
+        if has_rollout_problem(evidence.state) { Severity::Broken } else { Severity::Busy };
     let cause = Cause::new(CauseOrigin::Progress, severity, step, &progressing.reason_text);
     Some(cause.with_message(&progressing.message).explained_by::<ProgressingReason>())
 }

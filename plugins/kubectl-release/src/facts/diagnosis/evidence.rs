@@ -23,9 +23,9 @@ pub(super) struct Evidence<'a> {
     pub live: Option<&'a LiveWorkload>,
     /// Why the target is `RolledBack`, if it is.
     pub rollback_reason: Option<&'a str>,
-    pub stuck: Option<&'a StuckRelease>,
-    pub pod: Option<&'a TroubledPod>,
+    pub stuck_release: Option<&'a StuckRelease>,
+    pub troubled_pod: Option<&'a TroubledPod>,
     /// The names to put into suggested commands.
-    pub names: Placeholders<'a>,
+    pub placeholders: Placeholders<'a>,
     pub now: Timestamp,
 }

@@ -40,9 +40,9 @@ pub struct Diagnosis {
     /// Why the target is `RolledBack`. That is also the cause, unless a newer version waits.
     pub rollback_reason: Option<String>,
     /// A newer release that does not deploy unless somebody acts.
-    pub stuck: Option<StuckRelease>,
+    pub stuck_release: Option<StuckRelease>,
     /// The first pod of the newest revision that has a problem.
-    pub pod: Option<TroubledPod>,
+    pub troubled_pod: Option<TroubledPod>,
     /// What the operator lacks for this target.
     pub setup_problems: Vec<SetupProblem>,
     pub remarks: Vec<Remark>,
@@ -65,8 +65,8 @@ impl Diagnosis {
         let status = snapshot.status().unwrap_or(&no_status);
         let state = TargetSummary::from_status(snapshot.status());
         let live = snapshot.workload().map(|workload| LiveWorkload::from_object(workload, prefix));
-        let pod = TroubledPod::find_all(snapshot).into_iter().next();
-        let stuck = StuckRelease::from_status(status);
+        let troubled_pod = TroubledPod::find_all(snapshot).into_iter().next();
+        let stuck_release = StuckRelease::from_status(status);
         let rollback_reason = if state.reason == Some(TargetReadyReason::RolledBack) {
             Some(rollback_cause(snapshot).unwrap_or_else(|| state.message.clone()))
         } else {
@@ -80,10 +80,10 @@ impl Diagnosis {
             state: &state,
             live: live.as_ref(),
             rollback_reason: rollback_reason.as_deref(),
-            stuck: stuck.as_ref(),
-            pod: pod.as_ref(),
-            names: Placeholders {
-                pod: pod.as_ref().map(TroubledPod::name),
+            stuck_release: stuck_release.as_ref(),
+            troubled_pod: troubled_pod.as_ref(),
+            placeholders: Placeholders {
+                pod: troubled_pod.as_ref().map(TroubledPod::name),
                 ..collect_placeholders(snapshot, prefix, namespace, now)
             },
             now,
@@ -98,8 +98,8 @@ impl Diagnosis {
             state,
             cause,
             rollback_reason,
-            stuck,
-            pod,
+            stuck_release,
+            troubled_pod,
             setup_problems,
             remarks,
             next_steps: next,

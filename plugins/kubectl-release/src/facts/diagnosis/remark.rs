@@ -71,7 +71,7 @@ fn to_remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
         Some(explanation) if condition.message.is_empty() => explanation.clause(),
         _ => condition.message.clone(),
     };
-    let steps = explanation.map(|explanation| explanation.commands_for(&evidence.names));
+    let steps = explanation.map(|explanation| explanation.commands_for(&evidence.placeholders));
     Some(Remark {
         note,
         reason: condition.type_.clone(),

@@ -35,7 +35,7 @@ pub(super) fn find(
     let adviser = Adviser {
         status: evidence.status,
         releases: &releases,
-        placeholders: evidence.names,
+        placeholders: evidence.placeholders,
         serves_nothing: serves_nothing(evidence),
         has_window: window.is_some(),
     };
@@ -77,7 +77,7 @@ fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> V
         }
         CauseOrigin::Observing => command_to_end_observing(evidence).into_iter().collect(),
         _ => match cause.explanation {
-            Some(explanation) => explanation.commands_for(&evidence.names),
+            Some(explanation) => explanation.commands_for(&evidence.placeholders),
             None => Vec::new(),
         },
     }
@@ -99,14 +99,14 @@ fn for_stuck_release(evidence: &Evidence<'_>, earlier: &[String]) -> Option<Stri
     if evidence.state.stalled.is_some() {
         return None;
     }
-    let stuck = evidence.stuck?;
+    let stuck = evidence.stuck_release?;
     // The step for a blocked release is only the general advice to publish a new version. It is
     // left out if an earlier step already does more than show the status.
     let has_advice = earlier.iter().any(|step| plugin_verb(step) != Some("status"));
     if stuck.is_blocked() && has_advice {
         return None;
     }
-    stuck.next_step(evidence.names.target, evidence.names.namespace)
+    stuck.next_step(evidence.placeholders.target, evidence.placeholders.namespace)
 }
 
 /// Whether the target has no available pod, and Belay will not change that by itself.

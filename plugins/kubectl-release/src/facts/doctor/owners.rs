@@ -83,7 +83,7 @@ fn may_take_from(
     // The API server gives every field to `before-first-apply` after `managedFields` were cleared,
     // so that manager stands for nobody's choice of an image.
     let manager = owner.manager();
-    if tools.may_lose_image(manager, owner.operation() == Operation::Apply)
+    if tools.may_take_image_from(manager, owner.operation() == Operation::Apply)
         || manager == BEFORE_FIRST_APPLY
     {
         return true;

@@ -13,7 +13,7 @@ use crate::facts::helm::Record;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Remedy {
     /// `belay` keeps it with its default options.
-    Kept,
+    KeptByDefault,
     /// `--fields all` keeps it.
     KeptWithAll,
     /// The chart renders a new value each time, so the command needs `--keep-field` with this
@@ -53,7 +53,7 @@ impl Remedy {
                 "; the fix has --owner, which keeps the live image and ignores every later change \
                  of the chart to it"
             }
-            Self::Kept | Self::KeptWithAll => "",
+            Self::KeptByDefault | Self::KeptWithAll => "",
         };
         advice.to_owned()
     }
@@ -82,7 +82,7 @@ impl SuggestedUpgrade {
     /// `--owner`.
     pub(super) fn command(&self, record: &Record, default_owners: &[String]) -> String {
         let mut options = Vec::new();
-        if self.fields.iter().any(|field| field.remedy != Remedy::Kept) {
+        if self.fields.iter().any(|field| field.remedy != Remedy::KeptByDefault) {
             options.push("--fields=all".to_owned());
         }
 

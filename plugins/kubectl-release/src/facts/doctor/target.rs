@@ -33,7 +33,7 @@ pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
     let diagnosis = Diagnosis::new(target.snapshot, target.prefix, target.namespace, now);
 
     let mut findings = vec![check_state(target, &diagnosis)];
-    findings.extend(diagnosis.stuck.as_ref().map(|stuck| report_stuck(target, stuck)));
+    findings.extend(diagnosis.stuck_release.as_ref().map(|stuck| report_stuck(target, stuck)));
     findings.extend(diagnosis.remarks.iter().map(|remark| report_remark(target, remark)));
     for problem in &diagnosis.setup_problems {
         findings.push(Finding::from_setup_problem(
@@ -228,12 +228,12 @@ fn check_helm_upgrade(
     let with_belay = [&forecast.helm3_with_belay, &forecast.helm4_with_belay];
     let belay_fails = with_belay
         .iter()
-        .any(|outcome| !outcome.is_good() && !matches!(outcome, UpgradeOutcome::Unknown(_)));
-    let belay_keeps_it = with_belay.iter().all(|outcome| outcome.is_good());
+        .any(|outcome| !outcome.keeps_image() && !matches!(outcome, UpgradeOutcome::Unknown(_)));
+    let belay_keeps_it = with_belay.iter().all(|outcome| outcome.keeps_image());
     // If the last revision passed through `belay`, the next one probably will too. What plain Helm
     // would do is then no reason for a warning.
     let uses_belay = matches!(helm_release, HelmRelease::Release(record) if used_belay(record));
-    let is_safe = uses_belay || plain.iter().all(|outcome| outcome.is_good());
+    let is_safe = uses_belay || plain.iter().all(|outcome| outcome.keeps_image());
     let level = if belay_fails {
         Level::Error
     } else if guard.protects() || (belay_keeps_it && is_safe) {

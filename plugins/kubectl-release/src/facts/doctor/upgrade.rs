@@ -106,7 +106,7 @@ impl<'a> Upgrade<'a> {
 
         // Sort the field findings last, so that their shared command is printed once.
         findings.sort_by_key(|finding| finding.field.is_some());
-        let command = suggestion.command(self.record, &self.settings.owners);
+        let command = suggestion.command(self.record, &self.settings.image_owners);
         for finding in findings.iter_mut().filter(|finding| finding.field.is_some()) {
             finding.fix = Some(command.clone());
         }
@@ -148,7 +148,7 @@ impl<'a> Upgrade<'a> {
         for drift in installed.drift.iter().flatten() {
             let has_controller = drift.owners.iter().any(|owner| is_controller(owner.manager()));
             let remedy = if kept.iter().any(|container| is_image_of(drift, &live, container)) {
-                Remedy::Kept
+                Remedy::KeptByDefault
             } else if has_controller
                 && live.containers.iter().any(|container| is_image_of(drift, &live, container))
             {
@@ -274,7 +274,7 @@ impl<'a> Upgrade<'a> {
             "chartValue": chart_value, "liveValue": live_value, "owners": owners,
         });
 
-        let is_safe = *remedy == Remedy::Kept && self.used_belay;
+        let is_safe = *remedy == Remedy::KeptByDefault && self.used_belay;
         let finding = if is_safe {
             let message = format!("{message}; the post-renderer prevents that");
             self.finding(Check::Fields, Level::Ok, message)
@@ -345,7 +345,9 @@ impl<'a> Upgrade<'a> {
             };
 
         let mut findings = Vec::new();
-        for hook in self.record.hooks.iter().flat_map(|hook| chart::readable_objects(hook)) {
+        for hook in
+            self.record.hooks_with_chart_image.iter().flat_map(|hook| chart::readable_objects(hook))
+        {
             let mut images = jobs::images(&hook).into_iter().map(|container| container.image);
             let skewed = images.find(|image| {
                 jobs::is_skewed(image, rendered.as_deref(), &container.image)
@@ -418,7 +420,7 @@ fn remedy_for_replicas(
         Ok(Some(_)) if has_chart_changed && drift.chart == 0 => Some(Remedy::Delivered),
         // Only KEDA scales a workload up from zero.
         Ok(Some(scaler)) if drift.chart == 0 && !scaler.is_keda => Some(Remedy::Overwritten),
-        Ok(Some(_)) => Some(Remedy::Kept),
+        Ok(Some(_)) => Some(Remedy::KeptByDefault),
         _ if replicas::is_left_over(&drift.owners, search) => Some(Remedy::Overwritten),
         _ => None,
     }

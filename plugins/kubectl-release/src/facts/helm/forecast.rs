@@ -61,12 +61,12 @@ impl Forecast {
         let chart_annotation = record.and_then(|record| annotation(record, wanted, &image_key));
 
         let inputs = UpgradeInputs {
-            has_hook: record.is_some_and(has_hook_before_upgrade),
+            has_hook_before_upgrade: record.is_some_and(has_hook_before_upgrade),
             chart,
             method: record.map(|record| record.method),
             live_image: image,
             owners,
-            operator: &live.operator_manager,
+            operator_manager: &live.operator_manager,
             // After an upgrade without the post-renderer, `repo` may be only on the pod template.
             // The annotation `copies` then says so, and Belay reads it there.
             has_repo: live.annotation(prefix, AnnotationKey::Repo).is_some()

@@ -39,12 +39,12 @@ pub struct UpgradeInputs<'a> {
     pub method: Option<ApplyMethod>,
     /// Whether a hook runs before Helm applies the workload. The hook might delete the workload, so
     /// `belay` then does not remove the image from the manifest.
-    pub has_hook: bool,
+    pub has_hook_before_upgrade: bool,
     pub live_image: &'a str,
     /// The field managers that own the live image.
     pub owners: &'a [Identity],
     /// The operator's field manager.
-    pub operator: &'a str,
+    pub operator_manager: &'a str,
     /// Whether the workload has the `repo` annotation.
     pub has_repo: bool,
     /// Whether the workload has the `release` annotation.
@@ -76,7 +76,7 @@ pub enum UpgradeOutcome {
 
 impl UpgradeOutcome {
     /// Whether the upgrade succeeds and keeps the live image.
-    pub fn is_good(&self) -> bool {
+    pub fn keeps_image(&self) -> bool {
         matches!(self, Self::Keeps | Self::Shares)
     }
 }
@@ -205,8 +205,8 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Upgra
     let method = apply_method(inputs, version);
     let settings = Settings {
         apply: method,
-        may_vanish: inputs.has_hook,
-        owners: vec![inputs.operator.to_owned()],
+        objects_may_be_deleted: inputs.has_hook_before_upgrade,
+        image_owners: vec![inputs.operator_manager.to_owned()],
         ..Settings::default()
     };
 
@@ -332,10 +332,10 @@ mod tests {
         UpgradeInputs {
             chart: Ok(sets("1.0.0")),
             method: Some(ServerSide),
-            has_hook: false,
+            has_hook_before_upgrade: false,
             live_image: LIVE,
             owners,
-            operator: OPERATOR,
+            operator_manager: OPERATOR,
             has_repo: true,
             has_release: true,
             image_annotation: None,
@@ -347,7 +347,11 @@ mod tests {
     fn a_hook_makes_helm_a_second_owner() {
         let owners = [owner("OP")];
         assert_eq!(
-            predict(&UpgradeInputs { has_hook: true, ..inputs(&owners) }, Four, Belay),
+            predict(
+                &UpgradeInputs { has_hook_before_upgrade: true, ..inputs(&owners) },
+                Four,
+                Belay
+            ),
             Shares
         );
     }

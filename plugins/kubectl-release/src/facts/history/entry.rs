@@ -15,7 +15,7 @@ use belay_engine::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    rollback::{given_reason, rollback_to},
+    rollback::{find_activating_rollback, given_reason},
     status_word,
 };
 use crate::{
@@ -213,7 +213,7 @@ fn choose_note<'r>(
     if let Some(manager) = last.changed_by() {
         return Some(format!("changed by {manager}"));
     }
-    if let Some(rollback) = rollback_to(release, last, rollbacks)
+    if let Some(rollback) = find_activating_rollback(release, last, rollbacks)
         && let Some(from) = history::from_release_name(rollback)
     {
         let reason = given_reason(rollback).map(|reason| format!(": {reason}"));

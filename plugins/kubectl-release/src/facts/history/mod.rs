@@ -20,7 +20,7 @@ use jiff::Timestamp;
 
 pub use self::{
     entry::{HistoryEntry, describe_initiator, image_tag, is_active},
-    rollback::{DEFAULT_REASON, describe_requester, given_reason, rollback_to},
+    rollback::{DEFAULT_REASON, describe_requester, find_activating_rollback, given_reason},
 };
 use super::{obstacle::note_message, summary::TargetSummary};
 use crate::read::Snapshot;
@@ -169,7 +169,7 @@ pub fn rollback_cause(snapshot: &Snapshot) -> Option<String> {
 
     let abandoned = HistoryEntry::without_rollbacks(previous_release(&releases, active)?);
     let activation = last_activation(active)?;
-    let rollback = rollback_to(active, activation, snapshot.rollbacks.values().rev())?;
+    let rollback = find_activating_rollback(active, activation, snapshot.rollbacks.values().rev())?;
     Some(format!(
         "{} was rolled back {}",
         abandoned.with_label(&abandoned.tag),

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 pub const DEFAULT_REASON: &str = "rolled back with kubectl release";
 
 /// The Rollback that began this activation. `rollbacks` must be oldest first.
-pub fn rollback_to<'r>(
+pub fn find_activating_rollback<'r>(
     release: &Release,
     activation: &Activation,
     rollbacks: impl Iterator<Item = &'r Rollback>,

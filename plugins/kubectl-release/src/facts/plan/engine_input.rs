@@ -77,9 +77,9 @@ pub(super) fn to_observed(
         scaler: None,
         claims: Vec::new(),
         pause_refused: None,
-        heads: BTreeMap::new(),
+        digest_checks: BTreeMap::new(),
         neighbours: EngineFact::known(Neighbours { group, ..Neighbours::default() }, now),
-        refused: None,
+        refused_apply: None,
         limitations: Limitations::default(),
         automation: Automation::default(),
     })

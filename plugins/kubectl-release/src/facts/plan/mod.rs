@@ -12,7 +12,7 @@ mod request;
 mod route;
 mod running;
 
-use belay_api::{AnnotationPrefix, reasons::Rejection};
+use belay_api::AnnotationPrefix;
 use belay_engine::{
     observed::Fact as EngineFact,
     plan::{ClosedGate, foresee_rollback, foresee_update},

@@ -167,7 +167,7 @@ impl<'a> Search<'a> {
         let is_named_by_template =
             self.template_keys.as_ref().is_some_and(|keys| keys.contains(key));
         let name = key.name().to_lowercase();
-        if self.reference(key).is_some() {
+        if self.image_reference(key).is_some() {
             let is_image = name.contains("image") || is_image_block(&key.parent());
             return self.has_same_repository(key) && (is_image || is_named_by_template);
         }
@@ -195,7 +195,7 @@ impl<'a> Search<'a> {
     fn holds_version(&self, key: &Key) -> bool {
         let text = self.text(key);
         let Some(rendered) = &self.container.rendered else { return !text.is_empty() };
-        if let Some(reference) = self.reference(key) {
+        if let Some(reference) = self.image_reference(key) {
             return reference.tag() == rendered.tag() && reference.digest() == rendered.digest();
         }
 
@@ -227,7 +227,7 @@ impl<'a> Search<'a> {
     /// What the template puts around the value. It is `None` if that cannot be told.
     fn affixes(&self, key: &Key) -> Option<Affixes> {
         let text = self.text(key);
-        if self.reference(key).is_some() || is_digest(key) {
+        if self.image_reference(key).is_some() || is_digest(key) {
             return Some(Affixes::default());
         }
         if let Some(affixes) = self.shown_affixes(key) {
@@ -256,7 +256,7 @@ impl<'a> Search<'a> {
     fn slot(&self, key: &Key, affixes: Affixes) -> Slot {
         let text = self.text(key);
         let is_empty_image = text.is_empty() && key.name().to_lowercase().ends_with("image");
-        let form = if self.reference(key).is_some() || is_empty_image {
+        let form = if self.image_reference(key).is_some() || is_empty_image {
             ValueForm::Reference
         } else if is_digest(key) {
             ValueForm::Digest(self.digest_form(key.clone()))
@@ -331,7 +331,7 @@ impl<'a> Search<'a> {
     /// Returns the keys that may name the repository for `key`. If `key` holds a whole reference,
     /// that is `key` itself.
     fn repository_keys(&self, key: &Key) -> Vec<Key> {
-        if self.reference(key).is_some() {
+        if self.image_reference(key).is_some() {
             return vec![key.clone()];
         }
 
@@ -363,7 +363,7 @@ impl<'a> Search<'a> {
     }
 
     /// The value, if it is a whole reference with a tag or a digest.
-    fn reference(&self, key: &Key) -> Option<ImageRef> {
+    fn image_reference(&self, key: &Key) -> Option<ImageRef> {
         let name = normalize(key.name());
         if is_digest(key) || name.ends_with("tag") {
             return None;

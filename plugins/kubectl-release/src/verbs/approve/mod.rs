@@ -109,7 +109,7 @@ pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, 
         return Ok(Exit::Done);
     }
 
-    let approver = identity::look_up_principal(&target.cluster, session).await;
+    let approver = identity::look_up_user(&target.cluster, session).await;
     let mut written = Vec::new();
     for update in &updates {
         let approval = Approved {

@@ -152,7 +152,7 @@ async fn read_dynamic_candidates(
     session.global = Cli::try_parse_from(words).ok()?.global;
 
     let environment = session.out.environment.clone();
-    if let NameKind::Config(entry) = partial.kind {
+    if let NameKind::Kubeconfig(entry) = partial.kind {
         let names = kubeconfig_names(&session.global.cluster, &environment, entry).ok()?;
         return Some(names.into_iter().map(Completion::without_description).collect());
     }

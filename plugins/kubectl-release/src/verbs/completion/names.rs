@@ -19,7 +19,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum NameKind {
     /// An entry of the kubeconfig.
-    Config(KubeconfigEntry),
+    Kubeconfig(KubeconfigEntry),
     Namespace,
     Target,
     /// A Release of this target.
@@ -117,9 +117,9 @@ fn kind_after_positional(words: &[String]) -> Option<NameKind> {
 
 fn kind_after_flag(flag: &str, target: Option<String>) -> Option<NameKind> {
     match flag {
-        "--context" => Some(NameKind::Config(KubeconfigEntry::Context)),
-        "--cluster" => Some(NameKind::Config(KubeconfigEntry::Cluster)),
-        "--user" => Some(NameKind::Config(KubeconfigEntry::User)),
+        "--context" => Some(NameKind::Kubeconfig(KubeconfigEntry::Context)),
+        "--cluster" => Some(NameKind::Kubeconfig(KubeconfigEntry::Cluster)),
+        "--user" => Some(NameKind::Kubeconfig(KubeconfigEntry::User)),
         "-n" | "--namespace" => Some(NameKind::Namespace),
         "--to" | "--diff" => target.map(NameKind::Release),
         "--allow" => target.map(NameKind::Tag),
@@ -168,7 +168,7 @@ pub(super) fn cluster_flags(words: &[String]) -> Vec<String> {
 pub(super) async fn list(kind: &NameKind, cluster: &Cluster) -> Vec<Completion> {
     match kind {
         // The caller reads these from the kubeconfig, before it connects to a cluster.
-        NameKind::Config(_) => Vec::new(),
+        NameKind::Kubeconfig(_) => Vec::new(),
         NameKind::Namespace => list_namespaces(cluster).await,
         NameKind::Target => list_targets(cluster).await,
         NameKind::Release(target) => list_releases(cluster, target, |entry| entry.name).await,
@@ -252,10 +252,10 @@ mod tests {
     #[case(
         "status",
         "--context=p",
-        Some((NameKind::Config(KubeconfigEntry::Context), "p", "--context="))
+        Some((NameKind::Kubeconfig(KubeconfigEntry::Context), "p", "--context="))
     )]
-    #[case("status --cluster", "b", Some((NameKind::Config(KubeconfigEntry::Cluster), "b", "")))]
-    #[case("status --user", "", Some((NameKind::Config(KubeconfigEntry::User), "", "")))]
+    #[case("status --cluster", "b", Some((NameKind::Kubeconfig(KubeconfigEntry::Cluster), "b", "")))]
+    #[case("status --user", "", Some((NameKind::Kubeconfig(KubeconfigEntry::User), "", "")))]
     #[case("--proxy-url http://p status", "w", Some((NameKind::Target, "w", "")))]
     #[case("-v=3 --dry-run=server rollback", "w", Some((NameKind::Target, "w", "")))]
     #[case("status -o", "", None)]

@@ -289,7 +289,7 @@ mod tests {
             "status": { "conditions": conditions, "candidates": candidates },
         });
         let target = Object { value: serde_json::from_value(target).unwrap(), raw: Value::Null };
-        ListedTarget { target, live: Fact::default(), chart: None }
+        ListedTarget { target, live: Fact::default(), declared_image: None }
     }
 
     #[rstest]

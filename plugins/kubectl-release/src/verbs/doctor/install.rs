@@ -68,7 +68,7 @@ pub(super) async fn check(
 
     let mut findings = vec![served];
     findings.extend(schema);
-    findings.extend(check_operators(&operators));
+    findings.extend(check_operator_deployments(&operators));
     for operator in operators.items() {
         if let Some(build) = read_operator_build(cluster, operator).await {
             findings.extend(check_skew(&build));
@@ -156,7 +156,7 @@ async fn check_schemas(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<F
     }
 }
 
-fn check_operators(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
+fn check_operator_deployments(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
     match operators {
         Fact::Known(deployments) if deployments.is_empty() => {
             let finding = warning(Check::Operator, "no Deployment of the operator was found");

@@ -74,7 +74,7 @@ pub(super) async fn check(
     };
     let names: Vec<_> = targets.iter().map(NamespacedName::of_object).collect();
 
-    let findings = check_operators(cluster, &targets).await;
+    let findings = find_operator_outages(cluster, &targets).await;
     let mut checked = CheckedTargets { findings, ..CheckedTargets::default() };
     let checks = names.iter().map(|NamespacedName { namespace, name }| async move {
         let mut snapshot = read_target(cluster, namespace, name).await;
@@ -88,8 +88,10 @@ pub(super) async fn check(
     // These checks search whole namespaces. They also need the full list of targets, or the
     // workloads of the targets that were not selected would seem to have none.
     if args.name.is_none() && args.selector.is_none() {
-        checked.findings.extend(find_unfollowed(cluster, scope, &names, &prefix).await);
-        checked.findings.extend(find_unsupported(cluster, scope, &prefix).await);
+        checked
+            .findings
+            .extend(find_deployments_without_target(cluster, scope, &names, &prefix).await);
+        checked.findings.extend(find_unsupported_or_misplaced(cluster, scope, &prefix).await);
     }
     Ok(checked)
 }
@@ -115,7 +117,7 @@ async fn explain_missing_target(
 }
 
 /// Returns a finding for each operator of these targets that does not run.
-async fn check_operators(cluster: &Cluster, targets: &[DynamicObject]) -> Vec<Finding> {
+async fn find_operator_outages(cluster: &Cluster, targets: &[DynamicObject]) -> Vec<Finding> {
     let statuses: Vec<TargetStatus> = targets
         .iter()
         .filter_map(|target| deserialize_object(&target.data["status"]).ok())
@@ -171,7 +173,7 @@ fn check_snapshot(
 }
 
 /// Finds annotated workloads of an unsupported kind, and those with misplaced annotations.
-async fn find_unsupported(
+async fn find_unsupported_or_misplaced(
     cluster: &Cluster,
     namespace: Option<&str>,
     prefix: &AnnotationPrefix,
@@ -195,7 +197,7 @@ fn unsupported_finding(workload: UnfollowedWorkload) -> Finding {
 }
 
 /// Finds Deployments that have the `repo` annotation but no ReleaseTarget.
-async fn find_unfollowed(
+async fn find_deployments_without_target(
     cluster: &Cluster,
     namespace: Option<&str>,
     targets: &[NamespacedName],

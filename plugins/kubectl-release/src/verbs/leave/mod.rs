@@ -134,8 +134,9 @@ fn plan_lines(target: &Target) -> Vec<Line> {
     for line in helm_lines {
         lines.push(row("helm, then", line));
     }
-    if let Some(forecast) =
-        forecasts.iter().find(|forecast| !forecast.helm3.is_good() || !forecast.helm4.is_good())
+    if let Some(forecast) = forecasts
+        .iter()
+        .find(|forecast| !forecast.helm3.keeps_image() || !forecast.helm4.keeps_image())
     {
         let text = format!(
             "set the chart's image to {} first, so that Helm keeps it",

@@ -100,12 +100,11 @@ async fn load_live(words: &[String], session: &mut Session<'_>) -> Result<OwnedO
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.as_str();
     // If there is no readable ReleaseTarget, a bare name means a Deployment.
-    let target = match given_kind {
-        Some(_) => None,
-        None => {
-            let read = cluster.get(&api_resource::<ReleaseTarget>(), Some(namespace), name).await;
-            read.unwrap_or_default()
-        }
+    let target = if given_kind.is_none() {
+        let read = cluster.get(&api_resource::<ReleaseTarget>(), Some(namespace), name).await;
+        read.unwrap_or_default()
+    } else {
+        None
     };
     let target_field = |pointer: &str| target.as_ref()?.data.pointer(pointer)?.as_str();
     let recorded_kind = target_field("/status/workload/kind");

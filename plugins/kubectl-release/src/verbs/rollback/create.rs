@@ -37,7 +37,7 @@ pub(super) async fn create(
         return Ok(started);
     }
 
-    let principal = identity::look_up_principal(target.cluster, session).await;
+    let principal = identity::look_up_user(target.cluster, session).await;
     for name in &plan.rollback_names {
         let body = build_body(target, plan, args, name, &principal);
         if args.change.dry_run == DryRun::Client {

@@ -4,14 +4,12 @@ pub mod args;
 mod create;
 mod follow;
 
-use belay_api::{
-    NamedValue as _, annotations::AnnotationKey, reasons::Rejection, rollback::Driver, shell::quote,
-};
+use belay_api::{NamedValue as _, annotations::AnnotationKey, rollback::Driver, shell::quote};
 use serde_json::Value;
 
 use self::{args::RollbackArgs, create::StartedRollback};
 use super::{
-    change::{dry_run_suffix, print_result, record_result, warn_of_outages},
+    change::{dry_run_suffix, handle_target_result, print_result, warn_of_outages},
     plan::{Prompt, confirm_plan, label, row},
     target::{Target, TargetRef},
 };
@@ -97,7 +95,7 @@ async fn roll_back_several(
         }
         let result =
             Box::pin(roll_back(args, destination, name, &mut members_going_back, session)).await;
-        record_result(result, &mut exit, session)?;
+        handle_target_result(result, &mut exit, session)?;
     }
     Ok(exit)
 }

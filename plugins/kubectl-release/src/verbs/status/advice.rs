@@ -90,7 +90,7 @@ impl TargetView<'_> {
     fn describe_newer_versions(&self, diagnosis: &Diagnosis) -> Vec<String> {
         let mut lines = Vec::new();
         if self.summary.stalled.is_none() {
-            lines.extend(diagnosis.stuck.as_ref().map(|stuck| stuck.line.clone()));
+            lines.extend(diagnosis.stuck_release.as_ref().map(|stuck| stuck.line.clone()));
         }
 
         // A group's table shows this for every member.
@@ -143,7 +143,7 @@ impl TargetView<'_> {
     /// until then.
     pub(crate) fn stale_note(&self) -> Option<String> {
         let reported = self.status.current.as_ref()?.image.as_deref()?;
-        let live = &self.first_followed()?.image;
+        let live = &self.first_followed_container()?.image;
         if live == reported {
             return None;
         }
@@ -161,7 +161,7 @@ fn step_label(diagnosis: &Diagnosis) -> &'static str {
 
     let is_wrong = matches!(cause.severity, Severity::Broken | Severity::Unclear)
         || diagnosis.setup_faults().next().is_some()
-        || (cause.origin == CauseOrigin::Progress && diagnosis.stuck.is_some());
+        || (cause.origin == CauseOrigin::Progress && diagnosis.stuck_release.is_some());
     if is_wrong {
         return "Fix";
     }

@@ -6,7 +6,8 @@ use belay_api::target::{Attention, Gate, Note};
 use crate::{
     facts::{
         obstacle::{
-            GatedVersion, StuckRelease, is_held_up, note_message, outside_range, versions_at_gates,
+            GatedVersion, StuckRelease, has_rollout_problem, note_message, outside_range,
+            versions_at_gates,
         },
         summary::TargetSummary,
     },
@@ -56,7 +57,7 @@ pub(crate) fn describe_problem(listed: &ListedTarget, summary: &TargetSummary) -
     const URGENT_NOTES: [Note; 4] =
         [Note::CrashLoop, Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue];
 
-    if matches!(summary.icon(), Icon::Bad | Icon::Warn) || is_held_up(summary) {
+    if matches!(summary.icon(), Icon::Bad | Icon::Warn) || has_rollout_problem(summary) {
         return Some(summary.sentence());
     }
     let status = listed.status()?;

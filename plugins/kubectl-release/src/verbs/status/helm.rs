@@ -61,7 +61,7 @@ impl TargetView<'_> {
         }
         let live = self.live.as_ref()?;
         let helm_release = HelmRelease::from_records(live, &self.snapshot.helm_records);
-        DeclaredImage::find(&helm_release, live, self.first_followed()?, &self.prefix)
+        DeclaredImage::find(&helm_release, live, self.first_followed_container()?, &self.prefix)
     }
 }
 
@@ -72,7 +72,7 @@ fn describe_next_upgrade(
     record: &Record,
 ) -> Option<Line> {
     let live = view.live.as_ref()?;
-    let container = view.first_followed()?;
+    let container = view.first_followed_container()?;
     let forecast = Forecast::new(helm_release, live, container, &view.prefix)?;
     // Only Helm 4 records how it applied a revision.
     let (helm_version, without_belay, with_belay) = match record.method {
@@ -88,7 +88,7 @@ fn describe_next_upgrade(
     }
 
     let chart = ChartImage::infer(record, ContainerId::new(live, container));
-    if without_belay.is_good() {
+    if without_belay.keeps_image() {
         let icon = Icon::Good;
         let good = format!("compatible {}", icon.as_str());
         return Some(Line::styled(icon.paint(), good).plain(explain_why_kept(&chart, container)));
@@ -97,7 +97,7 @@ fn describe_next_upgrade(
     // Do not warn somebody who already uses the post-renderer. An image that it has replaced or
     // removed in Helm's record shows that too.
     let is_edited_by_belay = matches!(chart, ChartImage::Hidden | ChartImage::Stripped);
-    if with_belay.is_good() && (is_edited_by_belay || used_belay(record)) {
+    if with_belay.keeps_image() && (is_edited_by_belay || used_belay(record)) {
         return Some(Line::from(format!(
             "{helm_version} keeps the image with --post-renderer belay"
         )));

@@ -25,7 +25,7 @@ impl TargetView<'_> {
         let Some(live) = &self.live else {
             return self.image_from_status(options).into_iter().collect();
         };
-        let followed = self.followed();
+        let followed = self.followed_containers();
         if followed.is_empty() {
             return vec![field(
                 "Image",

@@ -177,7 +177,7 @@ pub(super) fn row_cells(
         status.containers.join(",").into(),
         current.digest.unwrap_or_default().into(),
         live.map_or_else(|| missing_cell(listed), helm_release_cell),
-        listed.chart.as_ref().map_or_else(|| missing_cell(listed), chart_tag_cell),
+        listed.declared_image.as_ref().map_or_else(|| missing_cell(listed), chart_tag_cell),
         message.into(),
     ]
 }

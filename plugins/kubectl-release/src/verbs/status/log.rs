@@ -63,7 +63,7 @@ impl ChangeLog {
 
 /// Formats the first container's change of tags: `1.9.2 -> 2.0.0`.
 fn describe_change(view: &TargetView<'_>) -> Option<String> {
-    let VersionChange { from, to } = view.version_change(view.first_followed()?)?;
+    let VersionChange { from, to } = view.version_change(view.first_followed_container()?)?;
     Some(format!("{from} -> {to}"))
 }
 

@@ -86,7 +86,7 @@ async fn show_target(
 
     note_unparsed(&snapshot.parse_errors, session)?;
     warn_of_skew(&snapshot, session)?;
-    warn_unchecked(&snapshot.lease, args, session)?;
+    warn_of_unread_leases(&snapshot.lease, args, session)?;
 
     let is_ready = view.summary.is_ready() && snapshot.outage().is_none();
     let is_bad = view.summary.is_bad() || (args.exit_code && !is_ready);
@@ -139,7 +139,7 @@ async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit,
         note_unfollowed(&cluster, scope, session).await?;
     }
 
-    warn_unchecked(&fleet.operators, args, session)?;
+    warn_of_unread_leases(&fleet.operators, args, session)?;
     let is_ready = !is_down && fleet.targets.iter().all(|listed| fleet.summary(listed).is_ready());
     Ok(if args.exit_code && !is_ready { Exit::Bad } else { Exit::Done })
 }
@@ -149,7 +149,7 @@ fn is_listed(fleet: &Fleet, name: &str) -> bool {
 }
 
 fn list_item(listed: &ListedTarget) -> Value {
-    with_chart(listed.target.raw.clone(), listed.chart.as_ref())
+    with_chart(listed.target.raw.clone(), listed.declared_image.as_ref())
 }
 
 /// Names the workloads that a user would expect in the list, but that Belay does not follow.
@@ -176,7 +176,7 @@ async fn note_unfollowed(
 
 /// Warns if the exit code depends on a status that may be old, because the operator's Lease could
 /// not be read.
-fn warn_unchecked(
+fn warn_of_unread_leases(
     operators: &Operators,
     args: &StatusArgs,
     session: &mut Session<'_>,
@@ -205,7 +205,7 @@ fn note_unreadable(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error
         session.out.print_note(format!("note: READY and OWNER are unknown (?): {reason}"))?;
     }
 
-    let charts = fleet.targets.iter().filter_map(|listed| listed.chart.as_ref());
+    let charts = fleet.targets.iter().filter_map(|listed| listed.declared_image.as_ref());
     for why in charts.filter_map(|chart| chart.image.as_ref().err()).collect::<BTreeSet<_>>() {
         session.out.print_note(format!("note: a chart's tag is unknown: {why}"))?;
     }

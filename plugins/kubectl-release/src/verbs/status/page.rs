@@ -73,7 +73,7 @@ impl TargetView<'_> {
     }
 
     fn autoscaler_line(&self, options: &DisplayOptions) -> Option<Line> {
-        let autoscaler = self.snapshot.at_maximum.as_ref()?;
+        let autoscaler = self.snapshot.autoscaler_at_maximum.as_ref()?;
         let name = format!("hpa/{}", autoscaler.name);
         let state = format!("at its maximum of {}, and wants more", autoscaler.replicas);
         Some(options.field_with_detail("Autoscaler", name, Line::styled(Paint::Warn, state)))
@@ -121,7 +121,11 @@ impl TargetView<'_> {
         let pending = rollbacks.values().find(|rollback| !has_ended(rollback));
         let rollback = pending.or_else(|| {
             let active = self.snapshot.active_release()?;
-            history::rollback_to(active, last_activation(active)?, rollbacks.values().rev())
+            history::find_activating_rollback(
+                active,
+                last_activation(active)?,
+                rollbacks.values().rev(),
+            )
         })?;
 
         let requester = history::describe_requester(rollback);

@@ -158,7 +158,7 @@ pub(crate) fn watch_target(
     let mut streams = vec![watch_changes(target, by_name(name))];
     if let Some(workload) = snapshot.workload() {
         let types = workload.types.clone().unwrap_or_default();
-        let kind = snapshot.resource.clone().filter(|kind| kind.kind == types.kind);
+        let kind = snapshot.workload_resource.clone().filter(|kind| kind.kind == types.kind);
         if let (Some(kind), Some(name)) = (kind, &workload.metadata.name) {
             streams.push(watch_changes(cluster.api(&kind, Some(namespace)), by_name(name)));
         }

@@ -47,7 +47,7 @@ impl TargetView<'_> {
 
         let adoption = self.annotation(AnnotationKey::Adopt).and_then(|text| text.split_once('='));
         let Some((_manager, image)) = adoption else { return false };
-        self.followed().iter().any(|container| container.image == image)
+        self.followed_containers().iter().any(|container| container.image == image)
     }
 
     /// Whether the status reports a version as blocked, although `allow` now names it.

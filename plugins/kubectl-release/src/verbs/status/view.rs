@@ -35,7 +35,7 @@ impl<'s> TargetView<'s> {
         }
     }
 
-    pub(super) fn followed(&self) -> Vec<&LiveContainer> {
+    pub(super) fn followed_containers(&self) -> Vec<&LiveContainer> {
         let live = self.live.as_ref();
         live.map(|live| live.followed(&self.status.containers, &self.prefix)).unwrap_or_default()
     }
@@ -44,8 +44,8 @@ impl<'s> TargetView<'s> {
         self.snapshot.releases.values().collect()
     }
 
-    pub(super) fn first_followed(&self) -> Option<&LiveContainer> {
-        self.followed().into_iter().next()
+    pub(super) fn first_followed_container(&self) -> Option<&LiveContainer> {
+        self.followed_containers().into_iter().next()
     }
 
     /// Returns the operator's report that somebody has put an older image back, if there is one.

@@ -16,7 +16,7 @@ use super::{
     refresh::{Rate, Refresh, Tick, watch_target},
     screen::Screen,
     view::TargetView,
-    warn_unchecked,
+    warn_of_unread_leases,
 };
 use crate::{
     Cluster, Error, Exit, Session,
@@ -72,7 +72,7 @@ pub(super) async fn run(
     let parts = SnapshotParts { helm_records: false, group: args.awaited.is_some(), ..BASIC };
     let mut snapshot = cluster.read_snapshot(&namespace, name, parts).await;
     snapshot.required_target()?;
-    warn_unchecked(&snapshot.lease, args, session)?;
+    warn_of_unread_leases(&snapshot.lease, args, session)?;
 
     let mut presentation = Presentation::choose(args, session)?;
     let prefix = session.global.annotation_prefix.as_ref();

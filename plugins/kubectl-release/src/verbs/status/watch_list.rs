@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use belay_api::ReleaseTarget;
-use kube::{ResourceExt as _, runtime::watcher};
+use kube::runtime::watcher;
 use tokio::time::Instant;
 
 use super::{

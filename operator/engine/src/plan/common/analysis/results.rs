@@ -51,8 +51,11 @@ impl History<'_> {
     ) -> Option<Step> {
         let uid = release.metadata.uid.as_ref()?;
         let ordinal = last_activation(release)?.ordinal;
-        let runs: Vec<_> =
-            facts.runs.iter().filter(|run| run.release == *uid && run.ordinal == ordinal).collect();
+        let runs: Vec<_> = facts
+            .runs
+            .iter()
+            .filter(|run| run.release_uid == *uid && run.ordinal == ordinal)
+            .collect();
         let checks = self.checks(release);
         if runs.is_empty() && checks.is_none() && !analysis_started(release) {
             return None;

@@ -45,14 +45,16 @@ pub(crate) fn look_up_awaited<'a>(
         return None;
     };
 
-    let timings = &target.settings.timings;
+    let timings = &target.operator.timings;
     let is_present = matches!(answer.value(), Some(ImageAnswer::Present { .. }));
     let stale_at = match answer.value() {
         Some(ImageAnswer::Present { .. }) => {
             time::after(answer.read_time(), timings.image_answer_lifetime)
         }
         Some(ImageAnswer::Throttled { until, .. }) => *until,
-        Some(ImageAnswer::NoImage { .. }) => time::plus(answer.read_time(), NO_IMAGE_INTERVAL),
+        Some(ImageAnswer::NoImage { .. }) => {
+            time::after_signed(answer.read_time(), NO_IMAGE_INTERVAL)
+        }
         _ => next_poll(target, answer, waiting_since),
     };
 
@@ -70,7 +72,7 @@ pub(crate) fn look_up_awaited<'a>(
 
 /// Whether the fixed tag has moved since the answer. The registry may have dropped the digest then.
 fn is_from_before_push(target: &Target<'_>, answer: &Fact<ImageAnswer>) -> bool {
-    let Some((_, pin)) = target.pinned_version() else { return false };
+    let Some((_, pin)) = target.fixed_tag_version() else { return false };
     // If the move seems to lie in the future, every answer would be too old, however often Belay
     // asked again.
     answer.read_time() < pin.since && time::whole_second(pin.since) <= target.now
@@ -83,12 +85,15 @@ fn next_poll(
     answer: &Fact<ImageAnswer>,
     waiting_since: Option<Timestamp>,
 ) -> Timestamp {
-    let min_interval = time::signed(target.settings.timings.missing_image_delay);
+    let min_interval = time::signed(target.operator.timings.missing_image_delay);
     let waited = match waiting_since {
         Some(since) => time::between(since, answer.read_time()),
         None => MAX_POLL_INTERVAL,
     };
-    time::plus(answer.read_time(), waited.clamp(min_interval, MAX_POLL_INTERVAL.max(min_interval)))
+    time::after_signed(
+        answer.read_time(),
+        waited.clamp(min_interval, MAX_POLL_INTERVAL.max(min_interval)),
+    )
 }
 
 /// Keeps asking about a tag that exists, but does not name the awaited image yet.
@@ -115,7 +120,8 @@ pub(crate) fn look_up_digest_after_push<'a>(
     max_interval: Duration,
     findings: &mut Findings,
 ) -> Option<&'a Fact<ImageAnswer>> {
-    let answer = target.observed.heads.get(image).filter(|answer| answer.read_time() >= pushed);
+    let answer =
+        target.observed.digest_checks.get(image).filter(|answer| answer.read_time() >= pushed);
     let Some(answer) = answer else {
         findings.look_up(Lookup::Head(image.to_owned()));
         return None;
@@ -138,7 +144,7 @@ pub(crate) fn look_up_digest<'a>(
     interval: Option<Duration>,
     findings: &mut Findings,
 ) -> Option<&'a Fact<ImageAnswer>> {
-    let Some(answer) = target.observed.heads.get(image) else {
+    let Some(answer) = target.observed.digest_checks.get(image) else {
         findings.look_up(Lookup::Head(image.to_owned()));
         return None;
     };
@@ -159,7 +165,7 @@ pub(crate) fn definite_answer(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer
         ImageAnswer::Denied { .. } | ImageAnswer::NotAllowed => {
             Err("access to the image is denied")
         }
-        ImageAnswer::Throttled { anonymous, .. } => Err(describe_throttling(*anonymous)),
+        ImageAnswer::Throttled { is_anonymous, .. } => Err(describe_throttling(*is_anonymous)),
         answer => Ok(answer),
     }
 }
@@ -176,7 +182,7 @@ pub(crate) fn describe_throttling(anonymous: bool) -> &'static str {
 /// The version and revision labels of an image that has been checked, as the remark of its Release.
 /// Only the Releases of a fixed tag record them.
 pub(crate) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
-    let fixed_tag = target.config.repo.fixed_tag()?;
+    let fixed_tag = target.settings.repo.fixed_tag()?;
     let answer = target.observed.images.get(image)?.value()?;
     answer.details()?.format_labels(fixed_tag)
 }

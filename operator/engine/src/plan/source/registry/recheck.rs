@@ -21,7 +21,7 @@ use crate::{
 /// fixed tag, a user's Rollback without `force` does too, because registries often delete untagged
 /// digests.
 pub(crate) fn avoids_gone_images(target: &Target<'_>, rollback: &Rollback) -> bool {
-    is_system(rollback) || (target.config.repo.fixed_tag().is_some() && !rollback.spec.force)
+    is_system(rollback) || (target.settings.repo.fixed_tag().is_some() && !rollback.spec.force)
 }
 
 /// Whether the images of an earlier Release can still be deployed.
@@ -37,8 +37,8 @@ pub(crate) enum Recheck {
 /// Checks a Release's images against the registry. Only answers from after the Rollback's creation
 /// count.
 pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Release) -> Recheck {
-    let mut images = target.images_of(release);
-    if target.config.image_check == ImageCheck::Skip {
+    let mut images = target.images_to_apply(release);
+    if target.settings.image_check == ImageCheck::Skip {
         return Recheck::Deployable(images);
     }
 
@@ -59,7 +59,8 @@ pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
 
         let Some(past) = PastImage::find(target, release, intended) else { continue };
         // A pod may report the digest of one platform's manifest, which is a member of the index.
-        let is_member = details.is_some_and(|details| details.members.contains(&past.digest));
+        let is_member =
+            details.is_some_and(|details| details.index_manifests.contains(&past.digest));
         if past.digest == *tag_digest || is_member {
             continue;
         }
@@ -100,7 +101,7 @@ fn fresh_answer<'a>(
     // The API server's clock may be ahead of the operator's.
     let since = created(&rollback.metadata).map_or(Timestamp::MIN, |time| time.min(target.now));
     // With a lifetime of zero, no answer would ever count, and the Rollback would wait forever.
-    let lifetime = target.settings.timings.image_answer_lifetime.max(Duration::from_secs(1));
+    let lifetime = target.operator.timings.image_answer_lifetime.max(Duration::from_secs(1));
 
     target.observed.images.get(image).filter(|answer| {
         answer.read_time() >= since
@@ -133,7 +134,7 @@ impl PastImage {
         let digest = if let Some(digest) = registry_digest {
             digest
         } else {
-            let mut pod_digests = Digests::from_release(release, &target.settings.prefix).from_pods;
+            let mut pod_digests = Digests::from_release(release, &target.operator.prefix).from_pods;
             recorded.find_map(|image| pod_digests.remove(&image.container))?
         };
         if !is_digest(&digest) {
