@@ -15,7 +15,7 @@ use crate::key::Key;
 /// How many keys may save backups at a time.
 const MAX_TURNS: usize = 2;
 
-/// Keys in the order in which they asked. The first [`MAX_TURNS`] may write.
+/// The work queue's keys in the order in which they asked. The first [`MAX_TURNS`] may write.
 #[derive(Default)]
 pub(crate) struct BackupTurns(Mutex<VecDeque<Key>>);
 

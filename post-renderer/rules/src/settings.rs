@@ -1,4 +1,7 @@
 //! What `belay`'s options and Helm's command line say about a whole run.
+//!
+//! There are two ways to keep a live value. To strip a field is to remove it from the manifest, and
+//! to preserve it is to write the live value into the manifest.
 
 use belay_ownership::Identity;
 use belay_workload::is_helm;

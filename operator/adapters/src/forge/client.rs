@@ -114,7 +114,9 @@ impl ForgeClient {
             }
             304 => match cached {
                 Some(cached) if cached.validator.is_about_other_release(&head.headers) => {
-                    // The 304 is about another release, so ask again without a condition.
+                    // The request asked whether the release has changed since a date. GitHub also
+                    // answers 304 if an older release is now at this path, as it can be at
+                    // `releases/latest`. So ask again without a condition.
                     lock(&self.etags).forget(session.serial, path);
                     drop(slot);
                     // An async function can call itself only through a box.

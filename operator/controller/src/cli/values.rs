@@ -93,7 +93,7 @@ pub(super) fn belay_field_manager(text: &str) -> Parsed<String> {
 
 /// Parses the name of a field manager, which must not be kubectl's or a GitOps controller's.
 pub(super) fn field_manager(text: &str) -> Parsed<String> {
-    let is_printable = text.chars().all(|c| c.is_ascii_graphic());
+    let is_printable = text.chars().all(|character| character.is_ascii_graphic());
     if text.is_empty() || text.len() > limits::FIELD_MANAGER || !is_printable {
         let rule =
             "expected the name of a field manager: at most 128 visible characters without spaces";
@@ -109,7 +109,8 @@ pub(super) fn field_manager(text: &str) -> Parsed<String> {
     Ok(text.to_owned())
 }
 
-/// Parses a full annotation key that belongs to neither KEDA nor Kubernetes.
+/// Parses the full key of the annotation with which an older operator marked the ScaledObjects that
+/// it paused. The key must belong to neither KEDA nor Kubernetes.
 pub(super) fn annotation_key(text: &str) -> Parsed<String> {
     let (prefix, name) = text.split_once('/').unwrap_or_default();
     if !is_annotation_name(name) || !is_dns1123_subdomain(prefix) {
@@ -130,9 +131,11 @@ pub(super) fn annotation_key(text: &str) -> Parsed<String> {
 /// Whether Kubernetes accepts this as the part of an annotation's key after the slash.
 fn is_annotation_name(name: &str) -> bool {
     name.len() <= MAX_LABEL_LENGTH
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
-        && name.starts_with(|c: char| c.is_ascii_alphanumeric())
-        && name.ends_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(|character| {
+            character.is_ascii_alphanumeric() || matches!(character, '-' | '_' | '.')
+        })
+        && name.starts_with(|character: char| character.is_ascii_alphanumeric())
+        && name.ends_with(|character: char| character.is_ascii_alphanumeric())
 }
 
 /// Parses the base URL of an API.

@@ -38,7 +38,8 @@ pub(crate) enum Observation {
 /// What a reconcile reads beyond the stores before it plans.
 #[derive(Default)]
 pub(crate) struct Prefetched {
-    /// The workload that a former ReleaseTarget names, freshly read from the API server.
+    /// The workload, freshly read from the API server. It is read only if a ReleaseTarget still
+    /// names it, although its target was renamed or it is no longer followed.
     pub(super) live_workload: Option<Workload>,
     pub(super) namespace: NamespaceSettings,
     /// The Lease of the other operator that the ReleaseTarget names, if it is held.
@@ -67,7 +68,8 @@ pub(super) fn target_record(target: &ReleaseTarget, prefix: &AnnotationPrefix) -
 }
 
 impl Operator {
-    /// Makes the few reads from the API server that a plan cannot do without.
+    /// Makes the few reads from the API server that a plan cannot do without. The operator is
+    /// warming up while its first list of all Releases is still running.
     pub(super) async fn prefetch(&self, key: &Key, is_warming_up: bool) -> Prefetched {
         let snapshot = self.stores.partial_snapshot(key);
         let mut prefetched =
@@ -202,8 +204,8 @@ impl Operator {
 
     fn observe_neighbours(&self, snapshot: &mut Snapshot, prefetched: &Prefetched) -> Neighbours {
         let mut rolling = take(&mut snapshot.rolling_elsewhere);
-        // A rollout that was just decided does not show in a Release yet, but it already takes a
-        // slot.
+        // Only a limited number of rollouts may run at once. A rollout that was just decided does
+        // not show in a Release yet, but it already takes one of those slots.
         for other in self.slots.starting_targets() {
             if Some(&other) != snapshot.target.as_ref() && self.stores.is_followed(&other) {
                 rolling.insert(other);

@@ -1,7 +1,8 @@
 //! The caches that the watches fill: followed workloads and the objects that belong to them.
 //!
 //! Only what a reconcile needs is kept. A followed workload is reduced to its facts, and all other
-//! workloads are dropped as they arrive. Each change queues the keys that it affects.
+//! workloads are dropped as they arrive. Each change puts the keys that it affects into the work
+//! queue.
 
 mod claims;
 mod groups;
@@ -94,6 +95,7 @@ struct Contents {
     policies: Records<AutomatedRollbackPolicy>,
     analysis_runs: runs::Runs,
     nodes: BTreeMap<String, SchedulingNode>,
+    /// The annotations with which operators claim their pauses of KEDA's ScaledObjects.
     claims: Claims,
     groups: groups::Groups,
 }
@@ -155,8 +157,8 @@ impl Stores {
         let keys = self.contents().put_workload(id, workload);
         self.enqueue_all(&keys);
 
-        // A rollout ends with its workload, which frees its slot. If no key is affected, the
-        // workload was not in the store.
+        // A rollout ends with its workload, so a target that waits for the limit on concurrent
+        // rollouts may start. If no key is affected, the workload was not in the store.
         if is_removed && !keys.is_empty() {
             self.wake_waiting();
         }
@@ -204,7 +206,8 @@ impl Stores {
     }
 
     /// The key's priority in the work queue. Besides its urgency, this considers whether the
-    /// reconcile is cheaper now than later.
+    /// reconcile is cheaper now than later. Releases are kept compressed, so it is cheaper while
+    /// the target's Releases are still unpacked.
     pub(crate) fn queue_priority(&self, key: &Key) -> Priority {
         let is_unpacked = key.target().is_some_and(|id| self.contents().releases.is_unpacked(id));
         match self.priority(key) {

@@ -1,7 +1,8 @@
 //! The annotation `checks` of a Release. This is a stored format.
 //!
-//! Runs can be deleted and templates skipped, so the runs alone do not show whether all checks
-//! passed. The Release therefore records which templates apply to it.
+//! Belay creates an AnalysisRun of Argo Rollouts from each analysis template that applies. Runs can
+//! be deleted and templates skipped, so the runs alone do not show whether all checks passed. The
+//! Release therefore records which templates apply to it.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 /// The templates that apply to one activation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Checks {
+    /// The activation's ordinal.
     pub(crate) ordinal: i64,
     /// Keyed by `KIND/NAME`.
     pub(crate) templates: BTreeMap<String, TemplateCheck>,

@@ -1,5 +1,6 @@
 //! Does the work that can wait until no image has to change: it updates the status of policies,
-//! follows running migrations, starts analyses, and deletes old Releases.
+//! follows running migrations, starts analyses, points earlier Releases at the copies of their
+//! images after a move to another registry, and deletes old Releases.
 
 use super::{
     StageOutcome, Step, common::analysis::Deployer, decide::policy_steps, findings::Findings,

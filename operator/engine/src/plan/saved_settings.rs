@@ -105,7 +105,9 @@ fn is_saved(name: &str) -> bool {
     }
 }
 
-/// Whether Belay starts to follow a workload that gets the annotation of this name.
+/// Whether Belay starts to follow a workload that gets the annotation of this name. `copies` has
+/// nothing to do with this module's copies. It counts because its value `lost` makes Belay read the
+/// settings, including `repo`, from the pod template.
 fn starts_following(name: &str) -> bool {
     name == REPO || name == AnnotationKey::Copies.as_str()
 }

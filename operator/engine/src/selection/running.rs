@@ -3,6 +3,10 @@
 //! An image tag rarely equals its release's tag: `1.6.0-alpine` may come from `v1.6.0` or from
 //! `app@1.6.0`. Until a Release records which one it is, Belay looks for the release that fits
 //! best.
+//!
+//! A tag's product is the name before its version, such as `app`, and its variant is a name in the
+//! suffix, such as `alpine`. Its shape is all that stays the same from one version to the next. A
+//! form is the rule by which image tags are made from release tags.
 
 use super::{
     ListedVersion, Versions,

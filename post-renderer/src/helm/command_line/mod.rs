@@ -34,7 +34,8 @@ pub(super) struct Reading {
     pub(super) unknown_flag: Option<String>,
 }
 
-/// Parses the arguments like [`parse`], but also knows the `learned` flags.
+/// Parses the arguments like [`parse`], but also knows the `learned` flags. Those are flags that
+/// Belay's own table lacks, each with an assumption about what kind of flag it is.
 pub(super) fn parse_with(args: &[String], learned: &LearnedFlags) -> Reading {
     let command_index = find_command(args, learned);
     let command = command_index.map_or(Command::PluginOrNone, |index| parse_command(&args[index]));
@@ -238,6 +239,8 @@ impl<'a> InvocationBuilder<'a> {
         let dry_run = self.dry_run().unwrap_or_default();
         let mut invocation = Invocation { server_side, dry_run, ..self.invocation };
 
+        // A flag that only the first pass has seen was found by accident. That pass reads the `-n`
+        // in `--post-renderer-args -n` as a flag, and the last pass reads it as a value.
         let last_pass = mem::take(&mut invocation.given_flags);
         invocation.accidental_flags =
             self.first_pass.iter().copied().filter(|flag| !last_pass.contains(flag)).collect();
@@ -264,6 +267,7 @@ fn parse_dry_run(text: &str, command: &Command) -> Option<DryRun> {
         // Helm 4 uses `unset` internally for the flag without a value.
         "client" | "unset" => Some(DryRun::Client),
         "server" => Some(DryRun::Server),
+        // `helm template` is always a dry run, so there these values select the server's.
         "none" | "false" => Some(if is_template { DryRun::Server } else { DryRun::None }),
         "" => Some(if is_template { DryRun::Client } else { DryRun::None }),
         _ => match parse_bool(text) {

@@ -1,4 +1,7 @@
 //! Decides which of Belay's annotations go into a workload's manifest, besides the chart's.
+//!
+//! There are two kinds. A setting that a person has changed with `kubectl` may keep its live value.
+//! And the upgrade mark tells the operator which images Helm may write by accident.
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{ApplyMode, by_hand::Effect, chart_value::ChartValue, mark};
@@ -21,7 +24,8 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
             AnnotationKey::of_workloads().filter_map(|key| workload.differing_setting(key))
         {
             let name = prefix.key(setting.key);
-            // Server-side apply deletes nothing that a person owns.
+            // Server-side apply deletes nothing that a person owns, so there the setting stays
+            // although the chart has dropped it, and the user needs no hint.
             let survives = setting.effect() == Some(Effect::Removes)
                 && run.settings.apply == ApplyMode::ServerSide;
             if !survives {

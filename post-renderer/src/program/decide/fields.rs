@@ -134,7 +134,9 @@ fn decide_replicas(run: &Run<'_>, scaled: &ScaledWorkload<'_>) -> Option<Decided
     Some(DecidedField::new(object, location, verdict))
 }
 
-/// Applies the rule of `--fields all`. Its verdict replaces an earlier one that keeps nothing.
+/// Applies the rule of `--fields all`, which keeps the fields that a controller owns and the chart
+/// has not changed. An object is shared if it has a field that the chart renders and such a manager
+/// owns. This rule's verdict replaces an earlier one that keeps nothing.
 fn decide_shared_fields(
     run: &Run<'_>,
     related: &RelatedObjects<'_>,

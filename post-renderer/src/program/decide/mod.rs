@@ -1,5 +1,8 @@
 //! Step 2: asks the rules about each image and field, and reports their answers. It sends no
 //! request.
+//!
+//! A verdict here is such an answer: the decision to preserve, strip or pass a value, or to fail
+//! the run, together with its reason. It has nothing to do with the verdict on a rollout.
 
 mod annotations;
 mod fields;

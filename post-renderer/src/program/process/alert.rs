@@ -25,6 +25,8 @@ pub(crate) fn show(helm: Option<u32>, alerts: &[String]) -> bool {
     let lines: Vec<_> =
         alerts.iter().map(|alert| format!("belay: {}\n", one_line(alert))).collect();
     let has_arrived = with_timeout(WRITE_TIMEOUT, move || {
+        // If Helm's standard error is a file, Helm's next output may overwrite these lines. They
+        // then count as lost.
         let has_arrived = helm
             .and_then(stderr::open)
             .is_some_and(|helm| write(helm.file, &lines).is_ok() && !helm.is_overwritten);

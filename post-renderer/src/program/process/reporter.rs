@@ -26,6 +26,7 @@ pub(crate) struct Reporter {
     /// False only for `--explain` outside Helm, where nothing treats the output as manifests.
     writes_manifests: bool,
     quiet: bool,
+    /// The process ID of the Helm that started this program, if it is known.
     helm_id: Option<u32>,
     progress: Arc<Mutex<Report>>,
 }

@@ -9,7 +9,8 @@ use crate::{
     scan::{HOOK_ANNOTATION, Manifest, Object, ParsedObjects},
 };
 
-/// The hooks that make it unsafe to strip a field.
+/// The hooks that make it unsafe to strip a field, that is, to leave it out of the manifest. A hook
+/// may delete or change the object before Helm applies it, and the field would then be missing.
 #[derive(Debug, Default)]
 pub(crate) struct Hooks {
     /// A hook that may run before Helm applies these manifests, such as `the hook Job migrate`.

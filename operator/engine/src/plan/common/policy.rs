@@ -39,7 +39,8 @@ pub(crate) struct PolicySteps {
     pub(crate) lacks_template: bool,
 }
 
-/// Whether a policy's Rollback would be carried out.
+/// Whether a policy's Rollback would be carried out by its driver. The drivers `github` and
+/// `argocd`, which roll back a pipeline's target, must ask their server to know that.
 pub(crate) enum Readiness {
     Ready,
     /// The driver has been asked, and has not answered yet.

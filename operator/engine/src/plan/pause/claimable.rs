@@ -1,4 +1,7 @@
 //! Checks whether a ScaledObject can be paused.
+//!
+//! Belay claims each of its pauses with the annotation `pause-owner` on the ScaledObject. The claim
+//! names the operator and the target, and expires unless Belay renews it.
 
 use belay_api::limits;
 

@@ -60,6 +60,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     let progress =
         active.status.as_ref().and_then(|status| status.progress.clone()).unwrap_or_default();
     let succeeded = progress.succeeded_time.as_ref().map_or(target.now, |time| time.0);
+    // After a rollout that paused a ScaledObject, the bake waits for KEDA to scale again.
     let awaits_autoscaling = pause::awaits_autoscaling(target, succeeded);
     let limits = RolloutLimits { awaits_autoscaling, ..target.rollout_limits(open.start_time.0) };
     let judgement = judge(&target.rollout_facts(), &limits, &progress, target.now);

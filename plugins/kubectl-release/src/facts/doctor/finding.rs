@@ -61,7 +61,7 @@ pub struct Finding {
     pub forecast: Option<Forecast>,
     /// The field that the finding is about, as it appears in JSON and YAML output.
     pub field: Option<Value>,
-    /// The guard of the followed image that the finding is about.
+    /// What the admission policy `helmGuard` does, if the finding is about a followed image.
     pub guard: Option<Guard>,
 }
 

@@ -216,8 +216,9 @@ impl<'a> Upgrade<'a> {
 
     /// The containers whose image `belay` keeps.
     fn containers_with_kept_image<'l>(&self, live: &'l LiveWorkload) -> Vec<&'l LiveContainer> {
-        // Without `release`, an image belongs to Helm unless the operator owns it. That happens
-        // after `helm upgrade --force`, which removes the annotation.
+        // The operator writes the annotation `release` with each image. Without it, an image
+        // belongs to Helm unless the operator owns it. That happens after `helm upgrade --force`,
+        // which removes the annotation.
         if live.annotation(self.prefix, AnnotationKey::Release).is_none() {
             let containers = live.containers.iter();
             return containers
@@ -236,6 +237,9 @@ impl<'a> Upgrade<'a> {
         let LiveWorkload { kind, name, .. } = object;
         let Drift { path, chart, live, .. } = drift;
         let owners: Vec<_> = drift.owners.iter().map(Identity::manager).collect();
+
+        // A field can both conflict and be refused. `outcome` then names the conflict, which is
+        // what a plain upgrade reports. The message names the refusal, which force does not avoid.
         let outcome = if drift.conflicts {
             "Conflicts"
         } else if drift.is_refused {
@@ -372,7 +376,8 @@ impl<'a> Upgrade<'a> {
 }
 
 impl Guards {
-    /// Adds the guard to a Helm release's findings about the followed images of `workload`.
+    /// Adds what the admission policy `helmGuard` does to a Helm release's findings about the
+    /// followed images of `workload`. If it protects an image, that finding is no longer a problem.
     pub fn add_to_findings(
         &self,
         findings: &mut [Finding],

@@ -73,8 +73,9 @@ pub(super) fn build_patch(
         steps.push(remove_step(&["annotations", &key]));
     }
 
-    // Without this mark, the operator would think that a Helm upgrade without the post-renderer
-    // had removed the annotations that `belay` copies from the pod template.
+    // `belay` copies settings from the pod template to the workload, and this patch removes those
+    // copies. The annotation `copies` says that this was on purpose. Without it, the operator would
+    // think that a Helm upgrade without the post-renderer had removed them.
     let repo = prefix.key(AnnotationKey::Repo);
     if live::parse_workload(workload)
         .spec
