@@ -35,8 +35,9 @@ pub(crate) enum Priority {
     Rollback,
     /// The target may need a rollback soon.
     Rollout,
-    /// A routine reconcile of a target whose Releases are still unpacked. After a long wait they
-    /// would have to be unpacked again, which costs more than the reconcile.
+    /// A routine reconcile of a target whose Releases are still unpacked. The store keeps Releases
+    /// compressed, apart from those of the targets that were reconciled last. After a long wait
+    /// they would have to be unpacked again, which costs more than the reconcile.
     Unpacked,
     Routine,
 }

@@ -4,6 +4,9 @@
 //! bundle. Plain Helm then resets the field or fails with a conflict. With `belay`, Helm applies
 //! the field if the chart has changed it, and otherwise the live value is kept. If it is unknown
 //! whether the chart has changed it, the field is usually left to Helm.
+//!
+//! Helm stores `belay`'s output, and not what the chart rendered. So `belay` records the chart's
+//! value in a YAML comment, from which the next upgrade can tell whether the chart has changed it.
 
 use std::collections::BTreeMap;
 

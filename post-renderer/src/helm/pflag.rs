@@ -28,6 +28,9 @@ pub(super) struct ParsedArguments<'a> {
 ///
 /// [`Scope::Root`] gives Helm's first pass: it skips unknown flags and what looks like their
 /// values, and stops silently at the first error.
+///
+/// `learned` are flags that `belay`'s own table lacks, each with an assumption about whether it
+/// takes a value.
 pub(super) fn parse<'a>(
     args: &'a [String],
     skip: Option<usize>,

@@ -179,6 +179,7 @@ impl MetricWriter<'_, '_> {
     fn write_rollback_failures(&mut self, rollbacks: &[Arc<Rollback>]) -> fmt::Result {
         let series = last_failures(rollbacks).into_iter().map(|(name, time)| {
             let TargetLabels { namespace, target } = name;
+            // A scrape may overwrite the label `namespace`, so `workload_namespace` repeats it.
             let labels =
                 [("namespace", namespace), ("workload_namespace", namespace), ("target", target)];
             Series { labels, value: unix_seconds(time) }

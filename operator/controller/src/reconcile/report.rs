@@ -153,7 +153,8 @@ impl Operator {
         }
 
         if self.memory.with(key, |state| state.altered_status.as_deref() == Some(status)) {
-            // The API server would alter it again.
+            // The API server stored this very status differently the last time that it was sent,
+            // and would do so again.
             return ReconcileOutcome::Nothing;
         }
 

@@ -51,6 +51,7 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::RecordMigration { .. } => "record-migration",
         Step::Apply(_) => "apply",
         Step::ClaimPause(_) => "claim-pause",
+        // Belay drops a pause of its own, and removes one that an earlier operator has left.
         Step::DropPause { .. } => "drop-pause",
         Step::RemovePause { .. } => "remove-pause",
         Step::CreateRollback(_) => "create-rollback",

@@ -315,6 +315,7 @@ impl Stores {
         }
 
         release.metadata.managed_fields = None;
+        // An annotation holds a copy of the status. The store need not keep one that is up to date.
         drop_saved_status(&mut release.metadata, &release.status, &self.prefix);
         let new = Arc::new(release);
         contents.releases.insert(&target, id.name, &new, &self.prefix);
@@ -328,6 +329,7 @@ impl Stores {
         let has_ended_rollout = is_rolling(&old) && !is_rolling(&new);
         let has_become_healthy = is_healthy(&new) && !is_healthy(&old);
         if has_ended_rollout || has_become_healthy {
+            // Other targets may have waited for this rollout.
             self.wake_waiting();
         }
         Some(target)

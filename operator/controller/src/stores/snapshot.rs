@@ -40,7 +40,8 @@ pub(crate) struct Snapshot {
     pub(crate) duplicate_of: Option<String>,
     /// The older workload with the same ScaledObject, as `Kind/name`.
     pub(crate) scaled_object_owner: Option<String>,
-    /// The pauses that this key must renew or end.
+    /// The KEDA pauses that this key must renew or end. A claim is the set of annotations by which
+    /// Belay marks a ScaledObject's pause as its own.
     pub(crate) claims: Vec<Arc<ClaimFacts>>,
     /// Other targets whose rollouts are under way.
     pub(crate) rolling_elsewhere: BTreeSet<TargetId>,

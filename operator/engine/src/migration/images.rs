@@ -1,4 +1,5 @@
-//! Decides which containers of a migration's template get the release's tag.
+//! Decides which containers of a migration's template get the release's tag. The template is the
+//! suspended CronJob that the annotation `before` names.
 //!
 //! A migration that ran old code would report success without migrating, so a container that may be
 //! outdated stops the Job from being created.

@@ -1,4 +1,6 @@
 //! What a target's plan needs to know about other targets, its namespace and the operator.
+//!
+//! Users save these facts for bug reports. A renamed field keeps its old name in that file.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,4 +1,6 @@
 //! What GitHub and registries have answered about a target's versions and images.
+//!
+//! Users save these facts for bug reports. A renamed field keeps its old name in that file.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -139,7 +141,7 @@ impl ImageDetails {
 }
 
 /// Whether a label may be shown. The image's publisher chooses it, and it ends up in statuses and
-/// chat messages, and in a list that is split at spaces.
+/// chat messages. A Release stores its labels as one text, which is split at spaces.
 fn is_plain_word(label: &str) -> bool {
     label.len() <= MAX_LABEL
         && label.starts_with(|first: char| first.is_ascii_alphanumeric())

@@ -94,8 +94,8 @@ impl Admission<'_> {
         })
     }
 
-    /// Puts back the settings that an accident has changed. Nothing may be decided from those, not
-    /// even that they are invalid.
+    /// Puts back the settings that an accident, such as `kubectl rollout undo`, has changed.
+    /// Nothing may be decided from those, not even that they are invalid.
     fn correct_settings(&self, target: Option<&Target<'_>>) -> Option<Plan> {
         let neighbours = self.observed.neighbours.value()?;
         // The saved settings and the status may be those of another operator or workload, which

@@ -1,4 +1,7 @@
 //! Explains why a tag cannot follow the running one, and whether it may be an update all the same.
+//!
+//! A tag's *product* is the name before its version, as `cli` in `cli-v3.0.0`. Its *shape* is the
+//! part that stays the same from one version to the next, as `-alpine` does in `1.6.0-alpine`.
 
 use belay_api::{annotations::AnnotationKey, target::Gate};
 

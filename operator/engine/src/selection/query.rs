@@ -115,7 +115,7 @@ impl WantedReleases {
         let unexplained = unexplained_tag(running);
 
         // The running release's tag may have a prefix or a suffix like the latest one, even though
-        // its image tag has none.
+        // its image tag has none. The product is a name in that prefix, as `cli` in `cli-v3.0.0`.
         let parts = TagParts::parse(&latest.tag);
         let is_plain =
             parts.is_none_or(|parts| parts.product().is_empty() && parts.suffix.is_empty());

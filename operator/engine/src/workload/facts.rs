@@ -1,4 +1,6 @@
 //! The observed state of a workload: its annotations, its images and who owns them.
+//!
+//! Users save these facts for bug reports. A renamed field keeps its old name in that file.
 
 use std::collections::BTreeMap;
 

@@ -154,6 +154,7 @@ fn write_values<T: NamedValue>(page: &mut String, title: &str) {
         page,
         format_args!("\n### {title}\n\n| value | meaning | what to do |\n| --- | --- | --- |"),
     );
+    // The schema allows the reserved values, but this version never writes or reads them.
     for value in T::ALL.iter().filter(|value| !T::RESERVED.contains(value)) {
         write_row(page, value.as_str(), value.describe(), value.next_steps());
     }

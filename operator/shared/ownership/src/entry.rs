@@ -6,7 +6,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use crate::{FieldPath, Identity, Operation, Ownership, decode::DecodedEntry};
 
-/// What an entry says besides its fields, which are in the tree.
+/// What an entry says besides its fields. `Ownership` keeps the fields of all entries in one tree.
 #[derive(Debug)]
 pub(crate) struct OwnerRecord {
     pub(crate) identity: Identity,
@@ -101,6 +101,7 @@ impl<'a> Entry<'a> {
     pub fn has(self, path: &FieldPath) -> bool {
         let tree = &self.ownership.tree;
         let Some(node) = tree.find(path.elements()) else { return false };
+        // An entry also marks the nodes above its fields, but those are not members of its set.
         tree.mark_of(node, self.index).is_some_and(|mark| mark.is_member)
     }
 

@@ -3,7 +3,7 @@
 //! `managedFields` names a list item by its whole key, as in
 //! `ports[containerPort=80,protocol="TCP"]`. People type `ports[0]`, `ports[containerPort=80]` or
 //! `ports[*]`, and they forget to quote names with dots. This module finds the paths that they
-//! mean, with the help of the entries, the schema and the live object.
+//! mean, with the help of the entries of `managedFields`, the schema and the live object.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +37,7 @@ struct Cursor<'a> {
     elements: Vec<Element>,
     /// The index of the query's next segment.
     next_segment: usize,
-    /// The node at this path, if any entry has it.
+    /// The node at this path in the tree of all entries' fields, if any entry has it.
     node: Option<NodeId>,
     /// The value at this path, if the live object has it.
     live: Option<&'a Value>,

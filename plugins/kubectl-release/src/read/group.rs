@@ -28,7 +28,8 @@ impl Cluster {
         let key = prefix.key(AnnotationKey::Group);
         let name = workload.annotations().get(&key)?.clone();
 
-        let fleet = self.read_fleet(Some(namespace), None, Depth::Workload, None).await;
+        let selector = None;
+        let fleet = self.read_fleet(Some(namespace), selector, Depth::Workload, None).await;
         let mut members = Fact::from(fleet).map(|fleet| fleet.targets);
 
         // A target whose workload cannot be read may be a member, so the members are then unknown.

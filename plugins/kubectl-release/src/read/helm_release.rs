@@ -1,4 +1,6 @@
 //! Reads the objects of a Helm release, and applies its manifests as dry runs.
+//!
+//! That finds each object's *drift*: the fields that `helm upgrade` would reset or conflict on.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -94,7 +94,8 @@ fn ends_in_a_cut_block(body: &[u8]) -> bool {
     false
 }
 
-/// Returns the value that is written last in an object, with its path, if it is a string.
+/// Returns the value that is written last in an object, with its path, if it is a string. This
+/// relies on the feature `preserve_order` of `serde_json`.
 fn last_text(mut value: &Value) -> Option<(FieldPath, &str)> {
     let mut path = FieldPath::root();
     loop {

@@ -64,7 +64,7 @@ pub(crate) struct Observed {
     pub(crate) kubectl_flags: String,
     /// When the cluster was read, if it was.
     pub(crate) read_at: Option<Timestamp>,
-    /// Absent if no workload was asked for.
+    /// How Helm will apply the manifests. It is absent if the run had no object to read.
     pub(crate) apply: Option<DetectedApply>,
     pub(crate) workloads: BTreeMap<WorkloadKey, WorkloadRead>,
     /// With `--fields all`, every rendered object except hooks.

@@ -235,6 +235,7 @@ impl<'a> Workload<'a> {
     /// If the chart has renamed a followed container to this one, returns that container's live
     /// image. A dropped container counts if it has the same repository and variant.
     pub(crate) fn image_before_rename(&self, container: &Container) -> Option<&'a str> {
+        // The operator sets the annotation `release` when it applies an image.
         let is_updated = self.live()?.annotation(AnnotationKey::Release).is_some();
         if !is_updated {
             return None;

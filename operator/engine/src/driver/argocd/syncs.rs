@@ -12,10 +12,11 @@ use super::{
 };
 use crate::json::{list, text};
 
-/// The syncs of an Application since a baseline.
+/// The syncs of an Application during one attempt of a Rollback.
 pub(super) struct Syncs<'a> {
     pub(super) application: &'a Value,
     pub(super) wanted: &'a SourceRevisions,
+    /// The Application's state before this attempt, which tells earlier syncs from new ones.
     pub(super) baseline: &'a SyncBaseline,
     /// The `info` entry that marks this attempt's own sync.
     pub(super) mark: &'a Value,

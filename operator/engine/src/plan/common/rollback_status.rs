@@ -1,4 +1,5 @@
-//! Writes a Rollback from its creation to its end, whichever driver carries it out.
+//! Writes a Rollback from its creation to its end, whichever driver carries it out. The driver is
+//! what deploys the Release: Belay itself, a GitHub deployment or Argo CD.
 
 use std::collections::BTreeMap;
 

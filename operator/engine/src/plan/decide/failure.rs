@@ -115,6 +115,7 @@ fn end_run_if_recovered(
     findings.watch_pods();
     let facts = target.rollout_facts();
     let now = target.now;
+    // Judge the rollout as if it began now, without the progress that led to the failure.
     let state = judge(&facts, &target.rollout_limits(now), &Progress::default(), now).state;
     let is_complete = matches!(state, RolloutState::Baking { .. } | RolloutState::Healthy);
     if !is_complete || facts.pods_pending {

@@ -93,6 +93,7 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     let change = changed_image::respond(target, meaning.as_ref(), findings)?;
     rollback::carry_out(target, rollout, findings)?;
 
+    // A bare tag is the fixed tag without a digest. Belay writes the digest that should run.
     if change == ChangeOutcome::Accepted {
         bare_tag::respond(target, findings)?;
     }
@@ -114,6 +115,8 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     if let Some(release) = to_restore {
         restore::respond(target, release, findings)?;
     }
+    // The post-renderer may have started a recreated workload on the right Release already. Belay
+    // applies it all the same, because `helmGuard` protects only an image that Belay has written.
     if matches!(meaning, Some(Meaning::NewWorkload))
         && let Some(active) = upgrade_mark::release_to_take_ownership_of(target)
     {

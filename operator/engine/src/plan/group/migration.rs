@@ -56,6 +56,8 @@ pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Optio
 
 /// Chooses who must run the migration for `tag`. Of the members that have yet to move, it prefers
 /// one that is not a CronJob, and then one with the annotation `before`. The name breaks a tie.
+///
+/// A CronJob is the last member to be updated, so it is the last choice for what must come first.
 pub(super) fn choose_runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<MigrationRunner<'t>> {
     let template = template(target)?;
     if successful_migration(target, tag).is_some() {

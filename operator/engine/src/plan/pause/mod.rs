@@ -43,7 +43,8 @@ const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(30);
 struct PauseRequest<'a> {
     scaled_object: &'a str,
     mode: PauseMode,
-    /// Whether the annotation `pause` is set. An update then never starts without the pause.
+    /// Whether the annotation `pause` is set. An update then never starts without the pause. If the
+    /// workload only names its ScaledObject, it asks for the default mode.
     is_required: bool,
 }
 

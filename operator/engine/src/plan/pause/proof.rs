@@ -74,7 +74,7 @@ impl ScalerFacts {
         self.pauses.iter().find(|key| key.kind == kind && !key.is_ours && !key.stops_scale_in())
     }
 
-    /// Checks that the pause, which was claimed at `claim_time`, had stopped scale-in when the
+    /// Checks that the pause, which Belay wrote at `claim_time`, had stopped scale-in when the
     /// ScaledObject was read at `read_time`.
     pub(super) fn check_paused(
         &self,

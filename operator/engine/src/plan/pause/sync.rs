@@ -1,4 +1,7 @@
 //! Keeps the claim while a rollout needs it, and drops every other claim.
+//!
+//! A *claim* is the set of annotations by which Belay marks its pause of a KEDA ScaledObject. It
+//! names the target and the Release, and expires unless it is renewed.
 
 use belay_api::{
     annotations::{Mode, OnFailure},
@@ -156,6 +159,7 @@ fn is_needed(target: &Target<'_>, rollout: &Rollout) -> bool {
 /// Whether a rollout that Belay has started is under way.
 fn is_our_rollout(target: &Target<'_>, rollout: &Rollout) -> bool {
     let cause = target.active.and_then(|active| reason(active, "Active"));
+    // A first pin has the reason `Baseline`, although Belay has applied it.
     matches!(rollout.state, Some(RolloutState::Rolling { .. }))
         && matches!(
             cause,
@@ -205,8 +209,9 @@ fn awaits_apply(target: &Target<'_>, facts: &ClaimFacts) -> bool {
     }
 
     let last_run = target.history.release(&claim.release).and_then(last_activation);
-    // The repair of a deleted index is an apply to the Release that is active already, so its
-    // activation cannot show whether that apply is still to come.
+    // If the registry has deleted the image index that the workload names, Belay applies a rebuilt
+    // one. That Release is active already, so its activation cannot show whether the apply is
+    // still to come.
     last_run.is_none_or(|run| precedes_claim(run, claim.since))
         || rebuild::release_to_repair(target).is_some()
 }

@@ -51,8 +51,9 @@ pub(super) fn check(
     let IntendedImage { container, image } = intended;
     let digest = match target.settings.image_check {
         ImageCheck::Required => match target.rebuilt_image(&candidate.tag, &image) {
-            // The registry is asked for the rebuilt index, but the Release keeps its original
-            // digest, so that its approval stays valid.
+            // The registry has deleted the image's index, and a rebuild has pushed another one with
+            // the same manifests. The registry is asked for that one, but the Release keeps its
+            // original digest, so that its approval stays valid.
             Some(rebuilt) => {
                 ask_registry(target, candidate, &container, &rebuilt, findings)?;
                 image.split_once('@').map(|(_, digest)| digest.to_owned())

@@ -198,6 +198,8 @@ impl JobImages<'_, '_> {
         let Some(migration_revision) = self.revision(image) else {
             return Some(format!("the migration's image {image} lacks the label {REVISION_LABEL}"));
         };
+        // If the registry has deleted the application's index, the label is read from the index
+        // that a rebuild of the same image has pushed in its place.
         let rebuilt = self.target.rebuilt_image(&self.candidate.tag, application);
         let Some(revision) = self.revision(rebuilt.as_deref().unwrap_or(application)) else {
             return Some(format!(

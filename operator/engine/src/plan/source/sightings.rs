@@ -44,6 +44,8 @@ pub(crate) struct Sightings {
 /// Since when Belay has seen a tag with these digests.
 #[derive(PartialEq, Serialize, Deserialize)]
 struct Sighting {
+    /// For a fixed tag, this includes the digest: `main@sha256:4f1c9a2b3d5e`. So each push is
+    /// another tag here, and the one before it is gone.
     tag: String,
     /// One for each image that the tag would deploy.
     digests: Vec<String>,
@@ -123,6 +125,8 @@ impl Sightings {
             listed.items.iter().map(|version| target.rank_of_tag(&version.tag)).collect();
         for Sighting { tag, .. } in unlisted {
             let rank = target.rank_of_tag(tag);
+            // Only a shortlist that is full of tags which rank no lower can have pushed this one
+            // out.
             if ranks.iter().filter(|other| !other.is_below(&rank)).count() >= MAX_ELIGIBLE {
                 let version =
                     ListedVersion { tag: tag.as_str().into(), ..ListedVersion::default() };
@@ -272,6 +276,7 @@ fn current_sighting(target: &Target<'_>, tag: &str) -> Result<Sighting, NoSighti
         return Ok(Sighting { digests: vec![pin.digest.clone()], since: pin.since, ..sighting });
     }
 
+    // A registry's versions are named by their image tags, so the two tags are the same.
     let images =
         target.next_images(tag, tag).map_err(|error| NoSighting::ReadFailed(error.message))?;
     for IntendedImage { image, .. } in images {

@@ -153,6 +153,8 @@ impl<'a> Member<'a> {
         let Some(to) = &block.to else { return false };
         let Some(settings) = self.settings else { return false };
         let Some(previous) = previous_release(left) else { return false };
+        // The block of a failed migration has an ordinal of its own, because a migration comes
+        // before any activation.
         block.ordinal != MIGRATION_ORDINAL && to.tag.release_name(&settings.target) != previous
     }
 
@@ -243,7 +245,7 @@ impl<'a> Member<'a> {
     }
 
     /// Whether its status says that its image for `tag` exists, and that it waits only for the
-    /// group, the migration or a slot.
+    /// group, the migration or the limit on concurrent rollouts.
     pub(crate) fn is_ready_for(&self, tag: &str) -> bool {
         let Some(candidate) = self.candidate(tag) else { return false };
         if !self.wants(tag) {

@@ -43,8 +43,8 @@ use crate::{
     settings::Settings,
 };
 
-/// The bake time after a rollback to a proven version, which need only show that its pods serve
-/// again.
+/// The bake time after a rollback to a version that is known to work, which need only show that its
+/// pods serve again.
 const ROLLBACK_BAKE: Duration = Duration::from_secs(15);
 
 /// Everything that a plan knows about one followed workload. The files of this module add the
@@ -316,7 +316,7 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// The limits for a rollout that began at `applied`.
+    /// The limits for a rollout that began at `applied_at`.
     pub(super) fn rollout_limits(&self, applied_at: Timestamp) -> RolloutLimits {
         let rolled_back_to =
             self.active.filter(|active| self.history.rollback_to(active).is_some());

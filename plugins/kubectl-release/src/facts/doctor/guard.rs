@@ -97,7 +97,8 @@ impl Guards {
             .filter(|spec| covers_namespace(spec, namespace))
             .collect();
 
-        // Only the policy of the mode `keep` validates the annotation `kept`.
+        // In the mode `keep`, a mutating policy keeps the image and leaves the annotation `kept`.
+        // Only in that mode does the validating policy check this annotation.
         let kept_key = prefix.key(AnnotationKey::Kept);
         let is_keep_mode = policies.iter().any(|policy| {
             binding_specs.iter().any(|spec| spec["policyName"] == policy.name_any())

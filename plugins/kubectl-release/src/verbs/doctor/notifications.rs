@@ -73,6 +73,7 @@ fn find_flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<&'static
         );
     }
 
+    // The Secret holds several keys while one is being replaced.
     match text_of(secret, "key") {
         Some(keys) if keys.split_whitespace().all(is_signing_key) => None,
         _ => Some("has no valid key"),

@@ -26,6 +26,7 @@ const MAX_CONCURRENT_READS: usize = 4;
 pub(super) struct HelmReleaseChecker<'a> {
     cluster: &'a Cluster,
     prefix: &'a AnnotationPrefix,
+    /// The admission policies of the chart's `helmGuard`, which may protect an image from Helm.
     guards: &'a Guards,
     autoscalers: AutoscalerCache,
 }

@@ -122,6 +122,7 @@ impl TargetView<'_> {
             let paint = if remark.is_warning { Paint::Warn } else { Paint::Plain };
             notes.push(Line::styled(paint, remark.sentence()));
         }
+        // These workloads ran the same image as this one, and now run another version.
         for workload in &self.snapshot.left_behind {
             notes.push(Line::styled(Paint::Warn, format!("LeftBehind: {workload}")));
         }

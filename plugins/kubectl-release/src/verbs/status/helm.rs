@@ -17,7 +17,8 @@ use crate::{
 
 impl TargetView<'_> {
     /// Returns the `Helm:` line, unless the workload is not in a Helm release or its records were
-    /// not requested. While the target is not idle, only a failed or pending revision is shown.
+    /// not requested. During a rollout, or while something is wrong with the target, only a failed
+    /// or pending revision is shown.
     pub(super) fn helm_line(&self, options: &DisplayOptions) -> Option<Line> {
         let live = self.live.as_ref()?;
         // A watch reads Helm's records only for its last frame.

@@ -86,6 +86,7 @@ pub(super) async fn run(
 
     let started = Instant::now();
     let mut last_read = started;
+    // An outage is an operator whose Lease shows that it does not run. The status is then stale.
     let mut outage_notes: Vec<_> = snapshot.outage().into_iter().flat_map(Outage::notes).collect();
     let mut deadline = Deadline::Ahead;
 
