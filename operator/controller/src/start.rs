@@ -46,6 +46,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     let (running, stopped) = watch::channel(());
     let webhook = OptionFuture::from(webhook.map(|(listener, secret_file)| {
         let handle = handle.clone();
+        // A webhook only hints that a repository has changed, and the operator then polls it.
         let on_hint = move |hint| handle.hint(&hint);
         serve_webhook(listener, secret_file, on_hint, when_stopped(stopped.clone()))
     }));

@@ -1,4 +1,7 @@
 //! The operator's configuration, which applies to all targets.
+//!
+//! It is part of the debug files that `belay-operator replay` reads. Where a field has been
+//! renamed, `serde(rename)` keeps its name in those files.
 
 use std::collections::BTreeSet;
 

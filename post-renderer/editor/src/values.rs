@@ -56,8 +56,8 @@ pub fn set(file: &str, path: &FieldPath, value: &str) -> Result<String, SetError
     let changes = edit.changes().map_err(impossible)?;
 
     let edited = String::from_utf8(replace(edit.input, changes)).map_err(|_| SetError::Invalid)?;
-    // The second parser rejects some YAML that Helm accepts, so the edit is blamed only if that
-    // parser could read the file before.
+    // `verify` has a YAML parser of its own, which rejects some YAML that Helm accepts. So the edit
+    // is blamed only if that parser could read the file before.
     if verify::is_readable(file) && !verify::is_readable(&edited) {
         return Err(SetError::Invalid);
     }

@@ -1,7 +1,8 @@
 //! Finds what an upgrade does to a rollback to the deployed revision.
 //!
-//! A rollback runs no post-renderer. A stripped field survives it only while the object exists and
-//! a manager other than Helm owns the field.
+//! `belay` *strips* a field by removing it from the manifest, so the revision that Helm stores
+//! lacks it. A rollback runs no post-renderer. A stripped field survives it only while the object
+//! exists and a manager other than Helm owns the field.
 
 use belay_api::shell::quote;
 use belay_ownership::{Element, FieldPath};

@@ -1,4 +1,5 @@
-//! The HTTP/1.1 server behind all three ports. It serves one request per connection, within limits.
+//! The HTTP/1.1 server behind the operator's three ports: health and metrics, the debug pages, and
+//! the webhook. It serves one request per connection, within limits.
 
 use std::{
     collections::VecDeque, convert::Infallible, future::Future, pin::pin, sync::Arc, time::Duration,

@@ -28,7 +28,8 @@ pub struct ForgeConfig {
 }
 
 impl ForgeConfig {
-    /// Validates the GitHub options.
+    /// Validates the GitHub options. The proxy is not one of them, so it is left for the caller to
+    /// set.
     ///
     /// # Errors
     /// Fails if the token would be sent without TLS.

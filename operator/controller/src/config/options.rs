@@ -83,6 +83,8 @@ fn build_allow_rules(run: &Run, github: &ForgeCredential) -> AllowRules {
         AllowRules::new(shares_credential, run.allow_repo.clone(), run.allow_registry.clone())
             .with_deployments(run.allow_deployment.clone());
 
+    // An empty list of rules lets nobody use the operator's registry credentials, while no list
+    // lets everybody. So an operator for one namespace gets a list only if it has rules.
     if is_shared || !run.registry_credentials_for.is_empty() {
         return allow.with_credentials_for(run.registry_credentials_for.clone());
     }

@@ -38,7 +38,7 @@ impl Definition {
     }
 
     /// Returns the help with the full stop that the library adds to each metric in its registry.
-    /// It does not add one to the metrics that are sampled.
+    /// It does not add one to the metrics that a collector writes at the time of a scrape.
     pub(super) fn help_sentence(&self) -> String {
         format!("{}.", self.help)
     }

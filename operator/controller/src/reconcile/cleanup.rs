@@ -1,4 +1,7 @@
 //! Removes what a workload has left behind: former ReleaseTargets and pauses.
+//!
+//! A *former* ReleaseTarget still names a workload, although the workload's target has been renamed
+//! or Belay no longer follows the workload.
 
 use std::time::Duration;
 
@@ -53,7 +56,8 @@ impl Operator {
             });
         }
 
-        // While there is a workload, its plan renews or ends the pauses.
+        // A claim marks a pause of a ScaledObject as Belay's. While there is a workload, its plan
+        // renews or ends the pauses.
         if snapshot.workload.is_some() {
             return None;
         }

@@ -35,7 +35,8 @@ pub(super) struct Planned {
 }
 
 impl Operator {
-    /// Observes and plans. Ends the reconcile if too many baselines are being judged.
+    /// Observes and plans. If too many baselines are being judged, it returns `Err` with the
+    /// outcome that ends the reconcile. That is no failure, and the key is queued again.
     pub(super) fn observe_and_plan(
         self: &Arc<Self>,
         key: &Key,

@@ -1,4 +1,4 @@
-//! Finds the keys that a changed object affects.
+//! Finds the keys that a changed object affects. A key is the subject of one reconcile.
 //!
 //! One object can concern several keys. For example, when a workload is deleted, a younger one with
 //! the same target name takes the target over, and must be reconciled too.
@@ -104,7 +104,8 @@ impl Contents {
         keys
     }
 
-    /// The key that must renew or end a claim.
+    /// The key that must renew or end a claim. A claim consists of the annotations with which Belay
+    /// marks a pause of a ScaledObject as its own.
     pub(super) fn key_of_claim(&self, owner: &ClaimOwner) -> Key {
         match owner {
             ClaimOwner::Target(id) => Key::Target(id.clone()),

@@ -73,7 +73,8 @@ pub struct RefusedJob {
     pub at: Timestamp,
 }
 
-/// The CronJob that `before` names.
+/// The CronJob that the workload's annotation `before` names. It is the template for the Job of
+/// each migration.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MigrationTemplate {

@@ -1,4 +1,7 @@
 //! The observed state of a target's ScaledObject, its HPA, and pause claims.
+//!
+//! A *claim* consists of the annotations `pause-owner` and `pause-expires`, with which Belay marks
+//! a pause of a ScaledObject as its own.
 
 use belay_api::annotations::PauseMode;
 use jiff::Timestamp;

@@ -15,7 +15,8 @@ use crate::{
 
 /// Returns the next write. It ends the entries of holds that are over, or else adds a new hold.
 pub(super) fn next_write(target: &Target<'_>) -> Option<Step> {
-    // While the namespace cannot be read, nobody knows whether its freeze has ended.
+    // While the namespace cannot be read, nobody knows whether its freeze has ended. The limit on
+    // Releases is an annotation of the namespace too, and it records that the read has failed.
     let is_namespace_unread =
         matches!(target.neighbours.release_limit, ReleaseLimit::Unknown { .. });
     if target.settings.mode == Mode::Observe || is_namespace_unread {

@@ -85,8 +85,9 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
     let delete_pod = stateful_set::check(&target, &rollout, &mut findings);
 
     let plan = report::report(&target, &rollout, outcome, findings);
-    // An idle step is made only if there is no other write. Without a status, the plan is still
-    // waiting for a lookup or rests on an estimate.
+    // An idle step is a write that can wait, and is made only if there is no other write. Without a
+    // status, the plan is still waiting for a lookup, or rests on an inexact count of the other
+    // targets' rollouts and failures.
     if plan.step.is_some() || plan.status.is_none() {
         return plan;
     }

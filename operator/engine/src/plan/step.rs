@@ -1,4 +1,7 @@
 //! The writes that a plan can ask for.
+//!
+//! Steps are part of the debug files that `belay-operator replay` reads. Where a field has been
+//! renamed, `serde(rename)` keeps its name in those files.
 
 use std::collections::BTreeMap;
 
@@ -80,7 +83,7 @@ pub enum Step {
         precondition: Precondition,
         annotations: BTreeMap<String, Option<String>>,
     },
-    /// Claim the pause of a ScaledObject, or renew the claim.
+    /// Pause a ScaledObject and mark the pause as Belay's with a claim, or renew that claim.
     ClaimPause(PauseIntent),
     /// Remove the fields that Belay's field manager for pauses owns on a ScaledObject.
     DropPause {
@@ -127,7 +130,7 @@ pub enum Step {
         name: String,
         uid: String,
     },
-    /// Write the ReleaseTarget's annotation `sightings`.
+    /// Write the ReleaseTarget's annotation `sightings`, which says when Belay first saw each tag.
     RecordSightings {
         uid: String,
         value: String,

@@ -34,7 +34,8 @@ pub(super) enum Ambiguity {
     Unknown,
     /// The tag contains a commit, which the next tag cannot keep.
     Commit,
-    /// The tag matches these two releases of different products.
+    /// The tag matches these two releases of different products. A product is the name before the
+    /// version, such as `cli` in `cli-v3.0.0`.
     Product(String, String),
 }
 

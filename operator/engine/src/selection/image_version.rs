@@ -53,6 +53,7 @@ impl ImageVersion {
         let parts = TagParts::parse(image_tag)?;
         let releases = release_versions(releases, pattern);
 
+        // A product is the name before the version, such as `cli` in `cli-v3.0.0`.
         let has_product = !parts.product().is_empty();
         let is_known_product =
             releases.iter().any(|release| release.parts.product() == parts.product());
@@ -92,10 +93,10 @@ fn version_suffix(
     let starts = suffix_starts(parts.suffix);
 
     let like_releases = releases.iter().filter_map(|release| {
-        let counts = known_suffixes == KnownSuffixes::OfAllReleases
+        let is_known_suffix = known_suffixes == KnownSuffixes::OfAllReleases
             || release.is_marked_prerelease
             || release.parts.version().as_ref().is_some_and(Version::is_final);
-        if !counts {
+        if !is_known_suffix {
             return None;
         }
         let text = suffix_like(release.parts.suffix, &starts)?;

@@ -13,6 +13,7 @@ use crate::version::{NumberKind, Numbering, TagParts, TagPattern, TagTemplate, V
 pub(super) struct Shape {
     /// Whether the tag has the `v` that the pattern leaves optional; `None` for either.
     has_v: Option<bool>,
+    /// The name before the version, such as `cli` in `cli-v3.0.0`. It may be empty.
     product: String,
     /// How many numbers the version has; `None` for any two or more.
     number_count: Option<usize>,

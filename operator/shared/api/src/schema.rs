@@ -20,6 +20,7 @@ pub(crate) const NAMESPACED_NAME: &str = concat!(
     r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?/",
     r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$",
 );
+/// A Release's signature: the first ten hex digits of a hash of its target and revisions.
 pub(crate) const SIGNATURE: &str = "^[0-9a-f]{10}$";
 pub(crate) const DIGEST: &str = "^[a-z0-9]+([+._-][a-z0-9]+)*:[0-9a-fA-F]{32,128}$";
 /// A condition's type, as in `metav1.Condition`.

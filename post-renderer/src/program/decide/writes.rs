@@ -1,4 +1,8 @@
 //! Decides what `belay` itself writes to each live workload, before Helm does.
+//!
+//! There are two kinds of write. The *mark* is an annotation that tells the operator which images
+//! this upgrade or its rollback may write. A *handover* gives a part of the workload to another
+//! field manager.
 
 use belay_api::{
     NamedValue as _,

@@ -1,4 +1,7 @@
 //! Step 3: carries out the decisions on the manifest's bytes, and verifies the result.
+//!
+//! There are two ways to keep a live value. To *preserve* a field is to write the live value into
+//! the manifest, and to *strip* it is to remove it from the manifest.
 
 pub(super) mod annotations;
 mod signature;

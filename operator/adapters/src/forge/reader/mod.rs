@@ -1,4 +1,5 @@
-//! Reads a GitHub repository: its content first, and its identity second.
+//! Reads a GitHub repository: its content first, and its identity second. The identity is above all
+//! the numeric id, which tells the repository from a later one of the same name.
 //!
 //! The order matters if the name changes owner in between. The old repository's content then gets
 //! the new one's id, which no target trusts. In the reverse order, a stranger's content would get
@@ -42,6 +43,8 @@ struct FetchedReleases {
     latest: Option<Fetched<ListedVersion>>,
     list: Option<Fetched<Versions>>,
     first_page: Option<Fetched<Vec<ListedVersion>>>,
+    /// The first page of releases if the latest release is a backport, and otherwise an empty list.
+    /// A backport is a release that was published when a higher one existed already.
     backport: Option<Fetched<Vec<ListedVersion>>>,
     by_tag: BTreeMap<String, Fetched<ListedVersion>>,
 }
@@ -64,7 +67,8 @@ impl<'a> RepoReader<'a> {
     /// Reads the wanted parts of the repository, and then its identity.
     pub(super) async fn read(&mut self, wants: &WantedReleases) -> Result<PollResult, Restart> {
         let now = self.client.now();
-        // While the repository stays hidden, one request is enough to show that.
+        // A hidden repository is missing or private, which GitHub does not tell apart. While it
+        // stays hidden, one request is enough to show that.
         if self.cache.is_hidden
             && let Err(failure) = self.read_identity(now).await?
         {

@@ -3,6 +3,10 @@
 //! People, ApplicationSets and automated sync can all change an Application while Belay works on
 //! it. So Belay first stores the Application's state as a [`SyncBaseline`]. Each later call
 //! compares the Application with that, and chooses one step.
+//!
+//! The baseline is part of the Rollback's `Journal`. The driver cannot store that itself, so it
+//! *proposes* one in its answer, and the plan stores it. A *withdrawal* is a request to give up,
+//! and to undo the changes that have not been deployed.
 
 mod attempt;
 mod sources;

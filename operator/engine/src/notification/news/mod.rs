@@ -88,6 +88,7 @@ impl NotifiedTarget<'_> {
         Event { release_notes: self.release_notes(release), ..event }
     }
 
+    /// The image labels that help people tell digests apart, such as `1.4.2, 0b3e8d1`.
     fn label_of(&self, version: &str) -> Option<String> {
         let release = self.releases.iter().find(|release| tag(release) == version)?;
         label(release)

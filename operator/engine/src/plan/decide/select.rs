@@ -105,12 +105,14 @@ fn wake_when_latest_is_old_enough(target: &Target<'_>, listed: &Versions, findin
 }
 
 fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Findings) -> Selection {
+    // This is the running image as Belay asked for it. Admission may have rewritten the live one.
     let image = target.asked_image();
     let mut running = target.running_image(image.as_ref());
     // For a fixed tag, the running version is the live digest, even if that has no Release.
     let live_digest = target.settings.repo.fixed_tag().is_some().then(|| target.live_version().tag);
     running.release_tag = live_digest.as_deref().or(running.release_tag);
 
+    // The sightings say when Belay first saw each of a registry's tags. `min-age` counts from then.
     let sightings = Sightings::load(target);
     let blocks: Vec<_> = target.blocks().map(|(_, block)| block.clone()).collect();
     let context = SelectionContext {

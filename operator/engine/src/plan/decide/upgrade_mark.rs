@@ -1,5 +1,10 @@
 //! Maintains the mark that the post-renderer leaves on a workload before each upgrade.
 //!
+//! The *mark* is the annotation `helm-upgrade`. It lists the images that the upgrade or its
+//! rollback may write although nobody has asked for them. The *guard* is the chart's admission
+//! policy `helmGuard`, which reacts when Helm changes an image that Belay has written. The mark can
+//! exempt images from it.
+//!
 //! The post-renderer writes the mark once and exits. So the operator must save it, close the guard
 //! that it has opened, and clean up after an upgrade that was undone.
 

@@ -10,15 +10,19 @@ pub(crate) enum Progress {
     ForeignRollout,
     // An apply waits for its KEDA pause.
     Pausing,
+    /// The user has demanded a pause of the ScaledObject, and that is not possible.
     CouldNotFreeze,
     // Belay has decided on an apply, or waits before its first one.
     Restoring,
+    /// The workload is new to Belay.
     FirstSight,
+    /// The workload is new to Belay, and has `spec.paused` set.
     FirstRolloutPaused,
+    /// A Rollback waits because the workload has `spec.paused` set.
     RollbackPaused,
     RollingBack,
     ImageReverted,
-    // The active Release has no verdict yet.
+    // The active Release has no verdict yet. `Resuming` waits for autoscaling after a KEDA pause.
     Resuming,
     Rollout(ProgressingReason),
     // No rollout of this workload is under way.

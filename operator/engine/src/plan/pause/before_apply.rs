@@ -1,4 +1,7 @@
-//! Claims the pause before an apply, and waits until the HPA confirms it.
+//! Pauses KEDA's ScaledObject before an apply, and waits until its HPA confirms the pause.
+//!
+//! Belay writes a *claim* together with the pause: annotations on the ScaledObject that say which
+//! operator has paused it, for which Release, since when and until when.
 //!
 //! If the pause cannot be confirmed, the rollout goes ahead without it and says so. Only an update
 //! of a workload with the annotation `pause` waits instead.

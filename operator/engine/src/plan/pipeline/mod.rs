@@ -1,7 +1,7 @@
 //! Plans for a target without a followed workload: a pipeline deploys it, and records each Release.
 //!
-//! Belay writes no image here. It keeps the history, runs analysis, and has a driver carry out
-//! Rollbacks.
+//! Belay writes no image here. It keeps the history, runs analysis, and has a *driver* carry out
+//! Rollbacks, by creating a GitHub deployment or by syncing an Argo CD Application.
 
 mod annotations;
 mod drive;

@@ -52,6 +52,8 @@ pub(super) fn report(
         StageOutcome::Undecided | StageOutcome::Preparing | StageOutcome::Idle => None,
     };
     let is_status_stored = status.is_some() && status.as_deref() == target.stored_status;
+    // An idle step is a write that can wait. The controller makes it only if it writes nothing
+    // else.
     let idle_step = if step.is_some() {
         None
     } else if let Some(idle_step) = conclusions.plan.idle_step {

@@ -16,7 +16,8 @@ pub fn nearest_annotation(name: &str) -> Option<AnnotationKey> {
 }
 
 /// If `name` resembles `approval`, `window` or `min-age`, by its spelling or by a word in it,
-/// returns that annotation.
+/// returns that annotation. The match is looser than for other annotations, because ignoring a
+/// misspelt gate would deploy a version that was meant to wait.
 pub(super) fn nearest_gate(name: &str) -> Option<AnnotationKey> {
     use AnnotationKey::{Approval, MinAge, Window};
 

@@ -1,4 +1,4 @@
-//! Evaluates a parsed template against a value.
+//! Evaluates a parsed template of `-o jsonpath` against a value, by the rules of kubectl's Go code.
 
 use std::cmp::Ordering;
 

@@ -200,7 +200,8 @@ async fn leave_target(
 }
 
 /// Whether a patch may have failed because the workload has changed. A stale resourceVersion gives
-/// 409. A failed `test` gives 422, but so does a denial by an admission policy.
+/// 409. A failed `test` operation of the JSON patch gives 422, but so does a denial by an admission
+/// policy.
 fn may_be_stale(error: &Error) -> bool {
     error.class == ErrorClass::Conflict || error.has_reason("Invalid")
 }

@@ -2,6 +2,9 @@
 //!
 //! Several runs may count towards one condition, and the worst result decides. Argo Rollouts
 //! deletes old runs, so a result that is stored stays even when its run is gone.
+//!
+//! A *check* is Belay's stored record of one analysis template that applies to an activation. It
+//! names the template's AnalysisRun, or says why the template was skipped.
 
 use belay_api::{
     Release,

@@ -179,8 +179,8 @@ pub(crate) fn describe_throttling(anonymous: bool) -> &'static str {
     }
 }
 
-/// The version and revision labels of an image that has been checked, as the remark of its Release.
-/// Only the Releases of a fixed tag record them.
+/// The version and revision labels of an image that has been checked. They become the message of
+/// the revision in its Release. Only the Releases of a fixed tag record them.
 pub(crate) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
     let fixed_tag = target.settings.repo.fixed_tag()?;
     let answer = target.observed.images.get(image)?.value()?;
