@@ -106,7 +106,8 @@ struct CheckInputs {
 pub(crate) struct WatchedPods {
     pub(crate) selector: PodSelector,
     pub(crate) watch: PodWatch,
-    /// Keeps the clock from jumping while the rollout is judged.
+    /// Makes the operator's clock ignore jumps of the system's time while the rollout is judged,
+    /// because a jump could end a deadline or the bake time early.
     pub(crate) _jump_guard: JumpGuard,
 }
 
@@ -293,7 +294,8 @@ impl KeyState {
         self.accepted_dry_run = Some(Arc::new(DryRun { intent, at: now }));
     }
 
-    /// Stores a refused write of a pause, and counts how often in a row it was refused.
+    /// Stores a refused write of a pause, and counts how often in a row it was refused. Setting a
+    /// pause and dropping it are counted separately.
     pub(crate) fn record_refused_pause(&mut self, new: PauseRefused) {
         let earlier_refusals = match &self.refused_pause {
             Some(old) if old.scaled_object == new.scaled_object && old.is_drop == new.is_drop => {

@@ -123,7 +123,9 @@ async fn run_as_leader(
     handle.set_operator(Some(operator.clone()));
 
     let mut tasks = JoinSet::new();
-    // Nothing is sent on these channels. Each closes when all watches have dropped its sender.
+    // Nothing is sent on these channels. Each closes when all watches have dropped its sender: the
+    // first once they have read enough for reconciles to start, the second once their first lists
+    // are complete.
     let (start_guard, mut may_start) = mpsc::channel(1);
     let (ready_guard, mut all_listed) = mpsc::channel(1);
 
@@ -189,8 +191,9 @@ async fn wait_for_crds(client: &kube::Client, settings: &Settings, handle: &Oper
     }
 }
 
-/// Once an hour, queues every key that has a pause claim. The claim of an operator that is gone
-/// causes no watch event when it expires.
+/// Once an hour, queues every key that has a claim, which is the record on a ScaledObject of who
+/// has paused it and until when. The claim of an operator that is gone causes no watch event when
+/// it expires.
 async fn requeue_claims_hourly(stores: Arc<Stores>, queue: queue::Queue) {
     let mut ticks = tokio::time::interval(Duration::from_hours(1));
     loop {

@@ -23,6 +23,8 @@ pub fn last_read_clause(repo: &str) -> String {
     format!("; {repo} was last read at ")
 }
 
+// An initiator is the field of an activation that says who or what began it.
+
 /// Initiator of an activation that Belay began for a GitHub release.
 pub fn github_initiator(tag: &str) -> String {
     format!("GitHub {tag}")
@@ -62,7 +64,7 @@ pub fn job_in(message: &str) -> Option<&str> {
 
 const GROUP_PRINCIPAL: &str = "group ";
 
-/// Principal of an automatic Rollback that follows another member of the group.
+/// The `initiatedBy.principal` of an automatic Rollback that follows another member of the group.
 pub fn group_principal(group: &str) -> String {
     format!("{GROUP_PRINCIPAL}{group}")
 }

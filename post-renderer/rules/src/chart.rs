@@ -52,6 +52,7 @@ pub struct ChartWorkload {
 impl ChartWorkload {
     /// Reads an object that has a pod template. `namespace` applies if the object sets none.
     pub fn from_object(object: &Value, namespace: &str, prefix: &AnnotationPrefix) -> Option<Self> {
+        // The template's path is that of its pod spec without the last field. It keeps the dot.
         let template_path = jobs::pod_spec_path(object)?.strip_suffix("spec")?;
         let (kind, name) = kind_and_name(object);
         let runs = if hooks::runs_in_upgrade(object) {

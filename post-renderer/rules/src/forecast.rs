@@ -73,9 +73,9 @@ impl Drift {
 }
 
 impl Comparison {
-    /// Undoes `belay`'s edits, as far as its comments recorded the chart's values. Returns the
-    /// drift that a dry run cannot show, because only a digest was recorded or the chart has no
-    /// value.
+    /// Undoes `belay`'s edits, as far as the comments that it left in the stored manifest record
+    /// the chart's values. Returns the drift that a dry run cannot show, because the chart has no
+    /// value or the comment has only a digest, as it does for a Secret or a long value.
     pub fn undo_edits(&mut self, previous: PreviousObject<'_>, settings: &Settings) -> Vec<Drift> {
         let server_side = settings.apply == ApplyMode::ServerSide;
         let has_pods =
@@ -141,10 +141,12 @@ impl Comparison {
         let is_changed = !is_subset(&self.rendered, &self.live);
         if settings.apply != ApplyMode::ServerSide {
             // For a custom resource, Helm diffs its old and new manifests and ignores the live
-            // object.
+            // object. Those two differ only where `belay`'s edits have been undone.
             return is_changed && (is_built_in(&self.rendered) || self.has_undone_edits);
         }
 
+        // Even a manifest that is a subset of the live object can conflict, for example if another
+        // manager has added a key to an atomic map.
         let mut entries = self.ownership.entries();
         is_changed
             || entries

@@ -149,7 +149,8 @@ impl Invocation {
         self
     }
 
-    /// Whether Helm prints the manifests only to show what it would apply.
+    /// Whether this is a dry run of an install or an upgrade, in which Helm prints the manifests
+    /// only to show what it would apply. `helm template` does not count.
     pub fn is_dry_run(&self) -> bool {
         self.command != Command::Template
             && matches!(self.dry_run, Some(DryRun::Client | DryRun::Server))

@@ -1,4 +1,8 @@
 //! What the poller knows: who follows which repository, and when each is due.
+//!
+//! A *follower* is a target, by its namespace and name, and its *wants* are the releases that it
+//! needs to know of. A *hint* is a call of the operator's webhook which says that a repository has
+//! changed.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

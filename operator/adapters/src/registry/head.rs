@@ -93,6 +93,8 @@ impl Registry {
     ) -> Result<Option<String>, RegistryError> {
         let credential = credential.as_ref();
         let session = self.sessions.take(image, credential);
+        // Listing tags uses the same session, so its page size must be kept. So must its start,
+        // from which its lifetime counts.
         let page_size = session.as_ref().map_or(DEFAULT_PAGE_SIZE, |session| session.page_size);
         let started = session.as_ref().map_or_else(Instant::now, |session| session.started);
         let cached_access = session.map(|session| session.access);

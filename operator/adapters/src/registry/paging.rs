@@ -136,7 +136,7 @@ impl Paging {
 
         let mut next = reply.url.clone();
         next.set_query(target.query());
-        // A mirror needs `ns` with each page.
+        // A mirror needs the parameter `ns`, which names the upstream registry, with each page.
         for (name, value) in self.list_url.query_pairs() {
             if target.query_pairs().all(|(other, _)| other != name) {
                 next.query_pairs_mut().append_pair(&name, &value);

@@ -60,8 +60,9 @@ impl fmt::Display for RepoRule {
 
 /// Parses a pattern in which `*` matches any text and `?` any character.
 fn parse_pattern(text: &str) -> Option<Pattern> {
-    let has_valid_characters =
-        text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.*?".contains(c));
+    let has_valid_characters = text
+        .chars()
+        .all(|character| character.is_ascii_alphanumeric() || "-_.*?".contains(character));
     // Reject `**`, which the glob library treats as a recursive match.
     if text.is_empty() || !has_valid_characters || text.contains("**") {
         return None;

@@ -77,10 +77,10 @@ impl Operator {
                 &operator.settings.prefix,
             )
             .await;
-            let read = operator.clock.now();
+            let read_at = operator.clock.now();
             match result {
-                Ok(objects) => Fact::known(objects, read),
-                Err(error) => Fact::Unknown { reason: error_chain(&error), read },
+                Ok(objects) => Fact::known(objects, read_at),
+                Err(error) => Fact::Unknown { reason: error_chain(&error), read: read_at },
             }
         };
         self.look_up(key, |state| &mut state.migration_reads, query.clone(), read);

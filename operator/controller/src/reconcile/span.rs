@@ -21,6 +21,7 @@ pub(super) fn open(key: &Key) -> Span {
 
 /// Adds the workload, the step, and the Release that the step is about or else the one that runs.
 pub(super) fn record_subject(snapshot: &Snapshot, plan: &Plan, prefix: &AnnotationPrefix) {
+    // The idle step is a write that can wait, which is made only if there is no other.
     let step = plan.step.as_ref().or(plan.idle_step.as_ref());
     tracing::record_all!(
         Span::current(),

@@ -1,4 +1,5 @@
-//! Decides when a webhook's hint causes a poll of a repository.
+//! Decides when a hint causes a poll of a repository. A *hint* is a call of the operator's webhook
+//! which says that the repository has changed.
 //!
 //! A registry may send a webhook for Belay's own poll, in a format that Belay does not recognize as
 //! a pull. To break that loop, the gap between polls doubles each time a hint follows a poll that

@@ -2,6 +2,9 @@
 //!
 //! Many targets may follow one repository. Those that make the same request share one subscription,
 //! so that the registry is asked once for all of them.
+//!
+//! A *hint* is a call of the operator's webhook which says that a repository has changed. It asks
+//! for a poll before the next regular one.
 
 use std::{
     collections::{BTreeSet, HashMap},

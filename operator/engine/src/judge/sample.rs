@@ -59,7 +59,8 @@ impl PodSample {
         self.pods > 0 && (self.failed == 0 || only_one_of_many_fails)
     }
 
-    /// Whether most pods fail, or as large a share as of the release's.
+    /// Whether most pods fail, or as large a share as in `release`, which is the sample of the
+    /// failed Release that these pods are compared with.
     pub(crate) fn is_as_bad_as(&self, release: &Self) -> bool {
         let most_fail = self.failed.saturating_mul(2) > self.pods;
         let both_fail = self.failed > 0 && release.failed > 0;

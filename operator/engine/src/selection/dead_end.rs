@@ -120,6 +120,7 @@ impl Gates<'_> {
     ) -> Option<Obstacle> {
         let newer: Vec<_> =
             tags.iter().filter_map(|listed| self.newer_variant(listed, running)).collect();
+        // The variants of `Difference` are ordered from the smallest to the largest.
         let closest = newer.iter().min_by_key(|variant| variant.difference)?;
 
         let parts = TagParts::parse(closest.tag)?;

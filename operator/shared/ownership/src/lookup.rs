@@ -1,9 +1,9 @@
 //! Looks up the owners of one field.
 //!
-//! An entry does not list every field that it owns. Whoever owns an atomic value, such as
-//! `spec.selector`, also owns everything inside it. Whoever owns a container, however, does not own
-//! its image. So a lookup follows the path as far as each entry goes, and asks the schema what that
-//! last node means.
+//! An entry of `managedFields` does not list every field that it owns. Whoever owns an atomic
+//! value, such as `spec.selector`, also owns everything inside it. Whoever owns a container,
+//! however, does not own its image. So a lookup follows the path as far as each entry goes, and
+//! asks the schema what that last node means.
 
 use std::fmt;
 
@@ -175,8 +175,9 @@ impl Ownership {
         let mut unseen_count = self.records.len();
         let mut relations = Vec::new();
 
-        // Walk up from the deepest node. The first mark of an owner is then at the point where its
-        // entry leaves the path, and only that mark counts.
+        // A node has a mark for each owner whose entry contains it. Walk up from the deepest node.
+        // The first mark of an owner is then at the point where its entry leaves the path, and only
+        // that mark counts.
         for (depth, node) in self.nodes_along(path).into_iter().enumerate().rev() {
             if unseen_count == 0 {
                 break;
@@ -190,7 +191,8 @@ impl Ownership {
                 is_seen[mark.owner] = true;
                 unseen_count -= 1;
 
-                let relation = match (is_at_field, mark.is_member) {
+                let owns_node = mark.is_member;
+                let relation = match (is_at_field, owns_node) {
                     (true, true) => Relation::Owns(Via::Field),
                     (true, false) => Relation::OwnsDescendant,
                     (false, true) if self.is_atomic(&path[..depth], node) => {
@@ -204,6 +206,7 @@ impl Ownership {
             }
         }
 
+        // The IDs of the owners are in the order of their identities.
         relations.sort_unstable_by_key(|(owner, _)| *owner);
         relations
     }

@@ -68,6 +68,7 @@ fn invalid_annotations_row(release: &Release) -> Option<Row> {
 /// Returns the newest Rollback that had not ended when the active Release started.
 fn recent_rollback<'s>(snapshot: &'s Snapshot, active: Option<&Release>) -> Option<&'s Rollback> {
     let started = active.and_then(last_activation).map(|activation| &activation.start_time);
+    // The snapshot lists the Rollbacks newest first.
     snapshot.rollbacks.values().find(|rollback| {
         let ended = rollback.status.as_ref().and_then(|status| status.completion_time.as_ref());
         // `None` is less than any time, so without an active Release every Rollback counts.

@@ -106,6 +106,7 @@ impl Watchdog {
 /// Says what the run was waiting for, as the rest of the message about the timeout.
 fn waiting_for(progress: Report) -> String {
     match progress {
+        // `succeeded` is set just before the manifests are written to standard output.
         Report { succeeded: true, .. } => ": standard output is not read to its end".to_owned(),
         Report { server: Some(server), .. } => format!(": {} has not answered", server.value),
         Report { input, .. } if input.bytes == 0 => ": standard input has not ended".to_owned(),
@@ -116,6 +117,7 @@ fn waiting_for(progress: Report) -> String {
 #[expect(clippy::exit, reason = "the other thread may be blocked in a read or a write for ever")]
 fn abort(reporter: &Reporter, why: &str, signal: Option<c_int>) -> ! {
     let progress = reporter.progress();
+    // A run that has got as far as `succeeded` was writing its output.
     let written =
         if progress.succeeded { "what was written is not whole" } else { "nothing was written" };
     reporter.fail(progress, format!("{why}; {written}"));

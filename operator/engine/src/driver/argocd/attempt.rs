@@ -1,4 +1,7 @@
-//! Chooses the next step of an attempt whose baseline is stored.
+//! Chooses the next step of one attempt to roll an Argo CD Application back.
+//!
+//! The *baseline* here is the Application's state before the attempt. Belay has already stored it
+//! in the *journal*, an annotation of the Rollback that keeps the driver's state through a crash.
 //!
 //! An attempt sets `targetRevision`, starts a sync and waits for its result. Belay never overwrites
 //! what somebody else has set meanwhile, because that person or controller would set it again.
@@ -202,7 +205,8 @@ impl Attempt<'_> {
         )
     }
 
-    /// Reverts Belay's own change, but nobody else's.
+    /// Reverts Belay's own change, but nobody else's. This happens once Belay has given up on the
+    /// Rollback, or another Release has become active meanwhile.
     fn withdraw(&self) -> SyncAction {
         let Syncs { application, wanted, baseline, .. } = self.syncs;
         let mut original = baseline.revisions.clone();

@@ -12,6 +12,7 @@ use crate::{
 impl NotifiedTarget<'_> {
     /// The event that follows from a write which changed a Rollback from `before` to `after`.
     pub fn event_for_rollback(&self, before: &Rollback, after: &Rollback) -> Option<Event> {
+        // The first status of a Rollback that was restored from a backup is no news.
         let is_from_backup = before.status.is_none() && self.has_backup(&before.metadata);
         if has_ended(before) || is_from_backup {
             return None;
@@ -31,7 +32,8 @@ impl NotifiedTarget<'_> {
             return Some(Event { cause: clip_cause(&stated_reason(after)), ..event });
         };
 
-        // The warning is added after the reason is cut, so that a long error cannot push it out.
+        // The warning says that the abandoned version has migrated the database, if it has. It is
+        // added after the reason is cut, so that a long error cannot push it out.
         let warning = self.schema_warning(abandoned, to.unwrap_or_default());
         let cause = clip_cause(&why_abandoned(abandoned, after)).map(|reason| reason + &warning);
         Some(self.advise_after_leaving(Event { cause, ..event }, abandoned))

@@ -27,15 +27,16 @@ use crate::{
     time,
 };
 
-/// The post-renderer of version 0.1.1 may write its mark this long after Helm has written the
-/// image.
+/// The post-renderer marks each `helm upgrade` in an annotation of the workload. That of version
+/// 0.1.1 may write its mark this long after Helm has written the image.
 const MARK_DELAY: SignedDuration = SignedDuration::from_secs(4);
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// How many times a day Belay repairs the image after a tool has reverted it, before the target
 /// stalls.
 const MAX_REVERTS: usize = 3;
-/// For reverts to the bare tag, `MAX_REVERTS` applies to this period instead of a day. Every run of
-/// a pipeline may write the bare tag, and leaving it in place would let pods pull any image.
+/// For reverts to the bare tag, which is the fixed tag without a digest, `MAX_REVERTS` applies to
+/// this period instead of a day. Every run of a pipeline may write the bare tag, and leaving it in
+/// place would let pods pull any image.
 const BARE_TAG_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 /// How often the delay before a repair doubles at most, which keeps the shift from overflowing.
 const MAX_DOUBLINGS: usize = 16;

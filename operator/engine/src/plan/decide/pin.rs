@@ -2,6 +2,8 @@
 //!
 //! Until then, any new pod may pull whatever was pushed last, which bypasses every gate. The pin is
 //! an ordinary activation, so once it is judged healthy, a Rollback can return to that digest.
+//!
+//! A *stored baseline* is the Release of that digest, which Belay creates before the pin.
 
 use std::{
     collections::BTreeSet,
@@ -128,7 +130,8 @@ fn is_deleted(
     release: &Release,
     findings: &mut Findings,
 ) -> Result<bool, PinObstacle> {
-    // The registry is asked only when the pin is about to be applied.
+    // The registry is asked only when the pin is about to be applied. `pin_running_digest` reports
+    // a wait for the concurrency limit, so the findings of this check are thrown away.
     let unreported = &mut Findings::default();
     if check_concurrency(target, unreported).is_some() {
         return Ok(false);
@@ -201,7 +204,8 @@ fn common_digest<'a>(
 ) -> Result<&'a str, PinObstacle> {
     let mut digests = pod_digests(target, findings)?;
     if let Some(current) = fixed_tag_digest(target) {
-        // The index of a rebuild counts as the digest that it has replaced.
+        // A rebuild pushes a new index with the same manifests as a Release's image. That index
+        // counts as the digest that it has replaced.
         if let Some(rebuild) = target.rebuild
             && digests.remove(rebuild.index.as_str())
         {

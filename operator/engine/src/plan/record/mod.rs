@@ -46,12 +46,14 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
 /// Anybody who may create a Release can forge its saved status, so that status must not bring in an
 /// image from a registry that the workload does not use.
 fn restore_status(target: &Target<'_>) -> Option<Step> {
+    // With an allow-list of registries, a rollback checks the images against that list instead.
     let is_trusted = |image: &str| {
         target.neighbours.registries != Registries::OfLiveImages || target.uses_registry_of(image)
     };
     target.history.restore_status(|status| {
         status.images.retain_mut(|image| {
-            // Admission may have rewritten the image to the registry that the workload runs from.
+            // `asked` is the image that Belay applied, and `stored` the one that the API server
+            // kept. Admission may have rewritten it to the registry that the workload runs from.
             if !is_trusted(&image.asked)
                 && let Some(stored) = &image.stored
             {

@@ -77,6 +77,8 @@ fn is_judging(target: &Target<'_>, rollout: &Rollout, outcome: &StageOutcome) ->
 /// The target takes a slot with the first step of an image change, and keeps it through the writes
 /// and lookups that lead to the apply.
 fn slot(outcome: &StageOutcome, conclusions: &Conclusions) -> Slot {
+    // The scaler is KEDA's ScaledObject with its HPA. Belay reads it both while an apply waits for
+    // its pause and afterwards, so that read alone takes no slot.
     let reads_scaler = conclusions.plan.lookups.contains(&Lookup::Scaler);
     let awaits_dry_run =
         conclusions.plan.lookups.iter().any(|lookup| matches!(lookup, Lookup::DryRun { .. }));

@@ -88,8 +88,8 @@ fn report_gone(target: &Target<'_>, active: &Release, cause: &str, findings: &mu
     findings.note(Note::Withdrawn, message);
 }
 
-/// The version that the fixed tag has moved on to, and when it moved. After a rebuild, this can be
-/// the running version.
+/// The version that the fixed tag has moved on to, and when it moved. After a rebuild, which pushes
+/// a new index with the same manifests, this can be the running version.
 fn successor<'a>(target: &Target<'a>, active: &Release) -> Option<(&'a str, Timestamp)> {
     let (current, pin) = target.fixed_tag_version()?;
     if current.tag == tag(active) && target.rebuild.is_none() {
@@ -233,6 +233,7 @@ fn check_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> 
         return Presence::Present;
     };
     let repo = &target.settings.repo;
+    // The poll of the source has already found this digest at the fixed tag.
     if target.polled_digest().is_some_and(|digest| image.ends_with(digest)) {
         return Presence::Present;
     }

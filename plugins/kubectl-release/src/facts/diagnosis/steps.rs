@@ -83,6 +83,7 @@ fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> V
     }
 }
 
+/// Returns the command that takes a workload out of `observe` mode, by removing the annotation.
 fn command_to_end_observing(evidence: &Evidence<'_>) -> Option<String> {
     let workload = evidence.status.workload.as_ref()?;
     Some(format!(

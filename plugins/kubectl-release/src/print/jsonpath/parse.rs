@@ -1,5 +1,5 @@
-//! Parses a template. Most functions take the text that remains as `rest`, and remove from it what
-//! they have parsed.
+//! Parses a template of kubectl's `-o jsonpath`, which is text with *actions* in braces. Most
+//! functions take the text that remains as `rest`, and remove from it what they have parsed.
 
 use serde_json::Value;
 
