@@ -95,7 +95,8 @@ impl TagPoller {
         self.subscriptions().contains(target)
     }
 
-    /// Asks for a poll of one repository, or of all for `None`.
+    /// Asks for a poll of one repository, or of all for `None`. Such a hint comes from a webhook,
+    /// and lets the poll happen before its regular time.
     pub(crate) fn hint(&self, repository: Option<&Repository>) {
         self.subscriptions().hint(repository);
     }

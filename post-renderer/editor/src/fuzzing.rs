@@ -18,7 +18,8 @@ const MAX_EDITS: usize = 32;
 ///
 /// Panics if the documents do not add up to the input, if bytes change without an edit, if a
 /// verified edit loses a document or misses its image, or if editing an ordinary image breaks a
-/// document that both parsers could read.
+/// document that both parsers could read. Those are the scanner's parser, and the independent one
+/// with which `verify` checks an edit.
 pub fn fuzz(data: &[u8]) {
     check_split(data);
     let Ok(manifest) = scan::read(data, "belay.dev") else { return };

@@ -123,6 +123,7 @@ pub(crate) fn move_string_data(object: &mut Value) -> Value {
 pub(crate) fn decode_ownership(object: &Value) -> Result<Ownership, OwnershipError> {
     let ownership = Ownership::from_value(&object["metadata"]["managedFields"])?;
     OwnershipError::check(&ownership)?;
+    // The object may be of any kind, so only the structure of its `metadata` is known.
     Ok(ownership.with_schema(Schema::Metadata))
 }
 

@@ -3,6 +3,9 @@
 //!
 //! People act on the first message that they read. So Helm's log gets only one message for each
 //! application, and that message has everything that the application needs.
+//!
+//! An application is a followed workload together with the parts of the chart that must run the
+//! same version. If the upgrade gives one of those parts another version, that is called a skew.
 
 mod application;
 mod overrides;

@@ -100,8 +100,10 @@ pub enum ResponseProblem {
     #[error("the answer holds no token")]
     NoToken,
 
+    /// The digest that the registry reports differs from the one in the image's reference.
     #[error("the answer has another digest than was asked for")]
     OtherDigest,
+    /// The hash of the body differs from the digest by which it was requested.
     #[error("the answer does not have its digest")]
     CorruptContent,
     #[error("the answer is no manifest")]

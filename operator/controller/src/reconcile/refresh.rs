@@ -121,6 +121,8 @@ enum RefreshError {
 impl Operator {
     /// Plans, and plans once more if the facts behind the step were out of date. The second plan
     /// needs no further reads, so pods that keep changing cannot postpone a verdict.
+    ///
+    /// An `Err` need not be a failure. It ends the reconcile early, with that outcome.
     pub(super) async fn plan_with_fresh_facts(
         self: &Arc<Self>,
         key: &Key,

@@ -130,6 +130,7 @@ impl Operator {
             state.watched_pods = Some(WatchedPods {
                 selector: selector.clone(),
                 watch,
+                // This keeps the clock from jumping while the pods are watched to judge a rollout.
                 _jump_guard: self.clock.ignore_jumps(),
             });
         });

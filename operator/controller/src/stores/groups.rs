@@ -12,8 +12,8 @@ use super::{Contents, Snapshot, Stores, workloads::Workload};
 use crate::key::{NamespacedName, TargetId, WorkloadId};
 
 /// How many members stay in the cache: two groups of the largest size that is read. The limit is
-/// low because each member holds unpacked Releases, and only groups that are updating are read
-/// often.
+/// low because each member holds Releases that the store otherwise keeps compressed, and only
+/// groups that are updating are read often.
 const CACHED_MEMBERS: usize = 2 * (Group::MAX_MEMBERS + 1);
 /// After a change, the other members are queued with this delay times their number. In a large
 /// group, one reconcile then handles many changes.

@@ -1,4 +1,5 @@
-//! A Release as the watch reads it, without its managedFields.
+//! A Release as the watch reads it. Its managedFields are skipped, because they cost more to parse
+//! than the rest of its metadata.
 
 use std::sync::Arc;
 
@@ -57,6 +58,8 @@ impl From<WatchedRelease> for Release {
 
 impl Stores {
     pub(crate) fn releases_of(&self, target: &TargetId) -> Vec<Arc<Release>> {
+        // The group only tells the store to keep more targets' Releases uncompressed. It does not
+        // change the result.
         self.contents().releases.of_target(target, &Group::default())
     }
 

@@ -20,6 +20,7 @@ fn workload_kind<K: k8s_openapi::Resource>() -> Option<WorkloadKind> {
 
 impl<'de, K: k8s_openapi::Resource> Deserialize<'de> for WatchedWorkload<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // The items of a list have no `kind`, so it is taken from `K`.
         let kind =
             workload_kind::<K>().ok_or_else(|| D::Error::custom("not a kind of workload"))?;
         Ok(Self(WorkloadObject { kind, ..WorkloadObject::deserialize(deserializer)? }, PhantomData))

@@ -1,4 +1,6 @@
 //! Typed access to a Release.
+//!
+//! A *run* is another word for an activation: one period in which the Release was active.
 
 use std::str::FromStr;
 
@@ -31,7 +33,8 @@ pub fn is_same(left: &Release, right: &Release) -> bool {
     name(left) == name(right)
 }
 
-/// The revision `application`, or else the first revision.
+/// The revision `application`, or else the first revision. A revision is one artifact of a Release,
+/// such as an image, a commit or a chart. The operator calls the one that it creates `application`.
 pub fn revision(release: &Release) -> Option<&Revision> {
     let revisions = &release.config().revisions;
     revisions.iter().find(|revision| revision.name == APPLICATION_REVISION).or(revisions.first())

@@ -68,8 +68,9 @@ fn report_invalid_limit(limit: &ReleaseLimit, findings: &mut Findings) {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Importance {
     was_tried: bool,
-    /// Whether it led to the running Release. One that a rollback has skipped did not. It is
-    /// deleted before that rollback's destination, because only the destination shows the skip.
+    /// Whether it is among the Releases that led to the running one, which are called the lineage.
+    /// One that a rollback has skipped is not. It is deleted before that rollback's destination,
+    /// because only the destination shows the skip.
     is_in_lineage: bool,
 }
 

@@ -1,5 +1,5 @@
-//! Decides which releases are candidates. Without `range` and `tag-pattern`, only the latest
-//! release is, unless that would leave the workload stuck.
+//! Decides which releases are candidates. Without `range` and `tag-pattern`, only the release that
+//! GitHub marks as the latest is, unless that would leave the workload stuck.
 
 use jiff::Timestamp;
 

@@ -101,7 +101,8 @@ impl fmt::Display for TargetName {
     }
 }
 
-/// A Release's identity: 10 hex digits of a hash over its target and revisions.
+/// A Release's identity: 10 hex digits of a hash over its target and revisions. A revision is one
+/// artifact of the Release, such as an image, a commit or a chart.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Signature(String);
 

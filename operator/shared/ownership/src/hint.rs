@@ -1,4 +1,5 @@
-//! Hints that tell users why a query did not resolve as they may have expected.
+//! Hints that tell users why a query did not resolve as they may have expected. A query is the path
+//! of a field as a user types it, such as `spec.template.spec.containers[name=app].image`.
 
 use std::fmt;
 

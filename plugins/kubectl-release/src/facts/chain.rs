@@ -2,6 +2,9 @@
 //!
 //! A cause alone does not tell users how far an update got. So the steps before the cause are
 //! shown as passed, the cause's own step explains it, and later steps are shown as not reached.
+//!
+//! The first step, *policy*, is about whether the target's settings are valid and which release
+//! they select. It is not an AutomatedRollbackPolicy.
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _,

@@ -109,6 +109,8 @@ fn instead_of_rollback(
 
 /// Tells whose hold a suggested `resume` must lift.
 fn holder(snapshot: &Snapshot, prefix: &AnnotationPrefix, summary: &TargetSummary) -> Holder {
+    // For a stalled target, `resume` is suggested to take back an image that a person has changed.
+    // That concerns the workload, even if the namespace is frozen.
     if !snapshot.is_frozen || summary.stalled.is_some() {
         return Holder::Workload;
     }

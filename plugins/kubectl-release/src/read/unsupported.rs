@@ -255,6 +255,8 @@ impl Cluster {
             return Some(not_followed.with_cause(workload.message).with_hint(workload.fix));
         }
 
+        // The name may also be that of a workload that once ran a target's image, and now runs
+        // another version.
         let left_behind = self.find_left_behind(namespace, prefix).await;
         let workload = left_behind.iter().find(|workload| workload.name == name)?;
         Some(not_followed.with_cause(workload.to_string()))

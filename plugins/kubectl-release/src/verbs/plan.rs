@@ -44,6 +44,8 @@ pub(super) fn confirm_plan(
     change: &ChangeArgs,
     session: &mut Session<'_>,
 ) -> Result<bool, Error> {
+    // On the dashboard, the verb runs twice. The first run only hands over its plan. The second one
+    // goes on if its plan is the one that the user has agreed to.
     if let Some(review) = &mut session.review {
         let lines = plan.into_iter().map(|line| line.plain_text(Style::default()));
         review.plan = Some(lines.collect());

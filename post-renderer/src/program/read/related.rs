@@ -108,6 +108,8 @@ impl<'a> RelatedObjects<'a> {
         Ok(related)
     }
 
+    /// Reads the Releases of each target whose workload does not exist, so that the workload can be
+    /// created with the version that it ran before.
     fn read_releases(&mut self, run: &Run<'_>, reader: &Reader, report: &mut Report) {
         let kind = ApiKind {
             api_version: &Release::api_version(&()),
@@ -192,8 +194,8 @@ impl<'a> RelatedObjects<'a> {
             self.scaled.push(ScaledWorkload { workload, replicas, autoscaler });
         }
 
-        let is_any_unscaled = self.scaled.iter().any(|scaled| scaled.autoscaler == Ok(None));
-        if run.context.cli.live.is_some() && is_any_unscaled {
+        let lacks_an_autoscaler = self.scaled.iter().any(|scaled| scaled.autoscaler == Ok(None));
+        if run.context.cli.live.is_some() && lacks_an_autoscaler {
             let note = "an autoscaler that the file lacks counts as absent; save \
                         horizontalpodautoscalers and scaledobjects too";
             report.notes.push(note.to_owned());

@@ -1,4 +1,7 @@
 //! Lists all pause claims in a cluster or a namespace.
+//!
+//! When Belay pauses a ScaledObject, it records in annotations on that object who has paused it and
+//! until when. That record is called a claim.
 
 use belay_engine::observed::ClaimFacts;
 use kube::{

@@ -16,6 +16,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_hours(1);
 pub(crate) struct RepoCache {
     /// Set if the repository was renamed, and is therefore read by its id.
     pub(super) renamed_id: Option<u64>,
+    /// The repository that the name refers to, which can change with a rename or a deletion.
     pub(super) identity: Option<RepoIdentity>,
     /// When the identity was looked up. It is `None` if new content has been read since then.
     pub(super) verified_at: Option<Timestamp>,
@@ -27,6 +28,7 @@ pub(crate) struct RepoCache {
 
     // These three record what returned 404 last time. Each 404 counts against the rate limit, so
     // they are requested less often.
+    /// Whether the repository is missing or private. GitHub gives the same answer for both.
     pub(super) is_hidden: bool,
     pub(super) has_no_releases: bool,
     pub(super) missing_tags: BTreeSet<String>,

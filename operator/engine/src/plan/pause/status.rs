@@ -1,4 +1,7 @@
 //! Shows pauses in the ReleaseTarget's status.
+//!
+//! When Belay pauses a ScaledObject, it records in annotations on that object who has paused it and
+//! until when. That record is called a claim.
 
 use belay_api::target::{EventReason, Note, PauseStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -10,7 +13,8 @@ use super::{
 use crate::plan::{findings::Findings, target::Target};
 
 /// The status's field `pause`. It shows this target's claim, preferably the one on the requested
-/// ScaledObject. If there is none, `keep_stored` keeps the stored field.
+/// ScaledObject. If there is none, `keep_stored` keeps the stored field. That is asked for when
+/// the claim has disappeared, and a lookup has yet to show why.
 pub(crate) fn status(target: &Target<'_>, keep_stored: bool) -> Option<PauseStatus> {
     let mut ours = target.observed.claims.iter().filter(|facts| claim::is_ours(target, facts));
     let requested = target.settings.scaled_object.as_ref();

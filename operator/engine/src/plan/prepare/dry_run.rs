@@ -33,6 +33,7 @@ pub(super) fn check_own(
         return Continue(());
     }
 
+    // The intent is the server-side apply that would make this change.
     let intent = match ownership::build_intent(target, change) {
         Ok(intent) => intent,
         Err(obstacle) => return Break(ownership::report(target, obstacle, findings)),

@@ -1,4 +1,8 @@
 //! Blocks a failed Release, and keeps every block and its condition current.
+//!
+//! A block refuses the abandoned version `from`. If it has a `to`, it also refuses the versions
+//! between the two, unless they are digests. Its `ordinal` is that of the activation which ended in
+//! the block, or `MIGRATION_ORDINAL` if a migration has failed.
 
 use belay_api::{
     Release,
@@ -51,7 +55,7 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
     let mut new =
         Block { from: complete(&block.from), to: block.to.as_ref().map(complete), ..block.clone() };
     // Likewise for a registry outage. A registry's tags have no publication times, so the block
-    // uses `last_patch` instead.
+    // uses `last_patch` instead: the highest patch of the minor version of `to` that exists so far.
     if let (None, Some(to), Some(versions)) = (&block.last_patch, &block.to, target.versions()) {
         new.last_patch = Block::find_last_patch(&to.tag, versions, &target.settings.tag_pattern);
     }

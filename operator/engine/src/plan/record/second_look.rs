@@ -5,6 +5,10 @@
 //! release was to blame. The Rollback's pods show it. If they fail too, the release is excused and
 //! gets another try. If they serve for a bake's time, it is to blame. The Rollback does not wait
 //! for this, and the release stays blocked meanwhile.
+//!
+//! The comparison's *finding* says who is to blame. It is *provisional* if the previous version's
+//! pods have only failed while the release's pods were running too, because the release may then
+//! have caused their failure.
 
 use std::slice;
 
@@ -55,8 +59,8 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
         // The run has no comparison, because a policy, an analysis or an earlier version of Belay
         // has caused the Rollback. The release is blamed already, so only an excuse is worth
         // storing.
-        let uncounted = Comparison { ordinal: run.ordinal, ..Comparison::default() };
-        let new = look.revise(&uncounted, findings).filter(|new| !new.did_worse())?;
+        let empty = Comparison { ordinal: run.ordinal, ..Comparison::default() };
+        let new = look.revise(&empty, findings).filter(|new| !new.did_worse())?;
         return Some(comparison::write(release, &new));
     };
 
@@ -119,6 +123,7 @@ impl SecondLook<'_> {
             && findings.is_due_or_wake(time::after(healthy, target.settings.bake), target.now)
         {
             // Old pods that recover only after the release's pods have gone count against it.
+            // `release_gone` is set only if they were still failing at that moment.
             return Some(if stored.provisional && stored.release_gone.is_none() {
                 conclude(stored, AtFaultReason::PreviousFailedToo, stored.previous.clone())
             } else {

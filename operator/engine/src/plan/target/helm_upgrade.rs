@@ -8,6 +8,9 @@
 //! that upgrade.** It does not matter whether Helm or a person started the rollback. Two rollbacks
 //! are not covered, because people use them to go back on purpose: one after an update that came
 //! later than the upgrade, and one that restores an image of an older revision.
+//!
+//! The mark also lists the chart's images that a person has *accepted* in place of the running
+//! ones, for example with `--accept-image`.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, release::Activation};
 use belay_workload::UpgradeMark;

@@ -32,7 +32,8 @@ impl Target<'_> {
         }
     }
 
-    /// The asked image with the stored digest, if that is another known index of the Release.
+    /// The image that Belay applied (`asked`), with the digest that the API server stored
+    /// (`stored`), if that digest is another known index of the Release.
     fn later_index(&self, release: &Release, image: &ContainerImage) -> Option<String> {
         let (name, asked_digest) = image.asked.split_once('@')?;
         let (_, stored_digest) = image.stored.as_deref()?.split_once('@')?;

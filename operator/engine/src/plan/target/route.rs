@@ -1,7 +1,9 @@
 //! Decides where a Rollback may go.
 //!
 //! By default it goes to the nearest Release of the lineage that has been healthy and is not
-//! blocked. A user may name another Release, and `force` waives some of the checks on it.
+//! blocked. The lineage is the list of the Releases that led to the running one, without those that
+//! a rollback has undone. A user may name another Release, and `force` waives some of the checks on
+//! it.
 
 use belay_api::{Release, reasons::Rejection, shell::quote};
 
@@ -96,7 +98,8 @@ impl<'a> Target<'a> {
     }
 
     /// Removes the digests that another member's rollback has skipped, even if this target has not
-    /// followed that rollback yet.
+    /// followed that rollback yet. They lie between the two ends of that member's block: `from` is
+    /// the digest that it left, and `to` is the one that it went back to.
     fn drop_skipped_digests(&self, lineage: &mut Vec<&Release>) {
         for (_, block) in self.peers.iter().flat_map(|peer| &peer.blocks) {
             if let Some(end) = &block.to

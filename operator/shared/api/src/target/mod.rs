@@ -115,6 +115,8 @@ impl JsonSchema for ReleaseTarget {
                           target.",
             properties: vec![("status", generator.subschema_for::<TargetStatus>())],
             required: &[],
+            // The limit is `limits::TARGET_NAME`, which leaves room for the hash that ends the name
+            // of a Release.
             rules: &[rule(
                 "self.metadata.name.size() <= 245",
                 "the name is a target name of at most 245 characters",

@@ -211,7 +211,8 @@ fn is_image_accepted(
         && Reverted::from_status(&target.snapshot.name, status).is_none()
 }
 
-/// Checks what the next `helm upgrade` does to the image.
+/// Checks what the next `helm upgrade` does to the image. That also depends on the guard: the
+/// admission policy that the chart's value `helmGuard` installs to protect images from Helm.
 fn check_helm_upgrade(
     target: &TargetInputs<'_>,
     helm_release: &HelmRelease,

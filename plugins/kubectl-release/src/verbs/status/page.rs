@@ -81,16 +81,16 @@ impl TargetView<'_> {
 
     /// Returns the line about the KEDA pause, if there is one.
     fn pause_line(&self, options: &DisplayOptions) -> Option<Line> {
-        let claim = self.status.pause.as_ref()?;
-        let end = pause::describe_expiry(claim, options.now);
-        let detail = if pause::is_overdue(claim, options.now) {
+        let pause_status = self.status.pause.as_ref()?;
+        let end = pause::describe_expiry(pause_status, options.now);
+        let detail = if pause::is_overdue(pause_status, options.now) {
             Line::styled(Paint::Bad, end)
         } else if options.uses_absolute_time {
-            format!("expires at {}", format_rfc3339(claim.expires.0)).into()
+            format!("expires at {}", format_rfc3339(pause_status.expires.0)).into()
         } else {
             end.into()
         };
-        Some(options.field_with_detail("Pause", pause::describe(claim), detail))
+        Some(options.field_with_detail("Pause", pause::describe(pause_status), detail))
     }
 
     fn source_line(&self) -> Option<Line> {
