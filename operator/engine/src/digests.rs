@@ -14,10 +14,11 @@ use crate::annotations::annotation;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Digests {
-    /// The image manifests of its index.
+    /// The digests of the manifests, one for each platform, that its OCI image index lists.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub manifests: Vec<String>,
-    /// Later indexes of the same image, oldest first.
+    /// Later indexes of the same image, oldest first. A fully cached build gives the same manifests
+    /// a new index.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub indexes: Vec<String>,
     /// The images that only its migration runs, each with its digest.

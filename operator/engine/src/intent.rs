@@ -34,7 +34,7 @@ pub enum ApplyReason {
     /// A new workload gets the Release that its predecessor or its group ran.
     Restore,
     /// A deployment tool has replaced the image of the active Release, or the registry has deleted
-    /// its index.
+    /// the OCI image index that its digest names.
     Repair,
     /// The pods already run this digest of a fixed tag. It has passed no gate, so the other members
     /// do not treat it as an update of the group.

@@ -1,7 +1,8 @@
 //! Tells when Helm runs a hook.
 //!
 //! Hooks run after the post-renderer. One that runs before Helm applies the manifests can delete or
-//! change an object that `belay` has just read, and a stripped field would then be missing.
+//! change an object that `belay` has just read. A field that `belay` has stripped from the manifest
+//! would then be missing.
 
 use serde_json::Value;
 

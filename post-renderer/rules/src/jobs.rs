@@ -112,7 +112,8 @@ impl<'a> HookOrJob<'a> {
             let JobChoice { decision, image: kept, reason, warning } = choice;
             let Image { path, container, image: chart, .. } = image;
 
-            // Helm stores hooks apart from the manifest, so no later run could read their comments.
+            // A YAML comment records the chart's image for the next upgrade. Helm stores hooks
+            // apart from the manifest, so no later run could read such a comment in a hook.
             let is_edited = kept.is_some_and(|kept| kept != chart);
             let chart_value = if is_edited && !is_hook(self.object) {
                 Some(ChartValue::in_object(self.object, &path, &chart.into()))
@@ -228,7 +229,7 @@ impl<'a> HookOrJob<'a> {
         let workload = to_copy.workload_name();
         let own_change = self.own_change(path, image);
         let change = own_change.as_ref().unwrap_or(&to_copy.change);
-        let is_same = is_pinned(image, live) || image == live;
+        let is_same_version = is_pinned(image, live) || image == live;
 
         // A CronJob resolves its tag again for each run, whereas a digest would stay until the next
         // Helm upgrade.
@@ -241,7 +242,7 @@ impl<'a> HookOrJob<'a> {
         // would count as done for the new one.
         let may_be_newer = match compare(image, live) {
             Some(order) => order.is_gt(),
-            None => !is_same && *change == ChartChange::Yes,
+            None => !is_same_version && *change == ChartChange::Yes,
         };
         if may_be_newer && is_immutable(self.object) && is_named_after(self.object, image, live) {
             let warning = format!(
@@ -262,7 +263,7 @@ impl<'a> HookOrJob<'a> {
 
         let mut warning = None;
         // With an unchanged chart, the warning would be repeated at every upgrade.
-        if !is_same && *change != ChartChange::No {
+        if !is_same_version && *change != ChartChange::No {
             warning = Some(format!(
                 "gets {} instead of the chart's {image}; each upgrade gives it the image that \
                  {workload} runs",

@@ -67,7 +67,8 @@ impl Settings {
         has_keyword && is_controller(owner.manager()) && !self.is_helm(owner)
     }
 
-    /// Whether the versions of `belay` that wrote no comments kept this owner's fields.
+    /// Whether older versions of `belay` kept this owner's fields. They wrote no YAML comment that
+    /// records the chart's value, so in their revisions that value may be unknown.
     pub fn was_kept_without_comments(&self, owner: &Identity) -> bool {
         self.keeps_fields_of(owner)
             && (self.is_named_by_keep_owner(owner)

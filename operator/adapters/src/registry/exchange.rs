@@ -101,7 +101,7 @@ impl Registry {
         &self,
         mut request: RegistryRequest<'_>,
     ) -> Result<Reply, RegistryError> {
-        // A token must come from the realm that was checked.
+        // A token must come from the URL that was checked, so its request follows no redirect.
         let mut redirects_left = if request.kind == RequestKind::Token { 0 } else { MAX_REDIRECTS };
         loop {
             let reply = self.send_within_limit(&request).await?;
@@ -132,6 +132,7 @@ impl Registry {
         let mut waited = Duration::ZERO;
 
         loop {
+            // A host has a pace, which is a gap between requests, once it has refused a list.
             let pace = self.throttles().pace(&bucket);
             if let Some(pace) = &pace {
                 pace.wait_for_turn(priority).await;

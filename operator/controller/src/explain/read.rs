@@ -1,4 +1,4 @@
-//! Reads the source once, with the operator's own conversions.
+//! Reads the source once for `belay-operator explain`, with the same clients as the operator.
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use belay_adapters::{

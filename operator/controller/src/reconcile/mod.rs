@@ -57,8 +57,8 @@ impl Operator {
             self.memory.if_present(&key, |state| state.continues_warm_up = true);
         }
 
-        // Let the next key save its backups. After a write this key is queued again, so it keeps
-        // its turn.
+        // Only a few keys at a time may copy the status of their Releases and Rollbacks into
+        // annotations, so pass this key's turn on. After a write it is queued again, and keeps it.
         if outcome != ReconcileOutcome::Written
             && let Some(next) = self.backup_turns.finish(&key)
         {
@@ -75,6 +75,7 @@ impl Operator {
         let Planned { snapshot, observation, mut plan } =
             match self.plan_with_fresh_facts(key, &prefetched).await {
                 Ok(planned) => planned,
+                // This need not be an error: the reconcile has ended without a plan to act on.
                 Err(outcome) => return outcome,
             };
 

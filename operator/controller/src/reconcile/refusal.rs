@@ -72,6 +72,7 @@ impl Operator {
     /// Returns a refusal if the administrator's rules do not allow one of the intent's images.
     pub(super) fn refusal_of_forbidden_image(&self, intent: &Intent) -> Option<RefusalCause> {
         let image = intent.images.iter().find(|intended| !self.allow.may_run(&intended.image))?;
+        // As elsewhere, the message does not tell a tenant whether a forbidden image exists.
         let message = format!("{} is not permitted, or does not exist", image.image);
         Some(RefusalCause::Denied { message })
     }
@@ -116,7 +117,8 @@ impl Operator {
             return None;
         }
 
-        // The step should have ended a pause, so look at what is left of it in the response.
+        // The step should have ended a pause, so look at what is left of it in the response. Marks
+        // are the annotations with which an earlier operator has marked its own pause.
         let remaining = self.pause_keys.claim(&written.metadata)?;
         let has_earlier_operators_marks = !remaining.marks.is_empty();
         let is_restored = if matches!(step, Step::RemovePause { .. }) {

@@ -47,7 +47,8 @@ impl Workload {
         let annotations = object.metadata.annotations.as_ref()?;
         // Most workloads of a cluster are not followed, so skip them before their facts are built.
         let has_annotation = |key| annotations.contains_key(&prefix.key(key));
-        // A workload with the annotation `copies` may have `repo` only in its pod template.
+        // After an upgrade without the post-renderer, a workload may have `repo` only in its pod
+        // template. The annotation `copies` marks such a workload.
         if !has_annotation(AnnotationKey::Repo) && !has_annotation(AnnotationKey::Copies) {
             return None;
         }

@@ -40,8 +40,8 @@ pub(crate) struct EarlyFailure {
     pub(crate) failure: RolloutFailure,
 }
 
-/// Finds the problem that fails the rollout soonest. While the workload is degraded, every pull
-/// error qualifies.
+/// Finds the problem that fails the rollout soonest. `is_degraded` says that fewer pods are
+/// available than the workload's strategy promises. Every pull error then qualifies.
 pub(super) fn find_early_failure(
     pods: &[PodFacts],
     limits: &RolloutLimits,

@@ -88,6 +88,7 @@ pub enum EventKind {
 }
 
 impl EventKind {
+    /// Whether the event reports no problem, so that it may be sent after those that do.
     fn is_good_news(self) -> bool {
         matches!(
             self,

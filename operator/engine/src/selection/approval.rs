@@ -1,5 +1,7 @@
 //! The gates at which a version waits for a person or for a window, and the choice of which waiting
 //! versions to offer for approval.
+//!
+//! Each `check_` method returns the message of its gate, or `None` if the version passes.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +47,7 @@ impl Gates<'_> {
         };
 
         match approval.and_then(|approval| approval.void_reason.as_ref()) {
-            Some(void) => Some(format!("a person holds {held}, and {void}")),
+            Some(void_reason) => Some(format!("a person holds {held}, and {void_reason}")),
             None => Some(format!("a person holds {held}")),
         }
     }
@@ -93,7 +95,7 @@ impl Gates<'_> {
             Some(ApprovalState { approved_by: Some(by), .. }) => {
                 format!("{by} has approved it, and ")
             }
-            Some(ApprovalState { void_reason: Some(void), .. }) => format!("{void}, and "),
+            Some(ApprovalState { void_reason: Some(reason), .. }) => format!("{reason}, and "),
             _ => String::new(),
         };
         Some(format!("{intro}the next window opens on {}", opens.strftime("%a %F at %R %Q")))
@@ -123,6 +125,7 @@ impl Gates<'_> {
 
         let mut seen_kinds = BTreeSet::new();
         let mut earlier_requests = 0;
+        // Whether a higher candidate passes every gate, and whether one waits only for a window.
         let mut is_below_choice = false;
         let mut is_below_window = false;
         for (candidate, refusal) in candidates.iter().zip(refusals) {
@@ -159,6 +162,8 @@ impl Gates<'_> {
     }
 }
 
+/// The numbers that identify the candidate's major version: `[2, 0, 0]` for 2.3.1, but `[0, 3, 0]`
+/// for 0.3.1, because before 1.0 each minor version may break compatibility.
 fn major_version_of(candidate: &Ranked<'_>) -> Option<[u64; 3]> {
     candidate.rank.version.as_ref().map(major_version)
 }

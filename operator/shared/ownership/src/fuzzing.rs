@@ -20,8 +20,9 @@ const SEPARATOR: &[u8] = b"\n---\n";
 ///
 /// # Panics
 ///
-/// Panics if a printed path does not parse back, an owner appears in two classes, the order of
-/// entries changes an answer, or a lookup misses an entry's own field.
+/// Panics if a printed path does not parse back, an entry appears in more than one of an answer's
+/// `owners`, `parents` and `below`, the order of entries changes an answer, or a lookup misses an
+/// entry's own field.
 pub fn fuzz(data: &[u8]) {
     let (line, rest) = split_once(data, b"\n");
     let (entries, live) = split_once(rest, SEPARATOR);
@@ -100,6 +101,7 @@ fn check_claim(answer: &Answer<'_>, entry: Entry<'_>, owned: &[FieldPath]) {
     while depth > 0 && !owned.iter().any(|path| path.elements().starts_with(&asked[..depth])) {
         depth -= 1;
     }
+    // Whether the entry owns that prefix of the path itself, and not only fields below it.
     let is_member = depth > 0 && owned.iter().any(|path| path.elements() == &asked[..depth]);
 
     let owner = answer.owners.iter().find(|owner| owner.entry == entry);

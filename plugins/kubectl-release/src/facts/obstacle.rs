@@ -184,6 +184,7 @@ impl TroubledPod {
     /// Finds the pods with a problem. Pods of a Deployment's older revisions are left out, because
     /// they are about to be deleted. Those of a StatefulSet count: they can block its rollout.
     pub fn find_all(snapshot: &Snapshot) -> Vec<Self> {
+        // The ReplicaSets are sorted with the newest revision first.
         let newest = snapshot.replica_sets.items().first();
         let pods = snapshot.pods.items().iter();
         pods.filter(|pod| newest.is_none_or(|newest| is_owned_by_replica_set(pod, newest)))

@@ -32,10 +32,10 @@ pub(super) fn review_chart(
     let Run { context, manifest, observed, settings, .. } = run;
     let kept = &decisions.kept;
     let prefix = &context.cli.annotation_prefix;
-    let is_mentioned = Finder::new(&format!("{prefix}/")).find(manifest.input).is_some();
+    let mentions_belay = Finder::new(&format!("{prefix}/")).find(manifest.input).is_some();
     let is_followed =
         run.non_hook_workloads().any(|workload| workload.followed_containers().next().is_some());
-    let is_of_interest = is_mentioned || is_followed || !kept.is_empty();
+    let is_of_interest = mentions_belay || is_followed || !kept.is_empty();
     if context.cli.offline || !is_of_interest {
         return;
     }
@@ -69,9 +69,9 @@ pub(super) fn review_chart(
 
     // The operator itself reports on settings that were all made with kubectl. Treating the chart
     // as unchanged suppresses their hints.
-    let earlier =
-        || if is_mentioned { deployed_workloads(run, &workloads) } else { workloads.clone() };
-    advice.extend(chart.build_advice(kept, overrides, earlier));
+    let earlier_workloads =
+        || if mentions_belay { deployed_workloads(run, &workloads) } else { workloads.clone() };
+    advice.extend(chart.build_advice(kept, overrides, earlier_workloads));
     for Advice { is_harmful, sentence } in advice {
         if is_harmful {
             report.warn([sentence]);

@@ -317,7 +317,8 @@ fn change_in_chart(
     change_of(&container.full_name())
 }
 
-/// The comments that record the chart's images.
+/// The YAML comments that record the chart's images. Helm stores only `belay`'s output, so without
+/// them the next upgrade could not tell whether the chart has changed an image.
 pub(super) fn comments(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<ChartValueComment> {
     if !run.may_be_stored() {
         return Vec::new();

@@ -53,21 +53,22 @@ pub(super) fn build_edits(
     annotations: Map<String, Value>,
 ) -> Vec<Edit> {
     let workload = short_name(scanned);
-    let map = scanned.in_document(&FieldPath::of_fields(["metadata", "annotations"]));
+    let annotations_path = scanned.in_document(&FieldPath::of_fields(["metadata", "annotations"]));
     let edit = |path, value| Edit {
         field: manifest.locate_field(
             scanned.document,
             path,
             format!("the annotations of {workload}"),
         ),
+        // `Preserve` writes the value that it carries, which here is a new one.
         action: Action::Preserve(value),
     };
     if !scanned.has_annotations {
-        return vec![edit(map, annotations.into())];
+        return vec![edit(annotations_path, annotations.into())];
     }
     annotations
         .into_iter()
-        .map(|(key, value)| edit(map.clone().join(Element::field(&key)), value))
+        .map(|(key, value)| edit(annotations_path.clone().join(Element::field(&key)), value))
         .collect()
 }
 

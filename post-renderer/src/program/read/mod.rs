@@ -54,6 +54,8 @@ pub(super) fn read_release(
         return Ok((reader, observed));
     }
 
+    // No workload needs to be read. The cluster is contacted only to check `--expect-server`, or
+    // for Helm's records.
     if cli.live.is_some() || !context.is_deploying() {
         return Ok((Reader::default(), Observed::default()));
     }

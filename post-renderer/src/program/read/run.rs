@@ -50,7 +50,8 @@ impl Revisions {
     }
 }
 
-/// Whether a stored document may hold a workload, a Job or an autoscaler, or has been edited.
+/// Whether a stored document may hold a workload, a Job or an autoscaler, or has the comment that
+/// `belay` leaves when it edits a field.
 fn may_matter(document: &str) -> bool {
     if document.contains(COMMENT_PREFIX) {
         return true;
@@ -131,7 +132,8 @@ impl<'a> Run<'a> {
         Self { context, manifest, observed, revisions, workloads, hooks, settings, is_helm_4 }
     }
 
-    /// Whether the output may become a revision of a Helm release.
+    /// Whether the output may become a revision of a Helm release. That includes all output that
+    /// `belay` signs, which it does so that the next run knows that the release uses `belay`.
     pub(crate) fn may_be_stored(&self) -> bool {
         self.context.is_deploying() || self.context.signs() || self.observed.newest_record().is_ok()
     }

@@ -1,4 +1,7 @@
 //! Creates and starts the Job of a migration.
+//!
+//! A CronJob serves as the template. The Job is created suspended, and is started only after the
+//! Release has recorded it, so that no crash can run a migration twice.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use belay_engine::{

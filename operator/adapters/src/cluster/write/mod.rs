@@ -191,6 +191,8 @@ impl Writer {
                 self.annotate_workload(namespace, kind, name, precondition, annotations).await
             }
 
+            // `DropPause` ends Belay's own pause, and `RemovePause` one that an earlier operator
+            // has left.
             Step::ClaimPause(intent) => self.claim_pause(namespace, intent).await,
             Step::DropPause { scaled_object, precondition } => {
                 self.drop_pause(namespace, scaled_object, precondition).await

@@ -35,6 +35,7 @@ struct ActivationResult<'r> {
 impl NotifiedTarget<'_> {
     /// The events that follow from a write which changed a Release from `before` to `after`.
     pub fn events_for_release(&self, before: &Release, after: &Release) -> Vec<Event> {
+        // A write that restores the status from its backup only repeats old news.
         if before.status.is_none() && self.has_backup(&before.metadata) {
             return Vec::new();
         }
@@ -122,7 +123,7 @@ impl NotifiedTarget<'_> {
     /// back, or it now comes from another registry.
     fn runs_again(&self, release: &Release) -> bool {
         let Some((last, earlier)) = activations(release).split_last() else { return false };
-        // Each deployment by a pipeline is news.
+        // Each deployment by a pipeline is news. Such a run names no workload.
         if last.workload.is_none() {
             return false;
         }

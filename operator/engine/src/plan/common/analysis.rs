@@ -1,4 +1,5 @@
-//! Starts the AnalysisRuns of an activation.
+//! Starts the AnalysisRuns of an activation, one for each Argo Rollouts analysis template that
+//! applies to its Release.
 //!
 //! Templates may change while their runs go on. So the Release stores which templates applied to
 //! its activation, as its *checks*, and `results` reads the runs against those.

@@ -216,6 +216,7 @@ pub(super) fn check_gates(
     }
 
     let is_allowed = is_allowed(target, candidate);
+    // Like a circuit breaker, this stops all updates after repeated automatic Rollbacks.
     if !is_allowed && let Some(until) = breaker::open_until(target) {
         return Some(ClosedGate::new(
             Gate::Blocked,
@@ -225,6 +226,8 @@ pub(super) fn check_gates(
     if !is_allowed && let Some(message) = target.why_retry_waits(&candidate.tag) {
         return Some(ClosedGate::new(Gate::Blocked, message));
     }
+    // A digest that has run before waits, or mirrors that disagree would cause a rollout at each
+    // poll.
     if let Some(message) = fixed_tag::why_unsteady(target, candidate, findings)
         && !is_allowed
     {

@@ -64,7 +64,8 @@ pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     };
 
     let owners = target.other_owners();
-    // A manifest that names the bare tag says nothing about which digest anybody wants.
+    // A manifest that names the bare tag, which is the fixed tag without a digest, says nothing
+    // about which digest anybody wants.
     let is_tool = |owner: &FieldOwner| {
         target.is_tool(owner) || (target.runs_bare_tag() && owner.is_kubectl_apply())
     };
@@ -198,6 +199,7 @@ fn is_untried_choice(target: &Target<'_>, release: &Release) -> bool {
 
 /// The Release that an earlier accident replaced, if a tool has written again before the repair.
 fn unrepaired_release<'a>(target: &Target<'a>, last: &Replaced<'a>) -> Option<Replaced<'a>> {
+    // The last Release of the lineage is the one to which updates and rollbacks have led.
     let release = *target.lineage().last()?;
     let activation = last_activation(release)?;
     let is_unrepaired = target.is_of_this_workload(activation)

@@ -46,6 +46,8 @@ pub(super) fn version_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release>
 
 /// The last good version of the deleted workload, if the new one has an outdated image.
 fn release_of_deleted_workload<'a>(target: &Target<'a>) -> Option<&'a Release> {
+    // The lineage has the Releases that led to the running one, oldest first. It lacks those that
+    // a rollback has left.
     let lineage = target.lineage();
     let newest = lineage
         .iter()

@@ -1,9 +1,11 @@
 //! Collects what the stages want to report.
 //!
 //! A stage adds to [`Findings`], and `report` reads them. So a stage's decisions do not depend on
-//! what an earlier stage has reported. The status has room for only one stall, one state of
-//! progress, one wait, and one gate per candidate. If several are reported, their rank decides
-//! which is shown, not the order of the calls.
+//! what an earlier stage has reported. The only exceptions are `gate_of` and `has_lookups`.
+//!
+//! The status has room for only one stall, one state of progress, one wait, and one gate per
+//! candidate. If several are reported, their rank decides which is shown, not the order of the
+//! calls.
 
 mod progress;
 mod stall;
@@ -75,8 +77,7 @@ pub(super) struct ImageRevert {
 /// The findings that the status shows. Only `report` reads them.
 #[derive(Default)]
 pub(super) struct Conclusions {
-    /// A partial plan: only the wake time, the lookups, the events, the messages and the idle step
-    /// are set.
+    /// A partial plan: only `wake`, `lookups`, `events`, `messages` and `idle_step` are set.
     pub(super) plan: Plan,
     /// The reason and the message of the condition `Stalled`.
     pub(super) stall: Option<(Stall, Message)>,
@@ -263,7 +264,8 @@ impl Findings {
             Some(ImageRevert { manager: manager.to_owned(), image: image.to_owned() });
     }
 
-    /// Asks for a write that this plan does not depend on.
+    /// Asks for a write that this plan does not depend on. The controller makes it only if it
+    /// writes nothing else.
     pub(crate) fn write_when_idle(&mut self, step: Step) {
         self.conclusions.plan.idle_step = Some(step);
     }
@@ -272,8 +274,8 @@ impl Findings {
         self.conclusions.needs_pods = true;
     }
 
-    /// Keeps the stored `pause` in the status. Belay's claim has disappeared from the ScaledObject,
-    /// and a lookup has yet to show why.
+    /// Keeps the stored `pause` in the status. The annotations with which Belay claims its pause
+    /// have disappeared from the ScaledObject, and a lookup has yet to show why.
     pub(crate) fn keep_pause_status(&mut self) {
         self.conclusions.keeps_pause_status = true;
     }

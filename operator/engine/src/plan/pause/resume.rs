@@ -2,6 +2,9 @@
 //!
 //! The bake waits for that, so that it tests the release with autoscaling at work. If KEDA does not
 //! resume in time, the bake goes on and the status gets a note.
+//!
+//! A *claim* is the set of annotations with which Belay marks its pause on the ScaledObject. Belay
+//! ends the pause by dropping the claim.
 
 use belay_api::{
     gates::WaitReason,

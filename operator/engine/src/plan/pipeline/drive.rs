@@ -1,5 +1,7 @@
 //! Carries out Rollbacks with the drivers `github` and `argocd`.
 //!
+//! A *driver* asks the system that deploys the target, GitHub or Argo CD, to deploy a Release.
+//!
 //! Each attempt makes one deployment. The attempt is stored before the driver is called, and the
 //! driver marks what it creates, so that calling it again never deploys twice. A driver changes
 //! nothing until the Rollback has a `journal` annotation. From then on the Rollback ends only with

@@ -115,7 +115,7 @@ impl<'a> Target<'a> {
     }
 
     /// Whether `manager` owns a followed image, and has set `image` in every container of that
-    /// image's repository that it owns.
+    /// image's repository and variant that it owns.
     fn still_owns(&self, manager: &str, image: &str) -> bool {
         let others = self.other_owners();
         // An image without any owner can be adopted too, under the name that Belay reports for it.

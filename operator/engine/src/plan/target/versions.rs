@@ -27,6 +27,8 @@ impl<'a> Target<'a> {
     pub(crate) fn versions(&self) -> Option<&'a Versions> {
         match self.observed.source.value()? {
             SourceAnswer::Found { releases, .. } => {
+                // If the fixed tag points to a mere rebuild of a Release's image, the plan acts as
+                // if it still pointed to that Release.
                 Some(self.rebuild.map_or(releases, |rebuild| &rebuild.versions))
             }
             _ => None,
@@ -75,7 +77,8 @@ impl<'a> Target<'a> {
         sources.any(|source| self.settings.repo.is_named_by(source))
     }
 
-    /// The tags that selection starts from. `image` is [`Self::asked_image`].
+    /// The tags that selection starts from. `image` is the running image as Belay applied it,
+    /// before admission, which `asked_image` returns.
     pub(crate) fn running_image<'i>(&self, image: Option<&'i ImageRef>) -> RunningImage<'i>
     where
         'a: 'i,
