@@ -104,7 +104,8 @@ impl KeptImage {
     /// Says how to run the chart's image. `waiting` is its version, if that waits for an approval.
     fn how_to_run_chart_image(&self, waiting: Option<&str>, settings: &Settings) -> String {
         let flags = format!("-n {}{}", quote(&self.namespace), settings.kubectl_flags);
-        // Among several images, the bare option lowers only a tag that the same upgrade changes.
+        // If the chart has several images, `--accept-image` without a workload's name lowers only a
+        // tag that the same upgrade changes.
         let accept = if settings.has_several_images && !self.is_behind_chart() {
             format!("upgrade once with `{}`", accept_option(&self.name))
         } else {

@@ -11,6 +11,7 @@
 pub mod ask;
 pub mod command_line;
 pub mod environment;
+// The table is public so that a test can compare it with Helm's help.
 #[doc(hidden)]
 pub mod flags;
 mod invocation;

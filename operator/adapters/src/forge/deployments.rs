@@ -46,7 +46,8 @@ impl Forge {
         let Some(new_name) = self.read_new_name(old_name).await else {
             return new_name_unknown(old_name);
         };
-        // A withdrawal creates no deployment, so it needs no permission for the new name.
+        // A request to withdraw tells the driver to start nothing new. It creates no deployment, so
+        // it needs no permission for the new name.
         let refusal = if request.withdraw || may_deploy(&new_name) {
             None
         } else {

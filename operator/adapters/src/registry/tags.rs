@@ -49,7 +49,8 @@ impl Registry {
         listing.await
     }
 
-    /// Lists the repository with one credential. It continues the session of the last poll.
+    /// Lists the repository with one credential. It continues the session of the last poll, which
+    /// holds that poll's token and page size.
     async fn list_all_pages(
         &self,
         image: &Image,

@@ -218,5 +218,8 @@ fn describe_followed_versions(settings: &TargetSettings) -> String {
 
 /// Replaces control characters, because the text comes from a server and goes to a terminal.
 fn without_control_characters(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() && c != '\n' { '\u{fffd}' } else { c }).collect()
+    let printable = |character: char| {
+        if character.is_control() && character != '\n' { '\u{fffd}' } else { character }
+    };
+    text.chars().map(printable).collect()
 }

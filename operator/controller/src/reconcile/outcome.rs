@@ -1,6 +1,6 @@
 //! How a reconcile ends.
 
-/// The result of a reconcile, or of its step.
+/// The result of a reconcile, or of its step, which is the one write that its plan asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReconcileOutcome {
     /// There was nothing to do.

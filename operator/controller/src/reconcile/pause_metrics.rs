@@ -23,6 +23,7 @@ impl Operator {
         snapshot: &Snapshot,
         events: &[PlannedEvent],
     ) {
+        // A claim is the annotation that says which operator has paused a ScaledObject, and when.
         let mut claims = snapshot.claims.iter().filter_map(|facts| facts.claim.as_ref());
         let Some(own_claim) = claims.find(|claim| claim.instance == self.settings.instance) else {
             return;

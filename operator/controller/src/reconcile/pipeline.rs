@@ -1,7 +1,8 @@
 //! The facts and the driver calls of a target that a pipeline deploys.
 //!
 //! Belay cannot apply an image to such a target. To roll it back, it calls a *driver*, which asks
-//! GitHub or Argo CD to deploy an earlier Release.
+//! GitHub or Argo CD to deploy an earlier Release. A *probe* is a call that changes nothing, and
+//! only checks that a policy could roll back.
 
 use std::sync::Arc;
 

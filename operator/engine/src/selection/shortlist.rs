@@ -2,6 +2,9 @@
 //!
 //! A repository can have tens of thousands of tags, which the operator must not keep in memory for
 //! every target.
+//!
+//! A tag's *shape* is what stays the same from one version to the next, such as a `v` before the
+//! numbers and `-debian` after them. Only a tag of the running tag's shape can be an update.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -106,7 +106,8 @@ fn run(exec: &ExecConfig) -> Result<Credential, PluginError> {
         return Err(PluginError::Failed { status: output.status, stderr });
     }
 
-    // The parser's error is dropped, because it could quote the credential.
+    // Like kube, this accepts YAML as well as JSON. The parser's error is dropped, because it could
+    // quote the credential.
     let printed: Value = serde_saphyr::from_slice(&output.stdout).unwrap_or_default();
     match Credential::deserialize(&printed["status"]) {
         Ok(credential) if credential.token.is_some() || credential.client_key_data.is_some() => {

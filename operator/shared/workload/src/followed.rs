@@ -5,6 +5,9 @@
 //! move together, and the sidecars must stay. So Belay follows the containers that the annotation
 //! `container` lists, or else all that run the followed image. If several images could be that
 //! image, it reports an error and does not guess.
+//!
+//! The parameter `applied` names the containers to which the operator last applied an image. It
+//! tells those whose image the operator still owns from those that a person has edited since.
 
 use std::cmp::Reverse;
 

@@ -12,8 +12,8 @@ pub fn line(text: &str) -> Cow<'_, str> {
 
     // Leave room for a few escapes.
     let mut clean = String::with_capacity(text.len() + 8);
-    for char in text.chars() {
-        push_escaped(char, &mut clean);
+    for character in text.chars() {
+        push_escaped(character, &mut clean);
     }
     Cow::Owned(clean)
 }
@@ -28,10 +28,10 @@ pub fn cell(text: &str) -> Cow<'_, str> {
 }
 
 /// Matches C0 and C1 controls, bidirectional controls, line separators and the byte order mark.
-fn is_harmful(char: char) -> bool {
-    char.is_control()
+fn is_harmful(character: char) -> bool {
+    character.is_control()
         || matches!(
-            char,
+            character,
             '\u{061c}'
                 | '\u{200e}' | '\u{200f}'
                 | '\u{2028}'..='\u{202e}'
@@ -40,18 +40,18 @@ fn is_harmful(char: char) -> bool {
         )
 }
 
-fn push_escaped(char: char, clean: &mut String) {
-    match char {
+fn push_escaped(character: char, clean: &mut String) {
+    match character {
         '\n' | '\t' => clean.push(' '),
         '\r' => clean.push_str("\\r"),
         // Caret notation, in which the escape character is `^[`.
         '\0'..='\u{1f}' => {
             clean.push('^');
-            clean.push(char::from(u8::try_from(u32::from(char)).unwrap_or_default() + b'@'));
+            clean.push(char::from(u8::try_from(u32::from(character)).unwrap_or_default() + b'@'));
         }
         '\u{7f}' => clean.push_str("^?"),
-        _ if is_harmful(char) => clean.extend(char.escape_unicode()),
-        _ => clean.push(char),
+        _ if is_harmful(character) => clean.extend(character.escape_unicode()),
+        _ => clean.push(character),
     }
 }
 

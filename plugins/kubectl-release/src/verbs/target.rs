@@ -84,7 +84,8 @@ impl Target {
     }
 
     /// Returns the version that the user means by `text`. A tag stands for itself, but the digest
-    /// of a fixed tag can also be named by its start or by its label.
+    /// of a fixed tag can also be named by its start, or by the version or commit in its image's
+    /// labels.
     pub(super) fn resolve_version(&self, text: &str) -> Result<String, Error> {
         let source = self.live.source(&self.prefix);
         let Some(fixed_tag) = source.as_ref().and_then(Source::fixed_tag) else {

@@ -15,8 +15,8 @@ use crate::{
     },
 };
 
-/// Returns the changes that remove the entries in `layout.own_entries`. If that fails, the caller
-/// may still be able to overwrite the value.
+/// Returns the changes that remove the entries whose indices are in `layout.own_entries`. If that
+/// fails, the caller may still be able to overwrite the value.
 pub(super) fn strip(
     input: &[u8],
     layout: &Layout,

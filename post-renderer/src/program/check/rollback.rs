@@ -1,5 +1,6 @@
 //! Checks that a rollback to the deployed revision will still work after this upgrade.
 //!
+//! To *strip* a field is to remove it from the manifest, so that Helm leaves its live value alone.
 //! A rollback runs no post-renderer, so it can fail on a revision from which `belay` has stripped
 //! fields. That is a warning, unless Helm is about to roll back by itself on failure. Then the
 //! upgrade is refused.
@@ -168,7 +169,8 @@ impl RollbackCheck<'_> {
         let record = previous.record();
         let advice = rollback::how_to_go_back(record);
 
-        // There is no safer way to apply an accepted image, so `--strict` must not refuse it.
+        // An image is accepted if an option lets the chart's image replace the running one. There
+        // is no safer way to apply such an image, so `--strict` must not refuse it.
         let mut verdicts = self.decisions.pods.iter().flat_map(|pod| &pod.verdicts);
         if verdicts.any(|verdict| verdict.is_accepted) {
             report.hint([format!("a rollback to revision {} may fail; {advice}", record.revision)]);
@@ -177,7 +179,8 @@ impl RollbackCheck<'_> {
         }
     }
 
-    /// Whether the API server rejects the object only because of the fields that stay on it.
+    /// Whether the API server rejects the upgraded object only because of the fields that stay on
+    /// it. Those were stripped earlier, so Helm does not remove them when the chart drops them.
     fn makes_upgrade_fail(&self, path: &str, left_behind: &LeftBehind) -> bool {
         let Some(Connection { cluster, runtime }) = &self.reader.connection else { return false };
         let accepts =

@@ -2,6 +2,9 @@
 //!
 //! Users pause KEDA with the same annotations as Belay. Belay must remove its own pauses and never
 //! theirs, so it tells them apart by their field manager.
+//!
+//! With each pause, Belay writes a *claim*: the annotations `pause-owner` and `pause-expires`,
+//! which say whose pause it is and when it expires.
 
 use std::collections::BTreeMap;
 

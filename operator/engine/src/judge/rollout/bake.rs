@@ -4,6 +4,10 @@
 //! Pods also go missing for reasons outside the release, such as a node that is drained. So a
 //! missing pod only makes the bake start over. The release fails if its own pods show that it is
 //! broken, or if the bake has not ended after several tries.
+//!
+//! `Progress` stores three times for this. `bake_since` is when the current stretch of the bake
+//! began. `bake_total` is the time that was baked before the workload was scaled to zero, which
+//! still counts. `broken_since` is when the pods began to show that the release is broken.
 
 use belay_api::{
     Duration,

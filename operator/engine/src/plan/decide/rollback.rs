@@ -273,7 +273,7 @@ fn block_left_versions(target: &Target<'_>, rollback: &Rollback, to: &Release) -
     let reason = match (target.block_of_run(from, last.ordinal), verdict(last)) {
         // An existing block keeps its reason, unless a person's Rollback makes it permanent.
         (Some(block), _) if is_system(rollback) || block.until.is_none() => block.reason,
-        // The Release has failed without a block, so it is proven.
+        // The Release has failed but got no block, so an earlier run has proven that it works.
         (None, Some(Verdict::Failed)) if is_system(rollback) => BlockedReason::BlockedTemporarily,
         (Some(_), _) | (None, Some(Verdict::Healthy | Verdict::Failed)) => {
             BlockedReason::RolledBack

@@ -46,7 +46,8 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     report_failure(target, &migrations, findings);
 }
 
-/// The migrations of all members, except those that were postponed.
+/// The migrations of all members, except those that were postponed. The Job of such a migration
+/// was never started, because the update was no longer possible by then.
 fn started_migrations<'t>(target: &'t Target<'_>) -> Vec<RecordedMigration<'t>> {
     let mut migrations = Vec::new();
     for release in target.releases() {

@@ -10,8 +10,8 @@ use crate::{
     plan::{Lookup, common::policy::Readiness, findings::Findings},
 };
 
-/// The time between two probes, counted in poll intervals. By default that is one minute after a
-/// problem, and ten minutes after a success.
+/// The time between two probes, counted in the intervals at which a driver is polled. By default
+/// that is one minute after a problem, and ten minutes after a success.
 const POLLS_AFTER_PROBLEM: i32 = 4;
 const POLLS_AFTER_SUCCESS: i32 = 40;
 
@@ -52,7 +52,8 @@ impl Pipeline<'_> {
         let last_probe = self.facts.drivers.probe.as_ref().filter(|call| call.request == request);
         let (readiness, next_probe) = match last_probe {
             None => (Readiness::Probing, self.history.now),
-            // A driver asks for a journal just before its first change, so its checks have passed.
+            // The journal is the state of a Rollback that must survive a crash. A driver asks to
+            // have it stored just before its first change, so its checks have passed.
             Some(AnsweredCall { answer, answered_at, .. }) if answer.journal.is_some() => {
                 (Readiness::Ready, self.history.after_polls(*answered_at, POLLS_AFTER_SUCCESS))
             }

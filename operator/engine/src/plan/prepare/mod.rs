@@ -61,6 +61,8 @@ fn apply(target: &Target<'_>, change: &ImageChange<'_>, findings: &mut Findings)
         Err(obstacle) => return refuse(target, change, obstacle, findings),
     };
 
+    // Two things may have to come before the apply: the Release stores why it is applied, and KEDA
+    // is paused.
     if let Some(step) = reason::announce(target, change.release, change.reason()) {
         return StageOutcome::Write(step);
     }

@@ -29,8 +29,9 @@ pub use crate::{
     ContainerName, LiveContainer, is_gitops, is_helm, is_kubectl, managers::DeploymentTools,
 };
 
-/// The value of `copies` after an upgrade without the post-renderer. The settings are then only in
-/// the pod template, and Belay reads them there.
+/// The post-renderer copies settings from a pod template to its workload, and the annotation
+/// `copies` says why those copies are gone. This is its value after an upgrade without the
+/// post-renderer. The settings are then only in the pod template, and Belay reads them there.
 pub const COPIES_LOST: &str = "lost";
 /// The value of `copies` after `kubectl release leave`, which removes the workload's own copies of
 /// the settings on purpose.

@@ -30,7 +30,7 @@ pub struct HistoryEntry {
     /// The short image name, such as `web:1.9.2`, or the release tag if there is no image yet.
     pub image: String,
     pub tag: String,
-    /// The version and commit that the image of a digest claims.
+    /// The version and commit from the image's labels, which help people to tell digests apart.
     pub label: Option<String>,
     pub digest: Option<String>,
     /// The STATUS column. The module `status_word` lists its usual values.

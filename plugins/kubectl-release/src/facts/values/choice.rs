@@ -46,6 +46,7 @@ pub(super) fn key_option(target: &str, key: &Key) -> String {
 /// A container with its keys.
 pub(super) struct ChosenKeys<'a> {
     pub image: &'a ContainerImage,
+    /// The keys that take the image's version, each with the form in which it is written there.
     pub slots: Vec<Slot>,
     /// Whether the slots may be written without asking the user.
     pub is_sure: bool,

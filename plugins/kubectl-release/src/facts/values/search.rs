@@ -4,6 +4,9 @@
 //! is the one that holds the tag which the chart rendered, or else the empty tag beside the image's
 //! repository. Keys beside another repository, of another subchart, or that the template plainly
 //! does not read are left out. Whatever remains in doubt is returned as such.
+//!
+//! The search returns each key as a *slot*, which also says in what form the key takes a version.
+//! *Affixes* are what a template puts around the value to make the tag, such as `v` or `-alpine`.
 
 use std::collections::BTreeSet;
 
@@ -63,7 +66,7 @@ impl<'a> Search<'a> {
         container: &'a ChartContainer,
         repository: &'a Repository,
     ) -> Self {
-        // Helm does not store a subchart's templates. No template has the empty path.
+        // Helm does not store a subchart's templates, so the empty path is used, which finds none.
         let template = if container.is_in_subchart() { "" } else { &container.template };
         let lines = chart.templates.image_lines(template);
         Self { chart, container, repository, template_keys: lines.keys(), lines }

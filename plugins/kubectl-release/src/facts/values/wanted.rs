@@ -1,4 +1,7 @@
 //! Lists the value that each key needs. Targets can share a key, and must then agree on it.
+//!
+//! A key is a path in the chart's values, such as `image.tag`. A *slot* is a key that takes an
+//! image's version, together with the form in which the version is written there.
 
 use std::collections::BTreeSet;
 

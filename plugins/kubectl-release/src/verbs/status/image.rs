@@ -1,4 +1,7 @@
 //! The `Image:` lines of `status`: what each followed container runs, and who owns its image.
+//!
+//! A digest is shown with its *label*, which is the version and commit that its image names, such
+//! as `1.4.2, 0b3e8d1`.
 
 use belay_api::{Release, target::ProgressingReason};
 use belay_engine::version::VersionId;
