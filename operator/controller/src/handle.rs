@@ -79,6 +79,7 @@ impl OperatorHandle {
             ..Sample::default()
         };
 
+        // A claim is the annotations with which an operator marks its pause of a ScaledObject.
         for pause in operator.stores.all_claims() {
             let claimed_by = pause.claim.as_ref().map(|claim| &claim.instance);
             if claimed_by == Some(&operator.settings.instance) {

@@ -58,7 +58,8 @@ impl NamespaceSettings {
         }
     }
 
-    /// Whether the last read has failed, other than with 403.
+    /// Whether the last read has failed, other than with 403. Only `release_limit` records that,
+    /// because the freeze keeps its last known value.
     pub(crate) fn is_unknown(&self) -> bool {
         matches!(self.release_limit, ReleaseLimit::Unknown { .. })
     }

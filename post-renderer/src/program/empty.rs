@@ -21,6 +21,7 @@ pub(super) fn output_for<'i>(
     manifest: &Manifest<'i>,
     report: &mut Report,
 ) -> Result<&'i [u8], RunError> {
+    // Helm 4 runs a post-renderer as a plugin, and so sets `HELM_PLUGIN_NAME`.
     let is_helm_4 = context.environment.plugin_name.is_some();
     if !may_delete(context, manifest, report)? {
         return Ok(if is_helm_4 && is_fed_by_helm(context) { NO_DOCUMENT } else { manifest.input });
@@ -47,6 +48,7 @@ fn may_delete(
 ) -> Result<bool, RunError> {
     let is_upgrade = match context.parent.helm() {
         Some(helm) => helm.command == Command::Upgrade && !helm.is_dry_run(),
+        // A program that embeds Helm, such as OpenTofu's provider, has no Helm command line.
         // Without the release's name, an install of a chart with nothing but hooks looks the same.
         None if context.is_embedded() => context.cli.location().release.is_some(),
         // Helm 4 has started the plugin, but its command line is hidden, so it may be upgrading.

@@ -160,7 +160,8 @@ impl Poller {
         }
     }
 
-    /// Tells the followers of each repository whose poll has become overdue.
+    /// Tells the followers of each repository whose poll is overdue because other polls hang. Its
+    /// result becomes unknown, so that they do not take an old one for a current one.
     fn report_overdue(&self) {
         let now = self.now();
         let mut state = self.state();

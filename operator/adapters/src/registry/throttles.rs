@@ -1,4 +1,7 @@
 //! Remembers which hosts have throttled Belay, and until when.
+//!
+//! A *delay* stops the requests to a host until a given time. A *pace* only spaces them out, after
+//! the host has refused a page of tags.
 
 use std::{collections::HashMap, sync::Arc};
 

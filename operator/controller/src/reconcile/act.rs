@@ -142,6 +142,8 @@ impl Operator {
         step: &Step,
         error: &RequestError,
     ) -> ReconcileOutcome {
+        // If a status that was restored from its backup annotation is invalid, mark that backup as
+        // refused.
         if error.class() == ErrorClass::Invalid
             && let Some(mark_as_refused) = self.step_after_refused_restore(scope.namespace, step)
         {

@@ -1,4 +1,7 @@
 //! The GitHub driver: creates a GitHub deployment. A workflow carries it out and reports statuses.
+//!
+//! A *driver* carries out the Rollback of a target that a pipeline deploys. It changes nothing
+//! until the plan has stored a `Journal` on the Rollback, so that every change is recorded first.
 
 use belay_api::limits::clip;
 use serde::{Deserialize, Serialize};

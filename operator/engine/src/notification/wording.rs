@@ -112,6 +112,7 @@ fn describe_event(event: &Event) -> String {
     }
 }
 
+/// Appends a digest's label, which is the version and the commit that its image's labels state.
 fn labelled(version: Option<&str>, label: Option<&str>) -> Option<String> {
     let version = version?;
     match label {

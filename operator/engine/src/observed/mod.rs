@@ -63,7 +63,8 @@ pub struct Observed {
     /// ([`Lookup::Scaler`](crate::plan::Lookup::Scaler)).
     #[serde(default)]
     pub scaler: Option<Fact<Scaler>>,
-    /// The pause claims for this target by any operator, from the watch cache.
+    /// The annotations with which any operator has marked a KEDA pause for this target, from the
+    /// watch cache.
     #[serde(default)]
     pub claims: Vec<ClaimFacts>,
     /// Relevant facts about other objects.

@@ -322,6 +322,8 @@ impl Gates<'_> {
         if candidate.image_tag.is_some() && candidate.release.tag.chars().count() <= limits::TAG {
             return None;
         }
+        // The running version's `form` says how image tags are made from release tags. It has
+        // either a template for that, or the reason why none can be derived.
         let Some(template) = self.running.form.template() else {
             let message = self.describe_ambiguity(self.running.form.ambiguity()?);
             return Some(

@@ -23,6 +23,7 @@ pub fn print(
     out: &mut Console,
 ) -> Result<(), Error> {
     let text = match format {
+        // `-o wide` asks for a table, which the verbs print themselves, so it never arrives here.
         Format::Json | Format::Wide => format_json(value),
         Format::Yaml => format_yaml(value)?,
         Format::Name => names.iter().flat_map(|name| [name.as_str(), "\n"]).collect(),

@@ -15,6 +15,7 @@ use crate::{parse_image, tag_of};
 pub fn compare(left: &str, right: &str) -> Option<Ordering> {
     let left = version_of(left)?;
     let right = version_of(right)?;
+    // The product is the name before the version: `cli` in `cli-v3.0.0`.
     if left.product() != right.product() {
         return None;
     }

@@ -70,8 +70,9 @@ pub(super) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Opt
 
     let mut uses = unfollowed_uses(application, reference, running, kept);
     uses.retain(|other| {
-        // A guess is mentioned only when the chart changes the image. A wrong guess would otherwise
-        // be repeated at every upgrade.
+        // It is a guess that an image belongs to the application if only its registry folder and
+        // its tag say so. A guess is mentioned only when the chart changes the image. A wrong guess
+        // would otherwise be repeated at every upgrade.
         let is_worth_saying =
             may_have_changed || !application.is_guess(other.workload, other.chart);
         is_worth_saying && !has_same_version(other.image(), &running.live)

@@ -174,6 +174,7 @@ fn identify(process: &Process) -> Parent {
 
     let words: Vec<_> =
         arguments.iter().map(|argument| argument.to_string_lossy().into_owned()).collect();
+    // Helm's help is needed only to tell how to read a flag that `belay` does not know.
     let help = |command: &str| ask(executable.as_deref()?, &[command, "--help"]);
     let mut invocation =
         Invocation { executable: executable.clone(), ..unknown::parse(&words, help) };

@@ -1,4 +1,7 @@
 //! Writes to ScaledObjects. They change only pause annotations.
+//!
+//! Belay pauses KEDA during a rollout. To *claim* a pause is to set KEDA's annotation together with
+//! Belay's own, which say whose pause it is and when it expires.
 
 use belay_engine::{
     observed::PauseKind,

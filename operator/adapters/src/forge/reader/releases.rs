@@ -1,7 +1,8 @@
 //! Reads the releases of a repository with as few requests as possible. A 304 does not count
 //! against GitHub's rate limit, but a 200 and a 404 do.
 //!
-//! In each function, `base` is the repository's path in the API.
+//! In each function, `base` is the repository's path in the API. The error `Restart` says that the
+//! repository's name now leads somewhere else, so that the read must start over.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -127,6 +128,8 @@ impl RepoReader<'_> {
     }
 
     /// Returns the first page of releases if `latest` is a backport, and otherwise an empty list.
+    /// It is a backport if a higher release existed when it was published.
+    ///
     /// Once a release is known not to be a backport, it is not checked again, so the check costs no
     /// requests while nothing changes. `first_page` is set if that page has just been read.
     pub(super) async fn read_first_page_if_backport(

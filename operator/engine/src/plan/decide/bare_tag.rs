@@ -49,6 +49,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     }
 
     for release in releases {
+        // `release` may be another member's, so work out the Release that this target would have.
         let Some(copy) = group::ReleaseCopy::from_peer_release(target, release) else { continue };
         // Ask the registry first: the bare tag is better than a digest that can no longer be
         // pulled.

@@ -45,8 +45,9 @@ pub(super) enum ImageChanges {
 
 /// Waits for the workload's own rollout, then records what runs as the first Release.
 ///
-/// `is_outdated` says that `restore` will replace the workload's version. Belay does not wait for
-/// the rollout of such a version, which may never start on a migrated database.
+/// `is_outdated` says that the rule in `restore` will replace the workload's version with the one
+/// that its target or group ran before. Belay does not wait for the rollout of an outdated version,
+/// which may never start on a migrated database.
 pub(super) fn record<'a>(
     target: &Target<'a>,
     is_outdated: bool,
@@ -257,7 +258,8 @@ fn foreign_version(target: &Target<'_>, replaced: &Release) -> Option<String> {
         return is_new.then_some(version);
     }
 
-    // Until a person resumes the target, they may be about to change the next container.
+    // Until a person resumes the target, they may be about to change the next container. The
+    // command `resume` sets the annotation `adopt`, so an adopted manager shows that they are done.
     if target.adopted_managers().is_empty() || target.settings.repo.fixed_tag().is_some() {
         return None;
     }

@@ -1,4 +1,5 @@
-//! Reads, writes, renews and drops claims.
+//! Reads, writes, renews and drops claims. A *claim* is the annotations with which Belay marks its
+//! pause of a KEDA ScaledObject. They say whose pause it is, and when it expires.
 //!
 //! A pause that nobody removes would stop autoscaling for good. So each claim expires, and any
 //! operator may drop it after that.
@@ -48,15 +49,15 @@ pub fn end_unfollowed_claim(
 ) -> Option<Step> {
     // Without a workload, this operator has not taken the target over, so it inherits no other
     // operator's claim.
-    let stored = None;
-    drop_claim(facts, stored, settings, now).or_else(|| remove_marks(facts))
+    let stored_status = None;
+    drop_claim(facts, stored_status, settings, now).or_else(|| remove_marks(facts))
 }
 
 /// For a target with invalid annotations, drops one of its claims. It has no rollout that a pause
 /// could protect.
 pub(crate) fn drop_any(
     observed: &Observed,
-    stored: Option<&TargetStatus>,
+    stored_status: Option<&TargetStatus>,
     settings: &Settings,
     now: Timestamp,
 ) -> Option<Step> {
@@ -64,20 +65,20 @@ pub(crate) fn drop_any(
         .claims
         .iter()
         .filter(|facts| backoff(observed, &facts.scaled_object, PauseWrite::Drop, now).is_none())
-        .find_map(|facts| drop_claim(facts, stored, settings, now))
+        .find_map(|facts| drop_claim(facts, stored_status, settings, now))
 }
 
 /// Drops a claim if it is this operator's, has expired, or is unreadable and was written by Belay's
 /// field manager.
 pub(super) fn drop_claim(
     facts: &ClaimFacts,
-    stored: Option<&TargetStatus>,
+    stored_status: Option<&TargetStatus>,
     settings: &Settings,
     now: Timestamp,
 ) -> Option<Step> {
     let owns_pause_annotation = facts.mode.is_some();
     let may_drop = match (&facts.claim, facts.expires) {
-        (Some(claim), _) if is_this_operator(claim, stored, settings) => true,
+        (Some(claim), _) if is_this_operator(claim, stored_status, settings) => true,
         (Some(_), Some(expires)) => expires <= now,
         (Some(_), None) | (None, _) => owns_pause_annotation,
     };
@@ -113,11 +114,11 @@ fn precondition(facts: &ClaimFacts) -> Precondition {
 /// claims.
 fn is_this_operator(
     claim: &PauseClaim,
-    stored: Option<&TargetStatus>,
+    stored_status: Option<&TargetStatus>,
     settings: &Settings,
 ) -> bool {
     claim.instance == settings.instance
-        || stored.is_some_and(|stored| stored.instance.as_ref() == Some(&settings.instance))
+        || stored_status.is_some_and(|stored| stored.instance.as_ref() == Some(&settings.instance))
 }
 
 /// Whether the claim is for this target, and is this operator's.

@@ -51,7 +51,8 @@ pub(super) enum Retry {
 /// Whether an apply needs a dry run. It does only if something depends on it before it is made:
 /// other members, a migration or a KEDA pause. Otherwise the apply itself is the test.
 pub(super) fn needs_dry_run(target: &Target<'_>) -> bool {
-    !target.peers.is_empty() || target.settings.before.is_some() || pause::will_pause(target)
+    let has_migration = target.settings.before.is_some();
+    !target.peers.is_empty() || has_migration || pause::will_pause(target)
 }
 
 /// Builds the apply for a change of images.

@@ -1,7 +1,7 @@
 //! Ends the run of a Release that no longer runs, and begins one for the active Release.
 //!
-//! A run is an `Activation` in the Release's status. Its cause goes into an annotation, which takes
-//! a write of its own, so Belay stores the cause first.
+//! A run is an `Activation` in the Release's status, and its *ordinal* is its number there. Its
+//! cause goes into an annotation, which takes a write of its own, so Belay stores the cause first.
 
 use belay_api::{
     Release,

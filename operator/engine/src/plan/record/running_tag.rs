@@ -17,7 +17,8 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
     let healthy = target.active.filter(|active| is_healthy(active));
     let Some(image) = healthy.and_then(|active| images(active).first()) else { return };
     let Some(original) = &image.digest else { return };
-    // An image with a digest stays the same wherever its tag points.
+    // `asked` is the image as Belay applied it. With a digest, it stays the same wherever its tag
+    // points.
     if target.settings.image_check != ImageCheck::Required || image.asked.contains('@') {
         return;
     }

@@ -155,8 +155,9 @@ impl<'a> Target<'a> {
     /// Returns `None` if a person must decide, because each try takes the workload down. Even then,
     /// a release that the cluster kept from starting gets a second try.
     pub(crate) fn next_try(&self, release: &Release, failures: i32) -> Option<Timestamp> {
-        // A release that was kept from starting has no `excuse`, because its pods were not
-        // compared.
+        // An `excuse` is the finding, from a comparison of both versions' pods, that something else
+        // caused the failure. A release that was kept from starting has none, because its pods were
+        // not compared.
         let gets_second_try = failures <= 1 && excuse(release).is_none();
         if self.workload.rollout.rolls_with_downtime() && !gets_second_try {
             return None;

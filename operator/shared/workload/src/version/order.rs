@@ -1,7 +1,8 @@
 //! Orders releases, so that Belay can tell an update from a downgrade.
 //!
-//! Versions decide where both tags have one for the same product. So a fix 1.4.1 that is published
-//! after 2.0.0 is still below it. Otherwise the publication times decide.
+//! Versions decide where both tags have one for the same *product*, which is the name before the
+//! version: `cli` in `cli-v3.0.0`. So a fix 1.4.1 that is published after 2.0.0 is still below it.
+//! Otherwise the publication times decide.
 
 use std::cmp::Ordering;
 

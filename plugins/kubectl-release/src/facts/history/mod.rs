@@ -36,7 +36,8 @@ pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<HistoryEnt
     entries
 }
 
-/// What the user typed fits several Releases, which can happen with a label.
+/// What the user typed fits several Releases. That can happen if it is the version or the commit in
+/// an image's labels, which several digests may share.
 #[derive(Debug, thiserror::Error)]
 #[error("{text} fits {}; name one of those", versions.join(" and "))]
 pub struct AmbiguousDigest {
@@ -44,7 +45,8 @@ pub struct AmbiguousDigest {
     versions: Vec<String>,
 }
 
-/// Finds the Release whose digest the user means by `text`.
+/// Finds the Release of a fixed tag that the user means by `text`, which is its digest or one of
+/// its image's labels.
 pub fn find_digest<'r>(
     releases: impl Iterator<Item = &'r Release>,
     text: &str,

@@ -35,6 +35,9 @@ pub(super) fn assumed_settings(live: &LiveWorkload, prefix: &AnnotationPrefix) -
 
 /// Converts a snapshot into what the operator would observe. `members` are all targets of its
 /// group.
+///
+/// The Rollbacks are an empty list, because the rules predict nothing while they are unknown. A
+/// caller whose prediction depends on them fills them in.
 pub(super) fn to_observed(
     snapshot: &Snapshot,
     members: &[Snapshot],

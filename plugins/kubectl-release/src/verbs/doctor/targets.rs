@@ -50,7 +50,8 @@ impl CheckedTargets {
     }
 }
 
-/// Checks the targets that `args` select.
+/// Checks the targets that `args` select. `guards` holds the ValidatingAdmissionPolicies of Belay's
+/// chart, and their bindings.
 pub(super) async fn check(
     cluster: &Cluster,
     args: &DoctorArgs,
