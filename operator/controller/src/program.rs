@@ -23,7 +23,7 @@ use crate::{
 
 /// Threads for DNS lookups and file reads. A lookup that hangs occupies one.
 const MAX_BLOCKING_THREADS: usize = 8;
-/// The stack size of each thread, in bytes.
+/// The stack size of each thread, in bytes. It is half of Tokio's default.
 const STACK_SIZE: usize = 1 << 20;
 
 pub fn main() -> ExitCode {

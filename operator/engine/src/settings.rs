@@ -28,7 +28,8 @@ pub struct Settings {
     /// (`migrateFrom.pauseMarks`).
     #[serde(default)]
     pub pause_marks: Vec<String>,
-    /// Whether ScaledObjects can be paused.
+    /// Whether ScaledObjects can be paused. The operator always sets this, but the field is part of
+    /// the files that its debug page writes.
     pub scaled_objects: bool,
     /// Whether targets may set `image-check: skip`.
     pub image_check_skip: bool,

@@ -59,6 +59,7 @@ impl Drift {
     ) -> bool {
         let path = &self.path;
         // If `belay` has kept the field, the newest revision does not store the chart's value.
+        // Keeping it shows that `belay` has not let a change of the chart through.
         if newest.chart_values().contains_key(path) {
             return false;
         }

@@ -27,7 +27,8 @@ impl Sources<'_> {
         let setting_from = |flags, source| Some(Sourced::new(field(flags)?.clone(), source));
         let variable = setting_from(&self.environment.kube, Source::HelmVariable(variable));
 
-        // Without a visible Helm, belay's option wins.
+        // Without a visible Helm, a flag on its command line may override the variable unseen. A
+        // difference therefore proves no contradiction, and belay's option wins.
         let Some(helm) = self.helm else { return Ok(ours.or(variable)) };
         // A flag with an empty value is unset, but still overrides the variable.
         let variable = if helm.given_flags.contains(&flag) { None } else { variable };

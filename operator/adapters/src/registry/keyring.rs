@@ -143,6 +143,8 @@ fn normalize_path(path: &str) -> &str {
     if path == "/" { "" } else { path }
 }
 
+/// The kubelet parses a key as a URL, in whose host Go rejects a backslash, `^` and a backtick.
+/// Brackets would enclose an IPv6 address or a class of characters, which Belay does not match.
 fn is_allowed_in_host(byte: u8) -> bool {
     byte.is_ascii_graphic() && !b"[]\\^`".contains(&byte)
 }

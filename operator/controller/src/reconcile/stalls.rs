@@ -13,6 +13,7 @@ pub(super) fn stall_events(old: Option<&TargetStatus>, new: &TargetStatus) -> Ve
         (Some(before), Some(after)) if before.reason == after.reason => Vec::new(),
         (_, Some(after)) => match after.reason.parse::<StalledReason>() {
             Ok(reason) => vec![PlannedEvent::stalled(reason, after.message.clone())],
+            // This operator has written the reason, so it is always a known one.
             Err(_) => Vec::new(),
         },
         (Some(before), None) => {

@@ -44,7 +44,8 @@ pub struct RolloutLimits {
     pub deadline: Duration,
     /// How long the pods must stay available after the rollout has succeeded.
     pub bake: Duration,
-    /// How long a pod must keep failing before the rollout fails early.
+    /// How long a pod must keep failing before the rollout fails early. The controller of a
+    /// StatefulSet gets the same time to replace an unready pod, before that pod counts as stuck.
     pub early_failure_after: Duration,
     /// Whether the rollout fails early even while the workload is as available as its strategy
     /// promises.

@@ -16,7 +16,7 @@ use crate::limits;
 pub const IMAGE_FIELD_MANAGER: &str = "belay-operator";
 /// The field manager that pauses a ScaledObject.
 pub const PAUSE_FIELD_MANAGER: &str = "belay-operator-pause";
-/// The field manager for the status of Belay's own kinds.
+/// The field manager for the operator's writes to Belay's own kinds, above all to their status.
 pub const STATUS_FIELD_MANAGER: &str = "belay-operator-status";
 /// The field manager of `kubectl release`, which writes Belay's kinds and annotations.
 pub const PLUGIN_FIELD_MANAGER: &str = "kubectl-release";

@@ -131,7 +131,8 @@ impl ItemDefaults {
             fields.entry("kind").or_insert_with(|| self.kind.clone().into());
         }
 
-        // Helm reads the hook annotation from the document, so it covers all items.
+        // Helm reads the annotations of a hook from the document and not from its items, so the
+        // List's phases take the place of the item's own annotations.
         if let Some(phases) = &self.hook_phases
             && let Some(Value::Object(metadata)) = item.get_mut("metadata")
         {

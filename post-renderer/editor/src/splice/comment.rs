@@ -39,7 +39,8 @@ fn insert_line(input: &[u8], document: &Document, line: &str) -> Replacement {
     Replacement::insert(offset, format!("{before}{line}{line_break}"))
 }
 
-/// Skips the blank lines and comments at the start of a document, but never its last line.
+/// Skips the blank lines and comments at the start of a document, but never its last line. Past
+/// that line, the comment would land in the next document.
 fn content_start(input: &[u8], document: &Document) -> usize {
     let mut offset = document.body_start;
     loop {

@@ -58,7 +58,8 @@ fn release_of_deleted_workload<'a>(target: &Target<'a>) -> Option<&'a Release> {
     })?;
 
     // If the new image is blocked but ran until the workload was deleted, somebody had allowed it,
-    // or it was left in place.
+    // or it was left in place. A workload with Belay's annotation `release` counts as such a case:
+    // a chart does not render that annotation, so the image is not merely the chart's.
     let last_start = |release| Some(run_on_deleted_workload(target, release)?.start_time.0);
     let ran_until_deletion = target.release_annotation().is_some()
         || target.active.and_then(last_start) >= last_start(release);

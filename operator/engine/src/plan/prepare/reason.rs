@@ -65,6 +65,7 @@ pub(super) fn announce(
     let wanted = match reason {
         ApplyReason::Update | ApplyReason::Rollback => None,
         ApplyReason::Restore => Some(ActiveReason::Restored),
+        // The condition has no reason for a repair. `record` takes an announced `Applied` for one.
         ApplyReason::Repair => Some(ActiveReason::Applied),
         ApplyReason::FirstPin => Some(ActiveReason::Baseline),
     };

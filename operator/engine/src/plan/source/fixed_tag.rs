@@ -111,6 +111,8 @@ pub(crate) fn unfinished_update(target: &Target<'_>, selection: &Selection) -> O
 
     let fixed_tag = target.settings.repo.fixed_tag()?;
     let digest = image.digest.clone()?;
+    // The source no longer says since when the tag had this digest. The update began after the
+    // active Release did, so that time takes its place.
     Some(Versions::from_fixed_tag(fixed_tag, Pin { digest, since: active_since }))
 }
 
