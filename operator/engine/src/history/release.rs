@@ -77,7 +77,7 @@ fn abbreviate(label: &str) -> &str {
 
 /// Whether `text`, which a user typed, names this Release of a digest, by the digest or by one of
 /// the image's labels.
-pub fn is_digest_called(release: &Release, text: &str) -> bool {
+pub fn has_digest_or_label(release: &Release, text: &str) -> bool {
     let is_abbreviation_of = |label: &str| {
         is_full_commit(label) && text.len() >= SHORT_COMMIT_LENGTH && label.starts_with(text)
     };

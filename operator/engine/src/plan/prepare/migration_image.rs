@@ -13,7 +13,7 @@ use crate::{
     annotations::LiveContainer,
     approval::Approved,
     digests::Digests,
-    history::{images, is_digest_called},
+    history::{has_digest_or_label, images},
     image::ImageRef,
     migration::JobWrite,
     plan::{
@@ -145,7 +145,7 @@ impl JobImages<'_, '_> {
     /// migration.
     fn may_be_earlier(&self, image: &str, pinned: &str, revision: &str) -> bool {
         let Some(active) = self.target.active else { return false };
-        let has_same_revision = is_digest_called(active, revision);
+        let has_same_revision = has_digest_or_label(active, revision);
         if !has_same_revision {
             return false;
         }

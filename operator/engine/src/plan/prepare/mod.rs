@@ -15,7 +15,8 @@ use self::{change::ImageChange, ownership::ApplyObstacle};
 use super::{StageOutcome, Step, decide::Decision, findings::Findings, pause, target::Target};
 use crate::history::name;
 
-/// A check either ends the stage, or passes a value on to the later checks.
+/// A check either ends the stage, or passes a value on to the later checks. So a `?` after a check
+/// returns the outcome of the stage, if the check has ended it.
 type Check<T = ()> = ControlFlow<StageOutcome, T>;
 
 pub(super) fn prepare<'a>(

@@ -290,11 +290,11 @@ impl SecondLook<'_> {
         let ready_now = self.pods_of_release(all_pods).filter(|pod| pod.ready).count();
         let ready_at_verdict = at_verdict.pods.saturating_sub(at_verdict.failed);
 
-        was_only_unready
-            && !previous_recovered_first
-            && at_verdict.failed > 0
+        // The Rollback is deleting the release's pods, so not all of them can still become Ready.
+        let has_recovered = at_verdict.failed > 0
             && ready_now > ready_at_verdict
-            && self.pods_of_release(all_pods).all(|pod| pod.ready || pod.deleting)
+            && self.pods_of_release(all_pods).all(|pod| pod.ready || pod.deleting);
+        was_only_unready && has_recovered && !previous_recovered_first
     }
 }
 

@@ -52,7 +52,7 @@ pub fn find_digest<'r>(
     text: &str,
 ) -> Result<Option<&'r Release>, AmbiguousDigest> {
     let matching: Vec<_> =
-        releases.filter(|release| history::is_digest_called(release, text)).collect();
+        releases.filter(|release| history::has_digest_or_label(release, text)).collect();
     if matching.len() > 1 {
         let versions = matching.into_iter().map(history::tag).map(str::to_owned).collect();
         return Err(AmbiguousDigest { text: text.to_owned(), versions });
