@@ -142,6 +142,16 @@ impl HoldRows {
         self.rows.push(row);
     }
 
+    /// Adds the ended holds that a Release has logged, except for freezes that have a row already.
+    fn add_ended(&mut self, release: &Release, prefix: &AnnotationPrefix) {
+        let logged = LoggedHold::all_from_release(release, prefix).into_iter();
+        for ended in logged.filter_map(|hold| TimelineRow::from_ended_hold(release, hold)) {
+            if !self.is_known_freeze(&ended) {
+                self.add(ended);
+            }
+        }
+    }
+
     fn is_known_freeze(&self, row: &TimelineRow) -> bool {
         let mut known = self.freezes_by_namespace.get(&row.namespace).into_iter().flatten();
         row.is_freeze() && known.any(|freeze| freeze.is_same_freeze(row))
@@ -178,13 +188,7 @@ pub fn timeline<'a>(
             for activation in activations(release) {
                 rows.extend(activation_rows(release, activation, rollbacks, &prefix));
             }
-
-            let logged = LoggedHold::all_from_release(release, &prefix).into_iter();
-            for ended in logged.filter_map(|hold| TimelineRow::from_ended_hold(release, hold)) {
-                if !holds.is_known_freeze(&ended) {
-                    holds.add(ended);
-                }
-            }
+            holds.add_ended(release, &prefix);
         }
         rows.extend(rollbacks.iter().filter_map(|rollback| rollback_row(rollback, releases)));
     }

@@ -11,7 +11,7 @@ use belay_render_rules::review::describe_kind_limit;
 use futures::future::join_all;
 use kube::{
     ResourceExt as _,
-    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
+    api::{ApiResource, GroupVersionKind, ListParams},
 };
 
 use super::{
@@ -42,6 +42,7 @@ struct AnnotatedWorkload {
     kind: ApiResource,
     namespace: String,
     name: String,
+    uid: Option<String>,
     /// The name of its ReleaseTarget, or `None` if the operator does not follow it.
     target: Option<String>,
 }
@@ -130,8 +131,33 @@ impl Cluster {
         unfollowed
     }
 
-    /// Lists the workloads other than Deployments that have the annotation `repo`.
+    /// Lists the workloads other than Deployments that have the annotation `repo`, each with the
+    /// name of its ReleaseTarget.
     async fn list_annotated(
+        &self,
+        namespace: Option<&str>,
+        name: Option<&str>,
+        prefix: &AnnotationPrefix,
+    ) -> WorkloadSearch<AnnotatedWorkload> {
+        let mut search = self.list_annotated_without_targets(namespace, name, prefix).await;
+        if search.workloads.is_empty() {
+            return search;
+        }
+
+        let target_names = match self.target_names_by_workload_uid(namespace).await {
+            Ok(target_names) => target_names,
+            // Without the ReleaseTargets, a followed workload would be reported as unfollowed.
+            Err(error) => return WorkloadSearch { workloads: Vec::new(), errors: vec![error] },
+        };
+
+        for workload in &mut search.workloads {
+            workload.target = workload.uid.as_ref().and_then(|uid| target_names.get(uid)).cloned();
+        }
+        search
+    }
+
+    /// Like `list_annotated`, but leaves the `target` of each workload unset.
+    async fn list_annotated_without_targets(
         &self,
         namespace: Option<&str>,
         name: Option<&str>,
@@ -154,16 +180,20 @@ impl Cluster {
         });
 
         let key = prefix.key(AnnotationKey::Repo);
-        let mut annotated = Vec::new();
+        let mut workloads = Vec::new();
         let mut errors = Vec::new();
         for (kind, listed) in kinds.iter().zip(join_all(lists).await) {
             match listed {
                 Ok(listed) => {
-                    for workload in listed {
-                        if workload.annotations().contains_key(&key) {
-                            annotated.push((kind, workload));
-                        }
-                    }
+                    let annotated =
+                        listed.into_iter().filter(|object| object.annotations().contains_key(&key));
+                    workloads.extend(annotated.map(|object| AnnotatedWorkload {
+                        kind: kind.clone(),
+                        namespace: object.namespace().unwrap_or_default(),
+                        name: object.name_any(),
+                        uid: object.uid(),
+                        target: None,
+                    }));
                 }
                 // Most clusters lack the custom kinds, so their errors are not reported. Even a 403
                 // does not show that the CRD is installed, because authorization runs first.
@@ -172,38 +202,29 @@ impl Cluster {
                 Err(error) => errors.push(error),
             }
         }
-        if annotated.is_empty() {
-            return WorkloadSearch { workloads: Vec::new(), errors };
-        }
+        WorkloadSearch { workloads, errors }
+    }
 
+    /// Returns the names of the ReleaseTargets. There are none if their CRD is not installed.
+    async fn target_names_by_workload_uid(
+        &self,
+        namespace: Option<&str>,
+    ) -> Result<HashMap<String, String>, Error> {
         let unfiltered = ListParams::default();
-        let targets =
-            match self.list(&api_resource::<ReleaseTarget>(), namespace, &unfiltered).await {
-                Ok(targets) => targets,
-                Err(error) if error.class == ErrorClass::NotFound => Vec::new(),
-                // Without the ReleaseTargets, a followed workload would be reported as unfollowed.
-                Err(error) => {
-                    return WorkloadSearch { workloads: Vec::new(), errors: vec![error] };
-                }
-            };
+        let listed = self.list(&api_resource::<ReleaseTarget>(), namespace, &unfiltered).await;
+        let targets = match listed {
+            Ok(targets) => targets,
+            Err(error) if error.class == ErrorClass::NotFound => Vec::new(),
+            Err(error) => return Err(error),
+        };
 
-        let mut by_workload_uid = HashMap::new();
+        let mut names = HashMap::new();
         for target in &targets {
             if let Some(uid) = target.data["status"]["workload"]["uid"].as_str() {
-                by_workload_uid.insert(uid, target);
+                names.insert(uid.to_owned(), target.name_any());
             }
         }
-
-        let annotated = annotated.into_iter().map(|(kind, workload)| {
-            let target = workload.uid().and_then(|uid| by_workload_uid.get(uid.as_str()).copied());
-            AnnotatedWorkload {
-                kind: kind.clone(),
-                namespace: workload.namespace().unwrap_or_default(),
-                name: workload.name_any(),
-                target: target.map(DynamicObject::name_any),
-            }
-        });
-        WorkloadSearch { workloads: annotated.collect(), errors }
+        Ok(names)
     }
 
     /// Like [`Snapshot::required_target`], but if the name belongs to a workload that Belay does

@@ -60,12 +60,7 @@ pub(super) async fn run(
         .map_err(explain_not_installed)?;
     let prefixes = prefixes_in_use(&fleet, prefix_flag.as_ref());
 
-    let targets = fleet.targets.iter().map(|listed| &listed.target.value);
-    let mut namespaces: BTreeSet<_> =
-        targets.map(|target| target.namespace().unwrap_or_default()).collect();
-    // Freeze the session's namespace even if it has no target, because a freeze also holds the
-    // targets that are created later.
-    namespaces.extend(scope.map(str::to_owned));
+    let mut namespaces = namespaces_in_scope(&fleet, scope);
     if all_namespaces && !is_freeze {
         // A namespace may have lost its last target during the freeze.
         namespaces.extend(list_frozen_namespaces(&cluster, &prefixes).await);
@@ -83,7 +78,6 @@ pub(super) async fn run(
         }
     };
 
-    let outcome = if is_freeze { "held" } else { "resumed" };
     let mut exit = Exit::Done;
     let mut any_succeeded = false;
     for namespace in &namespaces {
@@ -98,11 +92,7 @@ pub(super) async fn run(
         .await;
         match result {
             Ok(write) => {
-                let (object, outcome) = match write {
-                    NamespaceWrite::Changed(object) => (object, outcome),
-                    NamespaceWrite::Unchanged(object) => (object, "unchanged"),
-                };
-                print_result(&object, outcome, change, session)?;
+                print_write(&write, action, change, session)?;
                 any_succeeded = true;
             }
             Err(error) => {
@@ -114,13 +104,38 @@ pub(super) async fn run(
 
     note_unaffected(&fleet, prefix_flag.as_ref(), session)?;
     if is_freeze && any_succeeded {
-        let scope_flag = match scope {
-            Some(namespace) => format!("-n {namespace}"),
-            None => "-A".to_owned(),
-        };
-        session.out.print_note(format!("hint: kubectl release resume --all {scope_flag}"))?;
+        session.out.print_note(resume_hint(scope))?;
     }
     Ok(exit)
+}
+
+/// Returns the namespaces of the targets. That includes the namespace `scope` even if it has no
+/// target, because a freeze also holds the targets that are created later.
+fn namespaces_in_scope(fleet: &Fleet, scope: Option<&str>) -> BTreeSet<String> {
+    let targets = fleet.targets.iter().map(|listed| &listed.target.value);
+    let with_target = targets.map(|target| target.namespace().unwrap_or_default());
+    with_target.chain(scope.map(str::to_owned)).collect()
+}
+
+fn print_write(
+    write: &NamespaceWrite,
+    action: FreezeAction<'_>,
+    change: &ChangeArgs,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
+    let (object, outcome) = match (write, action) {
+        (NamespaceWrite::Changed(object), FreezeAction::Freeze { .. }) => (object, "held"),
+        (NamespaceWrite::Changed(object), FreezeAction::Resume) => (object, "resumed"),
+        (NamespaceWrite::Unchanged(object), _) => (object, "unchanged"),
+    };
+    print_result(object, outcome, change, session)
+}
+
+fn resume_hint(scope: Option<&str>) -> String {
+    match scope {
+        Some(namespace) => format!("hint: kubectl release resume --all -n {namespace}"),
+        None => "hint: kubectl release resume --all -A".to_owned(),
+    }
 }
 
 /// Says that there are no targets, or which ones keep a hold of their own.

@@ -90,7 +90,6 @@ impl<'a> History<'a> {
                 conditions.automated = self.policy_condition(reason, False, &message);
             } else {
                 let condition_type = &policy.spec.trigger.condition_type;
-                let triggered = self.triggered_activation(&policy.spec.trigger);
                 let unwritten =
                     self.why_unwritten(condition_type, automation.analysis.as_ref(), deployer);
                 steps.lacks_template = unwritten.is_some();
@@ -101,26 +100,13 @@ impl<'a> History<'a> {
                     continue;
                 }
 
-                if let Readiness::Unable(why) = &readiness {
-                    conditions.cannot_roll_back(why, triggered.is_some());
-                } else if let Some(why) = unwritten {
-                    let message = format!("nothing writes {condition_type}: {why}");
-                    conditions.automated =
-                        self.policy_condition(AutomatedReason::NothingToWatch, False, &message);
-                } else if let Some(TriggeredActivation { release: active, ordinal }) = triggered {
-                    if self.rollback_to(active).is_some() {
-                        conditions.blocked =
-                            self.no_destination_condition(active, "a Rollback went to it");
-                    } else if let Some(why) = obstacle(active) {
-                        conditions.blocked = self.no_destination_condition(active, why);
-                    } else {
-                        steps.rollback = Some(self.fire(policy, active, ordinal));
-                    }
-                } else if let Readiness::Unreachable(why) = &readiness {
-                    // The policy stays automated, and only its message warns of the server.
-                    conditions.automated =
-                        self.policy_condition(AutomatedReason::SetByUser, True, why);
-                }
+                steps.rollback = self.evaluate_active_policy(
+                    policy,
+                    &readiness,
+                    unwritten.as_deref(),
+                    &obstacle,
+                    &mut conditions,
+                );
             }
 
             if let Some(step) = conditions.store(policy, status) {
@@ -128,6 +114,50 @@ impl<'a> History<'a> {
             }
         }
         steps
+    }
+
+    /// Returns the step that creates the policy's Rollback, if the policy fires. If something keeps
+    /// it from firing, this says so in `conditions`. `unwritten` is the reason why nothing writes
+    /// the condition that the policy watches.
+    fn evaluate_active_policy(
+        &self,
+        policy: &Policy,
+        readiness: &Readiness,
+        unwritten: Option<&str>,
+        obstacle: impl Fn(&'a Release) -> Option<&'static str>,
+        conditions: &mut PolicyConditions,
+    ) -> Option<Step> {
+        let trigger = &policy.spec.trigger;
+        let triggered = self.triggered_activation(trigger);
+
+        if let Readiness::Unable(why) = readiness {
+            conditions.cannot_roll_back(why, triggered.is_some());
+            return None;
+        }
+        if let Some(why) = unwritten {
+            let message = format!("nothing writes {}: {why}", trigger.condition_type);
+            conditions.automated =
+                self.policy_condition(AutomatedReason::NothingToWatch, False, &message);
+            return None;
+        }
+
+        let Some(TriggeredActivation { release: active, ordinal }) = triggered else {
+            if let Readiness::Unreachable(why) = readiness {
+                // The policy stays automated, and only its message warns of the server.
+                conditions.automated = self.policy_condition(AutomatedReason::SetByUser, True, why);
+            }
+            return None;
+        };
+
+        if self.rollback_to(active).is_some() {
+            conditions.blocked = self.no_destination_condition(active, "a Rollback went to it");
+            return None;
+        }
+        if let Some(why) = obstacle(active) {
+            conditions.blocked = self.no_destination_condition(active, why);
+            return None;
+        }
+        Some(self.fire(policy, active, ordinal))
     }
 
     fn policy_condition(

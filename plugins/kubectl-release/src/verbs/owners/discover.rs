@@ -4,7 +4,7 @@ use kube::{
     api::ApiResource,
     core::{
         GroupVersionKind,
-        discovery::v2::{APIGroupDiscoveryList, APIResourceDiscovery},
+        discovery::v2::{APIGroupDiscovery, APIGroupDiscoveryList, APIResourceDiscovery},
     },
 };
 
@@ -15,6 +15,24 @@ use crate::{Cluster, Error, error::ErrorClass};
 pub struct ServedKind {
     pub resource: ApiResource,
     pub is_namespaced: bool,
+}
+
+/// A served kind, and the entry of the discovery document that lists its names.
+struct Candidate<'a> {
+    kind: ServedKind,
+    entry: &'a APIResourceDiscovery,
+}
+
+impl Candidate<'_> {
+    fn has_full_name(&self, name: &str) -> bool {
+        self.entry.resource.as_deref() == Some(name)
+            || self.entry.singular_resource.as_deref() == Some(name)
+            || self.kind.resource.kind.eq_ignore_ascii_case(name)
+    }
+
+    fn has_short_name(&self, name: &str) -> bool {
+        self.entry.short_names.iter().any(|short| short == name)
+    }
 }
 
 /// Resolves a resource type. That is a kind, a resource or a short name, optionally with `.GROUP`
@@ -71,43 +89,37 @@ fn find_kind(resource_type: &str, lists: &[&APIGroupDiscoveryList]) -> Option<Se
         None => (resource_type.as_str(), None),
     };
 
-    // A short name counts only if no kind has it as its full name.
-    let mut by_short_name = None;
-    for list in lists {
-        for group in &list.items {
-            let group_name = group.metadata.as_ref().and_then(|metadata| metadata.name.clone());
-            let group_name = group_name.unwrap_or_default();
-            for version in &group.versions {
-                let version_name = version.version.clone().unwrap_or_default();
-                let is_wanted = qualifier.is_none_or(|qualifier| {
-                    qualifier == group_name || qualifier == format!("{version_name}.{group_name}")
-                });
-                if !is_wanted {
-                    continue;
-                }
+    let groups = lists.iter().flat_map(|list| &list.items);
+    let candidates: Vec<_> = groups.flat_map(|group| candidates_in(group, qualifier)).collect();
 
-                for resource in &version.resources {
-                    let Some(kind) = to_served_kind(resource, &group_name, &version_name) else {
-                        continue;
-                    };
-                    if is_called(resource, &kind.resource.kind, name) {
-                        return Some(kind);
-                    }
-                    let is_short_name = resource.short_names.iter().any(|short| short == name);
-                    if is_short_name && by_short_name.is_none() {
-                        by_short_name = Some(kind);
-                    }
-                }
+    // A short name counts only if no kind has it as its full name.
+    let by_full_name = candidates.iter().find(|candidate| candidate.has_full_name(name));
+    let by_short_name = candidates.iter().find(|candidate| candidate.has_short_name(name));
+    by_full_name.or(by_short_name).map(|candidate| candidate.kind.clone())
+}
+
+/// Returns the kinds of a group that `qualifier` allows. That is `GROUP` or `VERSION.GROUP`.
+fn candidates_in<'a>(group: &'a APIGroupDiscovery, qualifier: Option<&str>) -> Vec<Candidate<'a>> {
+    let group_name = group.metadata.as_ref().and_then(|metadata| metadata.name.as_deref());
+    let group_name = group_name.unwrap_or_default();
+
+    let mut candidates = Vec::new();
+    for version in &group.versions {
+        let version_name = version.version.as_deref().unwrap_or_default();
+        let is_wanted = qualifier.is_none_or(|qualifier| {
+            qualifier == group_name || qualifier == format!("{version_name}.{group_name}")
+        });
+        if !is_wanted {
+            continue;
+        }
+
+        for entry in &version.resources {
+            if let Some(kind) = to_served_kind(entry, group_name, version_name) {
+                candidates.push(Candidate { kind, entry });
             }
         }
     }
-    by_short_name
-}
-
-fn is_called(resource: &APIResourceDiscovery, kind: &str, name: &str) -> bool {
-    resource.resource.as_deref() == Some(name)
-        || resource.singular_resource.as_deref() == Some(name)
-        || kind.eq_ignore_ascii_case(name)
+    candidates
 }
 
 fn to_served_kind(

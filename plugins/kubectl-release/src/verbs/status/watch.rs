@@ -2,7 +2,7 @@
 //! mixes old and new state. If a watch is forbidden or ends, the target is polled every two
 //! seconds.
 
-use std::time::Duration;
+use std::{mem, time::Duration};
 
 use belay_api::reasons::TargetReadyReason;
 use tokio::time::Instant;
@@ -107,10 +107,7 @@ pub(super) async fn run(
             snapshot = complete_for_final_frame(&cluster, snapshot).await;
         }
 
-        // A frame shows the outages in its first lines.
-        if !matches!(presentation, Presentation::Frames(_)) {
-            session.out.print_notes(outage_notes.drain(..))?;
-        }
+        presentation.print_outages(mem::take(&mut outage_notes), session)?;
         presentation.show(&snapshot, ending.as_ref(), args, session)?;
         if let Some(Ending { exit, note }) = ending {
             session.out.print_notes(note)?;
@@ -118,47 +115,55 @@ pub(super) async fn run(
         }
 
         match refresh.next().await {
-            Tick::Timeout => {
-                // Judge the target once more, because `--for` may now rule the version out, which
-                // says more than a timeout.
-                deadline = Deadline::Passed;
-                continue;
-            }
-            Tick::UpdateAges => continue,
+            // Judge the target once more, because `--for` may now rule the version out, which says
+            // more than a timeout.
+            Tick::Timeout => deadline = Deadline::Passed,
+            Tick::UpdateAges => {}
             // Usually it is enough to read the Lease. But no watch reports what happens to the
             // other members of a group, or that a Release has recorded the awaited digest as a
             // rebuild.
             Tick::ReadLease if snapshot.group.is_none() && awaited.is_none() => {
                 let later = cluster.read_leases(snapshot.status()).await;
                 outage_notes = snapshot.lease.update(later);
-                continue;
             }
-            Tick::ReadLease | Tick::Read => {}
-        }
-
-        refresh.throttle(last_read).await;
-        last_read = Instant::now();
-        let next = cluster.read_snapshot(&namespace, name, parts).await;
-        match &next.target {
-            Fact::Known(Some(_)) => {
-                if next.workload().is_none() {
-                    refresh.start_polling();
-                }
-                // Keep the earlier Lease and update it, so that a failed read does not hide an
-                // outage.
-                outage_notes = snapshot.lease.update(next.lease);
-                snapshot = Snapshot { lease: snapshot.lease, ..next };
+            Tick::ReadLease | Tick::Read => {
+                refresh.throttle(last_read).await;
+                last_read = Instant::now();
+                let later = cluster.read_snapshot(&namespace, name, parts).await;
+                outage_notes = update_snapshot(&mut snapshot, later, &mut refresh)?;
             }
-            Fact::Known(None) => {
-                return Err(Error::new(
-                    ErrorClass::NotFound,
-                    format!("{namespace}/{name} was deleted"),
-                ));
-            }
-            // Keep the last snapshot until a read succeeds again.
-            Fact::Unknown(_) => refresh.start_polling(),
         }
     }
+}
+
+/// Replaces `snapshot` with a later read, and returns notes about outages that have begun or ended.
+/// It fails if the target has been deleted.
+fn update_snapshot(
+    snapshot: &mut Snapshot,
+    later: Snapshot,
+    refresh: &mut Refresh,
+) -> Result<Vec<String>, Error> {
+    match &later.target {
+        Fact::Known(Some(_)) => {}
+        Fact::Known(None) => {
+            let message = format!("{}/{} was deleted", later.namespace, later.name);
+            return Err(Error::new(ErrorClass::NotFound, message));
+        }
+        // Keep the last snapshot until a read succeeds again.
+        Fact::Unknown(_) => {
+            refresh.start_polling();
+            return Ok(Vec::new());
+        }
+    }
+    if later.workload().is_none() {
+        refresh.start_polling();
+    }
+
+    // Keep the earlier Lease and update it, so that a failed read does not hide an outage.
+    let mut lease = mem::take(&mut snapshot.lease);
+    let outage_notes = lease.update(later.lease);
+    *snapshot = Snapshot { lease, ..later };
+    Ok(outage_notes)
 }
 
 impl Presentation {
@@ -169,6 +174,14 @@ impl Presentation {
             None if session.out.terminal.stdout_is_tty => Ok(Self::Frames(Screen::default())),
             None => Ok(Self::Log(ChangeLog::default())),
         }
+    }
+
+    fn print_outages(&self, notes: Vec<String>, session: &mut Session<'_>) -> Result<(), Error> {
+        // A frame shows the outages in its first lines.
+        if !matches!(self, Self::Frames(_)) {
+            session.out.print_notes(notes)?;
+        }
+        Ok(())
     }
 
     fn show(

@@ -30,55 +30,47 @@ use crate::{
 const RATE: Rate = Rate { min_interval: Duration::from_millis(500), poll_seconds: 5 };
 
 pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let is_json = match args.output.machine_format() {
-        None => false,
-        Some(Format::Json) => true,
-        Some(_) => return Err(Error::usage("-w supports only -o json and -o wide")),
-    };
+    let mut printer = ListPrinter::new(args, session)?;
 
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
     let targets = cluster.api(&api_resource::<ReleaseTarget>(), scope);
     let signals = watch_changes(targets, watcher::Config::default());
     let mut refresh = Refresh::new(signals, RATE).with_timeout(args.timeout);
-    let mut printer = ListPrinter {
-        is_json,
-        redraws: args.refresh && session.out.terminal.stdout_is_tty && !is_json,
-        ..ListPrinter::default()
-    };
+
     let prefix = session.global.annotation_prefix.clone();
+    let selector = args.selector.as_deref();
+    let mut last_read = Instant::now();
+    let mut latest = cluster
+        .read_fleet(scope, selector, args.depth(), prefix.as_ref())
+        .await
+        .map_err(explain_not_installed)?;
+    let outage_notes = cluster.check_operators(&mut latest).await;
+    printer.print(&latest, outage_notes, scope, args, session)?;
 
-    let mut latest = Fleet::default();
     loop {
-        let read_started = Instant::now();
-        match cluster
-            .read_fleet(scope, args.selector.as_deref(), args.depth(), prefix.as_ref())
-            .await
-        {
-            // Keep what is known about the operators, so that each outage is reported only once.
-            Ok(fleet) => latest = Fleet { operators: latest.operators, ..fleet },
-            Err(error) if !printer.has_printed => return Err(explain_not_installed(error)),
-            // Keep the last output until a read succeeds again.
-            Err(_) => refresh.start_polling(),
-        }
-        let outage_notes = cluster.check_operators(&mut latest).await;
-        printer.print(&latest, outage_notes, scope, args, session)?;
-
-        // Until the next read is due, only a change in the operators' Leases prints anything.
-        loop {
-            match refresh.next().await {
-                Tick::Timeout => return Ok(Exit::Timeout),
-                Tick::Read => break,
-                Tick::UpdateAges => {}
-                Tick::ReadLease => {
-                    let outage_notes = cluster.check_operators(&mut latest).await;
-                    if !outage_notes.is_empty() {
-                        printer.print(&latest, outage_notes, scope, args, session)?;
-                    }
+        let tick = refresh.next().await;
+        match tick {
+            Tick::Timeout => return Ok(Exit::Timeout),
+            Tick::UpdateAges => continue,
+            Tick::ReadLease => {}
+            Tick::Read => {
+                refresh.throttle(last_read).await;
+                last_read = Instant::now();
+                match cluster.read_fleet(scope, selector, args.depth(), prefix.as_ref()).await {
+                    // Keep what is known about the operators, to report each outage only once.
+                    Ok(fleet) => latest = Fleet { operators: latest.operators, ..fleet },
+                    // Keep the last output until a read succeeds again.
+                    Err(_) => refresh.start_polling(),
                 }
             }
         }
-        refresh.throttle(read_started).await;
+
+        // Until the next read is due, only a change in the operators' Leases prints anything.
+        let outage_notes = cluster.check_operators(&mut latest).await;
+        if tick == Tick::Read || !outage_notes.is_empty() {
+            printer.print(&latest, outage_notes, scope, args, session)?;
+        }
     }
 }
 
@@ -96,6 +88,16 @@ struct ListPrinter {
 }
 
 impl ListPrinter {
+    fn new(args: &StatusArgs, session: &Session<'_>) -> Result<Self, Error> {
+        let is_json = match args.output.machine_format() {
+            None => false,
+            Some(Format::Json) => true,
+            Some(_) => return Err(Error::usage("-w supports only -o json and -o wide")),
+        };
+        let redraws = args.refresh && session.out.terminal.stdout_is_tty && !is_json;
+        Ok(Self { is_json, redraws, ..Self::default() })
+    }
+
     fn print(
         &mut self,
         fleet: &Fleet,
