@@ -94,11 +94,11 @@ impl Block {
     /// The value of `last_patch` for a return to `to`; `None` if the versions have dates, or none
     /// of that minor version is listed.
     pub fn find_last_patch(to: &str, versions: &Versions, pattern: &TagPattern) -> Option<String> {
-        let to = Rank::from_tag(to, pattern, None).version?;
+        let to = Rank::from_undated_tag(to, pattern).version?;
         let undated =
             versions.items.iter().filter(|listed| listed.published.is_none() && !listed.draft);
         let patches = undated.filter_map(|listed| {
-            let version = Rank::from_tag(&listed.tag, pattern, None).version?;
+            let version = Rank::from_undated_tag(&listed.tag, pattern).version?;
             (version.is_same_minor_as(&to) && !version.is_prerelease())
                 .then_some((version, listed.tag.as_str()))
         });
@@ -198,7 +198,7 @@ impl Block {
         }
 
         let Some(last_patch) = &self.last_patch else { return false };
-        let last_patch = Rank::from_tag(last_patch, pattern, None);
+        let last_patch = Rank::from_undated_tag(last_patch, pattern);
         // Only a final release with a higher patch number counts. A tag that differs from
         // `last_patch` only in its suffix does not show that it came later.
         rank.comparable_versions(&last_patch).is_some_and(|(own, last)| {

@@ -214,7 +214,8 @@ fn choose(
     }
 
     if owners.other.is_none() {
-        return Choice::pass("owned by nobody but Helm", None, None);
+        let warning = None;
+        return Choice::pass("owned by nobody but Helm", owners.other, warning);
     }
 
     let warning = if !differs {

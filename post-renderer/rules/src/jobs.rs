@@ -235,7 +235,8 @@ impl<'a> HookOrJob<'a> {
         // Helm upgrade.
         if is_pinned(image, live) && self.object["kind"] == "CronJob" && !is_hook(self.object) {
             let reason = "a CronJob outside a group keeps its bare tag".to_owned();
-            return JobChoice::pass(reason, None);
+            let warning = None;
+            return JobChoice::pass(reason, warning);
         }
 
         // A Job that is named after its version runs once for each version. With the old image, it

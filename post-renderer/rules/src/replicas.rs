@@ -362,7 +362,8 @@ fn pass_despite_autoscaler(
     }
 
     let verb = if replicas.live == 0 { "starts" } else { "stops" };
-    replicas.pass(format!("the chart {verb} it, despite {names}"), None)
+    let warning = None;
+    replicas.pass(format!("the chart {verb} it, despite {names}"), warning)
 }
 
 /// Leaves the count to Helm, unless that would delete a count that `belay` has added. Plain Helm
@@ -387,7 +388,8 @@ fn decide_without_autoscaler(
     } else {
         format!("{live} live, but no autoscaler targets it")
     };
-    Some(replicas.pass(reason, None))
+    let warning = None;
+    Some(replicas.pass(reason, warning))
 }
 
 /// Fails the run, except that a missing permission only gets a warning. Plain Helm does not need

@@ -26,6 +26,9 @@ pub(super) struct ParsedArguments<'a> {
 
 /// Parses all arguments but the one at index `skip`, as the command of this scope does.
 ///
+/// `skip` is the index of the command's name, such as `upgrade`. Helm removes that word before it
+/// parses the command's flags, so it is neither a positional argument nor the value of a flag.
+///
 /// [`Scope::Root`] gives Helm's first pass: it skips unknown flags and what looks like their
 /// values, and stops silently at the first error.
 ///

@@ -50,8 +50,9 @@ pub async fn read_keyring(
     let named = pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
     let pod = PodSpec { image_pull_secrets: Some(named.collect()), ..PodSpec::default() };
 
+    let no_account = None;
     // A pod gets the pull secrets of its ServiceAccount only if it names none itself.
-    let names_no_secrets = Keyring::secret_names(&pod, None).is_empty();
+    let names_no_secrets = Keyring::secret_names(&pod, no_account).is_empty();
     let account = if names_no_secrets {
         get_service_account(&sender, namespace, service_account).await?
     } else {

@@ -36,7 +36,8 @@ impl Forge {
         request: &DriverRequest,
         may_deploy: impl Fn(&str) -> bool,
     ) -> DriverAnswer {
-        match self.take_step(deployment, request, None).await {
+        let no_refusal = None;
+        match self.take_step(deployment, request, no_refusal).await {
             Ok(answer) => return answer,
             Err(Interruption::Report(answer)) => return *answer,
             Err(Interruption::Renamed) => {}

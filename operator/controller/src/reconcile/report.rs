@@ -160,7 +160,8 @@ impl Operator {
 
         if scope.target.is_empty() {
             // The target annotation is invalid, and the default name is taken.
-            self.record_events(key, scope.workload, stall_events(None, status));
+            let earlier_status = None;
+            self.record_events(key, scope.workload, stall_events(earlier_status, status));
             return ReconcileOutcome::Nothing;
         }
 

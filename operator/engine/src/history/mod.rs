@@ -101,9 +101,10 @@ impl<'a> History<'a> {
         let hash = ShortHash::of_release(&self.target, name(from))
             .unwrap_or_else(|_| from.config().signature().short());
 
+        let repeat_number = None;
         // Start like the name of a user's Rollback, so that a long target name is shortened in the
         // same way.
-        let users_name = names::rollback_name(&self.target, &hash, &hash, None);
+        let users_name = names::rollback_name(&self.target, &hash, &hash, repeat_number);
         let stem = users_name.strip_suffix(&format!("-to-{hash}")).unwrap_or(&users_name);
         format!("{stem}-failed-{ordinal}")
     }

@@ -48,7 +48,7 @@ impl<'a> Ranked<'a> {
     ) -> Self {
         // The digest of a fixed tag can always follow the running one.
         if let Some(pinned_tag) = release.pinned_tag() {
-            let rank = Rank::from_tag(&release.tag, &settings.tag_pattern, None);
+            let rank = Rank::from_undated_tag(&release.tag, &settings.tag_pattern);
             return Self { release, mismatch: None, rank, image_tag: Some(pinned_tag) };
         }
 

@@ -68,7 +68,7 @@ impl RunningVersion {
 
         if settings.repo.fixed_tag().is_some() {
             let tag = running.release_tag.or(running.image_tag);
-            let rank = Rank::from_tag(tag.unwrap_or_default(), pattern, None);
+            let rank = Rank::from_undated_tag(tag.unwrap_or_default(), pattern);
             let form = TagForm::for_image_tags(settings);
             return Self {
                 tag: tag.map(Into::into),
@@ -313,7 +313,7 @@ fn identify_release<'r>(
     let has_higher_plain_release = releases
         .items
         .iter()
-        .filter_map(|release| Rank::from_tag(&release.tag, pattern, None).version)
+        .filter_map(|release| Rank::from_undated_tag(&release.tag, pattern).version)
         .any(|version| version.product().is_empty() && Some(&version) > best.rank.version.as_ref());
     if has_higher_plain_release {
         return Ok(None);

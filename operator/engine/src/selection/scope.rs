@@ -42,7 +42,7 @@ impl Scope {
         let Some(latest) = releases.latest_version() else { return Self::Latest };
 
         let is_new = running.tag.as_deref() != Some(&latest.tag);
-        let rank = Rank::from_tag(&latest.tag, &settings.tag_pattern, None);
+        let rank = Rank::from_undated_tag(&latest.tag, &settings.tag_pattern);
         let is_young = settings.min_age.as_secs() > 0
             && latest.published.is_some_and(|time| now < time::after(time, settings.min_age));
 

@@ -79,17 +79,24 @@ impl TimelineRow {
         }
     }
 
+    /// The row for a freeze, which holds a whole namespace.
+    pub fn from_freeze(namespace: String, record: Option<HoldRecord>, since: Timestamp) -> Self {
+        Self::from_hold(namespace, None, record, since)
+    }
+
     /// The row for a hold that a Release has logged. It is `None` if the hold still lasts.
     fn from_ended_hold(release: &Release, hold: LoggedHold) -> Option<Self> {
         let until = Some(hold.end?);
         let namespace = release.namespace().unwrap_or_default();
 
+        // The log has its own copy of who set the hold and why.
+        let record = None;
         let row = if hold.is_freeze {
-            Self::from_hold(namespace, None, None, hold.start)
+            Self::from_freeze(namespace, record, hold.start)
         } else {
             let target = release.spec.config.target_name.clone();
             let version = Some(history::tag(release).to_owned());
-            Self { version, ..Self::from_hold(namespace, Some(target), None, hold.start) }
+            Self { version, ..Self::from_hold(namespace, Some(target), record, hold.start) }
         };
         Some(Self { until, by: hold.by, note: hold.reason, ..row })
     }

@@ -43,7 +43,8 @@ impl Cluster {
         if (parts.group || parts.member_snapshots)
             && let Some(workload) = snapshot.workload()
         {
-            let prefix = snapshot.prefix(None);
+            let prefix_flag = None;
+            let prefix = snapshot.prefix(prefix_flag);
             snapshot.group = Box::pin(self.read_group(namespace, workload, &prefix)).await;
         }
         if parts.member_snapshots {

@@ -29,7 +29,8 @@ impl Cluster {
         let name = workload.annotations().get(&key)?.clone();
 
         let selector = None;
-        let fleet = self.read_fleet(Some(namespace), selector, Depth::Workload, None).await;
+        let prefix_flag = None;
+        let fleet = self.read_fleet(Some(namespace), selector, Depth::Workload, prefix_flag).await;
         let mut members = Fact::from(fleet).map(|fleet| fleet.targets);
 
         // A target whose workload cannot be read may be a member, so the members are then unknown.

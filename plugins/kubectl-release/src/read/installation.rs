@@ -49,7 +49,8 @@ impl Cluster {
             containers.iter().map(|container| container.namespace.clone()).collect();
         let mut targets = Vec::new();
         for namespace in namespaces {
-            for target in self.list_targets(Some(&namespace), None).await? {
+            let selector = None;
+            for target in self.list_targets(Some(&namespace), selector).await? {
                 let is_in_release = containers.iter().any(|container| {
                     let workload =
                         WorkloadName { kind: &container.kind, name: &container.workload };

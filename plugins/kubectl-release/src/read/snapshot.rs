@@ -145,7 +145,8 @@ impl Snapshot {
             format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}");
         let error = Error::new(ErrorClass::NotFound, message).with_reason("NotFound");
 
-        if self.is_from_pipeline(None) {
+        let prefix_flag = None;
+        if self.is_from_pipeline(prefix_flag) {
             let cause = format!(
                 "a pipeline deploys {name}, and this command needs a workload that Belay follows"
             );

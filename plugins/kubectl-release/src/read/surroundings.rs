@@ -31,7 +31,8 @@ const MAX_LEFT_BEHIND: usize = 5;
 
 impl Cluster {
     pub(super) async fn add_surroundings(&self, snapshot: &mut Snapshot) {
-        let prefix = snapshot.prefix(None);
+        let prefix_flag = None;
+        let prefix = snapshot.prefix(prefix_flag);
         let (job, at_maximum, mut left_behind, is_frozen) = join!(
             self.read_migration_job(snapshot),
             self.find_autoscaler_at_maximum(snapshot),

@@ -54,8 +54,9 @@ pub(super) async fn run(
     // A resume needs the workloads, to name the targets that keep a hold of their own.
     let depth = if is_freeze { Depth::Target } else { Depth::Workload };
     let scope = cluster.scope(all_namespaces);
+    let selector = None;
     let fleet = cluster
-        .read_fleet(scope, None, depth, prefix_flag.as_ref())
+        .read_fleet(scope, selector, depth, prefix_flag.as_ref())
         .await
         .map_err(explain_not_installed)?;
     let prefixes = prefixes_in_use(&fleet, prefix_flag.as_ref());

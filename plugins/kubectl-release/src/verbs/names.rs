@@ -122,8 +122,10 @@ async fn resolve_target(text: &str, session: &mut Session<'_>) -> Result<String,
     let cluster = session.cluster()?;
     let default_name = TargetName::default_for(kind, name)
         .map_or(name.to_owned(), |target_name| target_name.to_string());
+    let selector = None;
     // Without the permission to list targets, only the default name can be tried.
-    let targets = cluster.list_targets(Some(&cluster.namespace), None).await.unwrap_or_default();
+    let targets =
+        cluster.list_targets(Some(&cluster.namespace), selector).await.unwrap_or_default();
     let workload = WorkloadName { kind, name };
     if let Some(target) = targets.iter().find(|target| workload_of(target) == Some(workload)) {
         return Ok(target.name_any());

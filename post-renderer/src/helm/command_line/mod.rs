@@ -49,11 +49,14 @@ pub(super) fn parse_with(args: &[String], learned: &LearnedFlags) -> Reading {
     // Helm's first pass knows only the global flags.
     let mut builder = InvocationBuilder::default();
     builder.invocation.command = command;
-    pflag::parse(args, None, Scope::Root, learned, &mut |flag, value| builder.set(flag, value));
+    let skip_nothing = None;
+    pflag::parse(args, skip_nothing, Scope::Root, learned, &mut |flag, value| {
+        builder.set(flag, value)
+    });
     let Some(scope) = scope else {
         // An unknown flag may have taken the command for its value.
         let before = &args[..command_index.unwrap_or(args.len())];
-        let parsed = pflag::parse(before, None, Scope::Root, learned, &mut |_, _| Ok(()));
+        let parsed = pflag::parse(before, skip_nothing, Scope::Root, learned, &mut |_, _| Ok(()));
         let invocation = builder.finish().with_problem(ParseProblem::Command);
         return Reading { invocation, unknown_flag: parsed.unknown_flag };
     };

@@ -50,9 +50,10 @@ impl RepoReader<'_> {
             ForgeResponse::Found { page, .. } => {
                 let JsonObject(repository) = page.value.as_ref();
                 if self.cache.renamed_id.is_some_and(|id| id != repository.id) {
+                    let renamed_id = None;
                     // Someone else has the name now, so the content that was read by id is not
                     // theirs.
-                    self.cache.reset(None);
+                    self.cache.reset(renamed_id);
                     return Err(Restart);
                 }
                 self.cache.renamed_id = None;

@@ -135,7 +135,7 @@ impl NotifiedTarget<'_> {
     /// A warning to append to a cause, if the abandoned version has already migrated the database.
     /// Otherwise it is empty.
     fn schema_warning(&self, abandoned: &Release, running: &str) -> String {
-        let rank = |version| Rank::from_tag(version, &TagPattern::default(), None);
+        let rank = |version| Rank::from_undated_tag(version, &TagPattern::default());
         // A version above the abandoned one is not older than the schema, so it needs no warning.
         if !has_succeeded(abandoned, self.prefix) || rank(running).is_above(&rank(tag(abandoned))) {
             return String::new();

@@ -216,11 +216,12 @@ impl NotifiedTarget<'_> {
         }
 
         let active = condition(after, "Active")?;
+        let from_version = None;
         let advice = "if you meant to go back, use `kubectl release rollback` instead of Helm";
         Some(Event {
             cause: clip_cause(&format!("{manager} replaced the image")),
             advice: Some(advice.to_owned()),
-            ..self.event(EventKind::Restored, None, Some(tag(after)), active)
+            ..self.event(EventKind::Restored, from_version, Some(tag(after)), active)
         })
     }
 

@@ -276,7 +276,7 @@ pub(crate) fn check_concurrency(
         return None;
     }
 
-    findings.show_wait(WaitReason::ConcurrencyLimit, None);
+    findings.show_wait_without_end(WaitReason::ConcurrencyLimit);
     Some(ClosedGate::new(Gate::ConcurrencyLimit, format!("{running} rollouts are under way")))
 }
 

@@ -210,6 +210,11 @@ impl Findings {
         self.waits.push(Wait { reason, until });
     }
 
+    /// Shows a wait for which the status names no end.
+    pub(crate) fn show_wait_without_end(&mut self, reason: WaitReason) {
+        self.show_wait(reason, None);
+    }
+
     /// Shows a wait, and schedules a reconcile for its end.
     pub(crate) fn wait_until(&mut self, reason: WaitReason, until: Timestamp) {
         self.show_wait(reason, Some(until));

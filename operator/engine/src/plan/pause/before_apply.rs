@@ -241,7 +241,7 @@ fn wait_for_user(
 
     findings.show_progress(Progress::CouldNotFreeze, message);
     // A stored wait without an end tells later reconciles that the time for the pause is up.
-    findings.show_wait(WaitReason::PauseProof, None);
+    findings.show_wait_without_end(WaitReason::PauseProof);
 
     let next_poll = time::after_signed(read_time, POLL_INTERVAL);
     let earliest = time::after_signed(target.now, SignedDuration::from_secs(1));

@@ -110,12 +110,12 @@ fn ask_registry(
             (Gate::PlatformMissing, format!("{image} lacks {}", lost.join(", ")))
         }
         Ok(ImageAnswer::Missing) => {
-            findings.show_wait(WaitReason::ImageBackoff, None);
+            findings.show_wait_without_end(WaitReason::ImageBackoff);
             let hint = template_hint(target, candidate);
             (Gate::WaitingForImage, format!("the registry does not have {image}{hint}"))
         }
         Ok(ImageAnswer::ManifestMissing { manifest }) => {
-            findings.show_wait(WaitReason::ImageBackoff, None);
+            findings.show_wait_without_end(WaitReason::ImageBackoff);
             // 19 characters are `sha256:` and the first twelve digits.
             let message = format!(
                 "no node can pull it, because the registry lacks its manifest {manifest:.19}: \

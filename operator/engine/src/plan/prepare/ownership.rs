@@ -96,14 +96,23 @@ pub(super) fn build_intent(
     })
 }
 
-/// The last refusal of this apply, unless the workload's spec has changed since.
-pub(super) fn last_refusal<'a>(
+/// The last refusal of this apply, unless the workload's spec has changed since. `attempt` is the
+/// number of a Rollback's attempt, if a Rollback asks for the apply.
+fn last_refusal<'a>(
     target: &Target<'a>,
     release: &str,
     attempt: Option<i32>,
 ) -> Option<&'a RefusedApply> {
     let generation = target.workload.rollout.generation;
     target.refused_apply(release, attempt).filter(|refusal| refusal.generation == generation)
+}
+
+/// Like `last_refusal`, for an apply that no Rollback asks for.
+pub(super) fn last_refusal_outside_rollback<'a>(
+    target: &Target<'a>,
+    release: &str,
+) -> Option<&'a RefusedApply> {
+    last_refusal(target, release, None)
 }
 
 /// How to send a refused apply again, or why not to send it now.
@@ -216,7 +225,7 @@ pub(super) fn report(
 pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
     if let Some((stall, message)) = target.refusal_stall(release) {
         findings.stall(stall, message);
-    } else if let Some(refusal) = last_refusal(target, release, None)
+    } else if let Some(refusal) = last_refusal_outside_rollback(target, release)
         && let RefusalCause::Failed { message } = &refusal.cause
     {
         findings.show_progress(Progress::ApplyFailed, message);

@@ -51,7 +51,7 @@ pub(super) fn prepare_update<'a>(
     let force_against = Vec::from_iter(force_against);
 
     // While the API server refuses the apply, polling the registry would be wasted.
-    if let Some(refused) = ownership::last_refusal(target, &name, None)
+    if let Some(refused) = ownership::last_refusal_outside_rollback(target, &name)
         && let Err(obstacle) = ownership::decide_retry(target, refused, &force_against)
     {
         let first_image = images.first().map(|first| first.image.clone()).unwrap_or_default();

@@ -81,7 +81,9 @@ fn report_gone(target: &Target<'_>, active: &Release, cause: &str, findings: &mu
         return;
     }
 
-    let message = match target.rollback_command(None) {
+    // Without a destination, the command goes back to the last healthy Release.
+    let destination = None;
+    let message = match target.rollback_command(destination) {
         Some(command) => Message::with_command(cause, "to go back", command),
         None => cause.into(),
     };

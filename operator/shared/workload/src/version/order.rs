@@ -39,6 +39,11 @@ impl Rank {
         VersionId::from(tag).rank(pattern, published)
     }
 
+    /// Returns the rank of a tag without a publication time, so only its version can order it.
+    pub fn from_undated_tag(tag: &str, pattern: &TagPattern) -> Self {
+        Self::from_tag(tag, pattern, None)
+    }
+
     /// Returns this release's version and the other's, if they belong to the same product.
     pub fn comparable_versions<'a>(
         &'a self,

@@ -188,7 +188,10 @@ async fn list_namespaces(cluster: &Cluster) -> Vec<Completion> {
 }
 
 async fn list_targets(cluster: &Cluster) -> Vec<Completion> {
-    let fleet = cluster.read_fleet(Some(&cluster.namespace), None, Depth::Target, None).await;
+    let selector = None;
+    let prefix_flag = None;
+    let fleet =
+        cluster.read_fleet(Some(&cluster.namespace), selector, Depth::Target, prefix_flag).await;
 
     let mut candidates = Vec::new();
     for listed in fleet.map(|fleet| fleet.targets).unwrap_or_default() {

@@ -40,8 +40,9 @@ impl OverviewData {
         let prefix = dashboard.global.annotation_prefix.as_ref();
         let pipeline_prefix = prefix.cloned().unwrap_or_default();
 
+        let selector = None;
         let (fleet, pipelines) = futures::join!(
-            cluster.read_fleet(scope, None, Depth::Target, prefix),
+            cluster.read_fleet(scope, selector, Depth::Target, prefix),
             cluster.list_active_pipeline_releases(scope, &pipeline_prefix),
         );
         let mut fleet = fleet.map_err(explain_not_installed)?;

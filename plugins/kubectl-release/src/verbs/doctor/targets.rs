@@ -179,9 +179,10 @@ async fn find_unsupported_or_misplaced(
     namespace: Option<&str>,
     prefix: &AnnotationPrefix,
 ) -> Vec<Finding> {
+    let any_name = None;
     let WorkloadSearch { mut workloads, errors } =
-        cluster.find_unsupported(namespace, None, prefix).await;
-    workloads.extend(cluster.find_misplaced(namespace, None, prefix).await);
+        cluster.find_unsupported(namespace, any_name, prefix).await;
+    workloads.extend(cluster.find_misplaced(namespace, any_name, prefix).await);
 
     let mut findings: Vec<_> = workloads.into_iter().map(unsupported_finding).collect();
     if let Some(error) = errors.first() {

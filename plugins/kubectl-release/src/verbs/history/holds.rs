@@ -94,7 +94,7 @@ impl CurrentHolds {
                     let hold = annotation(&namespace.metadata, &prefix, AnnotationKey::Hold);
                     if hold.is_some_and(stops_updates) {
                         let record = HoldRecord::from_namespace(&namespace.metadata, &prefix);
-                        holds.rows.push(TimelineRow::from_hold(name, None, record, since));
+                        holds.rows.push(TimelineRow::from_freeze(name, record, since));
                     }
                 }
                 Ok(None) => {}

@@ -36,8 +36,9 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
     let prefix_flag = session.global.annotation_prefix.clone();
+    let selector = None;
     let (fleet, releases, rollbacks) = join!(
-        cluster.read_fleet(scope, None, Depth::Workload, prefix_flag.as_ref()),
+        cluster.read_fleet(scope, selector, Depth::Workload, prefix_flag.as_ref()),
         list_and_parse::<Release>(&cluster, scope),
         list_and_parse::<Rollback>(&cluster, scope),
     );

@@ -84,7 +84,8 @@ async fn read_targets(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Vec
     }
 
     let mut targets = Vec::new();
-    for listed in cluster.list_targets(cluster.scope(args.all_namespaces), None).await? {
+    let selector = None;
+    for listed in cluster.list_targets(cluster.scope(args.all_namespaces), selector).await? {
         let namespace = listed.namespace().unwrap_or_default();
         targets.push(read_target(&listed.name_any(), &namespace, session).await?);
     }

@@ -407,7 +407,8 @@ impl AwaitedVersion {
         running: &str,
     ) -> Replacement {
         let version = release.map_or(&*self.text, history::tag);
-        let rank = |tag| VersionId::from(tag).rank(&self.pattern, None);
+        let published = None;
+        let rank = |tag| VersionId::from(tag).rank(&self.pattern, published);
         // Digests have no order, so no version is higher than one.
         let is_higher = |tag| !version.starts_with("sha256:") && rank(tag).is_above(&rank(version));
         if self.was_seen || is_higher(running) {

@@ -159,8 +159,9 @@ async fn note_unfollowed(
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
+    let any_name = None;
     // `doctor` reports the kinds that cannot be listed.
-    let unsupported = cluster.find_unsupported(scope, None, &prefix).await;
+    let unsupported = cluster.find_unsupported(scope, any_name, &prefix).await;
     for workload in unsupported.workloads {
         let name = format!("{}/{}", workload.namespace, workload.name);
         session.out.print_note(format!("note: {name}: {}", workload.message))?;

@@ -30,8 +30,9 @@ impl Screen {
 
     /// Draws the final frame at its full height.
     pub(super) fn finish(&mut self, lines: &[Line], out: &mut Console) -> io::Result<()> {
+        let height = None;
         let frame =
-            render_frame(lines, out.style, self.drawn_rows, out.current_size().columns, None);
+            render_frame(lines, out.style, self.drawn_rows, out.current_size().columns, height);
         self.drawn_rows = 0;
         out.write_raw(&frame.text)?;
         out.flush()
