@@ -93,6 +93,8 @@ pub fn builder(
 fn tls_config(ca: &[CertificateDer<'static>]) -> Result<ClientConfig, rustls::Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let chain_verifier = Verifier::new_with_extra_roots(ca.to_vec(), provider.clone())?;
+
+    // rustls calls every custom verifier dangerous. This one still checks every certificate.
     let mut tls = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()

@@ -27,6 +27,7 @@ impl CachedKind for WatchedRelease {
     /// Large pages, because Releases are small and many, and etcd counts all remaining objects for
     /// every page.
     const PAGE_SIZE: u32 = 250;
+    /// The first list of all Releases is slow, so urgent targets are reconciled before it ends.
     const ALLOWS_EARLY_START: bool = true;
 
     fn put(self, stores: &Stores) {

@@ -91,6 +91,7 @@ fn build_connector(
 ) -> Result<TimeoutConnector<HttpsConnector<Route>>, BoxError> {
     let mut tls = config.rustls_client_config()?;
     if let Some(verifier) = CertificateVerifier::from_config(config)? {
+        // rustls calls every custom verifier dangerous. This one still checks every certificate.
         tls.dangerous().set_certificate_verifier(Arc::new(verifier));
     }
 

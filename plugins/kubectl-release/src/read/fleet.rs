@@ -174,7 +174,8 @@ impl Cluster {
             if targets.iter().filter_map(workload_of).any(|workload| workload.kind == kind.as_str())
             {
                 let listed = self.list_all(&workload_resource(kind), namespace, selector).await?;
-                let matching: BTreeSet<_> = listed.iter().map(NamespacedName::of_object).collect();
+                let matching: BTreeSet<_> =
+                    listed.iter().map(NamespacedName::from_object).collect();
                 matching_by_kind.insert(kind.as_str(), matching);
             }
         }
@@ -278,7 +279,8 @@ impl Cluster {
             self.list_all(&resource, namespace, None).await?
         };
 
-        let keyed = objects.into_iter().map(|object| (NamespacedName::of_object(&object), object));
+        let keyed =
+            objects.into_iter().map(|object| (NamespacedName::from_object(&object), object));
         Ok(keyed.filter(|(key, _)| wanted.contains(key)).collect())
     }
 }

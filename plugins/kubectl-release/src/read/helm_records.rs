@@ -26,7 +26,7 @@ impl Cluster {
         let (api, resource) = self.helm_storage(namespace)?;
         let records = self.request(&format!("list {resource}"), api.list_metadata(&params)).await?;
 
-        Ok(records.iter().filter_map(NamespacedName::of_helm_record).collect())
+        Ok(records.iter().filter_map(NamespacedName::from_helm_record).collect())
     }
 
     /// Reads a release's newest record, and the deployed one if that is different. A record stored

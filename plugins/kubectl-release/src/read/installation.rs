@@ -57,7 +57,7 @@ impl Cluster {
                     container.namespace == namespace && workload_of(&target) == Some(workload)
                 });
                 if is_in_release {
-                    targets.push(NamespacedName::of_object(&target));
+                    targets.push(NamespacedName::from_object(&target));
                 }
             }
         }

@@ -13,12 +13,12 @@ pub struct NamespacedName {
 }
 
 impl NamespacedName {
-    pub fn of_object(object: &impl ResourceExt) -> Self {
+    pub fn from_object(object: &impl ResourceExt) -> Self {
         Self { namespace: object.namespace().unwrap_or_default(), name: object.name_any() }
     }
 
     /// The Helm release to which a record belongs. Helm labels each record with the release's name.
-    pub fn of_helm_record(record: &impl ResourceExt) -> Option<Self> {
+    pub fn from_helm_record(record: &impl ResourceExt) -> Option<Self> {
         Some(Self { namespace: record.namespace()?, name: record.labels().get("name")?.clone() })
     }
 }

@@ -73,7 +73,7 @@ pub(super) async fn check(
         }
         None => cluster.list_targets(scope, args.selector.as_deref()).await?,
     };
-    let names: Vec<_> = targets.iter().map(NamespacedName::of_object).collect();
+    let names: Vec<_> = targets.iter().map(NamespacedName::from_object).collect();
 
     let findings = find_operator_outages(cluster, &targets).await;
     let mut checked = CheckedTargets { findings, ..CheckedTargets::default() };
@@ -165,7 +165,7 @@ fn check_snapshot(
         check_target(&TargetInputs { snapshot, prefix: &prefix, namespace, guards }, now);
 
     let uid = snapshot.workload().and_then(|workload| workload.metadata.uid.clone());
-    let release = snapshot.helm_records.items().first().and_then(NamespacedName::of_helm_record);
+    let release = snapshot.helm_records.items().first().and_then(NamespacedName::from_helm_record);
     CheckedTargets {
         findings,
         workload_uids: uid.into_iter().collect(),

@@ -140,7 +140,7 @@ impl ListPrinter {
         let mut changed = Fleet { operators: fleet.operators.clone(), ..Fleet::default() };
 
         for listed in &fleet.targets {
-            let key = NamespacedName::of_object(&listed.target.value);
+            let key = NamespacedName::from_object(&listed.target.value);
             let text = self.comparable_row(fleet, listed, args, session);
             if self.last_rows.get(&key) != Some(&text) {
                 self.last_rows.insert(key, text);
