@@ -83,7 +83,7 @@ impl Config {
     }
 }
 
-/// Checks that the debug pages have an address of their own, and are not open to everybody.
+/// Checks that the debug pages are not open to everybody, and not on the address of the probes.
 fn check_admin_bind(run: &Run) -> Result<(), ConfigError> {
     let bind = run.admin_bind;
     if !bind.ip().is_loopback() && run.admin_token_file.is_none() {

@@ -114,9 +114,9 @@ impl ContainerFacts {
         }
     }
 
-    /// How long its problem must last before it fails a rollout early. A crash needs about 45
-    /// seconds to reach its third restart. `CreateContainerError` causes no restarts, so it gets
-    /// the same time: one and a half times the `usual` period, which is 30 seconds by default.
+    /// How long its problem must last before it fails a rollout early. That is the `usual` period,
+    /// 30 seconds by default. A crash must also have reached its third restart, which takes about
+    /// 45 seconds. `CreateContainerError` causes no restarts, so it gets half the period on top.
     pub(super) fn grace_period(&self, usual: SignedDuration) -> SignedDuration {
         if self.waiting.as_deref() == Some("CreateContainerError") {
             usual.saturating_add(usual / 2)

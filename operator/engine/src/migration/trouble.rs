@@ -87,6 +87,7 @@ fn describe_error(pod: &PodFacts, container: &ContainerFacts) -> Option<String> 
 /// An ordinary container that still runs although the migration's own containers have ended.
 fn lingering_sidecar<'p>(pod: &'p PodFacts, listed: Option<&str>) -> Option<&'p ContainerFacts> {
     let mut ordinary = pod.containers.iter().filter(|container| !container.name.is_init);
+    // A container that has no state yet also looks ended, so at least one must have an exit.
     let has_any_exited =
         ordinary.clone().any(|container| has_ended(container) && container.exit.is_some());
     let has_migration_ended = pod

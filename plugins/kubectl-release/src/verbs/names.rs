@@ -123,7 +123,8 @@ async fn resolve_target(text: &str, session: &mut Session<'_>) -> Result<String,
     let default_name = TargetName::default_for(kind, name)
         .map_or(name.to_owned(), |target_name| target_name.to_string());
     let selector = None;
-    // Without the permission to list targets, only the default name can be tried.
+    // If the targets cannot be listed, as without the permission, only the default name can be
+    // tried.
     let targets =
         cluster.list_targets(Some(&cluster.namespace), selector).await.unwrap_or_default();
     let workload = WorkloadName { kind, name };

@@ -236,6 +236,8 @@ fn is_exempt(target: &Target<'_>, release: &Release) -> bool {
     if has_run && images(release).iter().all(|image| image.digest.is_some()) {
         return true;
     }
+    // A fixed tag may move on during an update, and the age of its earlier digest is then no longer
+    // tracked. Any other tag keeps its age, and so needs no exemption.
     version(release).is_digest() && approval::has_begun(target, release)
 }
 

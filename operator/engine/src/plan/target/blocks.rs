@@ -97,6 +97,7 @@ impl<'a> Target<'a> {
     /// nothing about the versions that it never ran. So the block of a failure refuses its whole
     /// range only if the member's rollback went further back than to its previous version.
     fn is_blocked_by(&self, peer: &Member<'_>, release: &Release) -> bool {
+        // These are only the blocks that are in force, so an expired one refuses nothing.
         peer.blocks.iter().any(|(blocked, block)| {
             let is_from_failure = matches!(
                 block.reason,
@@ -170,7 +171,8 @@ impl<'a> Target<'a> {
     }
 
     /// Why the next try of a version must wait, if it was not to blame for its failure. While the
-    /// running version fails too, whatever caused that failure may still be there.
+    /// running version fails too, whatever caused that failure may still be there. This needs an
+    /// `excuse` from a comparison of pods, so a version that could not even start does not wait.
     pub(crate) fn why_retry_waits(&self, version: &str) -> Option<String> {
         let is_excused = self.release_of(version).and_then(excuse).is_some();
         if !is_excused {
@@ -289,7 +291,8 @@ impl<'a> Target<'a> {
         };
 
         // Mark `allow` as used. If it only let the update past the breaker, which stops updates
-        // after repeated Rollbacks, no earlier block has recorded that.
+        // after repeated Rollbacks, no earlier block has recorded that. If one has, its record
+        // stays, because it names the run for which `allow` was used.
         let allow = self.settings.allow.as_deref().filter(|allow| self.has_tag(from, allow));
         let used = allow.map(|allow| Allowed { value: allow.to_owned(), ordinal });
         let block = Block {
