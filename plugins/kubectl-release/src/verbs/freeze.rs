@@ -17,7 +17,6 @@ use super::{
 use crate::{
     Cluster, Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
-    error::Verbosity,
     read::{
         api::api_resource,
         fleet::{Depth, Fleet, ListedTarget, prefix_of},
@@ -97,7 +96,7 @@ pub(super) async fn run(
                 any_succeeded = true;
             }
             Err(error) => {
-                session.out.print_notes(error.lines(Verbosity::Normal))?;
+                session.out.print_notes(error.lines(session.global.verbosity()))?;
                 exit = error.exit();
             }
         }

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
-    error::{ErrorClass, Verbosity},
+    error::ErrorClass,
     facts::{
         helm::{Forecast, HelmRelease},
         plan::followed_containers,
@@ -69,7 +69,7 @@ pub async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Er
             Ok(object) => print_result(&object, "left", &args.change, session)?,
             Err(error) if is_only_target => return Err(error),
             Err(error) => {
-                session.out.print_notes(error.lines(Verbosity::Normal))?;
+                session.out.print_notes(error.lines(session.global.verbosity()))?;
                 exit = error.exit();
             }
         }
