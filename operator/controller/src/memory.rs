@@ -286,7 +286,8 @@ impl KeyState {
     /// the apply only if it knows of that conflict.
     pub(crate) fn record_accepted_dry_run(&mut self, intent: Intent, now: Timestamp) {
         self.refused_apply.take_if(|refused| {
-            // Only the apply of a Rollback has an attempt.
+            // Only the apply of a Rollback has an attempt. A Rollback sends no dry run, so this one
+            // says nothing about its refusal.
             let was_update = refused.attempt.is_none();
             was_update && !matches!(refused.cause, RefusalCause::Conflict { .. })
         });

@@ -138,7 +138,8 @@ impl WorkloadUpgrade<'_> {
 
     /// The latest time at which Helm can still be running this upgrade.
     fn deadline(&self) -> Timestamp {
-        // To Helm, a timeout of zero means none at all.
+        // To Helm, a timeout of zero means none at all. The mark needs an end, so Helm's default
+        // stands in for it.
         let timeout = match self.helm_timeout {
             Some(timeout) if timeout.as_secs() > 0 => timeout,
             _ => HELM_TIMEOUT,

@@ -27,6 +27,7 @@ pub(super) fn carry_out(
     writes: &[WorkloadPatches<'_>],
     report: &mut Report,
 ) -> Result<(), WriteError> {
+    // The step `decide` builds a mark only if Helm will write, so this needs no check of its own.
     runtime.block_on(mark_upgrade(run, cluster, writes, report))?;
 
     // Helm 4 rendered the input, but `belay` cannot see its process, so it cannot tell whether Helm

@@ -19,7 +19,7 @@ pub fn default_path(variable: impl Fn(&str) -> Option<PathBuf>) -> Option<PathBu
 }
 
 /// Replaces the report with a file that only its owner can read. A concurrent reader sees a
-/// complete report or, briefly, none.
+/// complete report or, briefly, none. Neither holds if `path` is a symbolic link or a special file.
 ///
 /// An error here must not fail the run.
 pub fn write(path: &Path, text: &str) -> io::Result<()> {
@@ -27,7 +27,8 @@ pub fn write(path: &Path, text: &str) -> io::Result<()> {
         if is_pipe_or_stdout(path) {
             return Err(io::Error::other("it is a pipe, or standard output"));
         }
-        // Write to a special file, such as a terminal, instead of replacing it.
+        // Write through a symbolic link, or to a special file such as a terminal, instead of
+        // replacing it.
         if !metadata.is_file() {
             return fs::write(path, text);
         }

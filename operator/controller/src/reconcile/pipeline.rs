@@ -58,6 +58,7 @@ impl Operator {
 
     /// Calls the driver while this replica leads, and never twice at a time for one target.
     pub(super) fn call_driver(self: &Arc<Self>, key: &Key, request: DriverRequest) {
+        // The plan reports a driver that is not configured, so that needs no message here.
         let is_configured =
             self.argocd.is_some() || !matches!(request.deployment, DriverDeployment::Argocd(_));
         if !is_configured || self.memory.with(key, |state| state.driver_calls.is_busy()) {

@@ -78,6 +78,8 @@ fn group_approval(
 /// Why an approval that somebody has given does not count for a version. `None` if there was none.
 fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Option<String> {
     let prefix = &target.operator.prefix;
+    // Only a fixed tag can overtake an approval, and it lists only the digest that it points to
+    // now. So no other version gets this reason.
     if target.listed_version(version).is_some()
         && let Some((earlier, Approved { by, .. })) = overtaken_approval(target)
     {

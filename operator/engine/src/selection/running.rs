@@ -56,8 +56,9 @@ pub(super) enum Mismatch {
 }
 
 impl RunningVersion {
-    /// Takes the version from the active Release, or else from the release that fits the image tag,
-    /// or else from the image tag alone.
+    /// For GitHub releases, takes the version from the active Release, or else from the release
+    /// that fits the image tag, or else from the image tag alone. A registry's versions are image
+    /// tags themselves, so no release has to be found for them.
     pub fn identify(
         running: RunningImage<'_>,
         releases: &Versions,
@@ -309,7 +310,9 @@ fn identify_release<'r>(
         return Ok(Some(best_tag));
     }
 
-    // The image tag does not confirm the prefix, so the match may be a coincidence.
+    // The image tag does not confirm the prefix, so the match may be a coincidence. If Belay
+    // believed it, a higher release without a prefix would count as another product's, and would
+    // never be deployed.
     let has_higher_plain_release = releases
         .items
         .iter()

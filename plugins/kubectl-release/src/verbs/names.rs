@@ -146,7 +146,8 @@ async fn resolve_target(text: &str, session: &mut Session<'_>) -> Result<String,
     Ok(default_name)
 }
 
-/// Whether `text` is `KIND/NAME`, or the name of a workload or target in the namespace.
+/// Whether `text` is `KIND/NAME`, or is known to be the name of a workload or target in the
+/// namespace. A read that fails does not count, so it does not stop the command.
 async fn is_workload(text: &str, session: &mut Session<'_>) -> Result<bool, Error> {
     // Text that is not a valid name cannot name an object, so it needs no request.
     if text.parse::<TargetName>().is_err() {

@@ -107,7 +107,8 @@ fn unfollowed_uses<'a>(
             let kept_image = kept.iter().find(|image| {
                 workload.has_kept_image(image) && image.container == container.name.name
             });
-            // For any kind but a Deployment, only an update proves that the operator follows it.
+            // By default the operator follows only Deployments. For any other kind, only an update
+            // proves that the operator follows it.
             let is_updated = kept_image.is_some_and(|kept_image| kept_image.target.is_some());
             let is_watched = is_updated
                 || (followed.contains(container)

@@ -89,6 +89,8 @@ impl NotifiedTarget<'_> {
         messages: &StatusMessages,
     ) -> Option<Event> {
         let note = new_note(Note::Withdrawn, before, after)?;
+        // The note is about the active Release. The status has only the image's tag, which may
+        // differ from that Release's tag.
         let running = self.active_version().or(running_tag(after));
         let event = self.event_about_running(EventKind::Withdrawn, running, note);
 

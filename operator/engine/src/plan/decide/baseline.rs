@@ -58,7 +58,7 @@ pub(super) fn record<'a>(
     }
 
     // If Belay created the Release now, the restore from backup would find the name taken and skip
-    // the original.
+    // the original. That danger is over once the Release that the annotation names exists.
     if target.annotated_release().is_none()
         && let Some(until) = target.backup_restore_ends()
     {

@@ -115,6 +115,7 @@ fn stored_baseline<'a>(target: &Target<'a>) -> Option<StoredBaseline<'a>> {
         let created_at = created(&release.metadata)
             .filter(|created_at| *created_at >= target.workload.created)?;
         let trusted_until = time::after_signed(created_at, BASELINE_LIFETIME);
+        // A Release gets its images in a second write, and cannot be applied before that.
         let is_baseline = version(release).is_digest()
             && !target.is_from_source(release)
             && activations(release).is_empty()
@@ -136,6 +137,7 @@ fn is_deleted(
     if check_concurrency(target, unreported).is_some() {
         return Ok(false);
     }
+    // A baseline has the same image for every container, so the first stands for all.
     let Some(first) = target.images_to_apply(release).into_iter().next() else { return Ok(false) };
 
     match registry::look_up(target, &first.image, findings) {
@@ -166,7 +168,8 @@ fn store_running_digest<'a>(
     let replacement = target.rebuilt_image(&version, &image);
     match ask_registry(target, replacement.as_ref().unwrap_or(&image), findings)? {
         // The digest may be one platform's manifest from an earlier index, which nodes of other
-        // platforms could not run.
+        // platforms could not run. That cannot be so for the digest that the tag points to now,
+        // which those nodes would pull without the pin too.
         ImageAnswer::Present { missing_platforms, .. }
             if Some(digest) != fixed_tag_digest(target) && !missing_platforms.is_empty() =>
         {

@@ -140,6 +140,8 @@ pub(super) fn respond<'a>(
     // image is not just left over in the chart.
     let is_held_at_its_image =
         matches!(target.settings.hold, Some(Hold::Tag(_))) && !target.is_held_at_other_version();
+    // Without an active Release, the rule in `baseline` has yet to record the workload's own
+    // version, and that comes first.
     if target.active.is_none() || target.workload.rollout.paused || is_held_at_its_image {
         return Continue(());
     }

@@ -268,8 +268,8 @@ fn image_tag(image: &str) -> Option<String> {
     image.tag().map(str::to_owned)
 }
 
-/// A container's image as its Release records it. What the Release already knows about the image
-/// stays.
+/// A container's image as its Release records it. `stored` stays if the image is the same as
+/// before, and the earlier digest stays if the check has found none.
 fn container_image(
     release: &Release,
     container: &ContainerName,

@@ -91,6 +91,8 @@ impl Sightings {
             }
             match current_sighting(target, &old.tag) {
                 Ok(new) if new.digests != old.digests => {
+                    // The answer may have been read before the stored time, and another digest must
+                    // never make a tag older.
                     *old = Sighting { since: new.since.max(old.since), ..new };
                 }
                 Err(NoSighting::Gone(_)) => {
@@ -331,6 +333,7 @@ fn set_gate(selection: &mut Selection, tag: &str, gate: Gate, message: String) {
 /// Adds a note if a fixed tag keeps moving before any of its digests reaches `min-age`.
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let Sightings { tags, early_moves } = read_stored(target);
+    // Only a possible update has a sighting, so the note ends when no update is left.
     if early_moves >= MAX_EARLY_MOVES && !tags.is_empty() {
         let message = format!(
             "the tag moved {MAX_EARLY_MOVES} or more times in a row, each within {}; nothing will \

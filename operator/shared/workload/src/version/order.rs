@@ -62,8 +62,8 @@ impl Rank {
         }
     }
 
-    /// Whether two tags with the same version numbers were published in the opposite order to how
-    /// they sort.
+    /// Whether the order of two versions is only a guess, as with two commits, and they were
+    /// published in the opposite order.
     pub fn contradicts_publication_order(&self, other: &Self) -> bool {
         let Some((version, other_version)) = self.comparable_versions(other) else { return false };
         let Some(time) = self.published else { return false };
@@ -84,9 +84,10 @@ impl Rank {
         self.compare(other) == Some(Ordering::Less)
     }
 
-    /// Whether moving from `current` to this release is a downgrade. Moving from a version to
-    /// `latest`, a branch or a digest always counts as one, and so does leaving a digest of a fixed
-    /// tag.
+    /// Whether moving from `current` to this release is a downgrade, or may be one. Moving from a
+    /// version to `latest`, a branch, a digest or another product always counts as one. So does
+    /// leaving a digest of a fixed tag, and leaving a release that has a publication time for one
+    /// that cannot be compared with it.
     pub fn is_downgrade_from(&self, current: &Self) -> bool {
         if current.digest.is_some() {
             return self.digest != current.digest;

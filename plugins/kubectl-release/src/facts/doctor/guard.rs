@@ -105,6 +105,7 @@ impl Guards {
                 && policy.data["spec"]["validations"].to_string().contains(&kept_key)
         });
 
+        // In the mode `keep`, the binding's action is only `Warn`, but the image is protected.
         if !is_keep_mode && !has_action(&binding_specs, "Deny") {
             return if has_action(&binding_specs, "Warn") { Guard::Warn } else { Guard::Off };
         }

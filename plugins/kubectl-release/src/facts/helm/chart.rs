@@ -62,6 +62,9 @@ impl ChartImage {
         let Some(container) = find_container(&workload, wanted) else { return Self::Absent };
         let image = container["image"].as_str().unwrap_or_default();
 
+        // If `belay` has recorded nothing about this image, `rendered` is merely the stored image,
+        // which the checks further down must judge.
+        //
         // If the chart uses `lookup`, the image that it rendered may be what was live at that time.
         // It then counts only if the chart could have produced it.
         if let Some(rendered) = image_before_post_renderer(record, wanted)

@@ -134,6 +134,7 @@ fn registry_message_contains(status: &TargetStatus, text: &str) -> bool {
         .candidates
         .iter()
         .filter(|candidate| candidate.known_gate().and_then(Gate::step) == Some(UpdateStep::Image));
+    // The step `Policy` has the stalls about the source, such as `RepositoryNotFound`.
     let conditions = status.conditions.iter().filter(|condition| {
         let stall = condition.reason.parse::<StalledReason>().ok();
         stall.map(StalledReason::step) == Some(UpdateStep::Policy)

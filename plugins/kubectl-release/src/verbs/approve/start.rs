@@ -110,7 +110,8 @@ fn waits_in_status(
         waits.push("the hold of the namespace has ended".to_owned());
     }
 
-    // A stall that concerns only an earlier version does not keep this one from starting.
+    // A stall that concerns only an earlier version does not keep this one from starting. And an
+    // update waits for the rollout of the running Release only until that has its verdict.
     if let Some(stall) = true_condition("Stalled")
         && !stall.reason.parse().is_ok_and(StalledReason::is_ended_by_update)
     {
