@@ -1,5 +1,5 @@
 //! Clients of the servers that Belay talks to: GitHub ([`forge`]), image registries ([`registry`]),
-//! Argo CD ([`argocd`]) and the API server ([`cluster`]).
+//! Argo CD ([`argocd`]), chat webhooks (`notify`) and the API server ([`cluster`]).
 //!
 //! Adapters do I/O and make no decisions. Each call takes all its inputs as arguments, and returns
 //! a result or the reason why the result is unknown. An unreachable server is never reported as an

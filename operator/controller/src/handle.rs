@@ -85,6 +85,8 @@ impl OperatorHandle {
             if claimed_by == Some(&operator.settings.instance) {
                 sample.pauses += 1;
             }
+            // The pauses of other Belay operators count here too. An expired pause keeps KEDA from
+            // scaling, whoever has left it.
             if pause.expires.is_some_and(|expires| expires <= now) {
                 sample.pauses_overdue += 1;
             }

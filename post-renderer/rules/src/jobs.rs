@@ -152,6 +152,8 @@ impl<'a> HookOrJob<'a> {
                 }
                 to_copy.map(|to_copy| self.copy_image(path, image, to_copy))
             }
+            // The permission to read Jobs is optional. Without it, a Job gets the chart's image, as
+            // it would from plain Helm. Any other failure of the read is an error.
             Err(FetchError::Forbidden(why)) => {
                 let to_copy = to_copy?;
                 let warning = format!("may not run {}: {why}", to_copy.live);
@@ -354,7 +356,10 @@ pub fn is_skewed(hook: &str, chart: Option<&str>, live: &str) -> bool {
         return false;
     }
 
+    // Without a tag, the hook runs `latest`.
     let Some(tag) = hook.tag() else { return true };
+    // The hook and the workload can differ although they have the same tag, if only the workload
+    // has a digest. A tag such as `tools` is no version of the application, and does not count.
     // In a tag, `_` stands for the `+` before a version's build metadata.
     let without_build = tag.split('_').next().unwrap_or(tag);
     tag == "latest" || live.tag() == Some(tag) || Version::parse(without_build).is_some()

@@ -24,6 +24,8 @@ pub(super) fn output_for<'i>(
     // Helm 4 runs a post-renderer as a plugin, and so sets `HELM_PLUGIN_NAME`.
     let is_helm_4 = context.environment.plugin_name.is_some();
     if !may_delete(context, manifest, report)? {
+        // The comment makes Helm 4 accept the output. Behind a script the output stays empty, so
+        // that Helm 4 still rejects it if a step of that script has failed.
         return Ok(if is_helm_4 && is_fed_by_helm(context) { NO_DOCUMENT } else { manifest.input });
     }
 
@@ -57,6 +59,8 @@ fn may_delete(
                 && context.environment.plugin_name.is_some()
         }
     };
+    // If Helm runs `belay` directly, no script can have lost the manifests, so the chart really
+    // renders nothing.
     if !is_upgrade || is_named_by_helm(context) {
         // Helm 3 still runs the chart's hooks, so the cluster must be the expected one. `observe`
         // fails if it is not.

@@ -61,7 +61,8 @@ pub(super) struct Installations {
 }
 
 impl Installations {
-    /// Returns the client of the owner's installation. If there is none, it returns any active one,
+    /// Returns the client of the owner's installation. It does so even if that is suspended, so
+    /// that the owner's targets report the denial. If there is none, it returns any active one,
     /// which can still read public repositories.
     pub(super) fn client_for(&self, owner: &str) -> Option<Arc<ForgeClient>> {
         let known = self.known();
@@ -82,6 +83,7 @@ impl Installations {
         let now = app.now();
         // A time in the future means that the clock has been set back.
         let is_fresh = listed_at.is_some_and(|time| time <= now && between(time, now) < LIST_TTL);
+        // An empty list is never reused, so that the App works as soon as somebody installs it.
         if is_fresh && !self.known().is_empty() {
             return Ok(());
         }

@@ -18,7 +18,7 @@ const PLACEHOLDER_IMAGE: &str = "registry.invalid/explained";
 /// The name of the container if none is given.
 const PLACEHOLDER_CONTAINER: &str = "app";
 
-/// Returns settings that allow every annotation.
+/// Returns the default settings, except that they allow the annotation `image-check: skip`.
 pub(super) fn settings() -> Settings {
     Settings { image_check_skip: true, ..Settings::default() }
 }

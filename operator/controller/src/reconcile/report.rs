@@ -145,6 +145,8 @@ impl Operator {
         let has_other_owner = owner.is_some_and(|owner| Some(&owner.uid) != workload_uid);
 
         if old == Some(status) && !has_other_owner {
+            // Events report changes, and nothing has changed. They are only remembered, so that the
+            // next reconcile does not take them for new ones.
             self.memory.with(key, |state| {
                 state.reset_backoff();
                 state.last_events = events;

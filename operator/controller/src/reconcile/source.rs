@@ -52,7 +52,7 @@ impl Operator {
             }
             Some(SourceQuery::Tags(mut query)) => {
                 // The highest tags may have no usable image, so the filter keeps more tags as
-                // more images are checked.
+                // more images are checked. A fixed tag needs no list of tags, and so no spare ones.
                 let checked_images = if query.fixed_tag.is_some() {
                     0
                 } else {
@@ -144,8 +144,9 @@ pub(super) fn build_image_check(snapshot: &Snapshot, image: &str) -> Option<Imag
     })
 }
 
-/// Returns the images that Belay applied, and that an admission webhook rewrote to the workload's
-/// live images. The registry that Belay wrote must stay allowed, although no container names it.
+/// Returns the workload's live images as Belay applied them, which differs if an admission webhook
+/// has rewritten them. The registry that Belay wrote must stay allowed, even if no container names
+/// it.
 fn rewritten_images(snapshot: &Snapshot, workload: &Workload) -> Vec<String> {
     let containers = &workload.facts.containers;
     let statuses = snapshot.releases.iter().filter_map(|release| release.status.as_ref());

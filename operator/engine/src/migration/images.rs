@@ -174,8 +174,9 @@ fn counterpart<'i>(old: &ImageRef, new_images: &'i [ImageRef]) -> Option<&'i Ima
         .min_by_key(|new| (new.is_other_variant(old), new.repository() != old.repository()))
 }
 
-/// The new image of a listed container that the release has no image for. Its tag keeps its form if
-/// it has an earlier version. Otherwise it gets the tag of the migrating member's image.
+/// The new image of a listed container for whose repository and variant the release has no image.
+/// Its tag keeps its form if it has an earlier version. Otherwise it gets the tag of the migrating
+/// member's image, or `None` if that is of another variant.
 fn image_for_listed(
     old: &ImageRef,
     new_images: &[ImageRef],

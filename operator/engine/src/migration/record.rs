@@ -64,6 +64,9 @@ impl MigrationRecord {
         prefix: &AnnotationPrefix,
     ) -> Option<Result<Self, DamagedRecord>> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Migration)?;
+
+        // People can edit the annotation, and Belay later reads the Job by this name, so a name
+        // that no object can have counts as damage too.
         if text.len() <= MAX_LENGTH
             && let Ok(record) = serde_json::from_str::<Self>(text)
             && is_dns1123_subdomain(&record.job)

@@ -81,7 +81,8 @@ fn record_digests(
 }
 
 /// Sets or removes the Release's condition `CrashLoop`. Pods that are merely unready do not count,
-/// because that is what an outage looks like.
+/// because that is what an outage looks like. In a failed rollout, a pod that cannot pull its image
+/// counts too.
 fn record_crashes(target: &Target<'_>, active: &Release) -> Option<Step> {
     let is_failing = is_unavailable(active) || (has_failed(active) && is_proven(active));
     if was_crashing(active) {

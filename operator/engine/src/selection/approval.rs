@@ -38,6 +38,7 @@ impl Gates<'_> {
     pub(super) fn check_hold(&self, candidate: &Ranked<'_>) -> Option<String> {
         let approval = self.approval(candidate);
         // An update that has begun goes on during a freeze, or a group would stay on two versions.
+        // A hold on the target itself stops even such an update.
         let has_begun = approval.is_some_and(|approval| approval.has_begun);
         let held = match &self.settings.hold {
             Some(Hold::Running) => "the target".to_owned(),

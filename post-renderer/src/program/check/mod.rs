@@ -28,6 +28,7 @@ pub(super) fn check_output(
 ) -> Result<(), RunError> {
     rollback::RollbackCheck { run, reader, decisions }.check(output, report)?;
     report.warn(record_size::find_warning(run.observed, &decisions.fields, output));
+    // Only Helm 4 cuts the last newline off a document before it runs a post-renderer.
     if run.is_helm_4 {
         report.warn(newline::find_warnings(run));
     }

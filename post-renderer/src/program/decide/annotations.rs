@@ -65,6 +65,8 @@ fn mark_for_manifest(
         let previous = workload.previous.as_ref().ok()?;
         return previous.stored(&path).as_str().map(Value::from);
     }
+    // Helm creates a deleted workload again, and `belay` has given it the image that it ran before.
+    // The mark tells the operator so.
     if let Some(image) = decisions.pods.iter().find_map(|pod| pod.ran_before(workload)) {
         let mark = mark::for_recreated(image, run.observed.read_at?);
         return Some(mark.to_annotation().into());

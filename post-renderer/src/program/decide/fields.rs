@@ -200,6 +200,7 @@ fn decide_jobs(
         words.iter().any(|word| word.find(body).is_some())
             && (images.iter().any(|image| image.find(body).is_some()) || may_be_a_job(body))
     });
+    // If no workload keeps its live image, the chart's images are the right ones anyway.
     if !kept.is_empty() {
         report.warn(unreadable.iter().map(|why| format!("{why}; its images are the chart's")));
     }
@@ -217,6 +218,8 @@ fn decide_jobs(
             continue;
         }
 
+        // Only Jobs that are not hooks have been read, because only their image cannot change. Any
+        // other object is decided as if it did not exist yet.
         let live = match related.jobs.iter().find(|job| job.rendered.value == object.value) {
             Some(job) => job.live.as_ref().map(|live| live.as_ref().map(|live| &live.value)),
             None => Ok(None),

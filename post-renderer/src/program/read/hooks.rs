@@ -45,6 +45,7 @@ impl Hooks {
             }
         }
 
+        // `--no-hooks` applies only to this command, so a later rollback may still run its hooks.
         let before_rollback = objects.iter().find(|hook| hooks::runs_before_rollback(&hook.value));
         Self { before_apply, before_rollback: before_rollback.map(|hook| describe(hook, observed)) }
     }

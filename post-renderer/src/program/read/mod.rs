@@ -63,7 +63,9 @@ pub(super) fn read_release(
         return observe(context, manifest, &[], report);
     }
 
-    // The deployed revision may have a workload or a Job that an earlier run has edited.
+    // The deployed revision may have a workload or a Job that an earlier run has edited. A rollback
+    // to it can then go wrong in two ways. Under Helm 4 it may lack fields that `belay` has
+    // stripped, and Helm's automatic rollback may restore an outdated image.
     let may_break_a_rollback = context.parent.helm().is_some_and(|helm| {
         helm.command == Command::Upgrade && (is_from_helm_4(manifest) || helm.rollback_on_failure)
     });

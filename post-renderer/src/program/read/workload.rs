@@ -159,10 +159,12 @@ impl<'a> Workload<'a> {
 
         let path = self.annotation_path(key);
         let owners = workload.annotation_owners(key);
+        // The plugin writes `held-by` with each hold, so that annotation shows a person's hold even
+        // if the owners do not.
         let is_held_by_person =
             key == AnnotationKey::Hold && workload.annotation(AnnotationKey::HeldBy).is_some();
         // `kubectl rollout undo` brings back the values of an old ReplicaSet, which nobody has
-        // chosen.
+        // chosen, so the chart's value wins over them. A hold stays, however it came about.
         let is_undone = key != AnnotationKey::Hold
             && owners
                 .iter()

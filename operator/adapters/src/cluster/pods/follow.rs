@@ -74,6 +74,8 @@ impl<K: Watched + Clone + DeserializeOwned + fmt::Debug + Send> Cache<K> for Cac
                 poll(&self.api, self.selector, self.cache).await;
                 return Recovery::Relist;
             }
+            // The cache stays as it is for now. If the objects cannot be read any more, the next
+            // list fails and marks them as unknown.
             _ => {}
         }
 

@@ -64,9 +64,9 @@ impl PauseKeys {
     /// Returns the pause that Belay has claimed on a ScaledObject, or that an earlier operator
     /// left.
     ///
-    /// Annotations alone are not a claim: our field manager must own at least one of them. Someone
-    /// who applies an old copy of the object writes them too, and only their manager can remove
-    /// them.
+    /// Belay's annotations alone are not a claim: our field manager must own at least one of them.
+    /// Someone who applies an old copy of the object writes them too, and only their manager can
+    /// remove them. An earlier operator's mark counts whoever owns it.
     pub fn claim(&self, metadata: &ObjectMeta) -> Option<ClaimFacts> {
         let facts = self.read_annotations(metadata)?;
         if self.owns_any(metadata) || !facts.marks.is_empty() { Some(facts) } else { None }
@@ -111,6 +111,7 @@ impl PauseKeys {
 
         let has_no_managers = metadata.managed_fields.as_ref().is_none_or(Vec::is_empty);
         if has_no_managers && !keys.is_empty() {
+            // Belay pauses only with these two annotations, so KEDA's others are somebody else's.
             let modes = [PauseKind::Paused, PauseKind::ScaleIn].map(PauseKind::key);
             keys.extend(modes.into_iter().filter(|key| annotations.contains_key(*key)));
         }

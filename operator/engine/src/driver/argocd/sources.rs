@@ -109,6 +109,8 @@ pub(super) fn match_revisions(
             .filter(|(_, source)| fits(source, revision, revisions))
             .collect();
 
+        // Several sources may fit if they share one repository and chart, for example with
+        // different paths. They then all get this revision.
         let origins: BTreeSet<_> = fitting
             .iter()
             .map(|(_, source)| (normalize_url(text(&source["repoURL"])), text(&source["chart"])))

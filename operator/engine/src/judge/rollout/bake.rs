@@ -97,6 +97,8 @@ impl Judge<'_> {
 
     /// Starts the bake, and restarts it whenever a container restarts.
     pub(super) fn start_bake(&self, progress: &mut Progress) {
+        // The bake should test the release with autoscaling at work, so it begins only once KEDA
+        // has resumed after Belay's pause.
         if self.limits.awaits_autoscaling {
             return;
         }

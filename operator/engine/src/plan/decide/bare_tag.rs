@@ -27,7 +27,9 @@ use crate::{
 
 /// Replaces the bare tag with the best Release whose image can still be pulled.
 pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'a> {
-    // If Belay itself owns the bare tag, a forced Rollback wrote it on purpose.
+    // If Belay itself owns the bare tag, a forced Rollback wrote it on purpose. A GitOps controller
+    // would put the bare tag back, and a pending Rollback chooses the image itself. If the followed
+    // containers run unrelated images, no single digest is right for all of them.
     if !target.runs_bare_tag()
         || target.owns_images()
         || target.gitops_owner().is_some()
@@ -131,7 +133,8 @@ fn may_follow(target: &Target<'_>, peer_release: &Release) -> bool {
     }
     let Some(pin) = activations(peer_release).first() else { return true };
 
-    // The note `NotPinned` dates from when Belay first saw the bare tag on this workload.
+    // The workload has arrived later if it was created after the pin, or if the pin was healthy
+    // before Belay first saw the bare tag here. The note `NotPinned` dates from that moment.
     let first_seen = target.noted_since(Note::NotPinned);
     target.workload.created > pin.start_time.0
         || healthy_since(peer_release).is_some_and(|healthy| healthy < first_seen)
@@ -139,13 +142,14 @@ fn may_follow(target: &Target<'_>, peer_release: &Release) -> bool {
 
 /// Whether a new workload's pods already run the digest that the tag points to, and no gate holds
 /// that digest back. Moving to the active Release would then be a downgrade that the next update
-/// undoes seconds later.
+/// undoes seconds later. The answer is also yes while the source's first answer is pending.
 fn may_keep_its_pods(target: &Target<'_>, findings: &mut Findings) -> bool {
     if target.observed.source.value().is_none() {
         // Wait for the first poll of the source, unless the status already says that polling fails.
         return target.stored_conditions.note(Note::SourceUnread).is_none();
     }
 
+    // This only predicts what selection would do, so its messages and lookups are thrown away.
     let unreported = &mut Findings::default();
     let selection = select::run_selection(target, unreported).unwrap_or_default();
     let Some(chosen) = selection.chosen() else { return false };

@@ -23,7 +23,8 @@ use crate::{
 pub(crate) fn preview(target: &Target<'_>, findings: &mut Findings) {
     let Some(selection) = run_selection(target, findings) else {
         // Keep the stored `wanted` during an outage of the source. Otherwise Belay would announce
-        // the same version again each time an outage ends.
+        // the same version again each time an outage ends. A preview names no Release, so a
+        // `wanted` that has one is not from a preview, and is dropped.
         if let Some(stored) = target.stored_wanted()
             && stored.release.is_none()
             && let Some(image) = stored.image.clone()
@@ -33,6 +34,8 @@ pub(crate) fn preview(target: &Target<'_>, findings: &mut Findings) {
         return;
     };
 
+    // Selection offers a waiting version only if it is higher than the chosen one, so that is the
+    // version to show.
     let next = selection.waiting().next().or(selection.chosen());
     if let (Some(chosen), Ok(repository)) = (next, target.repository()) {
         findings.set_wanted_image(repository.with_tag(&chosen.image_tag), None);

@@ -340,6 +340,8 @@ impl Pipeline<'_> {
 /// Copies an answer into the Rollback's status.
 fn store_answer(rollback: &Rollback, answer: &DriverAnswer) -> Option<Step> {
     let mut status = status_of(rollback);
+    // An answer that lacks the ID or the URL leaves the stored one. The Rollback's schema limits
+    // the length of the URL, and a truncated link would be useless, so a longer one is dropped.
     status.deployment_id = answer.id.clone().or(status.deployment_id);
     let url = answer.url.clone().filter(|url| !url.is_empty() && url.len() <= limits::URL);
     status.deployment_url = url.or(status.deployment_url);

@@ -173,6 +173,8 @@ impl SecondLook<'_> {
                 ..conclude(stored, AtFaultReason::PreviousFailedToo, lasting_failures)
             }
         } else if is_undecided && self.has_previous_failed(&previous_now, stored) {
+            // The previous version's failed verdict counts as well, even if its pods have not been
+            // failing for long enough to count above.
             let provisional = keeps_old_pods;
             Comparison {
                 provisional,

@@ -50,7 +50,8 @@ impl<'a> Target<'a> {
             let began = self.history.began(release, activation);
 
             // If a repair or a restore replaces such a Release, it has run by accident, and is
-            // taken out again.
+            // taken out again. It stays if somebody else had ended its run already, because it is
+            // then not what Belay has replaced.
             let replaced_addition = added_by_other.take_if(|added| !is_same(added, release));
             if replaced_addition.is_some()
                 && matches!(began, Began::Repair | Began::Restore)

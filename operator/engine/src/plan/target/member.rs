@@ -164,7 +164,8 @@ impl<'a> Member<'a> {
     }
 
     /// Whether it still has to move to `tag`, or to record that it has. A version that Helm or a
-    /// person has set may have no Release.
+    /// person has set may have no Release, and such a member is not behind. But one whose status
+    /// wants `tag` is in the middle of that update, even if its workload has the image already.
     pub(crate) fn is_behind(&self, tag: &str) -> bool {
         !self.runs(tag) && (self.unrecorded_version.as_deref() != Some(tag) || self.wants(tag))
     }

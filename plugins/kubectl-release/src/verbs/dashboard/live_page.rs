@@ -229,7 +229,8 @@ impl LivePage {
         }
     }
 
-    /// Whether a read has failed. No watch reports when it would work again, so the page must poll.
+    /// Whether the last read has failed, or could not reach the API server for a part of the page.
+    /// No watch reports when it would work again, so the page must poll.
     fn is_incomplete(&self) -> bool {
         let Some(PageData::Target(snapshot)) = &self.data else { return self.failure.is_some() };
         let reasons = [

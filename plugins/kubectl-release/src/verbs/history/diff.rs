@@ -139,7 +139,8 @@ fn has_image(set: &ReplicaSet, image: &ContainerImage) -> bool {
     containers.any(|container| container["name"] == name && container["image"] == *wanted)
 }
 
-/// Returns the pod template of the newest ReplicaSet that has all of these images.
+/// Returns the pod template of the newest ReplicaSet that has all of these images. `sets` must be
+/// sorted newest first, as they are in a snapshot.
 fn find_template(images: &[ContainerImage], sets: &[ReplicaSet]) -> Option<Value> {
     if images.is_empty() {
         return None;

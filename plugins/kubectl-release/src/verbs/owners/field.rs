@@ -32,8 +32,8 @@ fn pod_spec_path(kind: &str) -> Option<&'static str> {
     }
 }
 
-/// Looks up the owners of a path. `image` means the images of the followed containers, or of all if
-/// none are named.
+/// Looks up the owners of a path. `image` means the images of the containers that the annotation
+/// `container` names. Without that annotation, it means those of all but the init containers.
 pub(super) fn look_up<'s>(object: &'s OwnedObject, path: &str) -> Result<Vec<Answer<'s>>, Error> {
     let mut answers = Vec::new();
     for path in expand_shorthand(object, path)? {

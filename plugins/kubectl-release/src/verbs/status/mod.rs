@@ -89,6 +89,8 @@ async fn show_target(
     warn_of_unread_leases(&snapshot.lease, args, session)?;
 
     let is_ready = view.summary.is_ready() && snapshot.outage().is_none();
+    // Unlike a list, a single target that is stalled, failed or rolled back gives a bad exit code
+    // even without `--exit-code`.
     let is_bad = view.summary.is_bad() || (args.exit_code && !is_ready);
     Ok(if is_bad { Exit::Bad } else { Exit::Done })
 }
