@@ -125,6 +125,8 @@ impl<'a> ArgumentReader<'_, 'a> {
 
     /// Handles an unknown flag, whose value may be the next argument.
     fn skip_unknown(&mut self, name: String) -> Result<(), ParseProblem> {
+        // A learned flag gets here in a scope that does not know it. The caller has already made an
+        // assumption about it, so it is not reported again.
         if !self.learned.contains_key(&name) {
             self.parsed.unknown_flag.get_or_insert(name);
         }
@@ -148,6 +150,8 @@ impl<'a> ArgumentReader<'_, 'a> {
         };
         let dashed = format!("--{name}");
         let mut flag = flags::find_long(name, self.scope);
+        // A learned flag only settles whether the next argument is its value, which is not in doubt
+        // after `=`.
         if flag.is_none() && value.is_none() {
             flag = self.learned(&dashed);
         }

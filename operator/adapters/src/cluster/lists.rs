@@ -113,6 +113,7 @@ where
     type Future = BoxFuture<'static, Result<Response<B>, BoxError>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
+        // `send` waits until its own clone of the inner service is ready.
         Poll::Ready(Ok(()))
     }
 

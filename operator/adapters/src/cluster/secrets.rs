@@ -36,14 +36,16 @@ pub enum SecretsError {
 /// Nothing is cached, because a Secret can change at any time.
 ///
 /// # Errors
-/// [`SecretsError`] if any of them cannot be read. Going on with the rest would query the registry
-/// with fewer credentials than the pod has.
+/// [`SecretsError`] if a read fails in any other way, or a Secret is invalid. Going on with the
+/// rest would query the registry with fewer credentials than the pod has.
 pub async fn read_keyring(
     client: &Client,
     namespace: &str,
     pull_secrets: &[String],
     service_account: &str,
 ) -> Result<Keyring, SecretsError> {
+    // The system's clock will do. It only dates the end of a throttling delay, and `SecretsError`
+    // does not keep that.
     let sender = ApiSender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
 
     // `Keyring::secret_names` takes a pod, but reads only its pull secrets.

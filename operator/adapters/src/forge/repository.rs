@@ -54,6 +54,7 @@ impl Forge {
             return Ok(client);
         }
 
+        // `client_for` falls back to another owner's installation, so no usable one is known.
         refreshed?;
         Err(ReadFailure::unexpected(
             "the operator's GitHub App is installed nowhere; install it for the repository's owner",

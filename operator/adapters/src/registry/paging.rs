@@ -169,6 +169,7 @@ impl Paging {
         if count != self.size {
             return Ok(None);
         }
+        // The page is full, so it always has more than two tags.
         let [.., BorrowedText(second_to_last), _] = &page.tags[..] else { return Ok(None) };
 
         // The same page again means that the registry ignores `last`. The hash ignores the order,

@@ -80,6 +80,8 @@ impl Fingerprint {
         }
 
         if let Some(rollback) = &peer.rollback {
+            // The name of the Release that it leaves differs from member to member, so only its
+            // presence is hashed.
             (has_ended(rollback), from_release_name(rollback).is_some()).hash(&mut hashers.facts);
         }
         hashers.finish()

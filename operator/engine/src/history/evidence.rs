@@ -94,6 +94,7 @@ pub fn excuse(release: &Release) -> Option<&Condition> {
 /// Whether a followed workload got the Release back by a rollback, a restore or a repair. The image
 /// is the one that worked, so if it fails now, something else has changed.
 fn is_return(release: &Release, run: &Activation) -> bool {
+    // A run that a pipeline has deployed has no workload, so it never counts as a return.
     run.workload.is_some() && !is_update(release, run)
 }
 

@@ -93,6 +93,8 @@ fn failing_containers(pod: &PodFacts) -> Vec<&ContainerFacts> {
 }
 
 fn is_down(container: &ContainerFacts) -> bool {
+    // `problem` does not count a crash while the container is ready, which it can be between two
+    // crashes.
     let keeps_restarting = container.running && container.restarts >= CRASH_LOOP_RESTARTS;
     container.problem().is_some() || keeps_restarting
 }

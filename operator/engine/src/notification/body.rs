@@ -41,9 +41,9 @@ impl FromStr for Format {
 }
 
 impl Format {
-    /// The longest text of a message. Slack advises at most 4,000 characters, and Discord refuses
-    /// more than 2,000. Teams refuses more than 28 kB, and a card is several times as long as its
-    /// text.
+    /// The longest text of a message. Slack advises at most 4,000 characters. Discord, which gets
+    /// the format `Text`, refuses more than 2,000. Teams refuses more than 28 kB, and a card is
+    /// several times as long as its text.
     fn text_limit(self) -> usize {
         match self {
             Self::Full => 4_000,

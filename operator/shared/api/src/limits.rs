@@ -36,7 +36,8 @@ pub const PRINCIPAL: usize = 512;
 pub const ROLLBACK_REASON: usize = 512;
 /// The followed containers of one workload.
 pub const CONTAINERS: usize = 64;
-/// The activations in a Release's status. The operator drops the oldest finished ones.
+/// The activations in a Release's status. The operator drops the oldest ones, but keeps the last
+/// healthy and the last failed one.
 pub const ACTIVATIONS: usize = 50;
 /// `ReleaseTarget.status.candidates`.
 pub const CANDIDATES: usize = 10;

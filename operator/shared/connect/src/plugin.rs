@@ -42,6 +42,8 @@ struct Credential {
 }
 
 impl Credential {
+    /// Only a token is renewed. A certificate goes into the client's configuration once, so running
+    /// the plugin again could not replace it.
     fn has_expired_token(&self) -> bool {
         self.token.is_some()
             && self.expiration_timestamp.is_some_and(|expiry| expiry <= Timestamp::now())

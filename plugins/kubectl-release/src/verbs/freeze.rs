@@ -138,7 +138,8 @@ fn resume_hint(scope: Option<&str>) -> String {
     }
 }
 
-/// Says that there are no targets, or which ones keep a hold of their own.
+/// Says that there are no targets, or which ones keep a hold of their own. Only a resume names
+/// those, because a freeze does not read the workloads.
 fn note_unaffected(
     fleet: &Fleet,
     prefix_flag: Option<&AnnotationPrefix>,

@@ -53,8 +53,8 @@ fn has_escaped_letters(body: &[u8]) -> bool {
     })
 }
 
-/// Whether an unparsable document looks like a workload: it has a workload's `kind` at column 0, or
-/// anywhere if it is in flow style.
+/// Whether an unparsable document looks like a workload, or like a List that may hold one. Its
+/// `kind` must be at column 0, or anywhere if the document is in flow style.
 pub(crate) fn looks_like_workload(body: &[u8]) -> bool {
     let is_flow = body.trim_ascii_start().first() == Some(&b'{');
     Finder::new("kind").find_iter(body).any(|offset| {

@@ -61,8 +61,9 @@ impl RollbackCheck<'_> {
             (_, Ok(history)) => history,
             (_, Err(why)) => {
                 // Warn only if a rollback could do harm: the revision may lack stripped fields, or
-                // Helm may restore an outdated image by itself. A new release has nothing to roll
-                // back to.
+                // Helm may restore an outdated image by itself. Under Helm 4, the revision may have
+                // been stripped even if this run applies client-side. A new release has nothing to
+                // roll back to.
                 let may_break = settings.apply == ApplyMode::ServerSide
                     || (rolls_back_on_failure && (*is_helm_4 || !self.decisions.kept.is_empty()));
                 if may_break && !observed.is_new_release() {
@@ -81,6 +82,8 @@ impl RollbackCheck<'_> {
         let mut stripped = deployed.clone();
         stripped.retain(|object| !rollback::stripped_fields(*object).is_empty());
 
+        // This upgrade strips fields and the deployed revision did not, so the user is told what
+        // that means for later rollbacks.
         if let Some(object) = deployed.first()
             && stripped.is_empty()
             && self.decisions.strips()

@@ -25,6 +25,7 @@ impl Decisions<'_> {
             let word = match method {
                 ApplyMode::ClientSide => Some("client-side"),
                 ApplyMode::ServerSide => Some("server-side"),
+                // If `belay` keeps no image and no field, an unknown method is not worth a line.
                 ApplyMode::Unknown if self.kept.is_empty() && self.fields.is_empty() => None,
                 ApplyMode::Unknown => Some("unknown"),
             };
@@ -100,6 +101,7 @@ fn warn_about_options(run: &Run<'_>, report: &mut Report) {
     } else if let Some(missing) = run.non_hook_workloads().find(|workload| workload.is_missing())
         && context.cli.live.is_none()
     {
+        // With `--live` there is no such doubt, because the workloads come from a file.
         let warning = format!(
             "warning: {missing} was not found, and no Helm is visible to confirm the place; \
              unless this is a first install, this may be the wrong namespace or cluster"

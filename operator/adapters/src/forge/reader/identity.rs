@@ -65,6 +65,8 @@ impl RepoReader<'_> {
             }
             ForgeResponse::Moved(Some(id)) => self.look_up_id(id).await,
             ForgeResponse::Moved(None) => Err(unfollowed_redirect()),
+            // The old name leads nowhere any more, but a renamed repository may still exist under
+            // its id.
             ForgeResponse::Missing => match self.cache.renamed_id {
                 Some(id) => self.look_up_id(id).await,
                 None => Err(ReadFailure::Hidden),

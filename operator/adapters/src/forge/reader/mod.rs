@@ -129,6 +129,8 @@ impl<'a> RepoReader<'a> {
                     self.read_first_page_if_backport(base, latest, releases.first_page.clone())
                         .await?
                 }
+                // There is no latest release to check. If its read has failed, `latest` reports
+                // that.
                 _ => Fetched::Found(Vec::new()),
             });
         }

@@ -80,6 +80,8 @@ impl TokenClient {
         })?;
 
         let (head, body) = http::Response::from(response).into_parts();
+        // A body that is too large or breaks off counts as empty. A refusal then still has its
+        // status, and a success has no token.
         let bytes = body::read(body, MAX_BYTES).await.unwrap_or_default();
         let text = String::from_utf8_lossy(&bytes).into_owned();
         if head.status.is_success() {

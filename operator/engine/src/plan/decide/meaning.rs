@@ -146,7 +146,8 @@ fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, replaced_rank: &Ran
         return Meaning::Rollback(change);
     }
 
-    // Digests have no order, so the one that the fixed tag points to counts as the highest.
+    // Digests have no order, so the one that the fixed tag points to counts as the highest. Until
+    // the source has answered, any digest may be that one.
     let may_be_current = target.versions().is_none_or(|versions| versions.get(&live.tag).is_some());
     let is_higher =
         live.rank.is_above(replaced_rank) || (live.rank.digest.is_some() && may_be_current);
@@ -168,6 +169,7 @@ fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, replaced_rank: &Ran
 /// Whether a tool returns from a version that only it ever wanted, as when an upgrade with a new
 /// tag fails. That says nothing against the version.
 fn takes_back_its_choice(target: &Target<'_>, left: &Release) -> bool {
+    // It is a return only if the tool goes to the very Release that `left` had replaced.
     is_untried_choice(target, left) && previous_release(left) == target.active.map(name)
 }
 
@@ -180,6 +182,8 @@ fn repeats_a_persons_choice(target: &Target<'_>, replaced: &Replaced<'_>) -> boo
     let uses_server_side_apply = false;
     let is_tool = target.deployment_tools().contains(&manager, uses_server_side_apply);
 
+    // The person's write has begun a run of the Release that is active now. The bare tag is never
+    // such a choice, because it names no digest.
     let mut runs = target.active.into_iter().flat_map(activations);
     !is_tool
         && !target.runs_bare_tag()
@@ -202,6 +206,8 @@ fn unrepaired_release<'a>(target: &Target<'a>, last: &Replaced<'a>) -> Option<Re
     // The last Release of the lineage is the one to which updates and rollbacks have led.
     let release = *target.lineage().last()?;
     let activation = last_activation(release)?;
+    // A repair is still due if somebody else ended that Release's run on this workload, and a lower
+    // version ran since. None is due for a Release that is blocked, or that only Helm ever wanted.
     let is_unrepaired = target.is_of_this_workload(activation)
         && target.history.changed_by(release, activation).is_some()
         && !is_untried_choice(target, release)
@@ -256,9 +262,11 @@ fn interpret_person<'a>(
             && !target.runs_bare_tag()
             && live_rank.is_downgrade_from(&replaced_rank));
 
-    // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. A ReplicaSet from
-    // before Belay's first update has no `release` annotation, so such an undo removes it. That
-    // proves an undo only if Belay wrote the replaced image, because only then was there one.
+    // `kubectl rollout undo` also restores the annotations of the old ReplicaSet, so `release` then
+    // names the Release of the live image. An edit of the image leaves that annotation alone. A
+    // ReplicaSet from before Belay's first update has no `release` annotation, so an undo to it
+    // removes the annotation. That proves an undo only if Belay wrote the replaced image, because
+    // only then was there one.
     let may_have_lost_annotation =
         is_back && target.history.is_begun_by_belay(replaced.release, replaced.activation);
     let is_undo = target.active.is_some_and(|active| {

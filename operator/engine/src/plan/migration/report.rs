@@ -30,6 +30,8 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let running =
         migrations.iter().find(|migration| migration.record.outcome == MigrationOutcome::Running);
     if let Some(RecordedMigration { record, .. }) = running {
+        // This progress has the lowest precedence, so it shows only if nothing else is under way.
+        // Whatever this reconcile has read about the Job replaces it.
         let message = format!("the migration's Job {} has not ended", record.job);
         findings.show_progress(Progress::MigrationUnread, message);
     }

@@ -35,11 +35,14 @@ pub(super) fn prepare_attempt<'a>(
         // time. So Belay may force against their managers, but not against one that wrote later.
         let created = created(&rollback.metadata);
         let mut owners = target.other_owners();
+        // An owner without a time may have written later.
         owners.retain(|owner| owner.time.is_some() && owner.time <= created);
         change.force_against = owners.into_iter().map(|owner| owner.manager.as_str()).collect();
     }
 
-    // With `force`, the user has chosen to go back without asking the registry.
+    // With `force`, the user has chosen to go back without asking the registry. Belay sets `force`
+    // on a group's Rollback only to reach a Release that was never judged healthy, so it still
+    // asks.
     if rollback.spec.force && !is_system(rollback) {
         return Continue(change);
     }

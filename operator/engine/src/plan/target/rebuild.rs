@@ -99,6 +99,7 @@ impl Target<'_> {
     /// Release stores them, so that Belay recognises its rebuilds.
     pub(crate) fn manifests(&self, version: &str) -> Vec<String> {
         let mut details = self.answers_about(version).find_map(ImageAnswer::details);
+        // If the version's own index is unknown, its rebuild lists the same manifests.
         if details.is_none()
             && let Some(rebuild) = self.rebuild
             && rebuild.versions.get(version).is_some()

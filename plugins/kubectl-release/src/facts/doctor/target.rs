@@ -205,6 +205,8 @@ fn is_image_accepted(
     status: &TargetStatus,
 ) -> bool {
     let running = status.current.as_ref().and_then(|current| current.release.as_ref());
+    // The active Release alone does not show that. A problem at the step `Apply`, such as a field
+    // conflict, or a reverted image means that it still matters who wrote the image.
     running.is_some()
         && running == status.active.as_ref()
         && diagnosis.cause.as_ref().is_none_or(|cause| cause.step != UpdateStep::Apply)

@@ -73,6 +73,8 @@ fn is_wanted(key: &Key, value: &str, all_wanted: &[WantedValue]) -> bool {
 /// Whether the key is under a top-level key such as `x-defaults`, which the chart never reads.
 fn only_holds_anchors(chart: &Chart, key: &Key, all_wanted: &[WantedValue]) -> bool {
     let top = key.truncated(1);
+    // The chart may use a key without that being known. If a wanted value lies under this one, it
+    // does.
     !chart.uses_top_level_key(&top)
         && !all_wanted.iter().any(|wanted| wanted.setting.key.is_within(&top))
 }

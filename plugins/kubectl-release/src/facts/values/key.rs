@@ -92,6 +92,8 @@ impl Key {
                 if number.abs() < EXPONENT_FROM {
                     number.to_string()
                 } else {
+                    // Go spells this differently (`1e+06`). Either way, the text does not equal a
+                    // version that has the same digits.
                     format!("{number:e}")
                 }
             }

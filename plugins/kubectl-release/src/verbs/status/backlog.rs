@@ -85,7 +85,7 @@ pub(super) fn describe_incomplete_first_rollout(
     Some(format!("its first rollout has {running} of {wanted} pods"))
 }
 
-/// Returns the newer versions that do not run. Those that wait for a person come first.
+/// Returns the newer versions that do not run. Those that wait for an approval come first.
 pub(crate) fn newer_versions(listed: &ListedTarget, options: &DisplayOptions) -> Vec<NewerVersion> {
     let Some(status) = listed.status() else { return Vec::new() };
     let prefix = prefix_of(&listed.target.value, options.prefix_flag.as_ref());

@@ -110,6 +110,8 @@ impl TargetView<'_> {
     /// Says who asked for the Rollback that is under way or brought the active Release back, and
     /// why.
     fn rollback_line(&self, diagnosis: &Diagnosis) -> Option<Line> {
+        // The line with the cause usually says why the target was rolled back. If it names
+        // something else, such as a newer version that waits, this line says so instead.
         let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
         if let Some(why) = &diagnosis.rollback_reason
             && origin != Some(&CauseOrigin::Rollback)

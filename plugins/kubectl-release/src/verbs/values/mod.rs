@@ -95,7 +95,7 @@ pub async fn run(args: &ValuesArgs, session: &mut Session<'_>) -> Result<Exit, E
         return Ok(exit);
     }
 
-    // This comes before any output, so that a closed pipe cannot prevent it.
+    // The files are written before the diff is printed, so that a closed pipe cannot prevent it.
     if args.write {
         save::replace_all(&edits)?;
     }
