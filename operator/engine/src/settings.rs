@@ -76,7 +76,7 @@ pub struct Timings {
     /// The initial delay before checking a missing image again. It grows up to 5 minutes.
     #[serde(rename = "image")]
     pub missing_image_delay: Duration,
-    /// How long a temporary block lasts.
+    /// How long a first temporary block lasts. It doubles with each further failure, up to a day.
     pub temporary_block: Duration,
     /// How long a registry's answer stays valid.
     #[serde(rename = "imageAnswer")]

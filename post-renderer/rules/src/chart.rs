@@ -157,7 +157,8 @@ impl ChartWorkload {
     }
 
     /// Whether a container runs any version of this image, from any mirror. A tag that is not a
-    /// version, such as `tools`, counts as another image.
+    /// version, such as `tools`, counts as another image, unless it is `latest` or this image's
+    /// own.
     pub(crate) fn runs_a_version_of(&self, image: &str) -> bool {
         let Some(wanted) = parse_image(image) else { return false };
         self.containers

@@ -101,6 +101,7 @@ impl Poller {
     /// Polls a repository now, if it has followers. A *hint* is a call of the operator's webhook
     /// that says that the repository has changed. Hints in quick succession share one later poll.
     pub fn hint(&self, repo: &RepoSlug) {
+        // A cached first page may be reused without a request, which would hide the change.
         self.forge.forget_first_page(repo);
 
         let now = self.now();

@@ -26,6 +26,8 @@ impl Registry {
         image: &Image,
         credential: Option<&PullCredential>,
     ) -> Result<Access, RegistryError> {
+        // This only records which rate limit applies, so it takes the credential even where that
+        // must not be sent.
         let access = Access::anonymous(&reply.url, credential);
         // After a redirect to another owner's host, fetch only an anonymous token.
         let credential = if have_same_owner(base, &reply.url) { credential } else { None };

@@ -140,6 +140,7 @@ pub(super) fn refusal_cause(error: &RequestError) -> Option<RefusalCause> {
         ErrorClass::Denied | ErrorClass::Invalid | ErrorClass::Bug => {
             Some(RefusalCause::Denied { message })
         }
+        // For the steps that `remember_refusal` handles, the plan decides when to try again.
         ErrorClass::Transient => Some(RefusalCause::Failed { message }),
         ErrorClass::Conflict | ErrorClass::Throttled { .. } | ErrorClass::Gone => None,
     }

@@ -136,6 +136,8 @@ impl History<'_> {
 
     /// The field manager whose change of the image ended the run, if any.
     pub(crate) fn changed_by(&self, release: &Release, run: &Activation) -> Option<String> {
+        // The manager is stored in a write of its own before the run ends, so an open run may
+        // already have one.
         let has_ended = run.end_time.is_some();
         if has_ended { self.cause(release, run).changed_by.clone() } else { None }
     }

@@ -32,7 +32,8 @@ impl Backlog {
     }
 
     /// Removes and returns the events for the next message, oldest first. Problems are taken first,
-    /// and good news fills any room that is left.
+    /// together with the earlier events of their targets, so that each target's events stay in
+    /// order. Other good news fills any room that is left.
     pub fn take_batch(&mut self) -> Vec<Event> {
         let flags = urgent_flags(&self.0);
         let urgent_count = flags.iter().filter(|is_urgent| **is_urgent).count();

@@ -19,7 +19,8 @@ pub enum SourceAnswer {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         repository_id: Option<i64>,
         releases: Versions,
-        /// Whether the request had no credential.
+        /// Whether the request to GitHub had no credential. It is always false for a registry,
+        /// because it leads to the note that the operator has no GitHub token.
         #[serde(default)]
         is_anonymous: bool,
         /// Whether the credential's rate limit is nearly used up.

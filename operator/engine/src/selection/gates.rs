@@ -71,6 +71,8 @@ impl<'a> Ranked<'a> {
     /// that their tags do not say which is newer.
     pub(super) fn differs_by_commit(&self, tag: &str, rank: &Rank, pattern: &TagPattern) -> bool {
         self.rank.comparable_versions(rank).is_some_and(|(own, other)| {
+            // Either the versions are equal and the commits are not, or a number of the version
+            // may itself be a commit without letters, as in `1.6.8123456`.
             (own == other && pattern.names_different_commits(&self.release.tag, tag))
                 || (self.rank.published.is_none() && own.differs_by_commit(other, pattern))
         })

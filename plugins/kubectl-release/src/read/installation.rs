@@ -24,7 +24,7 @@ const CONCURRENCY: usize = 8;
 
 impl Cluster {
     /// Reads a Helm release and its targets. It takes the deployed revision, because a failed one
-    /// may have other values.
+    /// may have other values. If no revision is deployed, it takes the newest.
     pub async fn read_installation(
         &self,
         release: &str,

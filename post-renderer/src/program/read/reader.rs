@@ -131,6 +131,7 @@ fn read_records(
     observed: &Observed,
 ) -> Result<Records, RecordsError> {
     let release = observed.release.as_ref().ok_or(RecordsError::UnknownRelease)?;
+    // The run is going to fail, so another request would only delay its error.
     if observed.has_failed_read() {
         return Err(RecordsError::UnreadableWorkload);
     }

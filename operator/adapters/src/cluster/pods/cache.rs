@@ -351,6 +351,7 @@ impl PodCache {
                     rollout.observed_generation >= rollout.generation
                         && pod.revision.as_ref() == Some(&set.update_revision)
                 }
+                // A CronJob has no selector, so its pods are never watched.
                 KindFacts::Deployment | KindFacts::CronJob => {
                     if !replica_sets.values().any(|set| set.uid == pod.owner) {
                         continue;

@@ -129,7 +129,8 @@ impl PodWatch {
     ///
     /// A pod is new if its ReplicaSet has the images of `workload`'s template. If several
     /// ReplicaSets do, the highest revision wins. No pod is new until the Deployment controller has
-    /// created that ReplicaSet.
+    /// created that ReplicaSet. A StatefulSet's pod is new if it has the `updateRevision` of the
+    /// current generation.
     pub fn facts(&self, workload: &WorkloadFacts) -> Fact<Vec<PodFacts>> {
         self.cache.facts(workload)
     }

@@ -124,6 +124,7 @@ fn report_obstacle(target: &Target<'_>, selection: &Selection, findings: &mut Fi
 }
 
 fn missing_variant(target: &Target<'_>, selection: &Selection) -> Option<MissingVariant> {
+    // Selection sees all tags of a registry, and reports a missing variant as an obstacle itself.
     if target.settings.repo.is_registry() {
         return None;
     }
@@ -203,8 +204,8 @@ pub(super) fn check_gates(
     candidate: &Candidate,
     findings: &mut Findings,
 ) -> Option<ClosedGate> {
-    // A release that was published before the backup may be blocked by a Release that has not been
-    // restored yet.
+    // A release that was published before the workload was restored may be blocked by a Release
+    // that has not been restored yet.
     if let Some(until) = target.backup_restore_ends()
         && candidate.rank.published.is_none_or(|published| published <= target.workload.created)
     {

@@ -83,7 +83,8 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         return Continue(());
     }
 
-    // Belay does not undo a rollout that another tool has started.
+    // Belay does not undo a rollout that another tool has started. And a failed analysis leads to
+    // a rollback only if it is labelled `rollback`, not if it only reports on health.
     let wants_rollback = target.settings.on_failure == OnFailure::Rollback
         && !is_written_by_other(active)
         && must_roll_back(active);

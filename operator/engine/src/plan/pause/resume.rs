@@ -56,7 +56,8 @@ pub(crate) fn report_resume_wait(
     }
 }
 
-/// Whether this rollout had a pause: the claim still exists, or the stored status mentions it.
+/// Whether this rollout had a pause: the claim still exists, or the stored status mentions it. A
+/// workload without replicas gets no pause, because it has nothing to scale in.
 fn was_paused(target: &Target<'_>) -> bool {
     request(target).is_some()
         && target.workload.rollout.desired_replicas != 0

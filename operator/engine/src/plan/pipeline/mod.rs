@@ -244,7 +244,8 @@ impl<'a> Pipeline<'a> {
             .max_by_key(|(_, start)| *start)
     }
 
-    /// When a Rollback last deployed something, which replaces any unfinished deployment.
+    /// When a Rollback last deployed something, which replaces any unfinished deployment. The
+    /// driver `noop` deploys nothing.
     fn last_successful_rollback(&self) -> Option<Timestamp> {
         self.history
             .rollbacks

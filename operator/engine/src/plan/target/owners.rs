@@ -38,6 +38,7 @@ impl<'a> Target<'a> {
         if !self.owns_images() {
             return None;
         }
+        // `managedFields` has one entry for all that Belay has applied, so any container will do.
         let first = self.settings.containers.first()?;
         self.owners(first).iter().find(|owner| self.is_belay(owner))?.time
     }

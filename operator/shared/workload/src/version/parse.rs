@@ -183,7 +183,8 @@ impl<'t> TagParts<'t> {
             }
             // A single letter, as in `3.3a`, is a patch and sorts above `3.3`.
             [Token::Word(word)] if is_attached && word.len() == 1 => build.append(suffix),
-            // An image tag has `_` for the `+` of `21.0.4+7`.
+            // An image tag has `_` for the `+` of `21.0.4+7`. With the word `build` before it, the
+            // number counts builds and is not taken for a variant.
             [Token::Number(_), ..] if self.suffix.starts_with('_') => {
                 suffix.insert(0, Token::Word("build".to_owned()));
             }

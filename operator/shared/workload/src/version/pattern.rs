@@ -54,8 +54,9 @@ enum Optionals {
 impl TagPattern {
     /// Returns the version in `tag`, which is never empty, or `None` if the tag does not match.
     ///
-    /// An optional character is consumed only if a digit follows. So `v?{version}` finds `1.2.0` in
-    /// `v1.2.0`, but `vega` in `vega`. With `{build}`, the version goes on to the end of the tag.
+    /// An optional character is consumed if the version then starts with a digit, or if the tag
+    /// does not match otherwise. So `v?{version}` finds `1.2.0` in `v1.2.0`, but `vega` in `vega`.
+    /// With `{build}`, the version goes on to the end of the tag.
     pub fn version_of<'t>(&self, tag: &'t str) -> Option<&'t str> {
         let stripped = self.find_version(tag, Optionals::Strip);
         if stripped.is_some_and(starts_with_digit) {

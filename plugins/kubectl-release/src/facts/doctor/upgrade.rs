@@ -423,7 +423,8 @@ fn remedy_for_replicas(
     match search {
         // A chart that changes the number to 0 stops the workload in spite of its autoscaler.
         Ok(Some(_)) if has_chart_changed && drift.chart == 0 => Some(Remedy::Delivered),
-        // Only KEDA scales a workload up from zero.
+        // Only KEDA starts a workload from 0 by itself. Under any other autoscaler, the chart's 0
+        // stops the workload again, even if the chart has not changed.
         Ok(Some(scaler)) if drift.chart == 0 && !scaler.is_keda => Some(Remedy::Overwritten),
         Ok(Some(_)) => Some(Remedy::KeptByDefault),
         _ if replicas::is_left_over(&drift.owners, search) => Some(Remedy::Overwritten),

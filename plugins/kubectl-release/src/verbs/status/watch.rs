@@ -92,7 +92,8 @@ pub(super) async fn run(
 
     loop {
         let view = TargetView::new(&snapshot, session.global.annotation_prefix.as_ref());
-        // Right after `resume`, the status may still show what was resumed. That ends no wait.
+        // Right after `resume`, the status may still show what was resumed. That ends no wait,
+        // except for `--until held`, for which a hold is the goal and not a failure.
         let is_resuming = args.until != Some(Until::Held)
             && started.elapsed() < RESUME_GRACE
             && view.predates_resume(&cluster).await;

@@ -174,7 +174,7 @@ impl ListPrinter {
         Ok(session.out.flush()?)
     }
 
-    /// Returns the text by which changes are detected: the row without its age.
+    /// Returns the text by which changes are detected: the row, with a time in place of its age.
     fn comparable_row(
         &self,
         fleet: &Fleet,
