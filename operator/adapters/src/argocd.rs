@@ -79,7 +79,9 @@ impl ArgoCd {
         match application_sync.next_action(&application, request) {
             SyncAction::Report(answer) => Ok(answer),
             SyncAction::Patch(patch, answer_if_patched) => {
-                // A withdrawal deploys nothing, so it need not wait for a sync window.
+                // Belay checks the sync windows only before it sets the revisions. If one is closed
+                // when the sync starts, that shows as an error of the sync. A withdrawal deploys
+                // nothing, so it need not wait for a window.
                 if !request.withdraw
                     && let Some(windows) = self.read_sync_windows(&path, &query).await
                     && let Some(wait) = application_sync.wait_for_window(&windows)

@@ -150,6 +150,7 @@ impl StoreFeeder {
             }
         }
 
+        // After a 403 the objects may still exist, so the store keeps those that it has.
         if code == 404 {
             // Its objects went with its CRD, so treat this as an empty list.
             Cache::<K>::list_started(self);

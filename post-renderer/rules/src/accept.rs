@@ -80,6 +80,8 @@ pub fn decide(
         AcceptImage::Unnamed => {
             let is_meant = is_higher(chart, running) || *change == ChartChange::Yes;
             if settings.has_several_images && !is_meant {
+                // If the verdict lets the chart's image pass anyway, nothing is kept, and so there
+                // is no hint.
                 let kept = verdict.decision.image()?;
                 return Some(format!(
                     "{kind} {namespace}/{name} stays on {kept}, because this upgrade does not \

@@ -221,7 +221,8 @@ impl<'h> PreviousObject<'h> {
         }
     }
 
-    /// Fails if Helm may never have applied the field's value, as after a conflict.
+    /// Fails if Helm may never have applied the field's value, as after a conflict. A field with a
+    /// comment is exempt: `belay` kept it, so Helm had no change of the chart to apply there.
     pub(crate) fn check_applied(self, path: &FieldPath) -> Result<(), UnknownPrevious> {
         let record = self.record();
         if record.has_failed() && !self.chart_values().contains_key(path) {

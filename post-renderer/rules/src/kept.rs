@@ -211,8 +211,8 @@ pub fn decide_like_rest_of_pod(
     let gets_pod_image = match following {
         // An init container must not run ahead of its pod, even if Belay does not follow it.
         Following::No => is_init && is_ahead,
-        // A container that already runs the chart's image is left alone. Otherwise the first
-        // upgrade with a newer `belay` would start a rollout.
+        // A container that already runs the chart's image is left alone, so that the first upgrade
+        // with a newer `belay` starts no rollout. But it must not run ahead of its pod either.
         Following::ByImage => is_ahead || question.live_image() != Some(chart),
         Following::ByName => true,
     };

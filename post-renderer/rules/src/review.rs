@@ -208,7 +208,8 @@ impl<'a> Chart<'a> {
             }
 
             if fixes_skew && hint.topic != Topic::Kind {
-                // The message about the skew has already described the problem.
+                // The message about the skew has already described the problem. It does not name
+                // the limit on a kind, and the fix for that makes no sense without it.
                 messages.add_hint(workload, fix);
             } else if fixes_skew || !known_causes.contains(&hint.cause()) {
                 messages.add_hint(workload, &format!("{problem}. {fix}"));

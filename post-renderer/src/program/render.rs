@@ -88,8 +88,8 @@ fn refuse_if_strict(context: &Context, report: &Report) -> Result<(), RunError> 
     Err(RunError::Strict(report.warnings.clone()))
 }
 
-/// Rejects `--offline` and `--live` if Helm is about to write to a cluster, since it then needs the
-/// current images.
+/// Rejects `--offline` and `--live` if Helm installs or upgrades, since it then needs the current
+/// images. Only a client-side dry run is exempt, in which Helm may not contact the cluster either.
 fn refuse_without_cluster(context: &Context) -> Result<(), RunError> {
     let (option, harm) = match (context.cli.offline, &context.cli.live) {
         (false, None) => return Ok(()),

@@ -32,7 +32,7 @@ impl ForgeConfig {
     /// set.
     ///
     /// # Errors
-    /// Fails if the token would be sent without TLS.
+    /// Fails if a token could not be sent safely to the URL, even if no credential is configured.
     pub fn from_arguments(
         github: &GithubArguments,
         poll_interval: Duration,

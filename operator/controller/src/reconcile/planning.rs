@@ -58,6 +58,8 @@ impl Operator {
             Observation::Nothing => Plan::default(),
         };
 
+        // A reconcile makes at most one write, so a cleanup replaces the plan's own idle step. That
+        // step can wait for a later reconcile.
         if let Some(step) = self.cleanup_step(&snapshot, prefetched) {
             plan.idle_step = Some(step);
         }

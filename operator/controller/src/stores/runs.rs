@@ -10,6 +10,7 @@ use crate::key::{NamespacedName, TargetId};
 
 #[derive(Default)]
 pub(super) struct Runs {
+    /// The runs of each target, sorted by name.
     by_target: BTreeMap<TargetId, Vec<AnalysisRunFacts>>,
     known: BTreeMap<NamespacedName, KnownRun>,
 }

@@ -179,8 +179,9 @@ impl AnalysisSubject<'_> {
 /// is the run in the stored checks, and `legacy_name` is the name that an earlier version of Belay
 /// used.
 ///
-/// If a run ended in an error and the template's spec has changed since, the new name starts a new
-/// run.
+/// While the template's spec is unchanged, the stored run counts even if it has ended in an error
+/// or Argo Rollouts has deleted it. Once the spec has changed, the new name starts a new run in
+/// those two cases.
 fn existing_run<'n>(
     name: &'n str,
     stored: Option<&'n str>,

@@ -285,7 +285,8 @@ impl<'a> SavedSettings<'a> {
             apply_changes(&mut settings, &changes);
         }
 
-        // Without a new copy, a setting that a person removes next would be put back too.
+        // Without a new copy, a setting that a person removes next would be put back too. In the
+        // mode `observe`, Belay writes to the workload only to correct settings, so it adds none.
         let needs_copy =
             !changes.is_empty() || self.own_copy().is_some_and(|copy| self.has_lost_copy(copy));
         if needs_copy && !is_in_observe_mode(&settings) {
@@ -356,6 +357,9 @@ impl<'a> SavedSettings<'a> {
     fn hold_for_unknown_values(&self, settings: &SettingValues) -> Option<HoldRecord> {
         let saved = self.own_copy()?;
         let undo = self.new_undo()?;
+
+        // `written` still lists what earlier undos wrote. Those settings may equal the copy without
+        // any edit, so they do not count.
         let written_before = saved.undo.as_ref().map(|undo| undo.written.as_slice());
         let unknown: Vec<&String> = undo
             .written

@@ -192,7 +192,8 @@ impl Selection {
             .filter(|candidate| matches!(candidate.gate, Some(Gate::Approval | Gate::Window)))
     }
 
-    /// The candidates that a person can approve, so that each needs a Release.
+    /// The candidates that need a Release before they are chosen, so that a person can see their
+    /// digests and approve them. They wait for an approval or a window, or would without the hold.
     pub fn approvable(&self) -> impl Iterator<Item = &Candidate> {
         let held = self.candidates.iter().filter(|candidate| candidate.gate == Some(Gate::Hold));
         self.waiting().chain(held.filter(|candidate| self.behind_hold.contains(&candidate.tag)))

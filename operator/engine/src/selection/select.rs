@@ -220,6 +220,8 @@ fn find_fallbacks(
     choice: Option<usize>,
 ) -> Vec<Candidate> {
     let Some(choice) = choice else { return Vec::new() };
+
+    // An outranked release before the chosen one has been overtaken, so it is no fallback.
     ranked
         .iter()
         .zip(refusals)
@@ -249,6 +251,7 @@ fn add_candidates(
     for (release, refusal) in ranked.iter().zip(refusals) {
         let concern = concern_of(refusal.as_ref());
         let candidate = to_candidate(release, refusal);
+        // Selection sets this gate only once Belay has stopped waiting for the image.
         if candidate.gate == Some(Gate::WaitingForImage) {
             selection.overdue_image_tags.push(candidate.image_tag.clone());
         }

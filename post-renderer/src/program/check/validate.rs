@@ -76,6 +76,8 @@ async fn find_refused_values(
     for _ in 0..2 {
         for field in std::mem::take(&mut refused) {
             valid.push(field);
+            // The object is known to be invalid with all the values. So a value is given up even if
+            // its dry run gives no clear answer.
             if accepts(&valid).await != Some(true) {
                 valid.pop();
                 refused.push(field);

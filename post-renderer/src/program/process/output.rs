@@ -66,6 +66,7 @@ fn write_failure_line() {
 #[cfg(target_os = "linux")]
 fn grow_pipe() {
     use rustix::pipe::{fcntl_getpipe_size, fcntl_setpipe_size};
+    // The pipe needs room for the chunk that `write` may be blocked on, and then for the line.
     // If the output is not a pipe, or cannot grow, the line is written all the same.
     let _ = fcntl_getpipe_size(io::stdout())
         .and_then(|size| fcntl_setpipe_size(io::stdout(), size + 2 * CHUNK_BYTES));

@@ -81,6 +81,7 @@ fn build_job(
 ) -> Value {
     let template = &cron_job["spec"]["jobTemplate"];
     let mut labels = fields_of(&template["metadata"]["labels"]);
+    // The chart's admission policy lets the operator write only Jobs with this label.
     labels.insert(prefix.key(AnnotationKey::Migration), "true".into());
 
     let names: Vec<_> = images.iter().map(|container| container.name.to_string()).collect();

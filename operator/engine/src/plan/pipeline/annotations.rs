@@ -86,6 +86,8 @@ impl Pipeline<'_> {
                     self.end_activation(release, next, status);
                 });
             }
+            // Another Release replaces this one. Only its annotation is removed now, and the next
+            // reconcile then ends its activation in the branch above.
             if next.is_some() || !self.history.is_active(release) {
                 return Some(unmark_active(release));
             }

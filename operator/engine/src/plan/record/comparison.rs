@@ -87,6 +87,7 @@ fn crashes_beside_old_pods(
     run: &JudgedRun<'_>,
     findings: &mut Findings,
 ) -> bool {
+    // With `fail_fast`, a crash loop fails the rollout early, whether or not the old pods serve.
     if run.limits.is_rollback || run.limits.fail_fast {
         return false;
     }

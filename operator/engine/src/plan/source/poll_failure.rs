@@ -65,6 +65,7 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
     let polled = target.observed.source.get();
     let is_refusal = matches!(polled, Ok(SourceAnswer::NotFound | SourceAnswer::Denied { .. }));
     let cause = match polled {
+        // A source that is not allowed has a stall of its own, which `run_selection` reports.
         Ok(SourceAnswer::Found { .. } | SourceAnswer::NotAllowed) => return None,
         Ok(SourceAnswer::NotFound) => {
             let subject = if repo.fixed_tag().is_some() { "tag" } else { "repository" };

@@ -76,7 +76,8 @@ impl<'a> Target<'a> {
     }
 
     /// The mark of the last upgrade. The one on the workload may be older than the saved one,
-    /// because `--force` and `kubectl rollout undo` bring old annotations back.
+    /// because `--force` and `kubectl rollout undo` bring old annotations back. If both are from
+    /// the same upgrade, the saved one wins, because Belay may have shortened its `until`.
     pub(crate) fn upgrade_mark(&self) -> Option<&UpgradeMark> {
         match (self.mark_on_workload(), self.saved_mark()) {
             (Some(live), Some(saved))
@@ -135,6 +136,8 @@ impl<'a> Target<'a> {
             return None;
         }
 
+        // `replaced` began after the upgrade did. It is the upgrade's own doing if a person has
+        // accepted it, or if Helm wrote it and the mark does not list it as an unrequested image.
         let initiator = run.initiator.as_deref().unwrap_or_default();
         let came_with_upgrade = self.is_accepted(replaced, run)
             || (is_helm(initiator)

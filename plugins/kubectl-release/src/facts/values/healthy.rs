@@ -79,7 +79,7 @@ pub(super) fn container_version(
     Ok(HealthyVersion { image, is_fixed_tag: history::version(release).is_digest() })
 }
 
-/// Whether a container's live image is that of the Release.
+/// Whether a container's live image is one of the Release's images, before or after admission.
 pub(super) fn has_image(release: &Release, live_image: &str) -> bool {
     let mut images = history::images(release).iter();
     images.any(|image| image.asked == live_image || image.stored.as_deref() == Some(live_image))

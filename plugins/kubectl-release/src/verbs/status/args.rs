@@ -107,6 +107,7 @@ impl StatusArgs {
         match &self.output.output {
             None | Some(Format::Name) => false,
             Some(Format::Wide) => true,
+            // A watch would repeat those requests each time that it reads the targets again.
             Some(Format::Json | Format::Yaml) => !self.watch,
             // A template gets the field `status.chart` only if it may refer to it.
             Some(Format::JsonPath(text) | Format::Columns { columns: text, .. }) => {
