@@ -63,6 +63,7 @@ pub struct SourceVersion<'r> {
 
 impl<'r> SourceVersion<'r> {
     pub fn from_release(release: &'r Release) -> Option<Self> {
+        // The operator gives its Releases exactly one revision.
         let revision = release.config().revisions.first()?;
         Some(Self { repo: revision.source.as_deref()?.parse().ok()?, tag: &revision.id })
     }

@@ -75,6 +75,7 @@ fn all_yield_random(template: &str, pipelines: &[&str], depth: usize) -> bool {
 fn yields_random(template: &str, pipeline: &str, depth: usize) -> bool {
     let mut commands = pipeline.trim_matches([' ', '-']).split('|');
     let mut words = commands.next().unwrap_or_default().split([' ', '(', ')']);
+    // A filter may also be called as a function, as in `b64enc (randAlpha 8)`.
     let first = words.find(|word| !word.is_empty() && !FILTERS.contains(word)).unwrap_or_default();
 
     // A variable may be followed by a field, as in `$ca.Cert`.

@@ -87,6 +87,8 @@ impl Cluster {
             get(format!("{records_path}?labelSelector={query}"), METADATA_LIST, "list").await?;
         let list: MetadataList =
             serde_json::from_slice(&body).map_err(|error| invalid_response(error.into()))?;
+        // `items` is optional, so an object of another kind would pass for a release without
+        // records.
         if !list.kind.ends_with("List") {
             return Err(invalid_response(InvalidResponse::AnotherKind(list.kind)));
         }

@@ -126,8 +126,9 @@ impl PollResult {
     }
 
     /// Whether two results are the same for a follower with these wants. The time and the request
-    /// counts are ignored. So are the tags that only other followers want, because they change with
-    /// every update.
+    /// counts are ignored. So are the releases of the tags that only other followers want, because
+    /// they change with every update. The first failure counts whichever part it is in, because a
+    /// rate limit on any part is reported to every follower.
     pub fn has_same_content(&self, other: &Self, wants: &WantedReleases) -> bool {
         let Self {
             started_at: _,

@@ -48,11 +48,15 @@ impl Session {
                 build_octocrab(settings, base, AuthState::AccessToken { token }, None)
             }
             LoadedSecret::Key { app, installation: None, key } => {
+                // Without an installation, the client acts as the App itself. The transport signs
+                // those requests, so octocrab needs no credential.
                 let signer = AppSigner { app, key, clock: settings.clock.clone() };
                 build_octocrab(settings, base, AuthState::None, Some(signer))
             }
             LoadedSecret::Key { app, installation: Some(id), key } => {
                 token_lock = Some(Mutex::new(()));
+                // octocrab fetches and keeps the installation's token. The transport signs that
+                // request anew, because octocrab's signature depends on the node's clock.
                 let signer = AppSigner { app, key: key.clone(), clock: settings.clock.clone() };
                 let auth = AuthState::App(AppAuth { app_id: AppId(app), key });
                 build_octocrab(settings, base, auth, Some(signer))

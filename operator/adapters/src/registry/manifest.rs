@@ -168,8 +168,8 @@ fn representative_of(images: &[&ImageIndexEntry]) -> Option<String> {
     if is_sha256(&image.digest) { Some(image.digest.clone()) } else { None }
 }
 
-/// Returns all members or none, because a part of the list could make two different images look
-/// equal.
+/// Returns the members that have a SHA-256 digest. If there are too many, it returns none, because
+/// a part of the list could make two different images look equal.
 fn members_of(images: &[&ImageIndexEntry]) -> Vec<IndexMember> {
     if images.len() > MAX_PLATFORMS {
         return Vec::new();

@@ -148,6 +148,7 @@ fn parse_entry(entry: Value) -> Result<Login, SecretProblem> {
     let entry: Option<JsonObject<AuthEntry>> =
         serde_json::from_value(entry).map_err(|_| SecretProblem::EntryNotText)?;
     let JsonObject(entry) = entry.unwrap_or_default();
+    // As for the kubelet, `auth` wins if the entry also has `username` and `password`.
     match entry.auth {
         Some(auth) if !auth.is_empty() => decode_auth(&auth),
         _ => Ok(Login {

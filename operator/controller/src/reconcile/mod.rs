@@ -52,6 +52,8 @@ impl Operator {
         }
 
         let outcome = self.run_stages(&key, is_warming_up).instrument(span::open(&key)).await;
+        // If the API server has answered a write, the next reconcile continues this series of
+        // steps, and need not list the target's Releases again.
         let was_answered = matches!(outcome, ReconcileOutcome::Written | ReconcileOutcome::Refused);
         if is_warming_up && was_answered {
             self.memory.if_present(&key, |state| state.continues_warm_up = true);

@@ -53,6 +53,8 @@ impl Contents {
     /// Stores or removes a workload, and returns the keys that are affected.
     pub(super) fn put_workload(&mut self, id: &WorkloadId, new: Option<Workload>) -> BTreeSet<Key> {
         let old = self.workloads.get(id).cloned();
+        // The change may give a target another owner, and so change the keys. They are therefore
+        // collected both before and after it.
         let mut keys = old.as_ref().map(|old| self.related_keys(old)).unwrap_or_default();
         let has_changed = self.workloads.put(id, new);
         if !has_changed {

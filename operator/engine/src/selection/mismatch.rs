@@ -47,7 +47,8 @@ impl Gates<'_> {
         );
         let refusal = GateRefusal::new(Gate::Pattern, message);
 
-        // The project may have started or stopped prefixing its tags.
+        // The project may have started or stopped prefixing its tags. If both tags have a prefix,
+        // they name different products.
         let is_latest = self.context.releases.latest.as_deref() == Some(&candidate.release.tag);
         let both_have_prefixes = has_prefix(&candidate.rank) && has_prefix(&self.running.rank);
         if is_latest && !both_have_prefixes {
@@ -119,6 +120,8 @@ impl Gates<'_> {
                 let count = self.running.shape.as_ref().map_or(0, Shape::number_count);
                 version.is_above_in_first_numbers(running, count)
             }
+            // `1.6.0-slim` beside `1.6.0` is only another variant of the running version. It may be
+            // newer only if its numbers are higher, or if its suffix may count builds.
             Difference::Variant | Difference::VariantNumber => {
                 !version.has_same_numbers_or_is_commit(running) || version.may_be_build_of(running)
             }

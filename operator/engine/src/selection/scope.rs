@@ -76,6 +76,8 @@ pub fn is_backport(latest: &ListedVersion, releases: &[ListedVersion]) -> bool {
         .min();
 
     others.iter().any(|PublishedVersion { version, published }| {
+        // A version that only seems higher does not count. A date, for example, is above an
+        // ordinary number although the two belong to different numberings.
         let is_higher = *version > latest_version
             && !version.is_order_a_guess(&latest_version)
             && !version.differs_by_date(&latest_version);

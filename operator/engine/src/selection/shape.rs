@@ -71,6 +71,8 @@ impl Shape {
         let matched = pattern.version_of(image_tag);
         let text = match template {
             None => matched.map(ToOwned::to_owned),
+            // The template must account for the whole variant. If one is left over, as `-alpine` is
+            // with the template `{version}`, the running tag does not match the template.
             Some(template) => template.version_in(image_tag, pattern).filter(|text| {
                 Version::find(text).is_some_and(|version| version.variant().is_empty())
             }),

@@ -243,9 +243,9 @@ impl WorkloadFacts {
     }
 }
 
-/// Returns whether only the pod template says what to follow. If the annotation `copies` is `lost`,
-/// this also adds the pod template's settings to the workload's `annotations`. `prefix` ends with
-/// its slash.
+/// Returns whether only the pod template says what to follow, and does not set the mode `observe`.
+/// If the annotation `copies` is `lost`, this also adds the pod template's settings to the
+/// workload's `annotations`. `prefix` ends with its slash.
 fn recover_pod_settings(
     object: &WorkloadObject,
     prefix: &str,
@@ -254,7 +254,8 @@ fn recover_pod_settings(
     let Some(pod_annotations) = object.spec.pod_annotations() else { return false };
     let full_key = |name: AnnotationKey| format!("{prefix}{name}");
     let repo = full_key(AnnotationKey::Repo);
-    // Belay never writes to a workload that it only observes.
+    // The result `true` would make the plan write the annotation `copies`, and Belay never writes
+    // to a workload that it only observes.
     let is_observed = pod_annotations
         .get(&full_key(AnnotationKey::Mode))
         .is_some_and(|mode| mode == Mode::Observe.as_str());

@@ -75,6 +75,7 @@ pub(super) fn decide<'a>(
             pods.push(pod);
         }
     }
+    // `--offline` keeps no image, so the steps below would have none to copy or to give up.
     if run.settings.offline {
         return Ok(pods);
     }
@@ -330,6 +331,8 @@ pub(super) fn comments(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<ChartValu
         for (container, verdict) in pod.containers() {
             let Some(chart) = container.image.as_deref() else { continue };
             let Some(live) = verdict.decision.image() else { continue };
+            // A preserved image that equals the chart's is in the output anyway. A stripped one is
+            // not, whatever its value.
             if live != chart || matches!(verdict.decision, ImageDecision::Strip { .. }) {
                 let path = scanned.kind.image_path(&container.full_name());
                 let chart_value = ChartValue::new(

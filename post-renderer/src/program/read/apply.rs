@@ -37,6 +37,8 @@ pub(super) fn known_method(
         |helms| Err(RunError::ServerSideContradiction { ours: says_server_side, helms });
     let detected = |method, source: String| Ok(Some(DetectedApply { method, source }));
     match (ours, helms) {
+        // If Helm is not the parent, input without the annotation may also be the output of
+        // Helm 4's `helm template`, so it does not contradict the option.
         (Some(ApplyMode::ServerSide), _) if is_helm_3 && helm.is_some() => {
             contradiction("this is Helm 3, which applies on the client side")
         }

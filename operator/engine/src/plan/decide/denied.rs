@@ -20,6 +20,7 @@ pub(super) fn pass_over(
     best: Selected,
     findings: &mut Findings,
 ) -> Selected {
+    // A member of a group may have to follow the others although nothing of its own was denied.
     if target.peers.is_empty() && target.observed.automation.denied_updates.is_empty() {
         return best;
     }

@@ -213,6 +213,7 @@ impl JobImages<'_, '_> {
                 revision.shown, migration_revision.shown
             ));
         }
+        // The labels cannot settle this doubt, so a person who approves the digests may.
         if self.may_be_earlier(image, pinned, revision.value) && !self.has_approver() {
             return Some(format!(
                 "its revision {} is also the running one's, perhaps from a base image, so {image} \

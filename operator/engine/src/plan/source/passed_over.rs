@@ -47,6 +47,7 @@ fn keyed_flaw(
         .iter()
         .find(|container| target.is_of_repository(container, image))?;
     let tag = parsed.tag()?;
+    // All versions of a fixed tag have the same tag, so their image tags include the digest.
     let key = match parsed.digest() {
         Some(digest) if target.settings.repo.fixed_tag().is_some() => format!("{tag}@{digest}"),
         _ => tag.to_owned(),

@@ -244,6 +244,7 @@ impl<'a> Target<'a> {
             count: attempt.try_into().unwrap_or(i32::MAX),
             ordinal: MIGRATION_ORDINAL,
             allowed: allow.map(|value| Allowed { value, ordinal: MIGRATION_ORDINAL }),
+            // This field is not stored. It is derived when the block is read.
             abandoned_at: None,
             last_patch: None,
         };
@@ -303,6 +304,7 @@ impl<'a> Target<'a> {
             count: count.max(1),
             ordinal,
             allowed: old.and_then(|old| old.allowed.clone()).or(used),
+            // This field is not stored. It is derived when the block is read.
             abandoned_at: None,
             last_patch,
         };

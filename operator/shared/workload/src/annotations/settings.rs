@@ -39,8 +39,9 @@ pub struct TargetSettings {
     pub prereleases: bool,
     /// The minimum time since a release was published, or since Belay first saw an image.
     pub min_age: Duration,
-    /// Whether to append the digest to the tag. If absent, Belay does so if the running image has a
-    /// digest.
+    /// Whether to append the digest to the tag. It is also `Some(true)` without the annotation, if
+    /// another setting needs the digest. If it is `None`, Belay appends one if the running image
+    /// has one.
     pub digest: Option<bool>,
     pub image_check: ImageCheck,
     /// How the ScaledObject is paused. It is `None` if the annotation is not set.

@@ -274,6 +274,7 @@ fn parse_bracket_content(text: &str) -> Result<Vec<Node>, ParseError> {
 
     let name = text.strip_prefix('\'').and_then(|text| text.strip_suffix('\''));
     if let Some(name) = name.filter(|name| !name.contains('\'')) {
+        // As in kubectl, the quotes do not protect a dot: `['a.b']` means `.a.b`.
         return parse_whole_action(&format!(".{name}"));
     }
 

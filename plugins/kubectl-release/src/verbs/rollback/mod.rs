@@ -61,6 +61,7 @@ async fn select_targets(
         1 => {}
         _ => return Err(Error::usage("names, --all and -l exclude each other")),
     }
+    // For `--all` and `-l`, clap has required `--yes` already.
     if args.names.len() > 1 && !args.yes {
         return Err(Error::usage("several targets are rolled back only with --yes"));
     }

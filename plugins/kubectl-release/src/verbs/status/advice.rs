@@ -89,11 +89,13 @@ impl TargetView<'_> {
     /// Returns a line for each newer version that does not run.
     fn describe_newer_versions(&self, diagnosis: &Diagnosis) -> Vec<String> {
         let mut lines = Vec::new();
+        // A stall is the greater problem, so a stuck release is not mentioned beside it.
         if self.summary.stalled.is_none() {
             lines.extend(diagnosis.stuck_release.as_ref().map(|stuck| stuck.line.clone()));
         }
 
-        // A group's table shows this for every member.
+        // A group's table shows this for every member. During a migration, the line `Migration`
+        // says what the version waits for.
         let group = self.snapshot.group.as_ref();
         let has_table = group.is_some_and(|group| group.members.value().is_some());
         if !has_table && self.summary.migrating().is_none() {
