@@ -11,7 +11,7 @@ pub async fn read(path: &Path) -> io::Result<String> {
     Ok(trimmed(&tokio::fs::read_to_string(path).await?))
 }
 
-/// Like [`read`], for use outside an async runtime.
+/// Like [`read`], for a caller that is not async. It blocks the thread.
 pub fn read_blocking(path: &Path) -> io::Result<String> {
     Ok(trimmed(&std::fs::read_to_string(path)?))
 }

@@ -264,7 +264,8 @@ fn to_verdict(
             return fail(question, "the live image has characters that no image reference has");
         }
         if !question.has_image {
-            // Under server-side apply, an absent image is the same as a stripped one.
+            // Under server-side apply, an absent image is the same as a stripped one. That needs no
+            // warning, but `pass` would also drop those that have been collected so far.
             if matches!(decision, ImageDecision::Strip { .. }) && warnings.is_empty() {
                 return pass(question, "the chart sets no image");
             }

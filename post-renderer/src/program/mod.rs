@@ -63,6 +63,9 @@ impl Context {
     /// the next run and `kubectl release doctor` know that the release uses `belay`. helm-diff's
     /// preview is signed like the upgrade, or it would always show a difference. With
     /// `--fields all`, every run signs, because the next one must know which fields were edited.
+    ///
+    /// The exception is a run with `--offline` or `--live`, which does not read the cluster and
+    /// never signs.
     fn signs(&self) -> bool {
         if self.cli.offline || self.cli.live.is_some() {
             return false;

@@ -58,8 +58,8 @@ pub(crate) trait CachedKind: kube::Resource<DynamicType = ()> + Sized {
     /// For a kind that the operator can run without, this says in the log what happens if it cannot
     /// be listed. It is `None` for a kind that the operator must wait for.
     const EFFECT_IF_MISSING: Option<&str> = None;
-    /// The page size of a list. It is small, because each page is held in memory as a whole,
-    /// although the stores keep little of it.
+    /// The page size of a list. The default is small, because each page is held in memory as a
+    /// whole, although the stores keep little of it.
     const PAGE_SIZE: u32 = 25;
     /// Whether reconciles may start before the first list of this kind has ended.
     const ALLOWS_EARLY_START: bool = false;

@@ -96,7 +96,8 @@ fn due_time(pod: &PodFacts, container: &ContainerFacts, limits: &RolloutLimits) 
 }
 
 /// Finds a container that has restarted three times without becoming ready, whether or not it runs
-/// at this moment.
+/// at this moment. Unlike `is_in_crash_loop`, this does not fail the rollout. It serves to report
+/// the crashes, and to compare the new pods with the old ones.
 pub(crate) fn find_crash_loop(pods: &[PodFacts], limits: &RolloutLimits) -> Option<EarlyFailure> {
     let (pod, container) = new_containers(pods).find(|(pod, container)| {
         container.problem() == Some(Problem::Crash)

@@ -74,7 +74,8 @@ pub fn foresee_rollback<'a>(
 }
 
 /// The gate at which a version would still wait after its approval, and why. `None` if there is
-/// none, or if Belay does not follow the workload.
+/// none, and also if no prediction is possible, as when a fact is unknown, Belay does not follow
+/// the workload, or the version has no Release.
 pub fn foresee_update(
     observed: &Observed,
     settings: &Settings,

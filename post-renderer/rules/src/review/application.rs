@@ -337,8 +337,9 @@ fn possible_parts(chart: Chart<'_>) -> Vec<&ChartWorkload> {
     workloads
 }
 
-/// Sorts by name, with CronJobs last. Helm 3 and Helm 4 order a chart's documents differently, and
-/// the messages must not depend on that.
+/// Sorts by name, because Helm 3 and Helm 4 order a chart's documents differently, and the messages
+/// must not depend on that. CronJobs come last, so that one becomes an application's main workload
+/// only if no other kind can.
 fn sort_workloads(workloads: &mut [&ChartWorkload]) {
     workloads.sort_by_key(|&workload| (is_cron_job(workload), &workload.name, &workload.kind));
 }
@@ -381,6 +382,8 @@ impl<'a, 'f> Product<'a, 'f> {
 
     /// Returns the images of a workload that belong to this product, if there are any.
     fn find_part(&self, workload: &'a ChartWorkload) -> Option<ApplicationPart<'a>> {
+        // A tag pattern selects one of a repository's products, so another pattern means another
+        // product, even with the same source.
         if self.differs_in(workload, AnnotationKey::TagPattern) {
             return None;
         }

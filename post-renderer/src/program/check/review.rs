@@ -102,6 +102,8 @@ fn rendered_workloads(run: &Run<'_>) -> Vec<ChartWorkload> {
     let others = parsed.objects.iter().filter_map(|object| {
         ChartWorkload::from_object(&object.value, &observed.namespace, prefix)
     });
+    // Hooks and other kinds are not in the list yet. Any other workload is, and lacks only the
+    // images in its arguments.
     for other in others {
         if other.runs != Runs::Always || matches!(&*other.kind, "ScaledJob" | "Rollout") {
             workloads.push(other);

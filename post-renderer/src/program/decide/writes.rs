@@ -97,6 +97,8 @@ fn build_mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Opti
 
     let helm = run.context.parent.helm();
     let upgrade = WorkloadUpgrade {
+        // `helm upgrade --force` removes the annotation `release`, but `helmGuard` goes on
+        // protecting an image that the operator owns. So the image's owners count too.
         is_guarded: has(AnnotationKey::Release)
             || containers.iter().any(|container| !container.is_owned_by_helm),
         containers,

@@ -276,6 +276,7 @@ fn wanted_revisions(resolved: &ResolvedRollback<'_>) -> Vec<WantedRevision> {
         // An image revision needs no source of its own: the manifests name the image, so it is
         // rolled back with them.
         let is_image = revision.type_.as_deref() == Some("container_image");
+        // A revision that both Releases share does not have to go back, so it needs none either.
         let is_unchanged =
             running.iter().any(|old| old.name == revision.name && old.id == revision.id);
         wanted.push(WantedRevision {

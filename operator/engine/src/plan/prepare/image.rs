@@ -103,6 +103,8 @@ fn ask_registry(
             if lost.is_empty() {
                 return Continue(digest.clone());
             }
+            // The lookup sets no timer for an image that exists, but a later push may add the
+            // platform. So ask again when this answer expires.
             findings.wake(time::after(
                 answer.read_time(),
                 target.operator.timings.image_answer_lifetime,
@@ -265,6 +267,8 @@ fn template_hint(target: &Target<'_>, candidate: &Candidate) -> String {
         return format!("; if its tag is not {template}, set {key}");
     }
 
+    // The form of the tags is derived from the running one. If that is no version, nothing has
+    // shown whether they begin with `v`.
     let running = target.asked_image();
     let running_version = running.as_ref().and_then(ImageRef::tag).and_then(Version::parse);
     if running_version.is_none() {

@@ -69,6 +69,8 @@ pub(super) fn announce(
         ApplyReason::Repair => Some(ActiveReason::Applied),
         ApplyReason::FirstPin => Some(ActiveReason::Baseline),
     };
+    // The active Release keeps its condition, because each status below would deny that it is
+    // active.
     if announced_reason(release) == wanted || target.history.is_active(release) {
         return None;
     }

@@ -116,6 +116,7 @@ fn report_deleted_digest(
         advice
     } else {
         let due = time::after_signed(moved_at, STALL_DELAY);
+        // Each new push moves `due`, so the delay applies only to a target that is not stalled yet.
         if target.stored_conditions.stalled_by(&[Stall::Withdrawn]).is_none()
             && !findings.is_due_or_wake(due, target.now)
         {
@@ -256,6 +257,7 @@ fn check_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> 
         Some(Ok(ImageAnswer::Missing)) if has_access => {
             Presence::Gone(format!("the registry no longer has {image}"))
         }
+        // The registry shows the digest and so allows access. Its 404 for the tag is thus real.
         Some(Ok(ImageAnswer::Present { .. })) if is_fixed_tag_gone => {
             Presence::Gone(format!("the registry no longer has the tag {repo}"))
         }

@@ -77,6 +77,8 @@ impl<'a> Target<'a> {
             lineage.truncate(index);
         }
 
+        // The lineage may have a higher version than `from`, but a rollback only goes back. It has
+        // no Release with a bare tag, so that check of `resolve_destination` is not repeated here.
         let rank = self.rank(from);
         lineage
             .into_iter()

@@ -45,7 +45,8 @@ pub(super) fn check_owners(
         let manager = owner.manager();
         let mut message = format!("{manager} owns {field}, so Belay will not update it");
         let mut level = Level::Error;
-        // Without the operator's Deployment, its settings are unknown.
+        // Without the operator's Deployment, its settings are unknown. `migrateFrom` is for the
+        // manager of a previous operator, so the doubt does not extend to kubectl.
         if operator_of(target.snapshot).is_none() && !is_kubectl(manager) {
             message += ", unless the operator's migrateFrom names that manager";
             level = Level::Warning;

@@ -154,6 +154,7 @@ impl WantedValues {
 
             let ChartContainer { kind, workload, name, .. } = &choice.image.container;
             for key in choice.slots.iter().map(|slot| &slot.key) {
+                // If the chart already renders the wanted version, the key moves no workload.
                 if self
                     .values
                     .iter()

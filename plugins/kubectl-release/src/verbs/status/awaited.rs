@@ -148,6 +148,7 @@ impl AwaitedVersion {
         let digits = text.trim_start_matches("sha256:");
         let is_digest = digits.len() >= MIN_DIGEST_DIGITS
             && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+        // The name of the fixed tag may itself consist of hexadecimal digits.
         if let Some(fixed_tag) = fixed_tag
             && (!is_digest || fixed_tag == text)
         {
@@ -276,6 +277,7 @@ impl AwaitedVersion {
 
         let block = status.blocked.iter().find(|block| self.matches_tag(&block.from, release))?;
         let running = status.current.as_ref().and_then(|current| current.tag.as_deref());
+        // The list may still have the block of a version that was allowed and now runs.
         if running.is_some_and(|tag| is_same_tag(tag, &block.from)) {
             return None;
         }
@@ -448,6 +450,7 @@ impl AwaitedVersion {
         if summary.is_ready() || is_healthy || is_rolled_out {
             return Arrival::Arrived;
         }
+        // `is_final` is true of every stall, even beside a rollout that may yet end healthy.
         if summary.is_final() && summary.progressing.is_none() {
             return Arrival::Never(format!("is not known to be healthy: {}", summary.message));
         }
@@ -497,6 +500,7 @@ fn describe_stall(summary: &TargetSummary, candidate: Option<&CandidateStatus>) 
     let cause = summary.stalled.as_ref()?;
     let stops_version = match cause.reason {
         Some(StalledReason::InvalidConfig) => true,
+        // The operator keeps asking the source, and goes on as soon as that answers.
         Some(StalledReason::SourceUnavailable) => false,
         Some(reason) if reason.is_ended_by_update() => false,
         // Any other stall counts only once the operator has seen the version.

@@ -92,6 +92,7 @@ fn next_poll(
     };
     time::after_signed(
         answer.read_time(),
+        // `clamp` would panic if the configured minimum were above the maximum.
         waited.clamp(min_interval, MAX_POLL_INTERVAL.max(min_interval)),
     )
 }
@@ -127,6 +128,7 @@ pub(crate) fn look_up_digest_after_push<'a>(
         return None;
     };
 
+    // The short intervals only serve to notice the deletion, so they end once it is known.
     let interval = if answer.value().is_some_and(ImageAnswer::is_gone) {
         max_interval
     } else {
